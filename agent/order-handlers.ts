@@ -23,7 +23,7 @@ import { pullHandler } from '#agent/images/pulls.ts';
 import type { PushedImages } from '#agent/images/pushed-images.ts';
 import type { SavedImages } from '#agent/images/saved-images.ts';
 
-/** What main.ts gives to handlers. */
+/** What the handlers need from the rest of the agent. */
 export interface HandlerParts extends BackupParts, PeerOptions, TakeoverParts {
   config: AgentConfig;
   log: Log;

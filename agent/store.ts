@@ -30,10 +30,11 @@ export async function openOwnStore(
 > {
   const { cluster } = config;
   const paths = pathsOf(config.data_dir);
-  const shown = await followIdentity(async () => {
+  const identity = await followIdentity(async () => {
     const { certPem, keyPem, bundlePem } = await credentials();
     return { ca: bundlePem, cert: certPem, key: keyPem };
   });
+
   const tls = new TlsPin(config.data_dir, cluster.cluster_id, cluster.endpoints);
   const discovery = new EndpointDiscovery({
     endpoints: await readStorePlace(files, paths, cluster.endpoints),
@@ -48,10 +49,11 @@ export async function openOwnStore(
     random: systemRandom,
     log,
   });
+
   const options = {
     ...storeOptions(cluster.endpoints, cluster, tls),
     ...discovery.connection(),
-    identity: shown,
+    identity,
   };
   return {
     store: withWriteBudget(openEtcd(options), systemClock),
@@ -62,9 +64,9 @@ export async function openOwnStore(
 }
 
 /**
- * Handles a controller's refusal of this node. If the store refuses this node, it cannot read there that it was
- * deleted, or that its certificate is revoked and has to be replaced: only controllers report the first, and replace
- * the certificate.
+ * Handles a controller that refuses this node. A node that the store refuses cannot read there that it was deleted, or
+ * that its certificate is revoked. So this function saves a deletion that the controller reports, and renews a revoked
+ * certificate.
  */
 async function onRefusal(
   thrown: unknown,
@@ -75,6 +77,7 @@ async function onRefusal(
   const { code } = asPhotonError(thrown);
   if (code === 'identity_revoked') await noteRefused(config, diskFiles, systemClock);
   if (code !== 'api_denied') throw thrown;
+
   const bundle = new TrustBundle(files, pathsOf(config.data_dir).bundle);
   await new NodeIdentity({ config, files, clock: systemClock, log, bundle }).renew(createSigner(controllers));
   log.info({}, 'replaced the certificate of this node, which the controllers refused');

@@ -62,6 +62,7 @@ import type { Voter } from '#plan/reboots/impact.ts';
 import { QuorumCheck } from './quorum-check.ts';
 import { Resignation } from './resignation.ts';
 import { oncePer } from '#model/core/once-per.ts';
+import { withoutUndefined } from '#model/core/json.ts';
 
 export interface ControllerPorts extends LeasePorts, Partial<Pick<PlanGuardPorts, 'kills' | 'runWithin'>> {
   store: Store;
@@ -88,7 +89,7 @@ export interface ControllerConfig {
   clusterId: string;
   /** Shown to operators; the value of the leader key. */
   name: string;
-  /** Of the leader's lease; 15 by default. */
+  /** The duration of the leader's lease in seconds; 15 by default. */
   leaseS?: number;
   /** File that saves the store's identity; without it, a restarted controller trusts any store. */
   identityFile?: string;
@@ -117,11 +118,12 @@ const mirrorWaitMs = 100;
 const conflictRetryMs = 1000;
 const soonestMs = 20;
 
+/** Creates a controller with the store's saved identity. Throws if it cannot write that file. */
 export async function createController(ports: ControllerPorts, config: ControllerConfig): Promise<Controller> {
   const files = new StateFiles(ports.files, ports.log, () => ports.clock.now());
   const identity = new StoreIdentity(files, config.clusterId, config.identityFile);
   await identity.load();
-  // Fails at the start if the directory can't be written.
+  // Saved at once, so that a directory that cannot be written stops the program at its start.
   await identity.save();
   return new Controller({ ...ports, files }, config, identity);
 }
@@ -138,8 +140,8 @@ export class Controller {
   readonly #copying: CopyPorts;
   readonly #runner: Runner;
   /**
-   * Undefined while the cluster has an unsupported format: a frozen leader would keep upgraded controllers from
-   * leading. Even after a resignation, until a later pass.
+   * This controller's part in the election. It is undefined for a while after a resignation, and while the cluster has
+   * an unsupported format: a frozen leader would keep upgraded controllers from leading.
    */
   #election: Election | undefined;
   readonly #compaction: { stop(): void };
@@ -157,11 +159,14 @@ export class Controller {
   /** Stays set if a plan is interrupted, which leaves its cache half updated. */
   #isPlanning = false;
   readonly #parse = oncePer((kv: KeyValue) => parseEntry(this.#config.clusterId, kv));
-  /** The state of `nameChanges` that needs no more writes; a full pass checks again, as time frees addresses. */
+  /**
+   * The value of `nameChanges` at which the addresses of services last needed no write. Until it changes, only a full
+   * pass plans them again, as time frees addresses.
+   */
   #settledNames: number | undefined;
-  /** The same for the ranges and the peers of nodes. */
+  /** The value of `nodeChanges` at which the ranges and the peers of nodes last needed no write. */
   #settledNodes: number | undefined;
-  /** What all nodes together ask for again and again. */
+  /** The cache of `neededImages`, which each node calls repeatedly. */
   #needed: { changes: number; images: ReadonlySet<string> | undefined } | undefined;
   #findings: ClusterFindings | undefined;
   #ownerless: OwnerlessSince = new Map();
@@ -186,6 +191,7 @@ export class Controller {
       audit: ports.audit,
       onOutcome: (action, status) => config.observer?.onOutcome?.(action, status),
     });
+
     const fence = () => (this.#refusal === undefined ? this.#election?.leadership()?.fence : undefined);
     this.#events = new EventRecorder({
       ...ports,
@@ -200,6 +206,7 @@ export class Controller {
       onOutcome: config.observer?.onEvents,
     });
     this.#eventBound = new EventBound({ ...ports, clusterId: config.clusterId, fence });
+
     this.#runner = new Runner({
       clock,
       random,
@@ -220,6 +227,7 @@ export class Controller {
       () => this.#runner.mark('maintenance'),
     );
     this.#quorum = new QuorumCheck(ports, () => this.#runner.mark('quorum'));
+
     // Watches a single prefix, so that a transaction over several kinds of record arrives as one change.
     this.#mirror = openMirror(store, [clusterPrefix(config.clusterId)], { clock, random, log });
     this.#copying = {
@@ -239,14 +247,15 @@ export class Controller {
       current: (key) => this.#mirror.get(key),
       onOutcome: (action, status) => config.observer?.onOutcome?.(action, status),
     };
-    this.#mirror.onChange((changes) => this.#eventBound.apply(changes));
+
     this.#history = new HistoryWriter(ports, config.clusterId);
+    this.#mirror.onChange((changes) => this.#eventBound.apply(changes));
     this.#mirror.onChange(({ changes }) => this.#history.note(changes));
-    const take = (changes: ChangeSet): void => {
+    const updateView = (changes: ChangeSet): void => {
       if (changes.relisted || changes.changes.length === 0) this.#runner.mark();
       if (this.#view.apply(changes)) this.#runner.mark('records');
     };
-    this.#mirror.onChange((changes) => retryOnce('record', () => take(changes)));
+    this.#mirror.onChange((changes) => retryOnce('record', () => updateView(changes)));
     this.#shares = new NodeShares({
       ...ports,
       users: ports.users,
@@ -257,7 +266,9 @@ export class Controller {
       // A node can fill the store within seconds, so its permission does not wait for a pass.
       if (this.#shares.apply(changes) && this.leads() && this.knowsCluster()) this.#shares.syncUsers();
     });
+
     this.ready = this.#mirror.ready;
+
     this.#election = this.#campaign();
     this.#compaction = startCompaction({
       store,
@@ -408,7 +419,7 @@ export class Controller {
     await this.#keepIdentity();
   }
 
-  /** Saves the identity of the store. A failure is only logged: only the next process misses it. */
+  /** Saves the identity of the store. A failure is only logged, as this process still has it in memory. */
   async #keepIdentity(everyRevisions?: number): Promise<void> {
     try {
       await this.#identity.save(everyRevisions);
@@ -417,7 +428,10 @@ export class Controller {
     }
   }
 
-  /** Waits only briefly for the disk: a leader that waits for it still renews its lease, so no other one would lead. */
+  /**
+   * Saves the identity of the store, but waits only briefly: a leader whose disk hangs would stop planning and still
+   * renew its lease.
+   */
   async #keepIdentityInPass(): Promise<void> {
     if (this.#keepingIdentity) return;
     const late = Promise.withResolvers<void>();
@@ -435,7 +449,7 @@ export class Controller {
     const isTrusted = this.#trustsStore();
     await this.#followFormat();
     await this.#keepIdentityInPass();
-    // A leader that must not act does not fail.
+    // A leader that does not trust the store must not act, so its missing passes are no reason to resign.
     if (!isTrusted) this.#resignation.cancel();
     if (!isTrusted || !leadership) return undefined;
     if (this.#mirror.revision < this.#applier.writtenRevision) return { againInMs: mirrorWaitMs };
@@ -525,54 +539,25 @@ export class Controller {
     });
   }
 
+  /** Runs the leader's part of a pass: copies the nodes' reports, plans, writes, and says when the next pass is due. */
   async #act(leadership: Leadership, full: boolean): Promise<{ againInMs?: number }> {
     const { clock } = this.#ports;
     const startedMs = clock.monotonic();
+
     this.#freezeRecords();
     const isCopied = await copyReports(this.#copying, leadership.fence, full);
-    // A stack that has used up its time may have written more records meanwhile.
+    // Again, as a stack that has used up its time may have written more records meanwhile.
     this.#freezeRecords();
-    const snapshot = this.#view.snapshot(this.#mirror.revision, {
-      ...(this.#images && { images: this.#images.answers }),
-      silentForMs: this.#probes.results,
-      pruned: this.#prunes.results,
-      maintained: this.#maintenance.results,
-      quorumWithout: this.#quorum.confirmed,
-    });
-    const plansAddresses = full || this.#settledNames !== snapshot.tables.nameChanges;
-    const { addresses, plan, targets } = this.#planServices(snapshot, plansAddresses);
-    this.#images?.ask(plan.images);
-    this.#probes.ask(plan.probes);
-    this.#prunes.ask(plan.prunes);
-    this.#maintenance.ask(plan.maintenance);
-    this.#quorum.ask(plan.quorumWithout);
-    plan.actions.push(...targets, ...this.#shares.plan());
-    if (full) {
-      const { actions, since } = planCertificates(snapshot, this.#ownerless);
-      plan.actions.push(...actions);
-      this.#ownerless = since;
-    }
-    if (addresses) {
-      plan.actions.push(...addresses);
-      this.#settledNames = addresses.length === 0 ? snapshot.tables.nameChanges : undefined;
-    }
-    if (full || this.#settledNodes !== snapshot.tables.nodeChanges) {
-      const networks = [...planRanges(snapshot.tables), ...planContainerMesh(snapshot.tables)];
-      // First, as the bridges of new instances wait for them.
-      plan.actions.unshift(...networks);
-      this.#settledNodes = networks.length === 0 ? snapshot.tables.nodeChanges : undefined;
-    }
+
+    const plan = this.#plan(full);
     const planMs = clock.monotonic() - startedMs;
     if (plan.massLoss) this.#view.noteMassLoss();
-    const { tables } = this.#view;
     this.#shares.syncUsers();
     this.#shares.clean(leadership.fence);
-    // Events describe the records before the action: afterwards they may have changed again.
-    const eventsByAction = new Map(plan.actions.map((action) => [action, eventsOfAction(action, tables)]));
-    const findings = findingsOf(tables, plan);
-    this.#events.note(eventsOfFindings(tables, this.#findings, findings));
-    this.#events.note(brokenFileEvents({ kind: 'cluster', id: tables.clusterId }, this.#ports.files.takeBroken()));
-    this.#findings = findings;
+
+    // The events of an action describe the records before its write, after which they may change again.
+    const eventsByAction = new Map(plan.actions.map((action) => [action, eventsOfAction(action, this.#view.tables)]));
+    this.#noteFindings(plan);
     const applied = await this.#applier.apply(plan.actions, leadership.fence);
     this.#events.note(applied.done.flatMap((action) => eventsByAction.get(action) ?? []));
     this.#config.observer?.onPass?.({
@@ -581,12 +566,70 @@ export class Controller {
       actions: plan.actions.length,
       blocked: plan.blocked,
     });
-    const waits = plan.blocked.flatMap((blocked) =>
-      blocked.retryAt === undefined ? [] : [Math.max(0, blocked.retryAt - clock.now())],
+
+    return this.#nextPass(plan, applied.conflicts > 0 || !isCopied);
+  }
+
+  /** Plans all actions of a pass, and starts the background tasks whose results the plan asks for. */
+  #plan(full: boolean): ClusterPlan {
+    const snapshot = this.#view.snapshot(
+      this.#mirror.revision,
+      withoutUndefined({
+        images: this.#images?.answers,
+        silentForMs: this.#probes.results,
+        pruned: this.#prunes.results,
+        maintained: this.#maintenance.results,
+        quorumWithout: this.#quorum.confirmed,
+      }),
     );
-    const retry = this.#applier.nextRetryInMs();
-    if (retry !== undefined) waits.push(retry);
-    if (applied.conflicts > 0 || !isCopied) waits.push(conflictRetryMs);
-    return waits.length === 0 ? {} : { againInMs: Math.max(soonestMs, Math.min(...waits)) };
+    const { tables } = snapshot;
+    const plansAddresses = full || this.#settledNames !== tables.nameChanges;
+    const { addresses, plan, targets } = this.#planServices(snapshot, plansAddresses);
+
+    this.#images?.ask(plan.images);
+    this.#probes.ask(plan.probes);
+    this.#prunes.ask(plan.prunes);
+    this.#maintenance.ask(plan.maintenance);
+    this.#quorum.ask(plan.quorumWithout);
+
+    plan.actions.push(...targets, ...this.#shares.plan());
+    if (full) {
+      const { actions, since } = planCertificates(snapshot, this.#ownerless);
+      plan.actions.push(...actions);
+      this.#ownerless = since;
+    }
+    if (addresses) {
+      plan.actions.push(...addresses);
+      this.#settledNames = addresses.length === 0 ? tables.nameChanges : undefined;
+    }
+    if (full || this.#settledNodes !== tables.nodeChanges) {
+      const networks = [...planRanges(tables), ...planContainerMesh(tables)];
+      // First, as the bridges of new instances wait for them.
+      plan.actions.unshift(...networks);
+      this.#settledNodes = networks.length === 0 ? tables.nodeChanges : undefined;
+    }
+    return plan;
+  }
+
+  /** Records events for the findings that have changed since the last pass, and for damaged state files. */
+  #noteFindings(plan: ClusterPlan): void {
+    const { tables } = this.#view;
+    const findings = findingsOf(tables, plan);
+    this.#events.note(eventsOfFindings(tables, this.#findings, findings));
+    this.#events.note(brokenFileEvents({ kind: 'cluster', id: tables.clusterId }, this.#ports.files.takeBroken()));
+    this.#findings = findings;
+  }
+
+  /** Returns when the next pass is due if no record changes. `hadConflict`: a write of this pass must be repeated. */
+  #nextPass(plan: ClusterPlan, hadConflict: boolean): { againInMs?: number } {
+    const waitsMs: number[] = [];
+    for (const { retryAt } of plan.blocked)
+      if (retryAt !== undefined) waitsMs.push(Math.max(0, retryAt - this.#ports.clock.now()));
+    const retryMs = this.#applier.nextRetryInMs();
+    if (retryMs !== undefined) waitsMs.push(retryMs);
+    if (hadConflict) waitsMs.push(conflictRetryMs);
+
+    if (waitsMs.length === 0) return {};
+    return { againInMs: Math.max(soonestMs, Math.min(...waitsMs)) };
   }
 }

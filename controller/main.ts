@@ -32,7 +32,13 @@ import type { ApiOutcome } from './api/machine-callers.ts';
 import { workerArgument } from './api/users/parser/protocol.ts';
 import { type Api, type ApiOptions, createApi } from './api/server.ts';
 import { type ControllerSettings, readSettings } from '#controller/config/config.ts';
-import { type Controller, createController } from './controller.ts';
+import {
+  type Controller,
+  createController,
+  type ControllerConfig,
+  type ControllerObserver,
+  type ControllerPorts,
+} from './controller.ts';
 import { EventCopier } from './events/event-copier.ts';
 import { EventLog } from './events/event-log.ts';
 import { clusterTargetOf, dataPlaces } from '#plan/install/recovery/cluster-backups.ts';
@@ -47,83 +53,33 @@ import { backupArgument, runBackupWorker } from '#controller/store/backup-worker
 import { whenAborted } from '#platform/promises.ts';
 import type { ProblemFacts } from '#plan/explain/problems/problem.ts';
 import { imageSourcesFor } from '#plan/images/sources.ts';
+import { withoutUndefined } from '#model/core/json.ts';
 
 const dayMs = 86_400_000;
+const name = 'photoncloud-controller';
 
+// The controller starts this program again for its child processes: the parser of users' input, and the store's backup.
 if (process.argv[2] === workerArgument && process.send) await import('./api/users/parser/main.ts');
-else if (process.argv[2] === backupArgument)
-  await runMain({ name: 'photoncloud-controller', run: runBackupWorker, graceMs: 0 });
-else
-  await runMain({
-    name: 'photoncloud-controller',
-    run: async (signal) => {
-      const settings = await readSettings(process.argv.slice(2));
-      if (settings) await serve(settings, signal);
-    },
-  });
+else if (process.argv[2] === backupArgument) await runMain({ name, run: runBackupWorker, graceMs: 0 });
+else await runMain({ name, run });
 
-async function serve(settings: ControllerSettings, signal: AbortSignal): Promise<void> {
-  const { cluster } = settings;
-  const log = createLog({ name: 'controller', ...settings.log, fields: { cluster: cluster.cluster_id } });
-  const authorities = await openConfiguredCa(settings, log);
-  const directory = settings.state_dir ?? settings.api?.ca_dir;
-  const { store, endpoints, inspector, leaseThread, users } = openOwnStore(cluster, { authorities, directory, log });
+/** Runs a controller until the signal fires. */
+async function run(signal: AbortSignal): Promise<void> {
+  const settings = await readSettings(process.argv.slice(2));
+  if (!settings) return;
+  const log = createLog({ name: 'controller', ...settings.log, fields: { cluster: settings.cluster.cluster_id } });
   const registry = createRegistry();
   const metrics = createControllerMetrics(registry);
-  // The audit key is read first, so that a wrong path stops the program before any part starts.
-  const chain = {
-    store,
-    clusterId: cluster.cluster_id,
-    clock: systemClock,
-    name: `controller ${hostname()}`,
-    key: await auditKey(stateFile(settings, 'audit', 'key'), new StateFiles(diskFiles, log, () => systemClock.now())),
-  };
-  const audit = openAuditChain(chain);
-  const chainWitness = startChainWitness(audit, chain);
-  const running: { controller?: Controller } = {};
-  const neededImages: ApiOptions['neededImages'] = (images) => running.controller?.neededImages(images);
-  const imageSources: ApiOptions['imageSources'] = (image, receiver) =>
-    running.controller?.knowsCluster() ? imageSourcesFor(running.controller.tables, image, receiver) : undefined;
-  const eventLog = openEventLog(settings, log);
-  const kills = await loadKills(settings, log);
-  const forSlowInput = { kills, leaseThread, runWithin: leaseThread.runWithin };
-  const ofApi = { ...forSlowInput, eventLog, store, log, audit, endpoints, inspector, neededImages, imageSources };
-  const api = authorities && (await startApi(settings, { ...ofApi, authorities }, metrics.onCertificate));
-  const identityFile = stateFile(settings, 'controller', 'json');
-  const network = networkOf(settings, { store, endpoints });
-  const ports = {
-    store,
-    clock: systemClock,
-    random: systemRandom,
-    log,
-    files: diskFiles,
-    network,
-    audit,
-    users,
-    ...forSlowInput,
-    findProblems: (facts: ProblemFacts) => controller.findProblems(facts),
-    vault: api?.vault,
-  };
-  const controller: Controller = await createController(
-    {
-      ...ports,
-      inspector,
-      repositories: api?.repositories,
-      registries: new RegistryClient(),
-      watchdog: createWatchdog(systemClock, log),
-    },
-    {
-      clusterId: cluster.cluster_id,
-      name: `${hostname()}:${process.pid}`,
-      leaseS: settings.election.lease_s,
-      observer: metrics.observer,
-      onTrust: (refusal) => api?.noteTrust(refusal),
-      onFrozen: (records) => api?.noteFrozen(records),
-      ...(identityFile !== undefined && { identityFile }),
-    },
-  );
-  running.controller = controller;
+  const shared = await openSharedParts(settings, log);
+
+  // The API and the controller need each other. Until the controller exists, the API knows nothing of the cluster.
+  const started: { controller?: Controller } = {};
+  const api = await startApi(settings, shared, () => started.controller, metrics.onCertificate);
+  const ports = createPorts(settings, shared, api);
+  const controller = await startController(settings, { ...ports, inspector: shared.inspector }, api, metrics.observer);
+  started.controller = controller;
   metrics.watch(controller);
+
   const health = await serveHealth({
     listen: settings.health.listen,
     registry,
@@ -131,44 +87,142 @@ async function serve(settings: ControllerSettings, signal: AbortSignal): Promise
     unhealthy: () => undefined,
     unready: () => controller.unready(),
   });
-  const backups = api && backUpDaily(settings, { api, authorities, controller, log, store });
-  const ofAlerts = { lead: () => controller.lead(), inspect: () => inspector.state(), send: sendAlert };
-  const alerts = new Alerts({ ...ports, ...ofAlerts, clusterId: cluster.cluster_id });
-  const ofStacks = { ...ports, lead: ofAlerts.lead, clusterId: cluster.cluster_id };
-  const keyless = keylessContexts(ofStacks);
-  const { contextOf } = api ?? keyless;
-  const deployments = new Deployments({ ...ofStacks, mirror: controller.mirror, contextOf });
-  const follower = api && new Follower({ ...ofStacks, contextOf: api.contextOf });
-  const knownTables = () => (controller.knowsCluster() ? controller.tables : undefined);
-  const recreator = api && new Recreator({ ...ofStacks, contextOf: api.contextOf, tables: knownTables });
-  const copier =
-    eventLog &&
-    new EventCopier({ ...ports, ...ofAlerts, eventLog, mirror: controller.mirror, clusterId: cluster.cluster_id });
+  const backups = startClusterBackups(settings, shared, api, controller);
+  const leaderPorts = createLeaderPorts(settings, ports, controller);
+  const inspect = () => shared.inspector.state();
+  const alerts = new Alerts({ ...leaderPorts, inspect, send: sendAlert });
+  const stacks = startStackWork(leaderPorts, api, controller);
+  const { eventLog } = shared;
+  const eventCopier = eventLog && new EventCopier({ ...leaderPorts, inspect, eventLog, mirror: controller.mirror });
+
   continueAfterExceptions(log);
   log.info(
-    { endpoints: endpoints(), leaf_days: settings.api?.leaf_days, signs: api !== undefined },
+    { endpoints: shared.endpoints(), leaf_days: settings.api?.leaf_days, signs: api !== undefined },
     'started; reading the store',
   );
   await whenAborted(signal);
+
   log.info({}, 'stopping: finishing open requests and writes');
-  await kills.close();
+  await shared.kills.close();
   backups?.close();
-  await follower?.close();
-  await deployments.close();
-  keyless.close();
-  await recreator?.close();
+  await stacks.close();
   await alerts.close();
   await api?.close();
   await controller.close();
-  await copier?.close();
+  await eventCopier?.close();
   await eventLog?.close();
-  await users.close();
-  chainWitness.close();
-  await audit.close();
+  await shared.users.close();
+  shared.chainWitness.close();
+  await shared.audit.close();
   await health.close();
-  leaseThread.close();
-  await store.close();
-  authorities?.close();
+  shared.leaseThread.close();
+  await shared.store.close();
+  shared.authorities?.close();
+}
+
+type SharedParts = Awaited<ReturnType<typeof openSharedParts>>;
+type Ports = ReturnType<typeof createPorts>;
+type LeaderPorts = ReturnType<typeof createLeaderPorts>;
+
+/** Opens what the API and the controller both use: the CA, the store, the audit log, and the files of `state_dir`. */
+async function openSharedParts(settings: ControllerSettings, log: Log) {
+  const authorities = await openConfiguredCa(settings, log);
+  const directory = settings.state_dir ?? settings.api?.ca_dir;
+  const connection = openOwnStore(settings.cluster, { authorities, directory, log });
+
+  // The audit key is read early, so that a wrong path stops the program before any part starts.
+  const files = new StateFiles(diskFiles, log, () => systemClock.now());
+  const chainOptions = {
+    store: connection.store,
+    clusterId: settings.cluster.cluster_id,
+    clock: systemClock,
+    name: `controller ${hostname()}`,
+    key: await auditKey(stateFile(settings, 'audit', 'key'), files),
+  };
+  const audit = openAuditChain(chainOptions);
+  const chainWitness = startChainWitness(audit, chainOptions);
+
+  const eventLog = openEventLog(settings, log);
+  const kills = await loadKills(settings, log);
+  return { ...connection, audit, authorities, chainWitness, eventLog, kills, log };
+}
+
+/** Returns the interfaces to the outside for the controller and for the background work of the leader. */
+function createPorts(settings: ControllerSettings, shared: SharedParts, api: Api | undefined) {
+  const { audit, kills, leaseThread, log, store, users } = shared;
+  return {
+    store,
+    clock: systemClock,
+    random: systemRandom,
+    log,
+    files: diskFiles,
+    network: networkOf(settings, shared),
+    audit,
+    users,
+    kills,
+    leaseThread,
+    runWithin: leaseThread.runWithin,
+    vault: api?.vault,
+  };
+}
+
+/** Adds to the ports what background work asks the controller: whether it leads, and the cluster's problems. */
+function createLeaderPorts({ cluster }: ControllerSettings, ports: Ports, controller: Controller) {
+  return {
+    ...ports,
+    clusterId: cluster.cluster_id,
+    lead: () => controller.lead(),
+    findProblems: (facts: ProblemFacts) => controller.findProblems(facts),
+  };
+}
+
+/** Starts the controller itself, which joins the election and reconciles the cluster while it leads. */
+function startController(
+  settings: ControllerSettings,
+  ports: ControllerPorts,
+  api: Api | undefined,
+  observer: ControllerObserver,
+): Promise<Controller> {
+  const config = withoutUndefined<ControllerConfig>({
+    clusterId: settings.cluster.cluster_id,
+    name: `${hostname()}:${process.pid}`,
+    leaseS: settings.election.lease_s,
+    observer,
+    onTrust: (refusal) => api?.noteTrust(refusal),
+    onFrozen: (records) => api?.noteFrozen(records),
+    identityFile: stateFile(settings, 'controller', 'json'),
+  });
+  const watchdog = createWatchdog(systemClock, ports.log);
+  return createController(
+    { ...ports, repositories: api?.repositories, registries: new RegistryClient(), watchdog },
+    config,
+  );
+}
+
+/**
+ * Starts the leader's work on stacks: it carries out deployments. With an API, it also follows git repositories, and
+ * recreates lost files and images.
+ */
+function startStackWork(ports: LeaderPorts, api: Api | undefined, controller: Controller): { close(): Promise<void> } {
+  const keyless = keylessContexts(ports);
+  const { contextOf } = api ?? keyless;
+  const deployments = new Deployments({ ...ports, mirror: controller.mirror, contextOf });
+  const follower = api && new Follower({ ...ports, contextOf: api.contextOf });
+  const recreator = api && new Recreator({ ...ports, contextOf: api.contextOf, tables: () => knownTables(controller) });
+
+  return {
+    close: async () => {
+      await follower?.close();
+      await deployments.close();
+      keyless.close();
+      await recreator?.close();
+    },
+  };
+}
+
+/** Returns the cluster's records, or undefined unless the controller has read all of them from a trusted store. */
+function knownTables(controller: Controller | undefined): Controller['tables'] | undefined {
+  return controller?.knowsCluster() ? controller.tables : undefined;
 }
 
 async function loadKills(settings: ControllerSettings, log: Log): Promise<Kills> {
@@ -183,6 +237,7 @@ function openEventLog(settings: ControllerSettings, log: Log): EventLog | undefi
     : new EventLog({ path, clusterId: settings.cluster.cluster_id, clock: systemClock, log });
 }
 
+/** Returns the path of one of this cluster's files in `state_dir`, or undefined without that setting. */
 function stateFile(
   { cluster, state_dir: dir }: ControllerSettings,
   name: string,
@@ -191,10 +246,8 @@ function stateFile(
   return dir === undefined ? undefined : join(dir, `${name}-${cluster.cluster_id}.${extension}`);
 }
 
-function networkOf(
-  { api, cluster }: ControllerSettings,
-  { store, endpoints }: Pick<ApiParts, 'store' | 'endpoints'>,
-): NodeNetwork {
+/** Returns what the controller needs to verify the addresses of nodes. */
+function networkOf({ api, cluster }: ControllerSettings, { store, endpoints }: SharedParts): NodeNetwork {
   return {
     storeEndpoints: () => [...endpoints(), ...(api?.store_endpoints ?? [])],
     ownAddresses: addressesOf,
@@ -207,18 +260,17 @@ function networkOf(
   };
 }
 
-function backUpDaily(
+/** Starts the daily backups of the cluster itself. Returns undefined if this controller cannot make them. */
+function startClusterBackups(
   settings: ControllerSettings,
-  {
-    api,
-    authorities,
-    controller,
-    log,
-    store,
-  }: Pick<ApiParts, 'store'> & { api: Api; authorities: CaDirectory; controller: Controller; log: Log },
+  { authorities, log, store }: SharedParts,
+  api: Api | undefined,
+  controller: Controller,
 ): { close(): void } | undefined {
+  if (!api || !authorities) return undefined;
   const steps = backupStepsOf(settings, { store, log, vault: api.vault });
   if (!steps) return undefined;
+
   return startBackups({
     ...steps,
     clock: systemClock,
@@ -232,6 +284,7 @@ function backUpDaily(
   });
 }
 
+/** Opens the directory of the CA. Warns, and returns undefined, if none is configured. */
 async function openConfiguredCa({ api, cluster }: ControllerSettings, log: Log): Promise<CaDirectory | undefined> {
   if (!api) {
     log.warn(
@@ -244,58 +297,63 @@ async function openConfiguredCa({ api, cluster }: ControllerSettings, log: Log):
   return CaDirectory.open({ caDir: api.ca_dir, clusterId: cluster.cluster_id, clock: systemClock, log, passphrase });
 }
 
-interface ApiParts
-  extends Pick<
-    ApiOptions,
-    | 'store'
-    | 'audit'
-    | 'authorities'
-    | 'endpoints'
-    | 'eventLog'
-    | 'inspector'
-    | 'neededImages'
-    | 'imageSources'
-    | 'kills'
-    | 'leaseThread'
-    | 'runWithin'
-  > {
-  log: Log;
-}
-
+/**
+ * Starts the API for machines and users. Returns undefined without a CA, or if the CA's certificate is invalid: running
+ * apps need a controller more than they need new certificates.
+ */
 async function startApi(
   { api, cluster }: ControllerSettings,
-  { log, endpoints, ...parts }: ApiParts,
+  shared: SharedParts,
+  getController: () => Controller | undefined,
   onOutcome: (outcome: ApiOutcome) => void,
 ): Promise<Api | undefined> {
-  if (!api) return undefined;
-  // Never sends agents to http if the store has TLS, whatever `store_endpoints` says.
-  const reached = (): readonly string[] => {
-    const isSecure = endpoints().every((endpoint) => endpoint.startsWith('https:'));
-    return (
-      api.store_endpoints?.map((endpoint) => (isSecure ? endpoint.replace(/^http:/, 'https:') : endpoint)) ??
-      endpoints()
-    );
-  };
-  const served = createApi({
-    ...parts,
+  const { audit, authorities, endpoints, eventLog, inspector, kills, leaseThread, log, store } = shared;
+  if (!api || !authorities) return undefined;
+
+  const options: ApiOptions = {
+    store,
+    audit,
+    authorities,
+    eventLog,
+    inspector,
+    kills,
+    leaseThread,
+    runWithin: leaseThread.runWithin,
     clock: systemClock,
     random: systemRandom,
     log: log.child({ part: 'api' }),
     clusterId: cluster.cluster_id,
     listen: api.listen,
     names: api.names,
-    endpoints: reached,
+    endpoints: () => endpointsForAgents(endpoints(), api.store_endpoints),
     members: endpoints,
     leafLifetimeMs: api.leaf_days * dayMs,
+    neededImages: (images) => getController()?.neededImages(images),
+    imageSources: (image, receiver) => {
+      const tables = knownTables(getController());
+      return tables && imageSourcesFor(tables, image, receiver);
+    },
     onOutcome,
-  });
-  return served.catch((error: unknown) => {
+  };
+
+  try {
+    return await createApi(options);
+  } catch (error) {
     if (asPhotonError(error).code !== 'certificate_invalid') throw error;
-    // Running apps need a controller more than they need new certificates.
     log.error(
       { err: error },
       'could not start the API: this controller admits no machines and signs no certificates. Rotate the CA, then restart this controller',
     );
     return undefined;
-  });
+  }
+}
+
+/**
+ * Returns the endpoints at which agents reach the store: the configured ones, or else those that this controller uses.
+ * If the store has TLS, they use https, whatever the configuration says.
+ */
+function endpointsForAgents(own: readonly string[], configured: readonly string[] | undefined): readonly string[] {
+  if (!configured) return own;
+  const hasTls = own.every((endpoint) => endpoint.startsWith('https:'));
+  return hasTls ? configured.map((endpoint) => endpoint.replace(/^http:/, 'https:')) : configured;
 }

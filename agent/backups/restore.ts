@@ -358,65 +358,142 @@ async function chosen(
  */
 type Filled = { volume: OrderVolume; path: string; beside?: OrderVolume | undefined };
 
+/** A volume of a restore, with the name of its scratch directory. */
+type ScratchPlace = Filled & { name: string };
+
+/** What the steps of `fill` share. */
+interface Filling {
+  context: BackupContext;
+  run: OrderRun;
+  session: Session;
+  snapshot: Snapshot;
+  places: readonly ScratchPlace[];
+  /** The real paths of the scratch directories. */
+  directories: string[];
+}
+
 /**
- * Fills scratch directories from a snapshot. `result.problem`: the databases that failed to load, if others did.
- * `shown`: the volumes. `missing` and `untrusted`: as in `LoadFailures`.
+ * Restores a snapshot into scratch directories, and loads its dump if it has one. In the returned object, `shown` opens
+ * the directories of `volumes`, `result.problem` names the databases that failed to load and the skipped files, and
+ * `missing` and `untrusted` are those of `LoadFailures`.
  */
 async function fill(
-  { clock, scratch }: BackupContext,
+  context: BackupContext,
   run: OrderRun,
   session: Session,
   snapshot: Snapshot,
   { volumes, ...rights }: { volumes: Filled[] } & LoadRights,
 ) {
-  const { app, restic } = session;
+  const { scratch } = context;
   const lost = run.order.skips_damaged ? await lostIn(session, snapshot, run) : [];
+  const places = await createPlaces(context, run, session, snapshot, volumes);
+  // restic cannot measure a snapshot that lacks a directory.
+  const bytes = lost.length > 0 ? 0 : await session.restic.sizeOf(snapshot.id);
+  const directories = await Promise.all(places.map(({ name }) => scratch.with(name, async ({ real }) => real)));
+  await requireSpace(directories, bytes, `the backup ${snapshot.id}`);
+
+  const filling = { context, run, session, snapshot, places, directories };
+  const shown = places.map(({ name, path }) => ({
+    path,
+    open: <T>(use: (copy: OpenCopy) => Promise<T>) => scratch.with(name, use),
+  }));
+  const copied = await restoreFiles(filling, shown, lost);
+
   // A part of a dump would load as a wrong database.
   const hasDump = snapshot.paths.includes(dumpPath) && !lost.some(isInDump);
+  const needsLoad = hasDump && snapshot.tags.includes(tags.load);
+  const loadFailure = needsLoad ? await loadDump(filling, rights, bytes) : undefined;
+
+  // The first volume gets the list of skipped files, and a dump that is not loaded.
+  const first = places[0]?.name ?? '';
+  const skipped = lost.length > 0 ? await scratch.with(first, (to) => listLost(lost, to)) : undefined;
+  if (hasDump && !needsLoad) await withDumpFile(filling, (file) => scratch.with(first, (to) => keep(file, to)));
+  if (run.order.task === 'restore') await runProgram('sync', ['-f', ...directories]);
+
+  const result: { snapshot: ReturnType<typeof toSaved>; total_bytes: number; problem?: string } = {
+    snapshot: toSaved(snapshot),
+    total_bytes: bytes,
+  };
+  const problem = joinWarnings(loadFailure?.problem, skipped);
+  if (problem !== undefined) result.problem = problem;
+  return { copied, result, shown: shown.slice(0, volumes.length), ...failuresIn(loadFailure?.output ?? '') };
+}
+
+/** Creates a scratch directory for each volume, and then for the dump and the SQLite copies that the snapshot has. */
+async function createPlaces(
+  { scratch }: BackupContext,
+  run: OrderRun,
+  { app }: Session,
+  snapshot: Snapshot,
+  volumes: readonly Filled[],
+): Promise<ScratchPlace[]> {
   const added = addedPaths
     .filter((path) => snapshot.paths.includes(path))
     .map((path): Filled => ({ volume: { source: `.${basename(path)}`, service: app.service }, path }));
-  const places: (Filled & { name: string })[] = [];
+
+  const places: ScratchPlace[] = [];
   for (const volume of [...volumes, ...added]) {
     if (!/^\/(dump|sqlite|volumes\/[\w%][\w%.-]*)$/.test(volume.path))
       throw new PhotonError('conflict', `no agent has written ${snapshot.id}`);
     const beside = added.includes(volume) ? volumes[0]?.volume : volume.beside;
     places.push({ ...volume, name: await scratch.create(run.order.order_id, volume.volume, beside) });
   }
-  // restic cannot measure a snapshot that lacks a directory.
-  const bytes = lost.length > 0 ? 0 : await restic.sizeOf(snapshot.id);
-  const directories = await Promise.all(places.map(({ name }) => scratch.with(name, async ({ real }) => real)));
-  await requireSpace(directories, bytes, `the backup ${snapshot.id}`);
-  const shown = places.map(({ name, path }) => ({
-    path,
-    open: <T>(use: (copy: OpenCopy) => Promise<T>) => scratch.with(name, use),
-  }));
+  return places;
+}
+
+/** Restores the files of the snapshot, except the `lost` ones, and puts its SQLite copies in place. */
+function restoreFiles(
+  { context, directories, places, run, session, snapshot }: Filling,
+  shown: Parameters<typeof restoreSqlite>[0],
+  lost: Awaited<ReturnType<typeof lostIn>>,
+) {
   const paths = places.map(({ path }) => path);
-  const others = snapshot.paths.filter((path) => !paths.includes(path));
-  const excluded = lost.length > 0 ? [...others, ...lost.map(({ pattern }) => pattern)] : undefined;
-  // The room may be on another of these disks, and other orders may use it too.
-  const copied = await whileSpaceLasts(
-    { clock, directories, what: `the restore of the backup ${snapshot.id}` },
-    async (signal) => {
-      await session.showing(shown, 'directories', (options) =>
-        restic.restore(snapshot.id, paths, '/', { ...options, excluded, signal }),
-      );
-      return restoreSqlite(shown, AbortSignal.any([run.signal, signal]));
-    },
-  );
-  const spool = places.find(({ path }) => path === dumpPath)?.name ?? '';
-  const withFile = async <T>(use: (file: string) => Promise<T>): Promise<T> => {
-    const used = await scratch.with(spool, ({ held }) =>
-      withRegularFile(`${held}/${dumpMount.file}`, async (file) => [await use(file.held)] as const),
+  const otherPaths = snapshot.paths.filter((path) => !paths.includes(path));
+  const excluded = lost.length > 0 ? [...otherPaths, ...lost.map(({ pattern }) => pattern)] : undefined;
+
+  // The free space that was checked may be on another of these disks, and other orders may use it too.
+  const what = `the restore of the backup ${snapshot.id}`;
+  return whileSpaceLasts({ clock: context.clock, directories, what }, async (signal) => {
+    await session.showing(shown, 'directories', (options) =>
+      session.restic.restore(snapshot.id, paths, '/', { ...options, excluded, signal }),
     );
-    if (!used) throw new PhotonError('process_failed', `the backup ${snapshot.id} has no dump`);
-    return used[0];
-  };
+    return restoreSqlite(shown, AbortSignal.any([run.signal, signal]));
+  });
+}
+
+/** Returns the name of the scratch directory with the dump. */
+function dumpPlaceOf({ places }: Filling): string {
+  return places.find(({ path }) => path === dumpPath)?.name ?? '';
+}
+
+/** Calls `use` with the path of the restored dump. Throws `process_failed` if that is no regular file. */
+async function withDumpFile<T>(filling: Filling, use: (file: string) => Promise<T>): Promise<T> {
+  const used = await filling.context.scratch.with(dumpPlaceOf(filling), ({ held }) =>
+    withRegularFile(`${held}/${dumpMount.file}`, async (file) => ({ result: await use(file.held) })),
+  );
+  if (!used) throw new PhotonError('process_failed', `the backup ${filling.snapshot.id} has no dump`);
+  return used.result;
+}
+
+/**
+ * Loads the dump into the scratch directories, in a container of the app. If it loads only in part or times out,
+ * returns that problem with the container's output. Throws for any other failure.
+ */
+async function loadDump(
+  filling: Filling,
+  rights: LoadRights,
+  bytes: number,
+): Promise<{ problem: string; output: string } | undefined> {
+  const { context, directories, places, run, session, snapshot } = filling;
+  const { clock } = context;
+  const { app } = session;
   const what = 'the load of the dump';
   let printed = '';
-  const output = async (bytes: Buffer): Promise<void> =>
-    void (printed = (printed + String(bytes)).slice(0, maxLoadOutput));
-  const load = async (full: AbortSignal): Promise<string | undefined> => {
+  const output = async (chunk: Buffer): Promise<void> => {
+    printed = (printed + String(chunk)).slice(0, maxLoadOutput);
+  };
+
+  const problem = await whileSpaceLasts({ clock, directories, what }, async (diskFull) => {
     const kind = databaseKinds.find((kind) => snapshot.tags.includes(tags.database(kind)));
     const isOwnDump = snapshot.tags.includes(tags.ownDump);
     const work = loadOf(app, kind, isOwnDump, rights);
@@ -424,39 +501,28 @@ async function fill(
       throw new PhotonError('unsupported', `${app.service} has no command that loads its dump`, {
         next: 'Set backup.load',
       });
-    const { described, spec: ofApp } = await session.container();
-    const spec = specForLoad(
-      ofApp,
-      work,
-      described,
-      new Map(places.map(({ name, volume }) => [volume.from ?? volume.source, name])),
-    );
-    const late = new AbortController();
-    const signal = AbortSignal.any([run.signal, full, late.signal]);
+
+    const { described, spec: appSpec } = await session.container();
+    const scratchNames = new Map(places.map(({ name, volume }) => [volume.from ?? volume.source, name]));
+    const spec = specForLoad(appSpec, work, described, scratchNames);
+    const timeout = new AbortController();
+    const signal = AbortSignal.any([run.signal, diskFull, timeout.signal]);
     if ('command' in work)
-      return withFile((file) => session.runOnce(what, spec, { signal, input: createReadStream(file) }));
+      return withDumpFile(filling, (file) => session.runOnce(what, spec, { signal, input: createReadStream(file) }));
 
     const limitMs = loadLimitMs(rights, bytes);
-    const timer = limitMs === undefined ? undefined : clock.after(limitMs, () => late.abort());
+    const timer = limitMs === undefined ? undefined : clock.after(limitMs, () => timeout.abort());
     try {
       const streams = isOwnDump ? {} : { output, tolerated: partialCode };
-      return await session.runOnce(what, withDump(spec, spool, true), { signal, ...streams });
+      return await session.runOnce(what, withDump(spec, dumpPlaceOf(filling), true), { signal, ...streams });
     } catch (thrown) {
-      if (late.signal.aborted) return `${what} timed out`;
+      if (timeout.signal.aborted) return `${what} timed out`;
       throw loadErrorOf(asPhotonError(thrown), printed, rights);
     } finally {
       timer?.cancel();
     }
-  };
-  const needsLoad = hasDump && snapshot.tags.includes(tags.load);
-  const unloaded = needsLoad ? await whileSpaceLasts({ clock, directories, what }, load) : undefined;
-  const skipped = lost.length > 0 ? await scratch.with(places[0]?.name ?? '', (to) => listLost(lost, to)) : undefined;
-  const problem = joinWarnings(unloaded, skipped);
-  if (hasDump && !needsLoad) await withFile((file) => scratch.with(places[0]?.name ?? '', (to) => keep(file, to)));
-  if (run.order.task === 'restore') await runProgram('sync', ['-f', ...directories]);
-  const result = { snapshot: toSaved(snapshot), total_bytes: bytes, ...(problem !== undefined && { problem }) };
-  const failures = failuresIn(unloaded === undefined ? '' : printed);
-  return { copied, result, shown: shown.slice(0, volumes.length), ...failures };
+  });
+  return problem === undefined ? undefined : { problem, output: printed };
 }
 
 /** Returns the error to report for a failed load. `printed`: its output. */

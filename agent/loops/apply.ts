@@ -91,7 +91,13 @@ const processStopS = 10;
 type SomeHandlers = Partial<Handlers<NodeAction>>;
 
 export function createHandlers(context: ApplyContext): Handlers<NodeAction> {
-  return { ...unitHandlers(context), ...networkHandlers(context), ...ingressHandlers(context) };
+  return {
+    ...networkAndImageHandlers(context),
+    ...secretHandlers(context),
+    ...unitHandlers(context),
+    ...networkHandlers(context),
+    ...ingressHandlers(context),
+  };
 }
 
 /** Returns the digest of the image. */
@@ -143,55 +149,83 @@ export async function pullForOrder(
   await ensureImage(context, provided(storeOf(engines, 'images'), 'images'), asked, signal, mayUse, onProgress);
 }
 
-function unitHandlers(context: ApplyContext) {
-  const { interfaces, images, created, restarts, hooks, cleaner, secretCache, secretFiles } = context;
-  const engine = (driver: DriverName): Engine => {
-    const found = interfaces.engines[driver];
-    if (found) return found;
-    throw new PhotonError('engine_failed', `the driver ${driver} is not enabled on this node`, {
-      next: `Set ${driver}.enabled = true in the agent's configuration, and restart the agent`,
-    });
-  };
-  /** Units whose output is kept. */
-  const kept = new Set<string>();
+/** Returns the engine of a driver. Throws `engine_failed` if the driver is off. */
+function engineOf({ interfaces }: ApplyContext, driver: DriverName): Engine {
+  const engine = interfaces.engines[driver];
+  if (engine) return engine;
+  throw new PhotonError('engine_failed', `the driver ${driver} is not enabled on this node`, {
+    next: `Set ${driver}.enabled = true in the agent's configuration, and restart the agent`,
+  });
+}
+
+/** Returns the handlers of the actions that create and remove networks and images. */
+function networkAndImageHandlers(context: ApplyContext) {
+  const { cleaner, images, interfaces } = context;
   return {
     ensure_network: async ({ hasIpv6, service }) => {
-      await provided(storeOf(interfaces.engines, 'networks'), 'networks').ensure(
-        service,
-        hasIpv6,
-        await context.ranges.forNewBridge(),
-      );
+      const networks = provided(storeOf(interfaces.engines, 'networks'), 'networks');
+      await networks.ensure(service, hasIpv6, await context.ranges.forNewBridge());
     },
+
     remove_network: ({ network }) => provided(storeOf(interfaces.engines, 'networks'), 'networks').remove(network),
+
     ensure_image: async ({ driver, image, instance, service, stack }, signal) => {
-      const store = provided(engine(driver).images, 'images');
-      const asked = { image, service, instance_id: instance };
+      const store = provided(engineOf(context, driver).images, 'images');
+      const request = { image, service, instance_id: instance };
       const digest = await context.downloads.follow(`${service}/${instance}`, (onProgress) =>
-        ensureImage(context, store, asked, signal, (id) => cleaner.isOpenTo(stack, id), onProgress),
+        ensureImage(context, store, request, signal, (id) => cleaner.isOpenTo(stack, id), onProgress),
       );
       images.set(imageKey(image, stack), digest);
     },
+
+    remove_image: async ({ image, names }) => {
+      cleaner.take();
+      forgetImages(context, [image, ...names]);
+      await provided(storeOf(interfaces.engines, 'images'), 'images').remove(names);
+    },
+  } satisfies SomeHandlers;
+}
+
+/** Returns the handlers of the actions that bring secrets to apps. */
+function secretHandlers(context: ApplyContext) {
+  const { interfaces, secretCache, secretFiles } = context;
+  return {
     fetch_secrets: async ({ instance, secrets, service }) => {
-      const given = await signerOf(interfaces).secrets(service, instance);
+      const received = await signerOf(interfaces).secrets(service, instance);
       const values = secrets.map((id) => {
-        const found = given.find(({ name, version }) => name === id.name && version === id.version);
+        const found = received.find(({ name, version }) => name === id.name && version === id.version);
         if (!found)
           throw new PhotonError('conflict', `the assignment of ${instance} has changed since the agent read it`);
         return { id, value: found.value };
       });
       for (const { id, value } of values) secretCache.add(id, value);
     },
+
     write_secrets: (action) => secretFiles.write(action),
-    // After a crash between the two, the app gets its signal again.
+
+    // The signal is recorded after it is sent: if the agent crashes in between, the app gets it again.
     signal_unit: async ({ driver, instance, service, signals, unit }) => {
-      for (const signal of signals) await engine(driver).signal(unit, signal);
+      for (const signal of signals) await engineOf(context, driver).signal(unit, signal);
       await secretFiles.signalled(`${service}/${instance}`);
     },
+
     remove_secrets: ({ name }) => secretFiles.remove(name),
+  } satisfies SomeHandlers;
+}
+
+/** Returns the handlers of the actions that create, start, stop and remove containers and processes. */
+function unitHandlers(context: ApplyContext) {
+  const { created, hooks, interfaces, restarts } = context;
+  const checkCopies = (copies: Parameters<typeof requireCopies>[2]): Promise<void> =>
+    requireCopies(interfaces.findCopy, context.config.node.node_id, copies);
+  /** The units whose logs are saved, so that a repeated removal does not save them twice. */
+  const withSavedLogs = new Set<string>();
+
+  return {
     create_unit: async ({ copies, driver, spec, service, instance }) => {
-      await requireCopies(interfaces.findCopy, context.config.node.node_id, copies);
+      await checkCopies(copies);
       try {
-        created.set(`${service}/${instance}`, await engine(driver).create(spec));
+        created.set(`${service}/${instance}`, await engineOf(context, driver).create(spec));
       } catch (thrown) {
         // The image was removed by another program: the next attempt pulls it again.
         if (thrown instanceof PhotonError && thrown.code === 'image_missing' && spec.image !== undefined)
@@ -199,34 +233,33 @@ function unitHandlers(context: ApplyContext) {
         throw thrown;
       }
     },
+
     try_unit: async (action, signal) => {
-      await requireCopies(interfaces.findCopy, context.config.node.node_id, action.copies);
-      await context.databases.runTrial(engine(action.driver), action, signal);
+      await checkCopies(action.copies);
+      await context.databases.runTrial(engineOf(context, action.driver), action, signal);
     },
+
     start_unit: async ({ copies, driver, unit, service, instance, restart }) => {
       const name = `${service}/${instance}`;
       const id = unit ?? created.get(name);
       if (id === undefined)
         throw new PhotonError('internal', `could not start ${name}: no container or process was created for it`);
-      await requireCopies(interfaces.findCopy, context.config.node.node_id, copies);
-      await engine(driver).start(id, Object.keys(copies ?? {}));
+      await checkCopies(copies);
+      await engineOf(context, driver).start(id, Object.keys(copies ?? {}));
       if (restart) restarts.set(name, (restarts.get(name) ?? 0) + 1);
     },
+
     pre_stop: ({ service, instance, unit, target }) =>
       Promise.resolve(hooks.begin(`${service}/${instance}`, unit, target)),
-    stop_unit: ({ driver, unit, signal, timeoutS }) => engine(driver).stop(unit, signal, timeoutS),
+
+    stop_unit: ({ driver, unit, signal, timeoutS }) => engineOf(context, driver).stop(unit, signal, timeoutS),
+
     remove_unit: async ({ driver, unit, service, instance, stack }) => {
-      // Only once, even if the removal is repeated.
-      if (!kept.has(unit)) await interfaces.keepLogs?.({ service, instanceId: instance, stack });
-      kept.add(unit);
-      await engine(driver).remove(unit);
-      kept.delete(unit);
+      if (!withSavedLogs.has(unit)) await interfaces.keepLogs?.({ service, instanceId: instance, stack });
+      withSavedLogs.add(unit);
+      await engineOf(context, driver).remove(unit);
+      withSavedLogs.delete(unit);
       created.delete(`${service}/${instance}`);
-    },
-    remove_image: async ({ image, names }) => {
-      cleaner.take();
-      forgetImages(context, [image, ...names]);
-      await provided(storeOf(interfaces.engines, 'images'), 'images').remove(names);
     },
   } satisfies SomeHandlers;
 }

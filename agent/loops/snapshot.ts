@@ -5,7 +5,7 @@ import type { Assignment } from '#model/core/generated.ts';
 import { failureOf } from '#model/explain/of-error.ts';
 import type { ObservedProcess } from '#platform/ports.ts';
 import { afterFailure, type Backoff, processBackoff } from '#plan/core/backoff.ts';
-import { sameJson } from '#model/core/json.ts';
+import { sameJson, withoutUndefined } from '#model/core/json.ts';
 import { appliedRevision } from '#plan/ingress/node/caddy.ts';
 import { newPortsOf } from '#plan/network/ports/port-table.ts';
 import { portOf } from '#plan/network/addresses/service-addresses.ts';
@@ -72,7 +72,7 @@ export class SnapshotMaker {
   #taken: readonly number[] = [];
   /** Results of the last `#portsInUse`, by key and address. */
   #freePorts: ReadonlyMap<string, boolean> = new Map();
-  /** Of this machine. Each full pass forgets them. */
+  /** The cached addresses of this machine. Each full pass reads them again. */
   #addresses: readonly string[] | undefined;
   #isShuttingDown = false;
   #caddyPendingSinceMs: number | undefined;
@@ -98,82 +98,108 @@ export class SnapshotMaker {
     await this.#observer.served(new Set(services.map((service) => adminSocket(config, paths, service))));
   }
 
+  /** Observes the machine, and returns the snapshot from which the agent plans. Updates the memory of each instance. */
   async make(request: SnapshotRequest): Promise<NodeSnapshot> {
-    const { reading, storeOutage, executor, probes, full, dependencies, isShuttingDown } = request;
-    this.#isShuttingDown = isShuttingDown;
+    const { full, probes, reading } = request;
+    const { config, databases, interfaces } = this.#context;
+    this.#isShuttingDown = request.isShuttingDown;
     if (full) this.#addresses = undefined;
-    const { interfaces, config, secretCache, secretFiles, users } = this.#context;
+
+    // Read before the machine: an action that ends meanwhile must still count as busy, as its effect may be missing.
+    const busy = new Set(request.executor.busy());
+    const needsCaddy = reading.desired.table !== undefined || config.caddy.mode === 'external';
+    const machine = await this.#observer.observe({ caddy: needsCaddy });
+    const base = await this.#baseSnapshot(request, machine, busy);
+
+    const instances = (await request.instancesOf(base)).map((instance) => this.#drains.withCount(instance));
+    const work = await databases.observe(this.#listening.observe(instances, probes));
+    this.#memory = remember(base, work, probes, () => interfaces.random.next());
+
+    const keepalived = await this.#keepalived(base, machine, full);
+    const portsInUse = await this.#portsInUse(base);
+    return { ...base, ...keepalived, memory: this.#memory, portsInUse };
+  }
+
+  /** Returns the snapshot with the memory of the previous pass, and without keepalived and the ports in use. */
+  async #baseSnapshot(
+    request: SnapshotRequest,
+    machine: Awaited<ReturnType<Observer['observe']>>,
+    busy: Set<string>,
+  ): Promise<NodeSnapshot> {
+    const { dependencies, executor, full, isShuttingDown, reading, storeOutage } = request;
+    const { desired } = reading;
+    const { bundle, config, interfaces, secretCache, secretFiles, users } = this.#context;
     const { clock } = interfaces;
-    const busy = new Set(executor.busy());
-    const machine = await this.#observer.observe({
-      caddy: reading.desired.table !== undefined || config.caddy.mode === 'external',
-    });
-    const trust = { record: this.#revocations.authorities(), bundle: await this.#context.bundle.fingerprints(full) };
+
+    const trust = { record: this.#revocations.authorities(), bundle: await bundle.fingerprints(full) };
     const check = this.#certificateCheck(trust.record, reading);
     const waits = waitsOf(executor);
-    const processUsers = await users.choose(reading.desired.assignments);
-    const observed = await this.#firewall(machine, reading, busy, processUsers);
+    const processUsers = await users.choose(desired.assignments);
+
+    const rules = await this.#firewall(machine, reading, busy, processUsers);
     const ranges = await this.#context.ranges.observe(reading, full);
-    const firewall = observed && (await this.#withLocalCalls({ ...observed, ranges }, reading));
+    const firewall = rules && (await this.#withLocalCalls({ ...rules, ranges }, reading));
     const names = firewall && namesOf({ firewall, waits });
     this.#nameSidecars(machine, firewall, names);
-    const rootsPem = reading.desired.table?.dashboard && (await this.#context.bundle.read());
-    const mesh = await this.#mesh(machine, reading.desired.assignments, full, trust.bundle, check);
+
+    const rootsPem = desired.table?.dashboard && (await bundle.read());
+    const mesh = await this.#mesh(machine, desired.assignments, full, trust.bundle, check);
     this.#taken = [...mesh.served.values()].flatMap(({ taken }) => taken).map(portOf);
-    const base: NodeSnapshot = {
+
+    return withoutUndefined<NodeSnapshot>({
       nowMs: clock.now(),
       monotonicMs: clock.monotonic(),
       clusterId: config.cluster.cluster_id,
       nodeId: config.node.node_id,
-      environment: reading.desired.environment,
-      appAddr: reading.desired.appAddr,
+      environment: desired.environment,
+      appAddr: desired.appAddr,
       trustLevel: reading.trustLevel,
       distrustReason: reading.reason,
       storeOutage,
-      isFromLastBoot: reading.desired.isFromLastBoot ?? false,
+      isFromLastBoot: desired.isFromLastBoot ?? false,
       isShuttingDown,
       dependencies,
+
+      // The desired state.
       policy: interfaces.policy.rules(),
-      ownPorts: ownPortsOf(config, interfaces, reading.desired.table, () => (this.#addresses ??= machineAddresses())),
-      assignments: reading.desired.assignments,
-      broken: new Set(reading.desired.broken),
-      leaving: reading.desired.leaving,
+      ownPorts: ownPortsOf(config, interfaces, desired.table, () => (this.#addresses ??= machineAddresses())),
+      assignments: desired.assignments,
+      broken: new Set(desired.broken),
+      leaving: desired.leaving,
       ...request.ofOrders,
-      grants: reading.desired.grants ?? [],
-      untouched: new Set(reading.desired.untouched),
+      grants: desired.grants ?? [],
+      untouched: new Set(desired.untouched),
+
+      // The actual state of the machine.
       engines: machine.engines,
       alive: machine.alive,
       unusableDisks: this.#context.disks.unusable(),
       secondWriters: machine.secondWriters,
       networks: machine.networks,
-      ...(processUsers && { processUsers }),
-      ...(firewall && { firewall }),
-      ...(names && { names }),
+      processUsers,
+      firewall,
+      names,
       images: new Set(this.#context.images.keys()),
       ...this.#context.cleaner.view(reading.trustLevel === 'trusted'),
+
+      // What the agent remembers, and its work that is under way.
       memory: this.#memory,
-      ...runsOf(reading.desired),
+      ...runsOf(desired),
       outputs: this.#context.outputs.kept(),
       postStarts: this.#context.postStarts.results(),
       verifications: this.#context.verifications.states(),
       downloads: this.#context.downloads.progress(),
       hooks: this.#context.hooks.calls(),
-      ...(config.controller && { identity: await this.#context.identity.view(full, check), trust }),
+
+      // Certificates, secrets and proxies.
+      identity: config.controller && (await this.#context.identity.view(full, check)),
+      trust: config.controller && trust,
       secrets: { root: interfaces.memory.root, written: await secretFiles.view(full), cached: secretCache.list() },
       mesh,
       caddy: this.#caddy(reading, machine, mesh, rootsPem),
       busy,
       waits,
-    };
-    const counted = (await request.instancesOf(base)).map((instance) => this.#drains.withCount(instance));
-    const work = await this.#context.databases.observe(this.#listening.observe(counted, probes));
-    this.#memory = remember(base, work, probes, () => interfaces.random.next());
-    return {
-      ...base,
-      ...(await this.#keepalived(base, machine, full)),
-      memory: this.#memory,
-      portsInUse: await this.#portsInUse(base),
-    };
+    });
   }
 
   /** Returns a function that adds to a certificate whether it is revoked, or its CA superseded. */

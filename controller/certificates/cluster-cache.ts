@@ -29,51 +29,73 @@ function subscriberOf(mirror: Mirror, prefixes: readonly string[]): (handler: ()
     });
 }
 
+/** The last valid version of each record that the cache follows. */
+class CachedRecords {
+  meta: ClusterMeta | undefined;
+  masterKeys: Entry<MasterKeys> | undefined;
+  readonly controllers = new Map<string, Controller>();
+  readonly nodes = new Map<string, Entry<Node>>();
+  readonly revoked = new Map<string, RevokedCertificate>();
+
+  /** Stores a record. If it is invalid, its previous version stays. */
+  put(parsed: ParsedEntry): void {
+    if (!parsed.ok) return;
+    const { key, record } = parsed.entry;
+    if (parsed.kind === 'cluster') this.meta = parsed.entry.record;
+    if (parsed.kind === 'master-keys') this.masterKeys = parsed.entry;
+    if (parsed.kind === 'node') this.nodes.set(key, parsed.entry);
+    if (parsed.kind === 'controller') this.controllers.set(key, record as Controller);
+    if (parsed.kind === 'revoked-certificate') this.revoked.set(key, record as RevokedCertificate);
+  }
+
+  /** Forgets a deleted record. Only the record of the cluster stays. */
+  delete(key: string): void {
+    if (key === this.masterKeys?.key) this.masterKeys = undefined;
+    this.controllers.delete(key);
+    this.revoked.delete(key);
+    this.nodes.delete(key);
+  }
+
+  /** Returns the addresses from which the node with this key connects; none for the key of another record. */
+  addressesAt(key: string): string[] {
+    const node = this.nodes.get(key);
+    return node ? [...sourceAddressesOf(node.record)] : [];
+  }
+}
+
+/** Follows the records that the controller's API needs for its requests, and returns functions that read them. */
 export function openClusterCache(options: ClusterCacheOptions) {
   const { store, clusterId, clock, onAuthorities } = options;
   const caKey = keyOf(clusterId, 'ca');
   const metaKey = keyOf(clusterId, 'cluster');
-  const ofKeys = [keyOf(clusterId, 'master-keys'), prefixOf(clusterId, 'controller')];
-  const revoked = new Map<string, RevokedCertificate>();
-  const controllers = new Map<string, Controller>();
-  const nodes = new Map<string, Entry<Node>>();
-  const sourcesAt = (key: string): string[] => [nodes.get(key)?.record ?? []].flat().flatMap(sourceAddressesOf);
+  const keyringPrefixes = [keyOf(clusterId, 'master-keys'), prefixOf(clusterId, 'controller')];
+  const prefixes = [metaKey, caKey, prefixOf(clusterId, 'revoked-certificate'), prefixOf(clusterId, 'node')];
+  const mirror = openMirror(store, [...prefixes, ...keyringPrefixes], options);
+  const records = new CachedRecords();
+  const { controllers, nodes, revoked } = records;
   let onAddresses: (() => void) | undefined;
-  let meta: ClusterMeta | undefined;
-  let masterKeys: Entry<MasterKeys> | undefined;
-  const prefixes = [metaKey, caKey, prefixOf(clusterId, 'revoked-certificate'), prefixOf(clusterId, 'node'), ...ofKeys];
-  const mirror = openMirror(store, prefixes, options);
-  const take = (parsed: ParsedEntry): void => {
-    if (!parsed.ok) return;
-    const { key, record } = parsed.entry;
-    if (parsed.kind === 'cluster') meta = parsed.entry.record;
-    else if (parsed.kind === 'master-keys') masterKeys = parsed.entry;
-    else if (parsed.kind === 'node') nodes.set(key, parsed.entry);
-    else if (parsed.kind === 'controller') controllers.set(key, record as Controller);
-    else if (parsed.kind === 'revoked-certificate') revoked.set(key, record as RevokedCertificate);
-  };
-  const takeAll = ({ changes, relisted }: ChangeSet): void => {
+
+  const applyChanges = ({ changes, relisted }: ChangeSet): void => {
     for (const { key, after } of changes) {
+      const addressesBefore = records.addressesAt(key).join();
       const parsed = after && parseEntry(clusterId, after);
-      const sources = sourcesAt(key).join();
-      if (parsed) take(parsed);
-      else {
-        if (key === masterKeys?.key) masterKeys = undefined;
-        controllers.delete(key);
-        revoked.delete(key);
-        nodes.delete(key);
-      }
-      if (sourcesAt(key).join() !== sources) onAddresses?.();
+      if (parsed) records.put(parsed);
+      else records.delete(key);
+      if (records.addressesAt(key).join() !== addressesBefore) onAddresses?.();
     }
-    if (!relisted && !changes.some(({ key }) => key === caKey || key === metaKey)) return;
+
+    const mayAffectCa = relisted || changes.some(({ key }) => key === caKey || key === metaKey);
+    if (!mayAffectCa) return;
     const authorities = mirror.get(caKey);
     // Without a record of the cluster, the store was emptied or belongs to another cluster: it gets no CA from here.
     if (authorities ?? mirror.get(metaKey)) onAuthorities(authorities);
   };
-  mirror.onChange((change) => retryOnce('record', () => takeAll(change)));
+  mirror.onChange((changes) => retryOnce('record', () => applyChanges(changes)));
+
   return {
-    environment: () => meta?.environment,
-    floating: { current: () => floatingAddressOf(meta), onChange: subscriberOf(mirror, [metaKey]) },
+    environment: () => records.meta?.environment,
+    floating: { current: () => floatingAddressOf(records.meta), onChange: subscriberOf(mirror, [metaKey]) },
+
     /**
      * Returns a guard that holds only in a store of this cluster; undefined if the store's cluster is another one or
      * unknown.
@@ -82,17 +104,22 @@ export function openClusterCache(options: ClusterCacheOptions) {
       const kv = mirror.get(metaKey);
       return kv && { key: metaKey, modRevision: kv.modRevision };
     },
+
     /** Returns the API addresses of the live controllers, in the order of their ids. */
     controllers: () => [...controllers].sort(([a], [b]) => (a < b ? -1 : 1)).flatMap(([, { api }]) => api),
     liveControllers: () => [...controllers.values()],
-    masterKeys: () => masterKeys,
-    /** Calls the handler after each change of these two. */
-    onKeysChange: subscriberOf(mirror, ofKeys),
+    masterKeys: () => records.masterKeys,
+
+    /** Calls the handler after each change of the master keys or the controllers. */
+    onKeysChange: subscriberOf(mirror, keyringPrefixes),
     node: (nodeId: string) => nodes.get(keyOf(clusterId, 'node', nodeId)),
+
     /** Returns the addresses from which the nodes connect, sorted. */
-    nodeAddresses: () => [...new Set([...nodes.keys()].flatMap(sourcesAt))].sort(),
+    nodeAddresses: () => [...new Set([...nodes.keys()].flatMap((key) => records.addressesAt(key)))].sort(),
+
     /** Calls the handler after each change of these addresses. */
     onAddressesChange: (handler: () => void): void => void (onAddresses = handler),
+
     /** Certificates that are refused now. */
     revoked: {
       has: (fingerprint: string) => {
@@ -100,8 +127,10 @@ export function openClusterCache(options: ClusterCacheOptions) {
         return record !== undefined && isRefused(record, clock.now());
       },
     },
+
     /** Returns the record that revokes a certificate, now or later. */
     revocation: (fingerprint: string) => mirror.get(keyOf(clusterId, 'revoked-certificate', fingerprint)),
+
     /**
      * Returns why an operator has barred this service from certificates on that node; undefined if it is not barred.
      */
@@ -109,6 +138,7 @@ export function openClusterCache(options: ClusterCacheOptions) {
       [...revoked.values()].find(
         (record) => record.reissue === false && record.subject === subject && (record.node_id ?? nodeId) === nodeId,
       )?.reason,
+
     /** Returns the record of a revoked certificate; undefined if there is none, or only an invalid one. */
     revocationOf: (fingerprint: string) => revoked.get(keyOf(clusterId, 'revoked-certificate', fingerprint)),
     close: () => mirror.close(),

@@ -73,6 +73,9 @@ export interface SecretsApiOptions extends TrialOptions {
   inspector?: StoreInspector;
 }
 
+/** A secret as a user has sent it: its value may be encrypted. */
+type SentContent = Parameters<typeof decryptContent>[1];
+
 export class SecretsApi {
   readonly #options: SecretsApiOptions;
   /** No node may push other acts out of the audit log, whose length is limited. */
@@ -266,66 +269,101 @@ export class SecretsApi {
   }
 
   /**
-   * Answers a user's request. The caller must authenticate the user, and check the form of the request.
-   * `isInController`: the answer goes to an operation that this controller runs.
+   * Answers a user's request about secrets. The caller must authenticate the user, and check the form of the request.
+   * `isInController` says that the answer goes to an operation that this controller runs.
    */
   async answer(
     principal: Principal,
     request: SecretsRequest | PublicKeyRequest | DigestsRequest,
     isInController = false,
   ): Promise<SecretsAnswer> {
-    const { refusals, vault } = this.#options;
+    const { vault } = this.#options;
     if (request.action === 'public-key') return { public_key: await publicKeyOf(vault) };
     if (request.action === 'digests') return { digests: await digestsFor(this.#options, principal, request) };
     const { action, is_encrypted: isEncrypted = false, name, scope, value = '', version } = request;
-    if (action === 'root')
-      return { value: ((await this.#externalCa())?.externalRootPem ?? '') + (await this.#internalCa()).certPem };
+    if (action === 'root') return { value: await this.#rootCertificates() };
+
     const content = { scope, name, value: Buffer.from(value, 'base64'), isEncrypted };
-    const user = principal.name;
     const isOperator = hasRole(principal, 'operator');
     const isByDeployer = !isOperator || request.by_deployer === true;
-    const refusal = whyForbidden(principal, {
-      type: 'secret',
-      id: { scope, name },
-      isChange: ['create', 'set', 'stage', 'delete', 'test'].includes(action),
-    });
-    if (refusal !== undefined) {
-      refusals.note({ actor: user, action: 'secret_refused', subject: secretTitle(content), reason: action });
-      throw new PhotonError('api_denied', refusal, { where: secretTitle(content) });
-    }
-    // A read writes an audit record.
-    if (!isOperator && action !== 'version' && action !== 'fingerprints') this.#charge(content.value.length);
+    this.#authorize(principal, request);
+    // All other actions write to the store: even a read adds a record to the audit log.
+    const writesNothing = action === 'version' || action === 'fingerprints';
+    if (!isOperator && !writesNothing) this.#charge(content.value.length);
+
     switch (action) {
-      case 'version':
-        return { version: (await vault.versionsOf([await decryptContent(vault, content)]))[0] ?? '' };
+      case 'version': {
+        const [found = ''] = await vault.versionsOf([await decryptContent(vault, content)]);
+        return { version: found };
+      }
       case 'fingerprints':
         return vault.fingerprintsOf(content);
       case 'create':
-      case 'set': {
-        await keepReserve(this.#options.inspector, principal);
-        const plain = await decryptContent(vault, content);
-        if (isLogReceiverSecret(plain)) await checkReceiver(this.#options, plain.value);
-        const unchecked = await this.#checkLogin(plain, isOperator);
-        return {
-          ...(await vault.put({ ...plain, isByDeployer }, user, action === 'create')),
-          ...(unchecked !== undefined && { unchecked }),
-        };
-      }
+      case 'set':
+        return this.#put(principal, content, { isByDeployer, isCreate: action === 'create' });
       case 'stage':
-        await keepReserve(this.#options.inspector, principal);
-        // Only `set` checks a login, and a secret without a version would get this one as its current.
-        if (loginIn(content)) throw denied('a registry login has no staged versions');
-        return { version: await vault.stage({ ...(await decryptContent(vault, content)), isByDeployer }, user) };
+        return this.#stage(principal, content, isByDeployer);
       case 'read': {
-        const found = await vault.read({ scope, name }, version, user, !(isInController && isGitLogin(content)));
+        const isOwnUse = isInController && isGitLogin(content);
+        const found = await vault.read({ scope, name }, version, principal.name, !isOwnUse);
         return { version: found.version, value: found.value.toString('base64') };
       }
       case 'delete':
-        await vault.delete(content, user);
+        await vault.delete(content, principal.name);
         return {};
       case 'test':
         return value === '' ? this.#test({ scope, name }, isOperator) : runTrial(this.#options, content);
     }
+  }
+
+  /** Returns the root certificates in PEM: that of an external CA, if there is one, and that of the internal CA. */
+  async #rootCertificates(): Promise<string> {
+    const external = await this.#externalCa();
+    const internal = await this.#internalCa();
+    return (external?.externalRootPem ?? '') + internal.certPem;
+  }
+
+  /** Throws `api_denied`, and notes that for the audit log, if the user's role does not allow the request. */
+  #authorize(principal: Principal, { action, name, scope }: SecretsRequest): void {
+    const id = { scope, name };
+    const isChange = ['create', 'set', 'stage', 'delete', 'test'].includes(action);
+    const refusal = whyForbidden(principal, { type: 'secret', id, isChange });
+    if (refusal === undefined) return;
+
+    this.#options.refusals.note({
+      actor: principal.name,
+      action: 'secret_refused',
+      subject: secretTitle(id),
+      reason: action,
+    });
+    throw new PhotonError('api_denied', refusal, { where: secretTitle(id) });
+  }
+
+  /** Stores the current value of a secret. A log receiver or a registry login is checked first. */
+  async #put(
+    principal: Principal,
+    content: SentContent,
+    { isByDeployer, isCreate }: { isByDeployer: boolean; isCreate: boolean },
+  ): Promise<SecretsAnswer> {
+    const { inspector, vault } = this.#options;
+    await keepReserve(inspector, principal);
+    const plain = await decryptContent(vault, content);
+    if (isLogReceiverSecret(plain)) await checkReceiver(this.#options, plain.value);
+    const unchecked = await this.#checkLogin(plain, hasRole(principal, 'operator'));
+
+    const stored = await vault.put({ ...plain, isByDeployer }, principal.name, isCreate);
+    return unchecked === undefined ? stored : { ...stored, unchecked };
+  }
+
+  /** Stores a version of a secret without making it the current one. */
+  async #stage(principal: Principal, content: SentContent, isByDeployer: boolean): Promise<SecretsAnswer> {
+    const { inspector, vault } = this.#options;
+    await keepReserve(inspector, principal);
+    // A first version becomes the current one even if it is staged. A login would then pass without its check.
+    if (loginIn(content)) throw denied('a registry login has no staged versions');
+
+    const plain = await decryptContent(vault, content);
+    return { version: await vault.stage({ ...plain, isByDeployer }, principal.name) };
   }
 
   /**

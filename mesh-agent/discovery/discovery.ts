@@ -543,55 +543,66 @@ function isMissing({ known, exists }: Target): boolean {
   return known && !exists;
 }
 
+/** Returns what the sidecar knows about a service that it calls. `key` is that of the service's `CallTarget`. */
 function describeTarget(records: Records, key: string): Target {
   const record = records.get(key)?.record as CallTarget | undefined;
-  const found = record?.spec;
-  const saved = [...records.all()]
-    .filter(({ kind }) => kind === 'instance')
-    .map(({ record }) => record as ServiceInstance);
-  // The file may be from the shutdown of this machine, and the ready instances may be off by now.
-  const hasReturned = (instance: ServiceInstance): boolean =>
-    records.isFromFile && instance.state === 'unhealthy' && instance.reason_code === 'rebooting';
-  const instances = saved.map(
-    (instance): ServiceInstance => (hasReturned(instance) ? { ...instance, state: 'ready' } : instance),
-  );
-  // An instance can arrive before the record of its service, which may require mTLS.
-  const isUnknown = record
-    ? record.invalid === true
-    : !records.isKnown || records.isBroken(key) || instances.length > 0;
-  const hasPort = found === undefined || calledProtocolOf(found) !== undefined;
-  const isExact = found?.every_port === true;
-  const callable = instances.filter(
-    (instance) => (hasPort || isExact) && !instance.has_no_port && (instance.desired ?? 'running') === 'running',
-  );
+  const spec = record?.spec;
+  const instances = instancesIn(records);
+
+  // An instance can arrive before the record of its service. The spec is then unknown, and may require mTLS.
+  const hasTraces = records.isBroken(key) || instances.length > 0;
+  const isSpecUnknown = record ? record.invalid === true : !records.isKnown || hasTraces;
+
+  const hasPort = spec === undefined || calledProtocolOf(spec) !== undefined;
+  const isExact = spec?.every_port === true;
+  const listening = instances.filter(({ desired = 'running', has_no_port }) => desired === 'running' && !has_no_port);
+  const callable = hasPort || isExact ? listening : [];
   const endpointsAt = (port?: number): Endpoint[] =>
-    found?.subsets ? membersOf(instances, port) : endpointsOf(callable, port);
+    spec?.subsets ? membersOf(instances, port) : endpointsOf(callable, port);
+
   const target: Omit<Target, 'extra'> = {
     known: records.isKnown,
-    exists: record !== undefined || records.isBroken(key) || instances.length > 0,
-    record: found ?? (isUnknown ? 'unknown' : undefined),
-    meshMode: found?.mesh_mode ?? 'agent',
+    exists: record !== undefined || hasTraces,
+    record: spec ?? (isSpecUnknown ? 'unknown' : undefined),
+    meshMode: spec?.mesh_mode ?? 'agent',
     hasPort,
-    protocol: found?.protocol,
-    stack: found?.stack,
-    traffic: found?.traffic,
+    protocol: spec?.protocol,
+    stack: spec?.stack,
+    traffic: spec?.traffic,
     endpoints: endpointsAt(),
-    subset: found?.subsets && firstSubset,
+    subset: spec?.subsets && firstSubset,
     containers: containersOf(instances),
     sites: record?.sites && new Map(Object.entries(record.sites)),
     canary: record?.canary,
     isStarting: callable.some(({ state }) => state === 'starting'),
     // A member of a subset gets calls in any state.
-    isReplaced: !found?.subsets && preferredOf(callable).length === 0 && instances.some(isInReplacement),
+    isReplaced: !spec?.subsets && preferredOf(callable).length === 0 && instances.some(isInReplacement),
     isExact,
   };
+
   if (isExact)
-    return { ...target, extra: everyPortOf(found, callable, target), udp: udpPortsOf(found, callable, target) };
-  const extra = extraPortsOf(found ?? {}).map(({ port, protocol }): [number, Target] => [
+    return { ...target, extra: everyPortOf(spec, callable, target), udp: udpPortsOf(spec, callable, target) };
+  const extra = extraPortsOf(spec ?? {}).map(({ port, protocol }): [number, Target] => [
     port,
     { ...target, protocol, endpoints: endpointsAt(port), extra: new Map() },
   ]);
   return { ...target, extra: new Map(extra) };
+}
+
+/**
+ * Returns the instances among these records. If the records are from the saved file, an instance that was rebooting
+ * counts as ready: the file may be from this machine's shutdown, and the instances that were ready may be off by now.
+ */
+function instancesIn(records: Records): ServiceInstance[] {
+  const instances = [...records.all()]
+    .filter(({ kind }) => kind === 'instance')
+    .map(({ record }) => record as ServiceInstance);
+  if (!records.isFromFile) return instances;
+
+  return instances.map((instance): ServiceInstance => {
+    const wasRebooting = instance.state === 'unhealthy' && instance.reason_code === 'rebooting';
+    return wasRebooting ? { ...instance, state: 'ready' } : instance;
+  });
 }
 
 /**

@@ -308,38 +308,62 @@ export class Calls {
     });
   }
 
+  /**
+   * Sends a request to an endpoint of the target. A request that was not sent goes to another endpoint. One that may
+   * have arrived is repeated only if it is `repeatable`, and only once. Throws CallFailure.
+   */
   #carry(target: string, { hasLeft, repeatable, run, session }: Carrier): Promise<Carried> {
     return this.#counted(target, async () => {
       const call = await this.#begin(target);
       call.session = session;
       call.hasLeft = hasLeft;
-      const { try_timeout_ms: tryTimeoutMs, retries } = call.traffic;
-      let mayRetry = repeatable && retries > 0;
+      let mayRetry = repeatable && call.traffic.retries > 0;
       let instanceId: string | undefined;
+
       try {
         for (;;) {
-          const route = (this.#mayHold(call) ? undefined : this.#choose(call)) ?? (await this.#next(call));
+          // Usually an endpoint is available at once, and the call awaits nothing here.
+          const available = this.#mayHold(call) ? undefined : this.#choose(call);
+          const route = available ?? (await this.#next(call));
           instanceId = route.instanceId;
-          // The first attempt gets the whole timeout: node groups timers of the same length.
-          const leftMs = call.rounds === 0 ? call.traffic.timeout_ms : call.deadline - this.#options.clock.monotonic();
-          const mayMove = (isSilent: boolean): boolean =>
-            mayRetry && ((!isSilent && this.#mayHold(call)) || this.#spareRoutes(call, route, isSilent).length > 0);
+
+          const headTimeoutMs = this.#headTimeoutMs(call);
+          const mayMove = (isSilent: boolean): boolean => mayRetry && this.#hasAlternative(call, route, isSilent);
           const shortcut = this.#shortcutTo(target, route);
-          const headTimeoutMs = Math.max(1, Math.min(tryTimeoutMs, leftMs));
           const result = await this.#attempt(target, route, () => run({ route, shortcut, headTimeoutMs, mayMove }));
+
           if (result.end === 'answered' || result.end === 'cut')
             return { result, instanceId, transport: shortcut ? 'local' : route.transport };
-          if (result.end === 'unsent') await this.#tryAnother(call, route, asCallFailure(result.error));
-          // The app was stopped for its replacement, so the request has not crashed it: the successor gets the retry.
-          else if (mayRetry && !result.timedOut && this.#mayHold(call)) mayRetry = false;
-          else if (mayRetry) return await this.#retry(call, route, result, run);
-          else throw this.#unanswered(target, result);
+          if (result.end === 'unsent') {
+            await this.#tryAnother(call, route, asCallFailure(result.error));
+            continue;
+          }
+
+          // The app may have received the request, and has not responded.
+          if (!mayRetry) throw this.#unanswered(target, result);
+          const wasStoppedForReplacement = !result.timedOut && this.#mayHold(call);
+          if (!wasStoppedForReplacement) return await this.#retry(call, route, result, run);
+          // The request has not crashed the app, so the next round waits for its successor. That is the one retry.
+          mayRetry = false;
         }
       } catch (thrown) {
         if (thrown instanceof CallFailure) thrown.instanceId = instanceId;
         throw thrown;
       }
     });
+  }
+
+  /** Returns how long the next attempt of a call waits for the head of the response. */
+  #headTimeoutMs({ deadline, rounds, traffic }: PendingCall): number {
+    // The first attempt gets the whole timeout, because Node.js handles timers of the same length more cheaply.
+    const leftMs = rounds === 0 ? traffic.timeout_ms : deadline - this.#options.clock.monotonic();
+    return Math.max(1, Math.min(traffic.try_timeout_ms, leftMs));
+  }
+
+  /** Checks whether a request that `route` has not answered could go elsewhere: to a successor, or a spare endpoint. */
+  #hasAlternative(call: PendingCall, route: Route, isSilent: boolean): boolean {
+    if (!isSilent && this.#mayHold(call)) return true;
+    return this.#spareRoutes(call, route, isSilent).length > 0;
   }
 
   /**

@@ -2,7 +2,7 @@
 // Guarantees: nothing listens before the store is open; open requests can finish when the server stops.
 import { readFileSync } from 'node:fs';
 import { createServer, type Server, type Socket } from 'node:net';
-import { createServer as createTlsServer, type PeerCertificate, type TLSSocket } from 'node:tls';
+import { createServer as createTlsServer, type PeerCertificate, type TLSSocket, type TlsOptions } from 'node:tls';
 import { fileError } from '#platform/system/files.ts';
 import { startListening } from '#platform/net/listen.ts';
 import type { Log } from '#platform/ports.ts';
@@ -53,6 +53,7 @@ export interface ChainfireServer {
 
 const closeWithinMs = 5000;
 
+/** Opens the store, and serves it at each address. If an address is in use, closes everything and throws. */
 export async function startServer({
   listen,
   advertised,
@@ -72,6 +73,7 @@ export async function startServer({
     onFault: (what, thrown) => log.error({ err: thrown }, `${what} failed`),
     onNotice: (message) => log.warn({}, message),
   });
+
   const clientUrls = [...(advertised ?? [])];
   const onFault = (path: string, thrown: unknown): void =>
     log.error({ err: thrown, path }, 'a request failed inside the server');
@@ -84,18 +86,22 @@ export async function startServer({
     limits,
     onFault,
   });
+
   const port = new SharedPort(grpc, pages);
   const revocations = new Revocations({
     keyspace: store.keyspace,
     users: store.users,
     onRefused: (fingerprint) => log.warn({ fingerprint_sha256: fingerprint }, 'refused a revoked certificate'),
   });
-  const take = (socket: Socket): void => {
-    if (!sameUser || isOurs(socket)) return port.take(socket, []);
+  const accept = (socket: Socket): void => {
+    if (!sameUser || isOwnUserOrRoot(socket)) return port.take(socket, []);
     log.warn({ from: `${socket.remoteAddress}:${socket.remotePort}` }, 'refused a process of another user');
     socket.destroy();
   };
-  const servers = listen.map(() => (tls ? secured(tls, port, revocations) : createServer({ noDelay: true }, take)));
+  const servers = listen.map(() =>
+    tls ? createSecureServer(tls, port, revocations) : createServer({ noDelay: true }, accept),
+  );
+
   const close = async (): Promise<void> => {
     for (const server of servers) server.close();
     port.close();
@@ -103,6 +109,7 @@ export async function startServer({
     await grpc.close(closeWithinMs);
     await store.close();
   };
+
   try {
     const urls: string[] = [];
     for (const [at, server] of servers.entries())
@@ -120,12 +127,12 @@ export async function startServer({
   }
 }
 
-function isOurs(socket: Socket): boolean {
+function isOwnUserOrRoot(socket: Socket): boolean {
   const uid = peerUser(socket);
   return uid !== undefined && (uid === 0 || uid === process.getuid?.());
 }
 
-/** Returns the server's URL, with the port that the kernel chose if the port was 0. */
+/** Starts to listen, and returns the server's URL. For port 0, the URL has the port that the kernel chose. */
 async function listenAt(server: Server, { host, port }: Address, scheme: string): Promise<string> {
   await startListening(
     server,
@@ -133,11 +140,11 @@ async function listenAt(server: Server, { host, port }: Address, scheme: string)
     { where: `${host}:${port}`, next: 'Stop the process that listens there, or use another --listen-client-url' },
   );
   const address = server.address();
-  const given = typeof address === 'object' && address ? address.port : port;
-  return `${scheme}://${host.includes(':') ? `[${host}]` : host}:${given}`;
+  const boundPort = typeof address === 'object' && address ? address.port : port;
+  return `${scheme}://${host.includes(':') ? `[${host}]` : host}:${boundPort}`;
 }
 
-const renewedLookMs = 1000;
+const renewalCheckMs = 1000;
 
 function readPem(file: string): Buffer {
   try {
@@ -147,7 +154,7 @@ function readPem(file: string): Buffer {
   }
 }
 
-function usable<T>(cert: string, use: () => T): T {
+function explainingBadCertificates<T>(cert: string, use: () => T): T {
   try {
     return use();
   } catch (cause) {
@@ -160,39 +167,43 @@ function usable<T>(cert: string, use: () => T): T {
 }
 
 /**
- * If the certificate file is renewed, the server presents the new one. The client CA is read only at the start, as in
- * etcd.
+ * Creates a TLS server that hands its connections to `port`. It presents a renewed certificate without a restart, and
+ * reads the client CA only at the start, as etcd does.
  */
-function secured({ cert, key, clientCa }: TlsFiles, port: SharedPort, revocations: Revocations): Server {
-  const own = (): { cert: Buffer; key: Buffer } => ({ cert: readPem(cert), key: readPem(key) });
-  const others = {
-    ALPNProtocols: ['h2', 'http/1.1'],
-    minVersion: 'TLSv1.2',
-    ...(clientCa !== undefined && { ca: readPem(clientCa), requestCert: true, rejectUnauthorized: true }),
-  } as const;
-  let shown = own();
-  const take = (socket: TLSSocket): void => {
+function createSecureServer({ cert, key, clientCa }: TlsFiles, port: SharedPort, revocations: Revocations): Server {
+  const options: TlsOptions = { ALPNProtocols: ['h2', 'http/1.1'], minVersion: 'TLSv1.2' };
+  if (clientCa !== undefined) {
+    options.ca = readPem(clientCa);
+    options.requestCert = true;
+    options.rejectUnauthorized = true;
+  }
+  const readIdentity = (): { cert: Buffer; key: Buffer } => ({ cert: readPem(cert), key: readPem(key) });
+  let identity = readIdentity();
+
+  const accept = (socket: TLSSocket): void => {
     if (clientCa === undefined) return port.take(socket, []);
     const certificate = socket.getPeerCertificate();
     if (revocations.admit(socket, certificate)) port.take(socket, namesOf(certificate));
   };
-  const server = usable(cert, () => createTlsServer({ ...others, ...shown }, take));
-  let dueAt = 0;
-  return server.prependListener('connection', () => {
-    if (performance.now() < dueAt) return;
-    dueAt = performance.now() + renewedLookMs;
+  const server = explainingBadCertificates(cert, () => createTlsServer({ ...options, ...identity }, accept));
+
+  let nextCheckAt = 0;
+  const reloadIfRenewed = (): void => {
+    if (performance.now() < nextCheckAt) return;
+    nextCheckAt = performance.now() + renewalCheckMs;
     try {
-      const found = own();
-      if (found.cert.equals(shown.cert)) return;
-      server.setSecureContext({ ...others, ...found });
-      shown = found;
+      const onDisk = readIdentity();
+      if (onDisk.cert.equals(identity.cert)) return;
+      server.setSecureContext({ ...options, ...onDisk });
+      identity = onDisk;
     } catch {
       // The file is incomplete, or its key is not written yet: a later connection reads it again.
     }
-  });
+  };
+  return server.prependListener('connection', reloadIfRenewed);
 }
 
-/** The common name, then the URIs. */
+/** Returns the names in a certificate: its common name, then its URIs. */
 function namesOf({ subject, subjectaltname = '' }: PeerCertificate): string[] {
   const uris = subjectaltname.split(', ').flatMap((name) => (name.startsWith('URI:') ? [name.slice(4)] : []));
   const common = subject?.CN;

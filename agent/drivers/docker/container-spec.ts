@@ -12,10 +12,11 @@ import { bytesText } from '#model/core/bytes.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Publication, Run } from '#model/core/generated.ts';
 import type { FileMount, UnitCheck } from '#plan/core/unit.ts';
-import type { ContainerCreateOptions, HealthConfig, HostConfig, MountSettings } from 'dockerode';
+import type { ContainerCreateOptions, HealthConfig, HostConfig, MountSettings, EndpointSettings } from 'dockerode';
 import { isNetworkFile } from '#model/apps/joins.ts';
 import { pinsDirectory } from './pins.ts';
 import { confinedCalls } from '#agent/drivers/docker/api/system-calls.ts';
+import { withoutUndefined, unlessEmpty } from '#model/core/json.ts';
 
 export const labelNames = {
   cluster: 'photoncloud.cluster',
@@ -389,109 +390,131 @@ export function containerBody(
   return withoutLimits(requestedBody(spec, secretEnv, circumstances), circumstances.missingLimits ?? []);
 }
 
+/** Returns the request that creates the container of a spec, with all its limits, even those that the engine lacks. */
 function requestedBody(
   spec: UnitSpec,
   secretEnv: Record<string, string>,
   circumstances: Circumstances,
 ): ContainerCreateOptions {
-  const {
-    cgroupDriver,
-    cpus,
-    etcCopy = [],
-    files = [],
-    healthcheck,
-    logs,
-    protectsSubmounts = false,
-    readsFiles,
-    replacesSeccomp,
-  } = circumstances;
-  const { address, container = {}, dns, network, sandbox } = spec;
-  const resolvConf = readsFiles ? spec.resolvConf : undefined;
-  const servers = [...(dns ?? []), ...(container.dns ?? [])];
-  const ports = bindingsOf(spec);
+  const { command, container = {}, network } = spec;
+
+  // Newer engines take the sysctls of a network interface only as options of its endpoint.
   const sysctls = sysctlsOf(container);
-  const ofInterface = sysctls.filter(
-    ([name]) => network && circumstances.hasEndpointSysctls && interfaceSysctl.test(name),
-  );
-  const endpoint = {
-    Aliases: [spec.labels.instance],
-    ...(address === undefined ? {} : { IPAMConfig: { IPv4Address: address } }),
-    ...(ofInterface.length > 0 && { DriverOpts: endpointOptionsOf(ofInterface) }),
-  };
-  const labels = Object.fromEntries(
-    Object.entries(labelNames).map(([key, name]) => [name, spec.labels[key as keyof UnitLabels]]),
-  );
-  return {
+  const usesEndpointSysctls = network && circumstances.hasEndpointSysctls;
+  const endpointSysctls = usesEndpointSysctls ? sysctls.filter(([name]) => interfaceSysctl.test(name)) : [];
+  const hostSysctls = sysctls.filter((sysctl) => !endpointSysctls.includes(sysctl));
+
+  // With the entrypoint `['']`, Docker would drop the image's command too.
+  const entrypoint = command?.join() === '' ? [] : command;
+  const anonymousVolumes = spec.imageVolumes ? undefined : spec.volumePaths;
+
+  return withoutUndefined<ContainerCreateOptions>({
     Image: spec.image ?? '',
-    ...(container.hostname && { Hostname: container.hostname }),
-    ...(container.domainname && { Domainname: container.domainname }),
-    ...(container.tty && { Tty: true }),
-    ...(container.stdin_open && { OpenStdin: true }),
-    ...(container.attached && { OpenStdin: true, StdinOnce: true }),
-    // Also an empty name: otherwise the labels of a deployer, or of its image, would choose one.
-    Labels: {
-      ...container.labels,
-      ...labels,
-      [givenNameLabel]: container.container_name ?? '',
-      ...networksLabelOf(container),
-      ...orderLabelsOf(spec),
-    },
+    Hostname: container.hostname || undefined,
+    Domainname: container.domainname || undefined,
+    Tty: container.tty || undefined,
+    OpenStdin: container.stdin_open || container.attached || undefined,
+    StdinOnce: container.attached || undefined,
+    Labels: containerLabelsOf(spec),
     Env: envOf({ ...spec.env, ...secretEnv, ...spec.hookEnv }, container),
     // Without a signal, the engine uses that of the image.
-    ...(spec.stopSignal === undefined ? {} : { StopSignal: spec.stopSignal }),
-    ...(healthcheck && { Healthcheck: healthcheck }),
-    // With `['']`, Docker would drop the image's command too.
-    ...(spec.command ? { Entrypoint: spec.command.join() === '' ? [] : spec.command } : {}),
+    StopSignal: spec.stopSignal,
+    Healthcheck: circumstances.healthcheck,
+    Entrypoint: entrypoint,
     // An empty list would remove the image's own arguments.
-    ...(spec.args?.length ? { Cmd: spec.args } : {}),
-    ...(spec.user ? { User: spec.user } : {}),
-    ...(spec.volumePaths &&
-      !spec.imageVolumes && { Volumes: Object.fromEntries(spec.volumePaths.map((path) => [path, {}])) }),
-    ...(container.working_dir === undefined ? {} : { WorkingDir: container.working_dir }),
+    Cmd: unlessEmpty(spec.args),
+    User: spec.user || undefined,
+    Volumes: anonymousVolumes && Object.fromEntries(anonymousVolumes.map((path) => [path, {}])),
+    WorkingDir: container.working_dir,
     ...exposedPortsOf(spec),
-    HostConfig: {
-      // Only the agent restarts apps: an engine would ignore health, backoff and the desired state.
-      RestartPolicy: { Name: 'no' },
-      OomScoreAdj: initialOomScore,
-      ...(logs === 'json-file' ? boundedLogs(container) : {}),
-      ...(container.attached && withoutLogs),
-      CapDrop: ['ALL'],
-      CapAdd: sandbox.capAdd,
-      SecurityOpt: [
-        ...(sandbox.noNewPrivileges ? ['no-new-privileges'] : []),
-        ...profiles
-          .filter((profile) => sandbox.unconfined?.includes(profile))
-          .map((profile) => withoutProfile[profile]),
-        ...(replacesSeccomp && hasConfinedCalls(spec) ? [confinedCalls] : []),
-      ],
-      ...(sandbox.pidsLimit === undefined ? {} : { PidsLimit: sandbox.pidsLimit }),
-      ReadonlyRootfs: sandbox.readOnlyRoot,
-      Tmpfs: tmpfsOf(spec),
-      ...optionsOf(container),
-      Sysctls: Object.fromEntries(sysctls.filter((sysctl) => !ofInterface.includes(sysctl))),
-      // systemd takes the name of a slice. Without systemd, a relative path would start at the engine's own cgroup.
-      ...(spec.cgroup === undefined
-        ? {}
-        : { CgroupParent: cgroupDriver === 'systemd' ? spec.cgroup : `/${spec.cgroup}` }),
-      Mounts: [
-        ...etcCopy,
-        ...spec.volumes.map((volume) => volumeMount(volume, spec.labels, protectsSubmounts)),
-        ...[...files, ...(spec.secrets?.mounts ?? [])].map((file) => mount(file.source, file.target, true)),
-        ...(resolvConf === undefined ? [] : [mount(resolvConf, resolvConfTarget, true)]),
-      ],
-      ...(spec.cpuMillicores === undefined ? {} : { NanoCpus: nanoCpus(spec.cpuMillicores, cpus) }),
-      // The same limit for memory and for memory plus swap: otherwise a container could use the same amount again as
-      // swap.
-      ...(spec.memoryBytes === undefined ? {} : { Memory: spec.memoryBytes, MemorySwap: spec.memoryBytes }),
-      ...(ports.length > 0 ? { PortBindings: Object.fromEntries(ports) } : {}),
-      ...(network ? { NetworkMode: network } : {}),
-      ...(container.join?.network && { NetworkMode: `container:${spec.joined}` }),
-      ...(container.join?.pid && { PidMode: `container:${spec.joined}` }),
-      // Also with the mounted file: apps such as nginx ask Docker's own server, which forwards to these.
-      ...(servers.length > 0 ? { Dns: servers } : {}),
-    },
-    ...(network ? { NetworkingConfig: { EndpointsConfig: { [network]: endpoint } } } : {}),
+    HostConfig: hostConfigOf(spec, circumstances, hostSysctls),
+    NetworkingConfig: network ? { EndpointsConfig: { [network]: endpointOf(spec, endpointSysctls) } } : undefined,
+  });
+}
+
+type HostConfig = NonNullable<ContainerCreateOptions['HostConfig']>;
+type Sysctls = ReturnType<typeof sysctlsOf>;
+
+/** Returns the labels of a container: those of its service, and the agent's own, which take precedence. */
+function containerLabelsOf(spec: UnitSpec): Record<string, string> {
+  const { container = {} } = spec;
+  const own = Object.entries(labelNames).map(([key, name]) => [name, spec.labels[key as keyof UnitLabels]]);
+  return {
+    ...container.labels,
+    ...Object.fromEntries(own),
+    // Set even without a name: otherwise a label of a deployer, or of the image, could choose one.
+    [givenNameLabel]: container.container_name ?? '',
+    ...networksLabelOf(container),
+    ...orderLabelsOf(spec),
   };
+}
+
+/** Returns the settings of a container on its network. */
+function endpointOf({ address, labels }: UnitSpec, sysctls: Sysctls): EndpointSettings {
+  const endpoint: EndpointSettings = { Aliases: [labels.instance] };
+  if (address !== undefined) endpoint.IPAMConfig = { IPv4Address: address };
+  if (sysctls.length > 0) endpoint.DriverOpts = endpointOptionsOf(sysctls);
+  return endpoint;
+}
+
+/** Returns the part of the request with the sandbox, the mounts, the limits and the network of a container. */
+function hostConfigOf(spec: UnitSpec, circumstances: Circumstances, sysctls: Sysctls): HostConfig {
+  const { cgroup, container = {}, cpuMillicores, memoryBytes, sandbox } = spec;
+  const config: HostConfig = {
+    // Only the agent restarts apps: an engine would ignore health, backoff and the desired state.
+    RestartPolicy: { Name: 'no' },
+    OomScoreAdj: initialOomScore,
+    CapDrop: ['ALL'],
+    CapAdd: sandbox.capAdd,
+    SecurityOpt: securityOptionsOf(spec, circumstances),
+    ReadonlyRootfs: sandbox.readOnlyRoot,
+    Tmpfs: tmpfsOf(spec),
+  };
+  if (circumstances.logs === 'json-file') Object.assign(config, boundedLogs(container));
+  if (container.attached) Object.assign(config, withoutLogs);
+  if (sandbox.pidsLimit !== undefined) config.PidsLimit = sandbox.pidsLimit;
+  Object.assign(config, optionsOf(container));
+  config.Sysctls = Object.fromEntries(sysctls);
+  config.Mounts = mountsOf(spec, circumstances);
+
+  // systemd takes the name of a slice. Without systemd, a relative path would start at the engine's own cgroup.
+  if (cgroup !== undefined) config.CgroupParent = circumstances.cgroupDriver === 'systemd' ? cgroup : `/${cgroup}`;
+  if (cpuMillicores !== undefined) config.NanoCpus = nanoCpus(cpuMillicores, circumstances.cpus);
+  if (memoryBytes !== undefined) {
+    config.Memory = memoryBytes;
+    // The limit of memory plus swap. Without it, a container could use the same amount again as swap.
+    config.MemorySwap = memoryBytes;
+  }
+
+  const ports = bindingsOf(spec);
+  if (ports.length > 0) config.PortBindings = Object.fromEntries(ports);
+  if (container.join?.network) config.NetworkMode = `container:${spec.joined}`;
+  else if (spec.network) config.NetworkMode = spec.network;
+  if (container.join?.pid) config.PidMode = `container:${spec.joined}`;
+  // Set even if resolv.conf is mounted: apps such as nginx ask Docker's own DNS server, which forwards to these.
+  const servers = [...(spec.dns ?? []), ...(container.dns ?? [])];
+  if (servers.length > 0) config.Dns = servers;
+  return config;
+}
+
+function securityOptionsOf(spec: UnitSpec, { replacesSeccomp }: Circumstances): string[] {
+  const { noNewPrivileges, unconfined } = spec.sandbox;
+  const options: string[] = noNewPrivileges ? ['no-new-privileges'] : [];
+  for (const profile of profiles) if (unconfined?.includes(profile)) options.push(withoutProfile[profile]);
+  if (replacesSeccomp && hasConfinedCalls(spec)) options.push(confinedCalls);
+  return options;
+}
+
+/** Returns the mounts of a container: its volumes, and read-only files such as secrets and resolv.conf. */
+function mountsOf(spec: UnitSpec, circumstances: Circumstances): NonNullable<HostConfig['Mounts']> {
+  const { etcCopy = [], files = [], protectsSubmounts = false, readsFiles } = circumstances;
+  const mounts = [
+    ...etcCopy,
+    ...spec.volumes.map((volume) => volumeMount(volume, spec.labels, protectsSubmounts)),
+    ...[...files, ...(spec.secrets?.mounts ?? [])].map((file) => mount(file.source, file.target, true)),
+  ];
+  if (readsFiles && spec.resolvConf !== undefined) mounts.push(mount(spec.resolvConf, resolvConfTarget, true));
+  return mounts;
 }
 
 /** The fields of each of `missingLimits`. */

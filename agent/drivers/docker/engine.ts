@@ -72,6 +72,7 @@ import { StartQueue } from './start-queue.ts';
 import { EngineStorage, type StorageInfo } from './storage.ts';
 import { DockerVolumes } from './volumes.ts';
 import type { Subnet } from '#plan/core/subnet.ts';
+import { withoutUndefined } from '#model/core/json.ts';
 
 /** How to reach Docker, and which of its containers belong to this node. */
 export interface DockerOptions extends EngineSocket, NetworkOptions {
@@ -448,56 +449,74 @@ export class DockerEngine implements ContainerEngine {
     return this.#configFiles.provide(files, (mounts) => this.#create(spec, secretEnv, mounts));
   }
 
+  /** Creates the container of a spec, and returns its id. If the instance already has one, returns the id of that. */
   async #create(spec: UnitSpec, secretEnv: Record<string, string>, files: FileMount[] = []): Promise<string> {
     const name = containerName(this.#options.clusterId, spec.labels.instance);
-    const machine = await this.#asked();
-    const { NCPU: cpus, LoggingDriver: logs, CgroupDriver: cgroupDriver } = machine;
-    const { check, image = '' } = spec;
-    const ofImage = await this.images.configOf(image);
-    const healthcheck = healthcheckOf(check, ofImage.Healthcheck, hasApi(machine, '1.44'));
-    const protectsSubmounts = hasRecursiveReadOnly(machine);
-    const body = containerBody({ ...spec, image: await this.images.localName(image) }, secretEnv, {
-      cgroupDriver,
-      cpus,
-      etcCopy: this.#options.isPodman ? [] : etcCopyMounts(spec, healthcheck, ofImage),
-      files,
-      hasEndpointSysctls: hasApi(machine, '1.46'),
-      healthcheck,
-      logs,
-      missingLimits: missingLimits(machine),
-      protectsSubmounts,
-      readsFiles: canReadPrivateFiles(machine),
-      replacesSeccomp: hasUsualSeccomp(machine),
-    });
-    const until = this.#clock.monotonic() + lingerMs;
+    const body = await this.#requestBody(spec, secretEnv, files);
+
+    const deadlineMs = this.#clock.monotonic() + lingerMs;
     for (;;) {
       try {
-        // _query and _body keep the environment out of the URL, and so out of logs.
-        const request = { _query: { name }, _body: body } as Docker.ContainerCreateOptions;
-        const made = await this.#work.createContainer(request).finally(() => this.#recentContainers.forget());
-        this.#ours.add(made.id);
-        const { address, joined, labels } = spec;
-        this.#last.set(made.id, {
-          id: made.id,
-          labels,
-          state: 'created',
-          ...(address !== undefined && { address }),
-          ...(joined !== undefined && { joined }),
-        });
-        return made.id;
+        return await this.#sendCreate(name, body, spec);
       } catch (error) {
-        const { resolvConf, ...rest } = spec;
-        // In a joined network, Docker would mount the file writable as soon as it exists.
-        if (resolvConf !== undefined && !spec.container?.join?.network && isSourceMissing(error, resolvConf))
-          return this.#create(rest, secretEnv);
-        if (statusOf(error) !== 409) throw engineError(error, `create ${name}`);
+        // If our resolv.conf is missing, the container gets Docker's own. Not so in a joined network, where Docker
+        // would
+        // mount the file writable as soon as it exists.
+        const { resolvConf, ...withoutResolvConf } = spec;
+        const lacksResolvConf = resolvConf !== undefined && isSourceMissing(error, resolvConf);
+        if (lacksResolvConf && !spec.container?.join?.network) return this.#create(withoutResolvConf, secretEnv);
+
+        const isNameInUse = statusOf(error) === 409;
+        if (!isNameInUse) throw engineError(error, `create ${name}`);
         const existing = await this.#existing(name);
         if (existing) return existing;
-        // The name is in use until the previous container is removed.
-        if (this.#clock.monotonic() >= until) throw engineError(error, `create ${name}`);
+
+        // The engine is still removing a previous container of this name.
+        if (this.#clock.monotonic() >= deadlineMs) throw engineError(error, `create ${name}`);
         await this.#clock.sleep(lingerStepMs);
       }
     }
+  }
+
+  /** Returns the request that creates a container, adapted to its image and to the features of this engine. */
+  async #requestBody(
+    spec: UnitSpec,
+    secretEnv: Record<string, string>,
+    files: FileMount[],
+  ): Promise<Docker.ContainerCreateOptions> {
+    const { check, image = '' } = spec;
+    const machine = await this.#asked();
+    const imageConfig = await this.images.configOf(image);
+    const healthcheck = healthcheckOf(check, imageConfig.Healthcheck, hasApi(machine, '1.44'));
+
+    return containerBody({ ...spec, image: await this.images.localName(image) }, secretEnv, {
+      cgroupDriver: machine.CgroupDriver,
+      cpus: machine.NCPU,
+      etcCopy: this.#options.isPodman ? [] : etcCopyMounts(spec, healthcheck, imageConfig),
+      files,
+      hasEndpointSysctls: hasApi(machine, '1.46'),
+      healthcheck,
+      logs: machine.LoggingDriver,
+      missingLimits: missingLimits(machine),
+      protectsSubmounts: hasRecursiveReadOnly(machine),
+      readsFiles: canReadPrivateFiles(machine),
+      replacesSeccomp: hasUsualSeccomp(machine),
+    });
+  }
+
+  /** Sends the request once, remembers the new container, and returns its id. */
+  async #sendCreate(
+    name: string,
+    body: Docker.ContainerCreateOptions,
+    { address, joined, labels }: UnitSpec,
+  ): Promise<string> {
+    // _query and _body keep the environment out of the URL, and so out of logs.
+    const request = { _query: { name }, _body: body } as Docker.ContainerCreateOptions;
+    const { id } = await this.#work.createContainer(request).finally(() => this.#recentContainers.forget());
+
+    this.#ours.add(id);
+    this.#last.set(id, withoutUndefined<Unit>({ id, labels, state: 'created', address, joined }));
+    return id;
   }
 
   /**

@@ -90,7 +90,7 @@ function finish(
 }
 
 async function undo(context: Context, input: UndoInput, flags: GrantFlags, waitMs?: number): Promise<number> {
-  const result = await withConsent(context, { ...flags, isStored: true }, (consent) =>
+  const result = await withConsent(context, { ...flags, isUnreviewed: true }, (consent) =>
     context.ops.undoRollout({ ...input, ...consent }),
   );
   return finishChanges(context, result, describeUndone, waitMs);

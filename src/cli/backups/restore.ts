@@ -71,7 +71,7 @@ async function withRevision(
   yes: boolean,
   flags: GrantFlags,
 ): Promise<number> {
-  const code = await withConsent(context, { ...flags, isStored: true }, (consent) =>
+  const code = await withConsent(context, { ...flags, isUnreviewed: true }, (consent) =>
     withConfirmation(context.terminal, yes, (confirm) =>
       showWait(context, context.ops.restoreRevision({ ...input, ...consent, confirm }), 0),
     ),

@@ -174,7 +174,7 @@ function addChanges(db: Command): void {
     .option('-d, --database <database>', 'only this database, as db list names it')
     .addOption(allowFlag())
     .runOnService(async (context, server, { allowHostAccess, database }) => {
-      const started = await withConsent(context, { allowHostAccess, isStored: true }, (consent) =>
+      const started = await withConsent(context, { allowHostAccess, isUnreviewed: true }, (consent) =>
         context.ops.startDatabaseRotation({ server, database, ...consent }),
       );
       const { code } = await showChange(context, server, started);

@@ -54,7 +54,7 @@ async function list(context: Context): Promise<void> {
 
 async function add(context: Context, names: string[], flags: GrantFlags): Promise<number> {
   const services = names.map((name) => idOf('service', name));
-  const written = await withConsent(context, { ...flags, isStored: true }, (consent) =>
+  const written = await withConsent(context, { ...flags, isUnreviewed: true }, (consent) =>
     context.ops.addGrant({ services, ...consent }),
   );
   const shown = written.filter(({ action }) => action !== 'unchanged');

@@ -57,7 +57,7 @@ async function run(
 ): Promise<number> {
   const id = context.random.hex(3);
   const printer = new LogPrinter(context);
-  const ended = await withConsent(context, { allowHostAccess, isStored: true }, (consent) =>
+  const ended = await withConsent(context, { allowHostAccess, isUnreviewed: true }, (consent) =>
     follow(context.ops.runOnce({ ...input, ...consent, id }, ports), (event) => {
       // There is one instance: its lines need no prefix.
       if (event.type === 'warning') printWarnings(context, { warnings: [event.message] });

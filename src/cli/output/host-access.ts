@@ -33,13 +33,13 @@ export interface GrantFlags {
 }
 
 /**
- * Prints each request. `isStored`: the spec comes from the store and not from the operator's file, so all of it is
+ * Prints each request. `isUnreviewed`: the spec comes from the store and not from the operator's file, so all of it is
  * printed.
  */
 export function printRequests(
   print: (text: string) => void,
   requests: readonly AccessRequest[],
-  isStored = false,
+  isUnreviewed = false,
 ): void {
   for (const request of requests) {
     const { access, executes, granted, later_revisions: isLater, placement, secrets = [], service } = request;
@@ -57,14 +57,14 @@ export function printRequests(
       ),
       ...(run ? [`  A grant would hold for ${holds}, on ${where === '' ? 'every node' : `nodes with ${where}`}.`] : []),
       ...secrets.map((secret) => `  ${describeSecret(secret)}`),
-      ...(run && listsSpec(request, isStored) ? yamlLines(executes).map((line) => `    ${line}`) : []),
+      ...(run && listsSpec(request, isUnreviewed) ? yamlLines(executes).map((line) => `    ${line}`) : []),
     ];
     print(lines.map((line) => `${escapeInvisible(line)}\n`).join(''));
   }
 }
 
-function listsSpec(request: AccessRequest, isStored: boolean): boolean {
-  return (isStored || request.is_stored === true) && !request.is_seen;
+function listsSpec(request: AccessRequest, isUnreviewed: boolean): boolean {
+  return (isUnreviewed || request.is_stored === true) && !request.is_seen;
 }
 
 /** Formats a value as YAML. Each text stays on one line, so that it can't look like another field. */
@@ -108,24 +108,24 @@ export async function withConfirmation<R>(
 }
 
 /** Returns the request with the values of the variables that `printRequests` lists. */
-async function withValues({ ops }: Context, request: AccessRequest, isStored = false): Promise<AccessRequest> {
+async function withValues({ ops }: Context, request: AccessRequest, isUnreviewed = false): Promise<AccessRequest> {
   const { executes, stack } = request;
-  if (!executes.run || !listsSpec(request, isStored)) return request;
+  if (!executes.run || !listsSpec(request, isUnreviewed)) return request;
   const run = await revealVariables(executes.run, async ({ name, version }) =>
     Buffer.from((await ops.showSecret({ name, stack, version })).value, 'base64'),
   );
   return { ...request, executes: { ...executes, run } };
 }
 
-/** `isStored`: as for `printRequests`. `isOwn`: the flag covers only what the user's own files decide. */
-export type ConsentFlags = GrantFlags & { isStored?: boolean; isOwn?: boolean };
+/** `isUnreviewed`: as for `printRequests`. `isOwn`: the flag covers only what the user's own files decide. */
+export type ConsentFlags = GrantFlags & { isUnreviewed?: boolean; isOwn?: boolean };
 
 /**
  * Runs an operation. If it needs a grant, prints the requests, and runs it again when the operator has confirmed them.
  */
 export async function withConsent<R>(
   context: Context,
-  { allowHostAccess: hasFlag, isOwn, isStored, laterRevisions = false }: ConsentFlags,
+  { allowHostAccess: hasFlag, isOwn, isUnreviewed, laterRevisions = false }: ConsentFlags,
   operation: (consent: Consent) => Promise<R>,
 ): Promise<R> {
   const { terminal } = context;
@@ -147,9 +147,9 @@ export async function withConsent<R>(
     // log the values.
     const needsValues = thrown.mayGrant && !allowHostAccess;
     const shown = needsValues
-      ? await Promise.all(thrown.requests.map((request) => withValues(context, request, isStored)))
+      ? await Promise.all(thrown.requests.map((request) => withValues(context, request, isUnreviewed)))
       : thrown.requests;
-    printRequests(terminal.err, shown, isStored);
+    printRequests(terminal.err, shown, isUnreviewed);
     if (!thrown.mayGrant || !(allowHostAccess || (await confirm(terminal, 'Grant this access?')))) throw thrown;
     return operation({ laterRevisions, confirmed: thrown.requests.map(({ id }) => id) }).catch((again: unknown) => {
       if (!(again instanceof GrantNeeded)) throw again;

@@ -46,7 +46,9 @@ async function edit(context: Context, target: EditTarget, flags: GrantFlags, edi
     const text = await readFile(file, 'utf8');
     const write = (consent: Consent) => context.ops.writeEdit({ ...target, ...consent, base, source: { file, text } });
     result =
-      text === before ? { ...record, changed: false } : await withConsent(context, { ...flags, isStored: true }, write);
+      text === before
+        ? { ...record, changed: false }
+        : await withConsent(context, { ...flags, isUnreviewed: true }, write);
     if (result.note) context.terminal.err(`${recordName(record)}: ${visible(result.note)}\n`);
     printText(context, result, ({ changed }) => `${recordName(record)} ${changed ? 'updated' : 'unchanged'}\n`);
   } catch (thrown) {

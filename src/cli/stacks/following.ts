@@ -196,7 +196,7 @@ async function approve(
   flags: GrantFlags & DeploymentFlags,
 ): Promise<number> {
   const { terminal } = progressContext(context);
-  const approved = await withConsent(context, { ...flags, isStored: true }, (consent) =>
+  const approved = await withConsent(context, { ...flags, isUnreviewed: true }, (consent) =>
     followCompose(terminal, context.ops.approveCommit({ stack, commit, ...consent }), consent.confirmed !== undefined),
   );
   if (!approved) return exitCodes.invalid;

@@ -29,7 +29,7 @@ const pruneFlag = () =>
   new Option('--prune', 'delete services of the stack that are not in the compose files').default(false);
 export const deployFlags = ({ allowHostAccess, ...flags }: Flags) => ({
   allowHostAccess,
-  isStored: true,
+  isUnreviewed: true,
   timeoutMs: timeoutOf(flags),
 });
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { canonicalJson } from './digest.ts';
-import { sameJson } from './json.ts';
+import { sameJson, unlessEmpty, withoutUndefined } from './json.ts';
 import fc from '#model/testing/fast-check.ts';
 
 test('two values are the same if and only if their canonical texts are', () => {
@@ -16,4 +16,14 @@ test('two values are the same if and only if their canonical texts are', () => {
   }));
   const law = fc.property(value, value, (a, b) => assert.equal(sameJson(a, b), canonicalJson(a) === canonicalJson(b)));
   fc.assert(law, { numRuns: 2000, examples: [[{}, { constructor: 'a' }]] });
+});
+
+test('an object without its undefined fields keeps false, 0, empty texts and the order', () => {
+  const fields = { z: 0, absent: undefined, a: false, text: '', empty: unlessEmpty([]), list: unlessEmpty([0]) };
+  assert.deepEqual(Object.entries(withoutUndefined<Record<string, unknown>>(fields)), [
+    ['z', 0],
+    ['a', false],
+    ['text', ''],
+    ['list', [0]],
+  ]);
 });

@@ -1,4 +1,4 @@
-// Parses, tests and compares JSON values.
+// Parses, builds, tests and compares JSON values.
 import { unlessThrown } from './unless-thrown.ts';
 
 /** Checks whether a value is an object with fields: neither null nor a list. */
@@ -34,4 +34,19 @@ export function sameJson(a: unknown, b: unknown): boolean {
 /** Returns an object's own field and ignores inherited ones: a label may be named `constructor`. */
 export function ownField(fields: Readonly<Record<string, unknown>>, name: string): unknown {
   return Object.hasOwn(fields, name) ? fields[name] : undefined;
+}
+
+/** The fields of `T`, of which the optional ones may also be undefined. */
+type WithUndefined<T> = { [Name in keyof T]: Omit<T, Name> extends T ? T[Name] | undefined : T[Name] };
+
+/** Returns a copy of an object without its undefined fields. The other fields keep their order. */
+export function withoutUndefined<T extends object>(fields: NoInfer<WithUndefined<T>>): T {
+  const defined: Record<string, unknown> = {};
+  for (const name in fields) if (fields[name] !== undefined) defined[name] = fields[name];
+  return defined as T;
+}
+
+/** Returns a list, or undefined if it is empty. */
+export function unlessEmpty<List extends readonly unknown[]>(list: List | undefined): List | undefined {
+  return list?.length ? list : undefined;
 }

@@ -49,18 +49,44 @@ const routeFields = Object.keys(
 export function checkRules(kind: Kind, record: AnyRecord): Problem[] {
   const problems: Problem[] = [];
   const refuse: Refuse = (path, found, rule, message) => problems.push({ path, found: show(found), rule, message });
-  if (kind === 'service') checkService(record as Service, refuse);
-  else if (kind === 'grant') checkGrant(record as Grant, refuse);
-  else if (kind === 'node') checkNode(record as Node, refuse);
-  else if (kind === 'assignment') checkAssignment(record as Assignment, refuse);
-  else if (kind === 'run-spec') checkRunSpec(record as RunSpec, refuse);
-  else if (kind === 'ingress') checkIngress(record as IngressTable, refuse);
-  else if (kind === 'cluster') checkCluster(record as ClusterMeta, refuse);
-  else if (kind === 'container-range') checkContainerRange(record as ContainerRange, refuse);
-  else if (kind === 'policy') checkPolicy(record as MTLSPolicy, refuse);
-  if (kind === 'cluster') checkFloatingAddress(record as ClusterMeta, refuse);
-  if (kind === 'service' || kind === 'cluster' || kind === 'stack')
-    checkBackup(record as Service | ClusterMeta | Stack, refuse);
+
+  switch (kind) {
+    case 'service':
+      checkService(record as Service, refuse);
+      checkBackup(record as Service, refuse);
+      break;
+    case 'cluster':
+      checkCluster(record as ClusterMeta, refuse);
+      checkFloatingAddress(record as ClusterMeta, refuse);
+      checkBackup(record as ClusterMeta, refuse);
+      break;
+    case 'stack':
+      checkBackup(record as Stack, refuse);
+      break;
+    case 'grant':
+      checkGrant(record as Grant, refuse);
+      break;
+    case 'node':
+      checkNode(record as Node, refuse);
+      break;
+    case 'assignment':
+      checkAssignment(record as Assignment, refuse);
+      break;
+    case 'run-spec':
+      checkRunSpec(record as RunSpec, refuse);
+      break;
+    case 'ingress':
+      checkIngress(record as IngressTable, refuse);
+      break;
+    case 'container-range':
+      checkContainerRange(record as ContainerRange, refuse);
+      break;
+    case 'policy':
+      checkPolicy(record as MTLSPolicy, refuse);
+      break;
+    default:
+    // The schema has all rules of the other kinds.
+  }
   return problems;
 }
 

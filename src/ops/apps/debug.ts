@@ -33,7 +33,7 @@ export async function findRunningInstances(
   context: OpContext,
   { index, subject }: { subject: string; index?: number | undefined },
 ): Promise<[PlacedInstance, ...PlacedInstance[]]> {
-  const { found, one: isInstance } = await findRecords(context, 'instance', parseIds('instance', subject));
+  const { found, isSingle: isInstance } = await findRecords(context, 'instance', parseIds('instance', subject));
   const [first, ...others] = recordsIn(found)
     .filter(
       (record) => (isInstance || desiredOf(record) === 'running') && (index === undefined || record.slot === index - 1),

@@ -59,13 +59,13 @@ export interface OpContext {
   audit: AuditChain;
   /** Ends waits and streams. What was written stays. */
   signal: AbortSignal;
-  /** Set if the program serves others too: long loops await it between their steps. */
+  /** Set in the controller, so that one request cannot block others: long loops await it between their steps. */
   giveWay?: () => Promise<void>;
-  /** Set then too: see `compute`. */
+  /** Set in the controller, to limit the time of a long computation. Operations call it through `compute`. */
   compute?: <T>(work: () => T, maxMs?: number) => Promise<T>;
-  /** Set then too: see `holdCluster`. */
+  /** Set in the controller, to limit how many copies of the cluster are in memory. Operations call `holdCluster`. */
   holdCluster?: <T>(work: () => Promise<T>) => Promise<T>;
-  /** Set then too: see `parse` in parsers.ts. */
+  /** Set in the controller, to parse a user's input in a child process. Operations call `parse` of parsers.ts. */
   parse?: (name: string, input: unknown[]) => Promise<unknown>;
 }
 

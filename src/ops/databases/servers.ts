@@ -40,6 +40,7 @@ import { replicasOf } from '#model/apps/defaults.ts';
 import { intentOf } from '#model/nodes/defaults.ts';
 import { silentNodes, withoutOverdue } from '#plan/nodes/silent.ts';
 import { allows } from '#plan/placement/constraints.ts';
+import { withoutUndefined } from '#model/core/json.ts';
 
 /** The input of `createDatabaseServer`. */
 export interface ServerInput {
@@ -157,7 +158,7 @@ async function replicated(
     throw new PhotonError('invalid_argument', `could not give it replicas: ${problem}; nothing was written`, { where });
   return {
     ...manifestOf(context, withReplicas(server, replicas), where),
-    ...(found && { readAt: modRevisionOf(found), isStored: true }),
+    ...(found && { readAt: modRevisionOf(found), isUnreviewed: true }),
   };
 }
 
@@ -261,7 +262,22 @@ export interface ListedServer {
 /** Lists the database servers and their databases. Needs no controller. @role viewer for stacks */
 export async function listDatabases(context: OpContext): Promise<ListedServer[]> {
   await checkExists(context);
-  const [services, found, changes, archives, targets, backups] = await Promise.all([
+  const facts = await readServerFacts(context);
+  const servers = facts.services.flatMap((service) => serverOf(service) ?? []);
+
+  return Promise.all(
+    servers.map(async (server) => {
+      const instances = await readRecords(context, 'instance', [server.service.name]);
+      return describeServer(server, instances, facts, context.clock.now());
+    }),
+  );
+}
+
+type ServerFacts = Awaited<ReturnType<typeof readServerFacts>>;
+
+/** Reads the records that describe the database servers, except their instances. */
+async function readServerFacts(context: OpContext) {
+  const [services, statuses, changes, archives, targets, backups] = await Promise.all([
     readRecords(context, 'service'),
     listKind(context, 'service-status'),
     readRecords(context, 'database-change'),
@@ -269,80 +285,88 @@ export async function listDatabases(context: OpContext): Promise<ListedServer[]>
     readRecords(context, 'backup-target'),
     readRecords(context, 'backup'),
   ]);
-  const backupTargets = new Map(targets.map((record) => [record.name, { record }]));
-  const statuses = new Map(found.map((entry) => [keyIdsOf(entry)[0], recordIn(entry)]));
-  const servers = services.flatMap((service) => serverOf(service) ?? []);
-  const ofNodes = await Promise.all(
-    (['cluster', 'node', 'liveness', 'node-report'] as const).map((kind) => listKind(context, kind)),
-  );
-  // Also with a full store: no node can report a failover then.
-  const silent = silentNodes(withoutOverdue(ofNodes.flat(), context.clock.now()));
-  const allInstances = await Promise.all(
-    servers.map(({ service }) => readRecords(context, 'instance', [service.name])),
-  );
-  return servers.map((server, at) => {
-    const { image, service } = server;
-    const instances = allInstances[at] ?? [];
-    const ready = statuses.get(service.name)?.ready ?? 0;
-    const members = membersOf(service, instances, silent);
-    const unknown = instances.filter(({ node_id: id, state }) => state === 'ready' && silent.has(id));
-    const isUnknown =
-      unknown.some((instance) => !members || instance.subset === 'primary') &&
-      !members?.some(({ role }) => role === 'primary');
-    const has = (problem: string): boolean =>
-      statuses.get(service.name)?.conditions.some(({ type }) => type === problem) ?? false;
-    // The primary may run without its agent.
-    const isReady = ready > 0 && !has('subset_empty');
-    const change = changes.find((change) => change.service === service.name);
-    const isDegraded = members && (ready < replicasOf(service) || unknown.length > 0 || has('two_primaries'));
-    const usual = service.stopped
-      ? 'stopped'
-      : isUnknown
-        ? 'unknown'
-        : !isReady
-          ? 'not ready'
-          : isDegraded
-            ? 'degraded'
-            : 'ready';
-    const state = change?.upgrade && change.outcome === undefined ? 'upgrading' : usual;
-    const problem = change && changeFailure(change, context.clock.now())?.message;
-    const adding =
-      replicatedVolumeOf(service.run) && !members
-        ? `it gets replicas; see: photoncloud-ctl why ${service.name}`
-        : undefined;
-    const text = adding ?? (change && describeChange(change, context.clock.now()));
-    const backup = backups.find((backup) => backup.service === service.name && backup.stack === service.stack);
-    const [missing] = backup ? missingFindings(backup) : [];
-    const databases = databasesOn(service, services).map((database) => ({
+  const nodeKinds = ['cluster', 'node', 'liveness', 'node-report'] as const;
+  const nodeRecords = await Promise.all(nodeKinds.map((kind) => listKind(context, kind)));
+
+  return {
+    services,
+    changes,
+    archives,
+    backups,
+    backupTargets: new Map(targets.map((record) => [record.name, { record }])),
+    statuses: new Map(statuses.map((entry) => [keyIdsOf(entry)[0], recordIn(entry)])),
+    // A node with an overdue heartbeat counts as silent too: if the store is full, no node can report a failover.
+    silent: silentNodes(withoutOverdue(nodeRecords.flat(), context.clock.now())),
+  };
+}
+
+/** Returns the row of one server. */
+function describeServer(server: Server, instances: ServiceInstance[], facts: ServerFacts, nowMs: number): ListedServer {
+  const { image, service } = server;
+  const isOwn = (record: { service: string; stack?: string }): boolean =>
+    record.service === service.name && record.stack === service.stack;
+  const members = membersOf(service, instances, facts.silent);
+  const isReplicated = replicatedVolumeOf(service.run) !== undefined;
+
+  const change = facts.changes.find((candidate) => candidate.service === service.name);
+  const isUpgrading = change?.upgrade && change.outcome === undefined;
+  const adding = isReplicated && !members ? `it gets replicas; see: photoncloud-ctl why ${service.name}` : undefined;
+
+  const backup = facts.backups.find(isOwn);
+  const [missing] = backup ? missingFindings(backup) : [];
+  const archives = facts.archives.filter(isOwn);
+  const archiveProblems = archives.flatMap((archive) => archiveFindings(archive, archives, nowMs));
+
+  const databases = databasesOn(service, facts.services).map((database) =>
+    withoutUndefined<ListedDatabase>({
       database: sqlNameOf(database),
-      ...(backup?.missing?.databases.includes(sqlNameOf(database)) && { is_missing: true as const }),
+      is_missing: backup?.missing?.databases.includes(sqlNameOf(database)) ? true : undefined,
       job: jobNameOf(database),
-      services: consumersOfDatabase(database, services).map(({ name }) => name),
-      ...(database.stack !== undefined && { stack: database.stack }),
+      services: consumersOfDatabase(database, facts.services).map(({ name }) => name),
+      stack: database.stack,
       secret: urlSecretOf(database).name,
-    }));
-    const restore = change && databaseRestoreOf(change);
-    const isSingle = !replicatedVolumeOf(service.run) && whyNoReplicas(server) === undefined;
-    const own = archives.filter((archive) => archive.service === service.name && archive.stack === service.stack);
-    return {
-      server: service.name,
-      ...(service.stack !== undefined && { stack: service.stack }),
-      image,
-      state,
-      ...(isSingle && { can_add_replicas: true }),
-      ...(members && { members }),
-      ...(restore && { restore }),
-      ...(problem !== undefined && { problem }),
-      ...(missing && { missing: { message: missing.message, advice: adviceOn(missing.reason, {}, missing.details) } }),
-      ...(text !== undefined && { change: text }),
-      windows: windowsOf(own, { backupTargets }),
-      archive_problems: own
-        .flatMap((archive) => archiveFindings(archive, own, context.clock.now()))
-        .map(({ message }) => message),
-      allowed_stacks: allowedStacksOf(service),
-      databases,
-    };
+    }),
+  );
+
+  return withoutUndefined<ListedServer>({
+    server: service.name,
+    stack: service.stack,
+    image,
+    state: isUpgrading ? 'upgrading' : stateOfServer(service, instances, members, facts),
+    can_add_replicas: !isReplicated && whyNoReplicas(server) === undefined ? true : undefined,
+    members,
+    restore: change && databaseRestoreOf(change),
+    problem: change && changeFailure(change, nowMs)?.message,
+    missing: missing && { message: missing.message, advice: adviceOn(missing.reason, {}, missing.details) },
+    change: adding ?? (change && describeChange(change, nowMs)),
+    windows: windowsOf(archives, facts),
+    archive_problems: archiveProblems.map(({ message }) => message),
+    allowed_stacks: allowedStacksOf(service),
+    databases,
   });
+}
+
+/** Returns the state of a server that is not being upgraded. `members` is undefined for a single server. */
+function stateOfServer(
+  service: Service,
+  instances: readonly ServiceInstance[],
+  members: readonly ListedMember[] | undefined,
+  { silent, statuses }: ServerFacts,
+): ListedServer['state'] {
+  if (service.stopped) return 'stopped';
+
+  // An instance on a silent node may still run, even as the primary.
+  const inDoubt = instances.filter(({ node_id: id, state }) => state === 'ready' && silent.has(id));
+  const isPrimaryInDoubt = inDoubt.some(({ subset }) => !members || subset === 'primary');
+  const hasKnownPrimary = members?.some(({ role }) => role === 'primary');
+  if (isPrimaryInDoubt && !hasKnownPrimary) return 'unknown';
+
+  const { conditions = [], ready = 0 } = statuses.get(service.name) ?? {};
+  const hasCondition = (type: string): boolean => conditions.some((condition) => condition.type === type);
+  if (ready === 0 || hasCondition('subset_empty')) return 'not ready';
+
+  const isDegraded = ready < replicasOf(service) || inDoubt.length > 0 || hasCondition('two_primaries');
+  return members && isDegraded ? 'degraded' : 'ready';
 }
 
 /** Returns the members of a server; undefined if it has no replicas, or its single instance still runs. */

@@ -20,7 +20,7 @@ import { type Wait, waitRows } from '#ops/store/wait-rows.ts';
 import { pointAfterDump } from '#plan/backups/archives.ts';
 import { createContext } from '#plan/placement/context.ts';
 import { recordedRevisions } from '#plan/apps/rollouts/requested-revision.ts';
-import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import type { ClusterTables, ClusterSnapshot } from '#plan/core/cluster/snapshot.ts';
 import { concerns, hasEnded, movesOf, slotName } from '#plan/volumes/move-record.ts';
 import { describeBackups, whyNotNewest } from '#plan/moves/restore.ts';
 import type { Obstacle } from '#plan/moves/group.ts';
@@ -102,6 +102,9 @@ async function checkUndo(context: OpContext, tables: ClusterTables, before: Serv
   return target.revision;
 }
 
+/**
+ * Checks a request, and creates a move for each slot to restore. With `undo`, the service also returns to a revision.
+ */
 async function startRestore(
   context: OpContext,
   input: RestoreInput,
@@ -110,11 +113,51 @@ async function startRestore(
   const { as, snapshot: id, target, to } = input;
   if (id !== undefined && input.at !== undefined) throw new PhotonError('invalid_argument', 'an id excludes --at');
   const at = input.at === undefined ? undefined : parseRestoreTime(input.at, context.clock.now());
-  const { service: name, slot: named } = await slotsNamed(context, input.slots);
+  const { service: name, slot: namedSlot } = await slotsNamed(context, input.slots);
   if (to !== undefined) await readValid(context, 'node', [to]);
   if (target !== undefined) await readValid(context, 'backup-target', [target]);
   const { snapshot } = await readSnapshot(context);
   const { tables } = snapshot;
+
+  const service = restorableService(tables, name);
+  const wantsNewest = (id ?? at ?? as ?? undo) === undefined;
+  if (wantsNewest && input.isMachineOff) refuseOutdatedDump(tables, name);
+  const revision = undo && (await checkUndo(context, tables, service, undo));
+
+  const requests = slotsOf(tables, service, namedSlot, revision !== undefined).map(
+    (slot): RestoreRequest => ({
+      service: name,
+      slot,
+      trigger: 'operator',
+      as,
+      at,
+      revision,
+      snapshot: id?.slice(0, 8),
+      target,
+      to,
+      is_source_off: input.isMachineOff,
+      skips_damaged: input.skipDamaged,
+      trusted_databases: input.trust,
+    }),
+  );
+  const planned = planMoves(snapshot, requests, wantsNewest);
+  const needsConfirmation = as === undefined && !input.confirm;
+  for (const { isNew, move } of planned)
+    if (isNew && needsConfirmation)
+      refuseUnconfirmed(tables, move, describeBackups(tables, move), 'restore with --as NAME');
+
+  const moves: MoveStarted[] = [];
+  for (const { isNew, move } of planned)
+    moves.push(isNew ? await createMove(context, move) : startedOf(move, false, snapshot.revision));
+
+  const hasDumps = planned.some(({ move }) =>
+    backupOf(tables, move)?.snapshots.some(({ content }) => content === 'dump'),
+  );
+  return { service: name, moves, is_database: hasDumps || kindOfImage(service.run ?? {}) !== undefined, revision };
+}
+
+/** Returns the service whose data is restored. Throws `not_found` for a job, and for a service without `run`. */
+function restorableService(tables: ClusterTables, name: string): Service {
   const service = tables.services.get(name)?.record;
   if (!service?.run || service.kind === 'job')
     throw new PhotonError(
@@ -125,8 +168,12 @@ async function startRestore(
         next: 'Apply it first. With replicas: 0, it does not start before the restore',
       },
     );
-  const wantsNewest = (id ?? at ?? as ?? undo) === undefined;
-  const later = input.isMachineOff && wantsNewest ? pointAfterDump(tables, name)?.at : undefined;
+  return service;
+}
+
+/** Throws `invalid_argument` if the archive of WAL has newer data than the last dump of a service. */
+function refuseOutdatedDump(tables: ClusterTables, name: string): void {
+  const later = pointAfterDump(tables, name)?.at;
   if (later !== undefined)
     throw new PhotonError(
       'invalid_argument',
@@ -136,40 +183,31 @@ async function startRestore(
         next: `To restore them: ${restoreToTimeCommand(name, later)} --machine-is-off. To restore a dump anyway, name its ID`,
       },
     );
-  const revision = undo && (await checkUndo(context, tables, service, undo));
-  const common = {
-    as,
-    at,
-    revision,
-    snapshot: id?.slice(0, 8),
-    target,
-    to,
-    is_source_off: input.isMachineOff,
-    skips_damaged: input.skipDamaged,
-    trusted_databases: input.trust,
-  };
+}
+
+/** Returns the move for each request: a new one, or the same restore if it is under way. Throws if one is refused. */
+function planMoves(snapshot: ClusterSnapshot, requests: readonly RestoreRequest[], wantsNewest: boolean) {
+  const { tables } = snapshot;
   const underWay = movesOf(tables).flatMap(({ record }) => (hasEnded(record) ? [] : record));
   const planning = createContext(snapshot);
-  const moves = [] as Move[];
-  for (const slot of slotsOf(tables, service, named, revision !== undefined)) {
-    const request: RestoreRequest = { ...common, service: name, slot, trigger: 'operator' };
+
+  const planned: { move: Move; isNew: boolean }[] = [];
+  for (const request of requests) {
     // Slots may share their volumes.
-    if (moves.some((move) => concerns(move, request))) continue;
-    const move = underWay.find((move) => isSame(move, request)) ?? requestRestore(planning, request, underWay);
+    if (planned.some(({ move }) => concerns(move, request))) continue;
+    const same = underWay.find((move) => isSame(move, request));
+    if (same) {
+      planned.push({ move: same, isNew: false });
+      continue;
+    }
+
+    const move = requestRestore(planning, request, underWay);
     if ('advice' in move) throw refusalOf(request, move);
-    const gap = wantsNewest && !underWay.includes(move) ? whyNotNewest(tables, move) : undefined;
+    const gap = wantsNewest ? whyNotNewest(tables, move) : undefined;
     if (gap) throw refusalOf(request, gap);
-    moves.push(underWay.includes(move) ? move : validated('move', move));
+    planned.push({ move: validated('move', move), isNew: true });
   }
-  if (as === undefined && !input.confirm)
-    for (const move of moves)
-      if (!underWay.includes(move))
-        refuseUnconfirmed(tables, move, describeBackups(tables, move), 'restore with --as NAME');
-  const started: MoveStarted[] = [];
-  for (const move of moves)
-    started.push(underWay.includes(move) ? startedOf(move, false, snapshot.revision) : await createMove(context, move));
-  const hasDumps = moves.some((move) => backupOf(tables, move)?.snapshots.some(({ content }) => content === 'dump'));
-  return { service: name, moves: started, is_database: hasDumps || kindOfImage(service.run) !== undefined, revision };
+  return planned;
 }
 
 function refusalOf(request: RestoreRequest, { advice, problem }: Obstacle): PhotonError {

@@ -84,7 +84,7 @@ async function destinationOf(context: OpContext, text: string): Promise<TunnelDe
     if (found?.[0] === undefined) throw notFound(context, 'service', ids, await listKind(context, 'service'));
     return { service: found[0], instance: text };
   }
-  const { found, one: isSingle } = await findRecords(context, 'instance', parseIds('instance', text));
+  const { found, isSingle } = await findRecords(context, 'instance', parseIds('instance', text));
   const [service = '', instance = ''] = found[0] ? keyIdsOf(found[0]) : [];
   if (isSingle) return { service, instance };
   throw new PhotonError('invalid_argument', `${JSON.stringify(text)} names several instances`, {

@@ -86,7 +86,7 @@ export async function getRecords(context: OpContext, { kind: name, ids = [] }: S
   for (const id of new Set(ids)) selected.push(await findNamed(context, kind, id));
   return {
     kind,
-    single: selected.length === 1 && selected.every(({ one: isSingle }) => isSingle),
+    single: selected.length === 1 && selected.every(({ isSingle }) => isSingle),
     records: selected.flatMap(({ found }) => found.map(listed)),
   };
 }
@@ -96,7 +96,7 @@ export async function findNamed(
   context: OpContext,
   kind: Kind,
   text: string,
-): Promise<{ found: Found[]; one: boolean }> {
+): Promise<{ found: Found[]; isSingle: boolean }> {
   try {
     return await findRecords(context, kind, parseIds(kind, text));
   } catch (thrown) {
@@ -107,7 +107,7 @@ export async function findNamed(
     )
       throw thrown;
     const found = (await listKind(context, kind)).filter((entry) => recordIn(entry)?.sources.includes(text));
-    if (found.length > 0) return { found, one: found.length === 1 };
+    if (found.length > 0) return { found, isSingle: found.length === 1 };
     throw new PhotonError(thrown.code, thrown.message, {
       next: `For a volume without a record: photoncloud-ctl volume show ${text}`,
     });

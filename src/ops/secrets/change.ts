@@ -67,7 +67,7 @@ export async function planSecrets(
       if (isOneOff(service) || manifests.some((manifest) => manifest.key === key)) return [];
       if (!secretsOf(service).some((used) => next.has(secretKey(used)))) return [];
       const updated = withVersions(service, (used) => next.get(secretKey(used)));
-      return [{ ...manifestOf(context, updated, nameOf('service', [service.name])), readAt, isStored: true }];
+      return [{ ...manifestOf(context, updated, nameOf('service', [service.name])), readAt, isUnreviewed: true }];
     },
   );
   const given = await planChanges(context, manifests, { supplied });
@@ -90,7 +90,7 @@ export async function previewSecrets(
   { changes, values }: SecretsPlan,
   consent: Consent,
 ): Promise<Preview> {
-  const preview = await previewChanges(context, changes.filter(isDue), consent);
+  const preview = await previewChanges(context, changes.filter(needsWrite), consent);
   const secrets = values.map(({ current, version, ...id }): PlannedChange => {
     const action = current === undefined ? 'create' : current === version ? 'unchanged' : 'update';
     return {
@@ -109,7 +109,7 @@ export async function writeSecrets(
   { changes, values }: SecretsPlan,
   { isNew, ...consent }: Consent & { isNew?: boolean },
 ): Promise<Written[]> {
-  const grants = await confirmedGrants(context, changes.filter(isDue).map(grantSubject), consent);
+  const grants = await confirmedGrants(context, changes.filter(needsWrite).map(grantSubject), consent);
   const stored: Written[] = [];
   for (const value of values) {
     const { changed } = await secrets.put(value, isNew);
@@ -125,4 +125,4 @@ export async function writeSecrets(
  * Checks whether a change is to be written. A service that has the version already may lack its grant for another
  * reason.
  */
-const isDue = ({ manifest, verdict }: Change): boolean => verdict !== 'unchanged' || !manifest.isStored;
+const needsWrite = ({ manifest, verdict }: Change): boolean => verdict !== 'unchanged' || !manifest.isUnreviewed;

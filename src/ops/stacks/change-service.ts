@@ -69,7 +69,7 @@ export async function* changeService(context: ChangeContext, input: ChangeInput)
   checkChange('service', [name], record);
   const records = {
     contents: [],
-    manifests: [{ ...manifestOf(context, record, 'the change'), readAt: modRevision, isStored: true }],
+    manifests: [{ ...manifestOf(context, record, 'the change'), readAt: modRevision, isUnreviewed: true }],
   };
   if (hosts.length > 0) await refuseTakenRoutes(context, await planChanges(context, records.manifests));
   const { dryRun, showValues: _plain, ...consent } = options;

@@ -44,10 +44,9 @@ export async function* deleteStack(
   context: SecretsContext | (SecretsContext & AgentsContext),
   { confirm, purge = false, stack }: { stack: string; confirm?: boolean; purge?: boolean },
 ): AsyncGenerator<StackEvent, (Written | KeptVolume)[]> {
-  const isLeft =
-    purge &&
-    ((await readOne(context, 'stack', [stack])) ?? (await secretNames(context, stack)).some(isOfRecord(stack)));
-  const { services } = yield* (isLeft ? readStack : findStack)(context, stack);
+  // `findStack` throws for a stack without services, of which `purge` may still find something to delete.
+  const mayBeEmpty = purge && (await hasLeftovers(context, stack));
+  const { services } = yield* mayBeEmpty ? readStack(context, stack) : findStack(context, stack);
   const names = services.map((service) => keyIdsOf(service)[0] ?? '');
   // Even with `confirm`: it covers only the deletion of this stack.
   await refuseServerInUse(context, names);
@@ -56,8 +55,59 @@ export async function* deleteStack(
     ...describeKept(stack, await readKeptData(context, stack, services)),
     ...(await describeDatabases(context, stack)),
   ];
+  const deletion: Deletion = { stack, names, record, data, purge };
+  refuseDeletion(deletion, confirm === true);
+
+  // The source is disconnected first, so that it does not deploy the services again.
+  const deployments = record ? await readHistory(context, record) : [];
+  await disconnectStack(context, { stack });
+  if (record) await changeStackRecord(context, stack, (current) => withoutDeployments(current, deployments));
+
+  // The stack is read again, as a deployment may have written further records until now.
+  const present = await follow(readStack(context, stack), () => undefined);
+  const secrets = await secretNames(context, stack);
+  const records = yield* deleteWithSecrets(context, stack, [...present.services, ...present.policies], secrets);
+  const deletesHistory = isComplete(records) && data.length === 0;
+  const failure = deletesHistory ? await deleteRecord(context, stack, secrets) : undefined;
+  if (failure && purge) records.push(failure);
+  yield { type: 'deleted', records };
+
+  const isFromGit = isOfGit(record, deployments);
+  if ('openAgents' in context && isFromGit) yield* forgetBuilds(context, stack);
+
+  yield* describeHistoryAndSecrets(deletion, { failure, records, secrets });
+  const volumes = await readRecords(context, 'volume');
+  const kept = volumes.filter(({ service }) => names.includes(service));
+  yield* describeDataAndImages(recordsIn(services), { isFromGit, kept, volumes });
+  return [...records, ...kept.map(toKeptVolume)];
+}
+
+/** The facts of a stack that is about to be deleted. */
+interface Deletion {
+  stack: string;
+  /** The names of its services. */
+  names: readonly string[];
+  record: Stack | undefined;
+  /** A sentence for each volume and database that stays, with how to delete it. */
+  data: readonly string[];
+  purge: boolean;
+}
+
+/** Checks whether the record of a stack, or one of that record's secrets, exists. */
+async function hasLeftovers(context: SecretsContext, stack: string): Promise<boolean> {
+  if (await readOne(context, 'stack', [stack])) return true;
+  return (await secretNames(context, stack)).some(isOfRecord(stack));
+}
+
+/** Names what is deleted with the record of a stack. */
+function describeHistory(record: Stack | undefined): string {
+  return record?.variables ? `its history and the variables ${record.variables.names.join(', ')}` : 'its history';
+}
+
+/** Throws if the deletion would lose the passwords of data that stays, or if the user has not confirmed it. */
+function refuseDeletion({ data, names, purge, record, stack }: Deletion, isConfirmed: boolean): void {
   const hasData = data.length > 0;
-  const history = `its history${record?.variables ? ` and the variables ${record.variables.names.join(', ')}` : ''}`;
+  const history = describeHistory(record);
   if (purge && hasData)
     throw new PhotonError(
       'invalid_argument',
@@ -67,31 +117,24 @@ export async function* deleteStack(
         next: `If you no longer need that data, first delete it. ${data.join('. ')}`,
       },
     );
-  if (confirm !== true) {
-    const ofServices =
-      names.length > 0 ? [`stop and delete ${count(names.length, 'service')}: ${names.join(', ')}`] : [];
-    const ofRecord = purge || (record && !hasData) ? [`delete ${history}`] : [];
-    throw new PhotonError(
-      'unconfirmed',
-      `this would ${[...ofServices, ...ofRecord].join('; and ') || 'delete the stack'}`,
-      {
-        where: `stack ${stack}`,
-        next: 'To delete them, add --yes. The data in their volumes stays, and with it the passwords of their compose file',
-      },
-    );
-  }
-  const deployments = record ? await readHistory(context, record) : [];
-  // First, so that the source does not deploy the services again.
-  await disconnectStack(context, { stack });
-  if (record) await changeStackRecord(context, stack, (stack) => withoutDeployments(stack, deployments));
-  // A deployment may have written further records until now.
-  const present = await follow(readStack(context, stack), () => undefined);
-  const secrets = await secretNames(context, stack);
-  const records = yield* deleteWithSecrets(context, stack, [...present.services, ...present.policies], secrets);
-  const failure = isComplete(records) && !hasData ? await deleteRecord(context, stack, secrets) : undefined;
-  if (failure && purge) records.push(failure);
-  yield { type: 'deleted', records };
-  if ('openAgents' in context && isOfGit(record, deployments)) yield* forgetBuilds(context, stack);
+  if (isConfirmed) return;
+
+  const effects: string[] = [];
+  if (names.length > 0) effects.push(`stop and delete ${count(names.length, 'service')}: ${names.join(', ')}`);
+  if (purge || (record && !hasData)) effects.push(`delete ${history}`);
+  throw new PhotonError('unconfirmed', `this would ${effects.join('; and ') || 'delete the stack'}`, {
+    where: `stack ${stack}`,
+    next: 'To delete them, add --yes. The data in their volumes stays, and with it the passwords of their compose file',
+  });
+}
+
+/** Tells the user what has become of the history, the variables and the secrets of a deleted stack. */
+function* describeHistoryAndSecrets(
+  { data, purge, record, stack }: Deletion,
+  { failure, records, secrets }: { failure: Written | undefined; records: Written[]; secrets: readonly string[] },
+): Generator<StackEvent> {
+  const hasData = data.length > 0;
+  const history = describeHistory(record);
   const stays = `Its history and variables stay with its data. To delete them after the data: ${purgeCommand(stack)}`;
   if (failure && !purge)
     yield {
@@ -105,31 +148,33 @@ export async function* deleteStack(
       type: 'note',
       message: 'If you deploy it again, its services get the domains and databases that were added to them',
     };
+
   const created = secrets.filter((name) => !isOfDeployment(name) && !isOfRecord(stack)(name));
   if (created.length > 0)
     yield {
       type: 'note',
       message: `Its secrets stay, and are used if you deploy the stack again: ${created.join(', ')}`,
     };
-  const volumes = await readRecords(context, 'volume');
-  const kept = volumes.filter(({ service }) => names.includes(service));
-  if (kept.length > 0) for (const message of describeData(kept, recordsIn(services))) yield { type: 'note', message };
-  const built = [...builtImagesOf(recordsIn(services)).keys()];
-  if (built.length > 0 && !isOfGit(record, deployments))
+}
+
+/** Tells the user which data of these deleted services stays, and which images a new deployment must build. */
+function* describeDataAndImages(
+  services: Service[],
+  { isFromGit, kept, volumes }: { isFromGit: boolean; kept: readonly Volume[]; volumes: readonly Volume[] },
+): Generator<StackEvent> {
+  if (kept.length > 0) for (const message of describeData(kept, services)) yield { type: 'note', message };
+
+  const built = [...builtImagesOf(services).keys()];
+  if (built.length > 0 && !isFromGit)
     yield { type: 'note', message: `To deploy the stack again, add --build if its files build ${built.join(', ')}` };
+
   const shared = sharedWithOthers(kept, volumes);
   if (shared.length > 0)
     yield { type: 'warning', message: `Do not delete what other services use too: ${shared.join('; ')}` };
-  const places = kept.map(
-    ({ node_id, service, slot, sources }): KeptVolume => ({
-      kind: 'volume',
-      id: `${service}/${slot}`,
-      action: 'kept',
-      node_id,
-      sources,
-    }),
-  );
-  return [...records, ...places];
+}
+
+function toKeptVolume({ node_id, service, slot, sources }: Volume): KeptVolume {
+  return { kind: 'volume', id: `${service}/${slot}`, action: 'kept', node_id, sources };
 }
 
 /** Returns the record of a stack for which the controller deploys nothing more. */

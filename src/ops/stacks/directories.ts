@@ -20,6 +20,7 @@ import { listed } from '#model/core/phrases.ts';
 import { isWithin } from '#model/core/path.ts';
 import {
   decidePlace,
+  type Decision,
   newlyGranted,
   nodesFor,
   type Place,
@@ -161,86 +162,122 @@ export interface Placed {
 
 const nodesAtOnce = 8;
 
+/** What decides where the paths of a deployment go. `wasCommit`: the previous files are those of a git commit. */
+type PathFacts = PlaceFacts & { basis: Basis; wasCommit: boolean };
+
 /**
- * Places the paths that were not `found` on a node. `wasCommit`: the previous files are those of a commit. Writes
- * nothing. Throws `invalid_argument` if a directory or its change can't be sent.
+ * Chooses a place for each relative path that was not `found` on a node, and tells the user about it. Writes nothing.
+ * Throws `invalid_argument` if a directory or its change can't be sent.
  */
 export async function* placePaths(
   context: StackContext,
   relative: readonly RelativePath[],
-  facts: PlaceFacts & { basis: Basis; wasCommit: boolean },
+  facts: PathFacts,
   found: ReadonlyMap<string, Place>,
 ): AsyncGenerator<MessageEvent, Placed> {
   const placed: Placed = { places: new Map(found), transfers: [], unsent: new Map() };
   const copied: RelativePath[] = [];
-  const isCommit = facts.basis.type === 'commit';
   for (const missing of relative.filter(({ path }) => !found.has(path))) {
+    const { isWritten, name, path } = missing;
     const decision = await compute(context, () => decidePlace(missing, facts));
     if (decision.state === 'copied') copied.push(missing);
     if (!('place' in decision)) continue;
-    const { isWritten, name, path } = missing;
-    const { moved, state } = decision;
-    if (moved && (await context.directories.isMissing(decision.place.source))) {
-      placed.places.set(path, moved);
+
+    if (decision.moved && (await context.directories.isMissing(decision.place.source))) {
+      placed.places.set(path, decision.moved);
       yield { type: 'warning', message: `${name} is now ${path}, because ${decision.place.source} no longer exists` };
       continue;
     }
-    const local =
-      state === 'new' || state === 'filled' ? await measure(context.directories, missing, state, isCommit) : undefined;
-    // The hash goes with a deleted service, and git packs equal files differently. Later changes are compared with
-    // these files.
-    const isComparable = decision.place.content !== undefined && (!isCommit || facts.wasCommit);
-    const isBaseline = state === 'filled' && facts.isVersioned && !isComparable && !isKept(facts.basis);
-    const place =
-      local && (state === 'new' || isBaseline) ? withContent(decision.place, missing, local.sha256) : decision.place;
-    const isCurrent = local?.sha256 === place.content;
+
+    const comparison = await compareWithLocal(context.directories, missing, decision, facts);
+    const { isCurrent, local, place } = comparison;
     placed.places.set(path, place);
-    if (state === 'filled' && !missing.isWritten) placed.unsent.set(place.source, name);
-    if (local && isCurrent)
-      placed.transfers.push({
-        isWritten,
-        name,
-        path,
-        archive: { volume: place.source, ...local },
-        nodes: nodesFor(missing, facts),
-      });
-    const where =
-      state === 'elsewhere' ? `${place.source} (${place.constraint ?? 'on any node'})` : `the volume ${place.source}`;
-    const from = facts.isVersioned ? "the stack's files" : 'this machine';
-    const filled = missing.isWritten
-      ? `, filled once from ${from}; later local changes are not sent`
-      : `, filled from ${from}`;
-    if (local && isBaseline)
-      yield {
-        type: 'warning',
-        message: `${name} is ${where}, which keeps its content. It may differ from these files`,
-      };
-    else if (facts.isVersioned && local && !isCurrent) yield remarkUnchanged(missing, facts);
-    else if (isCommit) {
-      const next = 'For files that commits update, add :ro to its mounts';
-      if (missing.kind !== undefined && (state === 'new' ? isWritten : !isCurrent))
-        yield {
-          type: 'warning',
-          message: `${name} is ${where}, which keeps the files of its first deployment. ${next}`,
-        };
-    } else if (state === 'new')
-      yield { type: 'note', message: `${name} is ${where}${local ? filled : ', which starts empty'}` };
-    else if (missing.kind !== undefined && (state === 'elsewhere' || (state === 'filled' && !isCurrent)))
-      yield { type: 'note', message: `${name} is ${where} since its first deployment; local changes were not sent` };
+    if (decision.state === 'filled' && !isWritten) placed.unsent.set(place.source, name);
+    if (local && isCurrent) {
+      const archive = { volume: place.source, ...local };
+      placed.transfers.push({ isWritten, name, path, archive, nodes: nodesFor(missing, facts) });
+    }
+
+    const message = describePlace(missing, comparison, facts);
+    if (message) yield message;
   }
-  const names = listed(copied.map(({ name }) => name));
-  if (copied.length > 0 && !isCommit)
+
+  if (copied.length > 0 && facts.basis.type !== 'commit') {
+    const names = listed(copied.map(({ name }) => name));
     yield { type: 'note', message: `Containers get a copy of ${names}; after an edit, deploy again` };
+  }
   const mounted = [...new Set(relative).difference(new Set(copied))];
   yield* await compute(context, () => [...warnOfNested(mounted, placed.places)]);
   return placed;
+}
+
+/** The place of a path, and how its content compares with the local files. */
+interface Comparison {
+  state: Extract<Decision, { place: Place }>['state'];
+  place: Place;
+  /** The size and hash of the local files; undefined if the place is no volume, or there are none. */
+  local: Awaited<ReturnType<typeof measure>>;
+  /** Whether the place has the hash of the local files. */
+  isCurrent: boolean;
+  /** Whether the volume has data without a comparable hash. It then gets that of the local files, for later changes. */
+  isBaseline: boolean;
+}
+
+/** Measures the local files of a path that goes to a volume, and gives the volume their hash if it needs one. */
+async function compareWithLocal(
+  directories: LocalDirectories,
+  path: RelativePath,
+  { place: decided, state }: Extract<Decision, { place: Place }>,
+  facts: PathFacts,
+): Promise<Comparison> {
+  const isCommit = facts.basis.type === 'commit';
+  const isVolume = state === 'new' || state === 'filled';
+  const local = isVolume ? await measure(directories, path, state, isCommit) : undefined;
+
+  // A volume loses its hash when its service is deleted. And the hash of a commit is not comparable with that of an
+  // upload, as git packs equal files differently.
+  const isComparable = decided.content !== undefined && (!isCommit || facts.wasCommit);
+  const isBaseline = state === 'filled' && facts.isVersioned && !isComparable && !isKept(facts.basis);
+  const place = local && (state === 'new' || isBaseline) ? withContent(decided, path, local.sha256) : decided;
+  return { state, place, local, isCurrent: local?.sha256 === place.content, isBaseline };
+}
+
+/** Returns what the user should know about the place of a path, if anything. Throws as `warnAboutUnsentChanges`. */
+function describePlace(path: RelativePath, comparison: Comparison, facts: PathFacts): MessageEvent | undefined {
+  const { isBaseline, isCurrent, local, place, state } = comparison;
+  const { isWritten, name } = path;
+  const existsLocally = path.kind !== undefined;
+  const where =
+    state === 'elsewhere' ? `${place.source} (${place.constraint ?? 'on any node'})` : `the volume ${place.source}`;
+
+  if (local && isBaseline)
+    return { type: 'warning', message: `${name} is ${where}, which keeps its content. It may differ from these files` };
+  if (local && !isCurrent && facts.isVersioned) return warnAboutUnsentChanges(path, facts);
+
+  if (facts.basis.type === 'commit') {
+    const missesCommits = state === 'new' ? isWritten : !isCurrent;
+    if (!existsLocally || !missesCommits) return undefined;
+    const next = 'For files that commits update, add :ro to its mounts';
+    return { type: 'warning', message: `${name} is ${where}, which keeps the files of its first deployment. ${next}` };
+  }
+
+  if (state === 'new') {
+    if (!local) return { type: 'note', message: `${name} is ${where}, which starts empty` };
+    const from = facts.isVersioned ? "the stack's files" : 'this machine';
+    const filled = isWritten ? `filled once from ${from}; later local changes are not sent` : `filled from ${from}`;
+    return { type: 'note', message: `${name} is ${where}, ${filled}` };
+  }
+
+  const mayDiffer = state === 'elsewhere' || (state === 'filled' && !isCurrent);
+  if (!existsLocally || !mayDiffer) return undefined;
+  return { type: 'note', message: `${name} is ${where} since its first deployment; local changes were not sent` };
 }
 
 /**
  * Returns the warning for a writable volume that was filled from other files. Throws `invalid_argument` if the
  * deployment changes them.
  */
-function remarkUnchanged(
+function warnAboutUnsentChanges(
   { name, path }: RelativePath,
   { basis, stack }: { basis: Basis; stack: string },
 ): MessageEvent {

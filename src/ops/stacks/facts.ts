@@ -168,7 +168,7 @@ function manifestsOf(
 
   return [...pinned, ...policies].map((record, index) => ({
     ...manifestOf(context, record, `stack ${state.record.stack}`),
-    isStored: trust.hasUntrustedInput,
+    isUnreviewed: trust.hasUntrustedInput,
     isByDeployer: trust.isByDeployer,
     isInternal: index >= apps.length,
   }));

@@ -53,7 +53,7 @@ export async function* pullStack(
     manifests: found.map(({ modRevision: readAt, record }) => ({
       ...manifestOf(context, record, `stack ${stack}`),
       readAt,
-      isStored: true,
+      isUnreviewed: true,
     })),
     plan: (manifests) => planChanges(context, manifests, { whole: true }),
     policyOf: () => 'always',

@@ -131,20 +131,20 @@ export async function readExisting<K extends Kind>(
 }
 
 /**
- * Finds records by their first ids, their whole id, or only the last part of it. `one`: the argument identifies a
+ * Finds records by their first ids, their whole id, or only the last part of it. `isSingle`: the argument identifies a
  * single record.
  */
 export async function findRecords<K extends Kind>(
   context: OpContext,
   kind: K,
   ids: readonly string[],
-): Promise<{ found: Found<K>[]; one: boolean }> {
+): Promise<{ found: Found<K>[]; isSingle: boolean }> {
   const found = await listKind(context, kind, ids);
-  if (found.length > 0) return { found, one: ids.length === idFields(kind).length };
+  if (found.length > 0) return { found, isSingle: ids.length === idFields(kind).length };
   const all = await listKind(context, kind);
   const [last = ''] = ids.slice(-1);
   const byLast = ids.length === 1 ? all.filter((candidate) => keyIdsOf(candidate).at(-1) === last) : [];
-  if (byLast.length > 0) return { found: byLast, one: byLast.length === 1 };
+  if (byLast.length > 0) return { found: byLast, isSingle: byLast.length === 1 };
   const isOfService = ids.length === 1 && idFields(kind).length > 1 && idFields(kind)[0] === 'service';
   if (isOfService && (await readOne(context, 'service', ids)))
     throw new PhotonError(

@@ -51,10 +51,10 @@ export interface PlannedChange extends Pick<Written, 'kind' | 'id' | 'key' | 'no
 export function grantSubject({
   base,
   isValid,
-  manifest: { deployerInput, isStored = false, key, kind, supplied = [] },
+  manifest: { deployerInput, isUnreviewed = false, key, kind, supplied = [] },
   record,
 }: Change): Subject {
-  return { kind, key, record, before: isValid ? base : undefined, deployerInput, isStored, supplied };
+  return { kind, key, record, before: isValid ? base : undefined, deployerInput, isUnreviewed, supplied };
 }
 
 /** Returns the plain data of a change. */

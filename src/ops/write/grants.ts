@@ -42,7 +42,7 @@ export interface Subject extends Pending {
   before: AnyRecord | undefined;
   /** As in `Manifest`. */
   supplied?: readonly SecretVersionId[];
-  isStored?: boolean;
+  isUnreviewed?: boolean;
   deployerInput?: string | undefined;
 }
 
@@ -67,7 +67,7 @@ export interface GrantPlan {
 
 /**
  * `hasUntrustedInput`: as in `ServiceChange`. `deleted`: the services that the same operation deletes.
- * `hasDocuments`: the subjects are the user's own documents, except those with `isStored`.
+ * `hasDocuments`: the subjects are the user's own documents, except those with `isUnreviewed`.
  */
 export type GrantOptions = Consent & {
   hasUntrustedInput?: boolean;
@@ -105,15 +105,15 @@ export async function planGrants(
     const mayGrant = await records.mayGrant();
     if (!mayGrant && verdict === 'renew' && !gapAfter(change)) continue;
     if (!mayGrant) plan.mayGrant = false;
-    const isStored = own.some((subject) => subject.isStored);
-    const isOwn = options.hasDocuments === true && !isStored && own.some(({ kind }) => kind === 'service');
+    const isUnreviewed = own.some((subject) => subject.isUnreviewed);
+    const isOwn = options.hasDocuments === true && !isUnreviewed && own.some(({ kind }) => kind === 'service');
     const asks =
       verdict === 'ask' && !(isOwn && isConsentImplied(change, (await records.valid('cluster'))[0]?.environment));
     const supplied = own.flatMap((subject) => subject.supplied ?? []);
     if (!mayGrant || asks)
       plan.requests.push({
         ...accessRequestOf(termsAfter(change), change, supplied),
-        ...(isStored && { is_stored: true }),
+        ...(isUnreviewed && { is_stored: true }),
       });
     plan.changes.push({ ...(await grantChangeOf(context, records, change)), with: carrier });
   }

@@ -40,8 +40,11 @@ export interface Manifest {
   where: string;
   /** The versions of secrets that the same operation stores. */
   supplied?: readonly SecretVersionId[];
-  /** The record is from the store, so the user has not seen it. */
-  isStored?: boolean;
+  /**
+   * The user has not seen the record: it is from the store, or another deployer may have written a part of it. So its
+   * grant needs a confirmation.
+   */
+  isUnreviewed?: boolean;
   /** A deployer, a commit or a template has decided the record, even if an operator writes it. */
   isByDeployer?: boolean;
   /** Why an operator's own document has `isByDeployer`, and how to change that. */

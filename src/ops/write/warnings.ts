@@ -1,7 +1,7 @@
 // Checks records against each other: dependency cycles, contradictory limits, data that stays on a node, routes of two
 // services, and policies without effect, or with more effect than expected.
 // Guarantees: refuses a dependency cycle and upstreams without ports, and only adds notes for other problems. Reads the
-// store only if a document needs the check. No note takes a service for absent that a role for stacks may hide.
+// store only if a document needs the check. No note calls a service absent that the user's role may hide.
 import type { Change } from './change.ts';
 import { changingFilesAdvice } from '#model/backups/words.ts';
 import { targetSpecOf } from '#model/network/call-target.ts';
@@ -51,93 +51,123 @@ function mayBeHidden({ stacks }: OpContext, known: { has(name: string): boolean 
   return stacks !== undefined && !known?.has(name);
 }
 
-/** Adds notes to the changes; throws `invalid_record` for a cycle, and for an upstream without ports. */
+/**
+ * Checks the changes against each other and against the store, and adds a note for each problem. Throws
+ * `invalid_record` for a dependency cycle, and for an upstream without ports.
+ */
 export async function addWarnings(context: OpContext, changes: readonly Change[], stack?: Stack): Promise<void> {
-  const changed = (kind: string): Change[] =>
-    changes.filter(({ manifest, verdict }) => manifest.kind === kind && verdict !== 'unchanged');
-  const services = changed('service');
-  await checkDependencies(
-    context,
-    changes,
-    services.filter(
-      (change) => [...dependenciesOf(serviceOf(change)), ...(serviceOf(change).upstreams ?? [])].length > 0,
-    ),
-  );
+  const services = changedOfKind(changes, 'service');
+  const dependents = services.filter((change) => dependenciesOf(serviceOf(change)).length > 0 || hasUpstreams(change));
+  await checkDependencies(context, changes, dependents);
   await checkPorts(context, changes, services);
-  for (const change of services) await remarkData(context, change);
-  for (const change of services) await remarkScaled(context, change);
-  await remarkShared(context, changes, services);
-  await remarkRoutes(context, changes, services);
-  await remarkModules(context, services);
-  await remarkBackups(context, services, stack);
-  for (const change of changed('cluster')) {
+
+  for (const change of services) await warnAboutExistingData(context, change);
+  for (const change of services) await warnAboutScaledDatabase(context, change);
+  await warnAboutSharedVolumes(context, changes, services);
+  await warnAboutRoutes(context, changes, services);
+  await warnAboutModules(context, services);
+  await warnAboutBackups(context, services, stack);
+
+  for (const change of changedOfKind(changes, 'cluster')) {
     await checkProxyProtocol(context, change);
     const warning = dashboardWarningOf(change.base as ClusterMeta | undefined, change.record as ClusterMeta);
     if (warning !== undefined) change.notes.push(warning);
   }
-  const limited = services.filter((change) => serviceOf(change).disconnect?.stop_after_s !== undefined);
-  const policies = changed('policy');
-  const closing = changed('cluster').filter(({ base, record }) => isClosed(record) && !isClosed(base));
-  const calling = services.filter((change) => (serviceOf(change).upstreams ?? []).length > 0);
-  if ([limited, policies, closing, calling].every(({ length }) => length === 0)) return;
-  const given = changes.find(({ manifest }) => manifest.kind === 'cluster')?.record as ClusterMeta | undefined;
-  const meta = given ?? (await readRecord(context, 'cluster', []));
-  for (const change of limited) {
+
+  await warnWithClusterSettings(context, changes);
+}
+
+function changedOfKind(changes: readonly Change[], kind: string): Change[] {
+  return changes.filter(({ manifest, verdict }) => manifest.kind === kind && verdict !== 'unchanged');
+}
+
+function hasUpstreams(change: Change): boolean {
+  return (serviceOf(change).upstreams ?? []).length > 0;
+}
+
+/** Adds the notes that depend on the record of the cluster, which it reads only if a change needs it. */
+async function warnWithClusterSettings(context: OpContext, changes: readonly Change[]): Promise<void> {
+  const services = changedOfKind(changes, 'service');
+  const stoppingInOutage = services.filter((change) => serviceOf(change).disconnect?.stop_after_s !== undefined);
+  const callers = services.filter(hasUpstreams);
+  const policies = changedOfKind(changes, 'policy');
+  const closing = changedOfKind(changes, 'cluster').filter(({ base, record }) => isClosed(record) && !isClosed(base));
+  if ([stoppingInOutage, callers, policies, closing].every(({ length }) => length === 0)) return;
+
+  const newMeta = changes.find(({ manifest }) => manifest.kind === 'cluster')?.record as ClusterMeta | undefined;
+  const meta = newMeta ?? (await readRecord(context, 'cluster', []));
+  for (const change of stoppingInOutage) {
     const warning = duplicateInstancesWarning(serviceOf(change), timingsOf(meta).node_grace_s);
     if (warning !== undefined) change.notes.push(`$.disconnect: ${warning}`);
   }
-  const written = policies.map((change) => change.record as MTLSPolicy);
-  for (const change of closing) await remarkClosing(context, change, written);
-  const isOfMesh = policies.length + calling.length > 0;
-  const all = isOfMesh ? await policiesWith(context, written) : [];
-  const known = isOfMesh ? await servicesWith(context, changes) : undefined;
-  const networksOf = networkLookup(networksInServices(known?.values() ?? []));
-  for (const change of calling) {
+
+  const newPolicies = policies.map((change) => change.record as MTLSPolicy);
+  for (const change of closing) await warnAboutClosingMesh(context, change, newPolicies);
+  if (policies.length === 0 && callers.length === 0) return;
+
+  const mesh = await readMesh(context, changes, newPolicies, meta);
+  for (const change of callers) {
     await context.giveWay?.();
-    if (meta)
-      remarkRefused(
-        context,
-        change,
-        { environment: meta.environment, policies: all, meshAccess: meshAccessOf(meta), networksOf },
-        known,
-      );
+    if (mesh.rules)
+      warnAboutRefusedCalls(context, change, { ...mesh.rules, networksOf: mesh.networksOf }, mesh.services);
   }
   for (const change of policies) {
     await context.giveWay?.();
-    const { access, environment, mode, mtls_required: required, ...pair } = change.record as MTLSPolicy;
-    const { source_service: source, target_service: target } = pair;
-    if (mode === 'disabled' && required)
-      change.notes.push('$.mtls_required: true has no effect with mode disabled: these calls are in plaintext');
-    for (const name of new Set([source, target]))
-      if (
-        ![anyService, portForwardCaller, reservedService].includes(name) &&
-        !known?.has(name) &&
-        !mayBeHidden(context, known, name)
-      )
-        change.notes.push(`this policy has no effect until the service ${name} exists`);
-    if (access !== undefined && source !== portForwardCaller && known?.get(target)?.mesh_mode === 'none')
-      change.notes.push(`$.access has no effect: ${target} has mesh_mode none, so no sidecar checks its callers`);
-    const open = access === 'deny' && [source, target].includes(anyService) ? [source, target].flatMap(networksOf) : [];
-    if (open.length > 0)
-      change.notes.push(
-        `$.access: deny with '*' refuses no call on the network ${open.join(' or ')}; for that, name both services`,
-      );
-    if (meta && environment !== meta.environment)
-      change.notes.push(
-        `$.environment: a policy for ${environment} has no effect here: this cluster is ${meta.environment}`,
-      );
-    else if (meta && !mayBeHidden(context, known, target)) {
-      const own = meta.environment;
-      const called = known?.get(target);
-      remarkAnonymous(change, {
-        environment: own,
-        policies: all,
-        meshAccess: meshAccessOf(meta),
-        target,
-        targetService: called && targetSpecOf(called),
-      });
-    }
+    warnAboutPolicy(context, change, mesh);
   }
+}
+
+/** Reads the services and the policies as they will be after the changes. Without `meta`, `rules` is undefined. */
+async function readMesh(
+  context: OpContext,
+  changes: readonly Change[],
+  newPolicies: MTLSPolicy[],
+  meta: ClusterMeta | undefined,
+) {
+  const policies = await policiesWith(context, newPolicies);
+  const services = await servicesWith(context, changes);
+  return {
+    services,
+    networksOf: networkLookup(networksInServices(services.values())),
+    rules: meta && { environment: meta.environment, policies, meshAccess: meshAccessOf(meta) },
+  };
+}
+
+/** Adds a note for each part of a policy that has no effect, or more effect than the user may expect. */
+function warnAboutPolicy(
+  context: OpContext,
+  change: Change,
+  { networksOf, rules, services }: Awaited<ReturnType<typeof readMesh>>,
+): void {
+  const { notes } = change;
+  const policy = change.record as MTLSPolicy;
+  const { access, environment, source_service: source, target_service: target } = policy;
+  const called = services.get(target);
+
+  if (policy.mode === 'disabled' && policy.mtls_required)
+    notes.push('$.mtls_required: true has no effect with mode disabled: these calls are in plaintext');
+
+  for (const name of new Set([source, target])) {
+    const isBuiltIn = [anyService, portForwardCaller, reservedService].includes(name);
+    const mayExist = services.has(name) || mayBeHidden(context, services, name);
+    if (!isBuiltIn && !mayExist) notes.push(`this policy has no effect until the service ${name} exists`);
+  }
+
+  if (access !== undefined && source !== portForwardCaller && called?.mesh_mode === 'none')
+    notes.push(`$.access has no effect: ${target} has mesh_mode none, so no sidecar checks its callers`);
+
+  const deniesAny = access === 'deny' && [source, target].includes(anyService);
+  const networks = deniesAny ? [source, target].flatMap(networksOf) : [];
+  if (networks.length > 0)
+    notes.push(
+      `$.access: deny with '*' refuses no call on the network ${networks.join(' or ')}; for that, name both services`,
+    );
+
+  if (!rules) return;
+  if (environment !== rules.environment)
+    notes.push(`$.environment: a policy for ${environment} has no effect here: this cluster is ${rules.environment}`);
+  else if (!mayBeHidden(context, services, target))
+    warnAboutAnonymousCallers(change, { ...rules, target, targetService: called && targetSpecOf(called) });
 }
 
 /**
@@ -189,7 +219,7 @@ async function checkPorts(context: OpContext, changes: readonly Change[], change
 }
 
 /** Adds a note for each upstream that refuses the service's calls. */
-function remarkRefused(
+function warnAboutRefusedCalls(
   context: OpContext,
   change: Change,
   query: Omit<AccessQuery, 'target'>,
@@ -211,7 +241,7 @@ function remarkRefused(
 }
 
 /** Adds a note if a target refuses its callers only because they use no certificates. */
-function remarkAnonymous({ notes }: Change, query: Omit<PolicyQuery, 'source'>): void {
+function warnAboutAnonymousCallers({ notes }: Change, query: Omit<PolicyQuery, 'source'>): void {
   const { speaks, rule } = resolvePolicy({ ...query, source: anyService });
   const access = decideAnonymous(query);
   if (query.target === anyService || speaks === 'mtls' || access.allowed) return;
@@ -223,7 +253,7 @@ function remarkAnonymous({ notes }: Change, query: Omit<PolicyQuery, 'source'>):
 const isClosed = (record: Change['base']): boolean => (record as ClusterMeta | undefined)?.mesh_access === 'deny';
 
 /** Adds notes about calls of the last day that a cluster with `mesh_access: deny` refuses. */
-async function remarkClosing(
+async function warnAboutClosingMesh(
   context: OpContext,
   { notes, record }: Change,
   written: readonly MTLSPolicy[],
@@ -288,7 +318,7 @@ export async function refuseTakenRoutes(
 }
 
 /** Adds a note to each changed service that does not get one of its routes. */
-async function remarkRoutes(
+async function warnAboutRoutes(
   context: OpContext,
   changes: readonly Change[],
   services: readonly Change[],
@@ -302,12 +332,12 @@ async function remarkRoutes(
     });
     change?.notes.push(`$.routes[${conflict.at}]: ${describeConflict(conflict)}; ${advice}`);
   }
-  await remarkStreams(context, all, services);
-  await remarkLocalNames(context, services);
+  await warnAboutStreams(context, all, services);
+  await warnAboutLocalNames(context, services);
 }
 
 /** Adds a note for each route whose host is a `.local` wildcard, or the name of a node that cannot announce it. */
-async function remarkLocalNames(context: OpContext, services: readonly Change[]): Promise<void> {
+async function warnAboutLocalNames(context: OpContext, services: readonly Change[]): Promise<void> {
   const local = services.flatMap((change) =>
     (serviceOf(change).routes ?? []).flatMap(({ host = '' }, at) =>
       host.endsWith('.local') ? [{ at, change, host }] : [],
@@ -323,7 +353,7 @@ async function remarkLocalNames(context: OpContext, services: readonly Change[])
 }
 
 /** Adds notes about conflicts of TCP and UDP routes. Nodes report which service has a port. */
-async function remarkStreams(
+async function warnAboutStreams(
   context: OpContext,
   all: readonly Entry<Service>[],
   services: readonly Change[],
@@ -342,7 +372,7 @@ async function remarkStreams(
 }
 
 /** Adds a note to each module that no node can run. */
-async function remarkModules(context: OpContext, services: readonly Change[]): Promise<void> {
+async function warnAboutModules(context: OpContext, services: readonly Change[]): Promise<void> {
   const modules = services.filter((change) => abilitiesOf(serviceOf(change).run ?? {}).isModule);
   if (modules.length === 0) return;
   const nodes = await readRecords(context, 'node');
@@ -355,7 +385,11 @@ async function remarkModules(context: OpContext, services: readonly Change[]): P
 /**
  * Adds a note to each service whose backups begin to copy changing files. `stack`: a record that the caller writes too.
  */
-async function remarkBackups(context: OpContext, services: readonly Change[], stack: Stack | undefined): Promise<void> {
+async function warnAboutBackups(
+  context: OpContext,
+  services: readonly Change[],
+  stack: Stack | undefined,
+): Promise<void> {
   if (services.every((change) => dataVolumes(serviceOf(change).run).length === 0)) return;
   const tables = settingsTablesOf(
     (await Promise.all((['cluster', 'stack', 'backup-target'] as const).map((kind) => listKind(context, kind)))).flat(),
@@ -390,7 +424,7 @@ async function checkProxyProtocol(context: OpContext, { base, record }: Change):
 }
 
 /** Adds a note about existing data if a service is applied again, has fewer instances, or no longer uses a volume. */
-async function remarkData(context: OpContext, { base, notes, record }: Change): Promise<void> {
+async function warnAboutExistingData(context: OpContext, { base, notes, record }: Change): Promise<void> {
   const before = base as Service | undefined;
   const after = record as Service;
   notes.push(...(await compute(context, () => passwordWarnings(before, after))));
@@ -426,7 +460,7 @@ export async function readInstances(context: OpContext, service: string): Promis
 }
 
 /** Adds a note if a service that holds a database gets further instances. */
-async function remarkScaled(context: OpContext, { base, notes, record }: Change): Promise<void> {
+async function warnAboutScaledDatabase(context: OpContext, { base, notes, record }: Change): Promise<void> {
   const note = await scaledDatabaseNote(context, base as Service | undefined, record as Service);
   if (note !== undefined) notes.push(note);
 }
@@ -435,7 +469,7 @@ async function remarkScaled(context: OpContext, { base, notes, record }: Change)
  * Adds a note to each service that now shares a volume with a service which these documents do not contain, if one of
  * them writes to it.
  */
-async function remarkShared(
+async function warnAboutSharedVolumes(
   context: OpContext,
   changes: readonly Change[],
   services: readonly Change[],

@@ -97,9 +97,9 @@ async function readWriter(context: OpContext, manifests: readonly Manifest[]): P
   return nodes.some(({ policy }) => policy?.deployers) ? 'reviewer' : 'operator';
 }
 
-function authorOf({ isByDeployer, isStored }: Manifest, writer: Author): Author {
+function authorOf({ isByDeployer, isUnreviewed }: Manifest, writer: Author): Author {
   if (isByDeployer || writer === 'deployer') return 'deployer';
-  return isStored ? 'stored' : writer;
+  return isUnreviewed ? 'stored' : writer;
 }
 
 async function planChange(context: OpContext, manifest: Manifest, whole: boolean, writer: Author): Promise<Change> {
@@ -241,9 +241,9 @@ async function checkReadAt(
 }
 
 /**
- * Writes each changed record separately, so that a conflict does not stop the others. Returns results in the order of
- * the changes, then those of the grants that they need. Throws as `confirmedGrants`, before the first write. `planned`:
- * its result for an operation of which these changes are only a part.
+ * Writes each changed record separately, so that a conflict does not stop the others. Returns the results in the order
+ * of the changes, then those of the grants that they need. Before the first write, throws as `confirmedGrants`. If the
+ * changes are only a part of an operation, `planned` has the grants that the caller has already confirmed for it.
  */
 export async function writeChanges(
   context: OpContext,
@@ -251,54 +251,70 @@ export async function writeChanges(
   consent: Consent = {},
   planned?: readonly GrantChange[],
 ): Promise<Written[]> {
-  const results = new Map<Manifest, Written>();
-  const granted: Written[] = [];
   let grants = planned ?? (await confirmedGrants(context, changes.map(grantSubject), consent));
-  let open = [...changes];
   const keys = firstKeysOf(changes);
   if (keys.length > 1) await testWrite(context.store, keys);
   for (const { manifest } of changes) await deleteEndedLoginsBefore(context, manifest.kind);
-  for (let round = 0; open.length > 0; round++) {
-    const grantOf = new Map(grants.map((grant) => [grant.with, grant]));
-    const writeOne = async (change: Change): Promise<{ manifest: Manifest; next: Change | Written }> => {
-      const { base, manifest, readAt, record, verdict } = change;
-      const grant = grantOf.get(manifest.key);
-      if (verdict === 'unchanged' && !grant) return { manifest, next: done(change, readAt) };
-      const write = {
-        key: manifest.key,
-        expect: readAt,
-        ...(verdict !== 'unchanged' && { value: encodeRecord(record) }),
-      };
-      const outcome = await commitGranted(context, write, readAt === 0 ? undefined : JSON.stringify(base ?? {}), grant);
-      if (grant && outcome.status === 'done') granted.push(writtenGrant(grant, outcome.revision));
-      return { manifest, next: settle(context, change, outcome, round) };
-    };
-    // Writing an instance grants its port for the service as it is stored then.
-    const { first = [], last = [] } = Object.groupBy(open, ({ manifest }) =>
-      manifest.kind === 'instance' ? 'last' : 'first',
-    );
-    const settled: Awaited<ReturnType<typeof writeOne>>[] = [];
-    for (const stage of [...stagesOf(first), last]) settled.push(...(await Promise.all(stage.map(writeOne))));
-    open = [];
-    for (const { manifest, next } of settled) {
-      if ('verdict' in next) open.push(next);
+
+  // A change whose record was modified meanwhile is planned again, and written in the next round.
+  const results = new Map<Manifest, Written>();
+  const writtenGrants: Written[] = [];
+  let pending = [...changes];
+  for (let round = 0; pending.length > 0; round++) {
+    const attempts = await writeRound(context, pending, { grants, round, writtenGrants });
+    pending = [];
+    for (const { manifest, next } of attempts) {
+      if ('verdict' in next) pending.push(next);
       else results.set(manifest, next);
     }
-    // Grant documents still count for their services.
-    const subjects = [
-      ...open,
-      ...changes.filter(({ manifest }) => manifest.kind === 'grant' && results.has(manifest)),
-    ].map(grantSubject);
-    grants = await confirmedGrants(context, subjects, consent).catch((thrown: unknown) => {
+
+    // A grant document that is already written still counts for the pending change of its service.
+    const grantDocuments = changes.filter(({ manifest }) => manifest.kind === 'grant' && results.has(manifest));
+    const subjects = [...pending, ...grantDocuments].map(grantSubject);
+    try {
+      grants = await confirmedGrants(context, subjects, consent);
+    } catch (thrown) {
       const error =
         thrown instanceof GrantNeeded
           ? new PhotonError('conflict', 'its grant was changed meanwhile')
           : asPhotonError(thrown);
-      for (const change of open.splice(0)) results.set(change.manifest, failed(change, error));
-      return [];
-    });
+      for (const change of pending) results.set(change.manifest, failed(change, error));
+      break;
+    }
   }
-  return [...changes.flatMap((change) => results.get(change.manifest) ?? []), ...granted];
+  return [...changes.flatMap((change) => results.get(change.manifest) ?? []), ...writtenGrants];
+}
+
+/**
+ * Tries once to write each change, together with its grant. `next` is the result of a change, or the change for the
+ * next round. Adds the grants that it writes to `writtenGrants`.
+ */
+async function writeRound(
+  context: OpContext,
+  changes: readonly Change[],
+  { grants, round, writtenGrants }: { grants: readonly GrantChange[]; round: number; writtenGrants: Written[] },
+): Promise<{ manifest: Manifest; next: Change | Written }[]> {
+  const grantsByKey = new Map(grants.map((grant) => [grant.with, grant]));
+  const attempt = async (change: Change): Promise<{ manifest: Manifest; next: Change | Written }> => {
+    const { base, manifest, readAt, record, verdict } = change;
+    const grant = grantsByKey.get(manifest.key);
+    if (verdict === 'unchanged' && !grant) return { manifest, next: done(change, readAt) };
+
+    // An unchanged record only guards the write of its grant.
+    const guard = { key: manifest.key, expect: readAt };
+    const write = verdict === 'unchanged' ? guard : { ...guard, value: encodeRecord(record) };
+    const previous = readAt === 0 ? undefined : JSON.stringify(base ?? {});
+    const outcome = await commitGranted(context, write, previous, grant);
+    if (grant && outcome.status === 'done') writtenGrants.push(writtenGrant(grant, outcome.revision));
+    return { manifest, next: settle(context, change, outcome, round) };
+  };
+
+  // Instances come last: the write of one grants its port to the service as that is stored then.
+  const instances = changes.filter(({ manifest }) => manifest.kind === 'instance');
+  const others = changes.filter(({ manifest }) => manifest.kind !== 'instance');
+  const attempts = [];
+  for (const stage of [...stagesOf(others), instances]) attempts.push(...(await Promise.all(stage.map(attempt))));
+  return attempts;
 }
 
 /**

@@ -51,7 +51,10 @@ export const isDeletion = ({ work }: Work): boolean => work === 'delete_damaged'
 
 export const dueMsOf = (work: Work): number => parseTimestamp(work.due_at) ?? 0;
 
-/** Checks whether work is under way, or waits for nothing but other work. */
+/**
+ * Checks whether it is time for maintenance work on a repository, which may already be under way. A deletion that has a
+ * problem is never due.
+ */
 export function isDue(work: Work, nowMs: number): boolean {
   return dueMsOf(work) <= nowMs && !(isDeletion(work) && work.problem !== undefined);
 }

@@ -4,7 +4,7 @@
 import { sha256Hex } from '#model/core/digest.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { Backup, BackupRequest, BackupTarget, VolumeOrder } from '#model/core/generated.ts';
-import { sameJson } from '#model/core/json.ts';
+import { sameJson, withoutUndefined } from '#model/core/json.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { planAction, remove } from '#plan/core/cluster/context.ts';
@@ -39,7 +39,7 @@ type Task = BackupRequest['task'];
 /** How long a request waits for an instance to be ready, or for a move to end. */
 const requestPatienceMs = 600_000;
 
-/** From a damaged backup to its replacement. A target that damages each one must not cause one after another. */
+/** The pause before a damaged backup is replaced, so that a target that damages each one causes no endless series. */
 const afterDamageMs = 600_000;
 
 const byKey = (a: { key: string }, b: { key: string }): number => (a.key < b.key ? -1 : 1);
@@ -157,65 +157,96 @@ function planSlot(context: PlanContext, key: string, subject: Subject, busy: Set
   planRecord(context, key, entry, { ...record, ...(obstacle !== undefined && { obstacle }) });
 }
 
-/** Returns the record of a slot, with the times of its schedules. */
-function plannedRecord(
+/** Returns the record of a slot's backups, with the times at which its next backup and verification are due. */
+function plannedRecord(context: PlanContext, subject: Subject, before: Backup | undefined): Backup {
+  const record = recordOfSlot(context, subject, before);
+  if (whyReadOnly(context.snapshot.tables.meta?.record)) return record;
+
+  return withoutUndefined<Backup>({
+    ...record,
+    due_at: backupDueAt(context, subject, record, before),
+    verify_due_at: verifyDueAt(context, subject, record, before),
+  });
+}
+
+/** Returns the record of a slot's backups with its current node and volumes, and without due times. */
+function recordOfSlot(
   context: PlanContext,
   { service, settings, volume }: Subject,
   before: Backup | undefined,
 ): Backup {
   const { nowMs, tables } = context.snapshot;
-  const ids = {
+  const meta = tables.meta?.record;
+  const ids = withoutUndefined<Pick<Backup, 'service' | 'slot' | 'stack'>>({
     service: service.name,
     slot: volume.slot,
-    ...(service.stack !== undefined && { stack: service.stack }),
-  };
-  const [previous] = previousPathsOf(tables.meta?.record, ids);
-  const first = {
-    repository: tables.meta ? repositoryPathOf(tables.meta.record, ids) : '',
-    ...(previous && { previous_repository: previous }),
+    stack: service.stack,
+  });
+  const initial = withoutUndefined<Pick<Backup, 'repository' | 'previous_repository' | 'created_at' | 'snapshots'>>({
+    repository: meta ? repositoryPathOf(meta, ids) : '',
+    previous_repository: previousPathsOf(meta, ids)[0],
     created_at: timestamp(nowMs),
     snapshots: [],
-  };
-  // Another stack may have had a service of this name.
-  const kept = before && before.stack === service.stack ? withoutPlans(before) : first;
-  const record: Backup = { ...kept, ...ids, node_id: volume.node_id, sources: sourcesOf(tables, { service, volume }) };
+  });
+
+  // Another stack may have had a service of this name. Its backups are not those of this service.
+  const base = before && before.stack === service.stack ? withoutPlans(before) : initial;
+  const record: Backup = { ...base, ...ids, node_id: volume.node_id, sources: sourcesOf(tables, { service, volume }) };
   if (settings.stops) record.stops = true;
-  // The backups may have stayed on the previous node.
-  if (record.saved_sources && before?.node_id !== volume.node_id && settings.target?.storage.type === 'directory')
-    record.saved_sources = [];
-  if (whyReadOnly(tables.meta?.record)) return record;
+
+  // Backups in a directory of the previous node do not move with the data.
+  const hasLeftBackups = before?.node_id !== volume.node_id && settings.target?.storage.type === 'directory';
+  if (hasLeftBackups && record.saved_sources) record.saved_sources = [];
+  return record;
+}
+
+/** Returns when the next backup of a slot is due, or undefined if it has no schedule. */
+function backupDueAt(
+  context: PlanContext,
+  { service, settings, volume }: Subject,
+  record: Backup,
+  before: Backup | undefined,
+): string | undefined {
+  if (!settings.schedule) return undefined;
+  const { target } = settings;
   const [newest] = record.snapshots;
-  const checked = record.snapshots
-    .flatMap((snapshot) => snapshot.readable_at ?? [])
-    .sort()
-    .at(-1);
-  // A slot that has started again without its data must not at once make an empty backup its newest one.
-  const last =
-    record.saved_at !== undefined && record.saved_at < volume.created_at ? volume.created_at : record.saved_at;
-  const scheduled = settings.schedule && (nextRun(context, before, settings.schedule, last) ?? record.created_at);
-  const hasNewTarget =
-    !!newest && !!settings.target && record.snapshots.every(({ target }) => target !== settings.target?.name);
-  const isEarly =
-    scheduled !== undefined &&
-    last === record.saved_at &&
-    (hasNewTarget || hasUnsavedVolume(context, { service, volume }, record));
-  const replacement =
-    newest &&
-    !settings.stops &&
-    isDamaged(record, newest) &&
-    timestamp((parseTimestamp(last ?? '') ?? 0) + afterDamageMs);
-  const regular = scheduled !== undefined && replacement && replacement < scheduled ? replacement : scheduled;
-  const due = isEarly ? [scheduled, before?.due_at ?? scheduled, timestamp(nowMs)].sort()[0] : regular;
-  const unchecked = newest?.readable_at === undefined ? newest?.at : undefined;
-  // Another cluster may delete an inherited backup.
-  const checkable = newest && newest.repository === undefined && !isDamaged(record, newest) ? newest : undefined;
-  const verifyDue =
-    checkable && (settings.verify ? (nextRun(context, before, settings.verify, checked) ?? checkable.at) : unchecked);
-  return {
-    ...record,
-    ...(due !== undefined && { due_at: due }),
-    ...(verifyDue !== undefined && { verify_due_at: verifyDue }),
-  };
+
+  // If the slot has started again without its data, the schedule counts from then. Otherwise an empty backup would at
+  // once become the newest one.
+  const hasStartedEmpty = record.saved_at !== undefined && record.saved_at < volume.created_at;
+  const lastAt = hasStartedEmpty ? volume.created_at : record.saved_at;
+  const scheduledAt = nextRun(context, before, settings.schedule, lastAt) ?? record.created_at;
+
+  // A new target or a new volume gets its first backup now.
+  const hasNewTarget = newest && target && record.snapshots.every((snapshot) => snapshot.target !== target.name);
+  if (!hasStartedEmpty && (hasNewTarget || hasUnsavedVolume(context, { service, volume }, record)))
+    return [scheduledAt, before?.due_at ?? scheduledAt, timestamp(context.snapshot.nowMs)].sort()[0];
+
+  // A damaged backup is replaced early, unless a backup stops the app.
+  if (newest && !settings.stops && isDamaged(record, newest)) {
+    const replacedAt = timestamp((parseTimestamp(lastAt ?? '') ?? 0) + afterDamageMs);
+    if (replacedAt < scheduledAt) return replacedAt;
+  }
+  return scheduledAt;
+}
+
+/** Returns when the newest backup of a slot is to be verified, or undefined if that is not needed. */
+function verifyDueAt(
+  context: PlanContext,
+  { settings }: Subject,
+  record: Backup,
+  before: Backup | undefined,
+): string | undefined {
+  const [newest] = record.snapshots;
+  // An inherited backup is not verified, as the cluster that made it may delete it.
+  const isInherited = newest?.repository !== undefined;
+  if (!newest || isInherited || isDamaged(record, newest)) return undefined;
+
+  // Without a schedule, each backup is verified once.
+  if (!settings.verify) return newest.readable_at === undefined ? newest.at : undefined;
+
+  const verifiedAt = record.snapshots.flatMap((snapshot) => snapshot.readable_at ?? []);
+  return nextRun(context, before, settings.verify, verifiedAt.sort().at(-1)) ?? newest.at;
 }
 
 /**
@@ -233,7 +264,7 @@ function hasUnsavedVolume(
   );
 }
 
-/** A calendar takes a tenth of a millisecond, and each plan asks it for each slot. */
+/** Caches scheduled times: each takes a tenth of a millisecond to compute, and each plan needs one for each slot. */
 const nextRuns = new WeakMap<Backup, Map<string, string>>();
 
 /**

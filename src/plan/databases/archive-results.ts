@@ -13,15 +13,18 @@ const hourMs = 3_600_000;
 
 export const isOpen = ({ segment }: Base): boolean => segment !== undefined;
 
-/** Returns the record in which the selected base backups get no more WAL. One without WAL restores nothing. */
-export function closed(record: Archive, isSelected: (base: Base) => boolean = () => true): Archive {
-  const close = ({ segment: _segment, ...base }: Base): Base[] => (base.wal.length > 0 ? [base] : []);
-  return { ...record, bases: record.bases.flatMap((base) => (isSelected(base) ? close(base) : base)) };
+/**
+ * Returns the record of an archive in which the selected base backups get no more WAL. It drops those that have no WAL
+ * at all, as they restore nothing.
+ */
+export function sealBaseBackups(record: Archive, isSelected: (base: Base) => boolean = () => true): Archive {
+  const seal = ({ segment: _segment, ...base }: Base): Base[] => (base.wal.length > 0 ? [base] : []);
+  return { ...record, bases: record.bases.flatMap((base) => (isSelected(base) ? seal(base) : base)) };
 }
 
 /** Returns the record of an archive in a restored cluster, which continues with a base backup in this repository. */
 export function continuedIn(record: Archive, repository: string): Archive {
-  const bases = closed(record).bases.map((base) => ({ repository: record.repository, ...base }));
+  const bases = sealBaseBackups(record).bases.map((base) => ({ repository: record.repository, ...base }));
   return { ...record, repository, bases };
 }
 
@@ -138,7 +141,7 @@ function afterWal({ is_large: _wasLarge, ...before }: Archive, { nowMs, order, s
   const { is_large: isLarge, until } = status.archive ?? {};
   if (id === undefined || until === undefined) {
     const { problem } = status;
-    const { last_order: _last, ...ended } = closed(record);
+    const { last_order: _last, ...ended } = sealBaseBackups(record);
     if (problem === undefined) return ended;
     const hasWal = record.bases.some((base) => isOpen(base) && base.wal.length > 0);
     return hasWal ? { ...ended, gap: { at: timestamp(nowMs), problem } } : failed(ended, 'base', problem, nowMs);
@@ -151,7 +154,7 @@ function afterWal({ is_large: _wasLarge, ...before }: Archive, { nowMs, order, s
   const next = { ...record, bases, last_order: order.order_id };
   // The spool shrinks only in the next round.
   if (isFirst)
-    return closed(
+    return sealBaseBackups(
       { ...next, base: { at: current.at } },
       (snapshot) => snapshot !== current && msOf(snapshot.at) <= msOf(current.at),
     );

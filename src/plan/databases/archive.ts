@@ -57,7 +57,7 @@ import type { RecordWrite } from '#plan/core/cluster/actions.ts';
 import { planAction, remove } from '#plan/core/cluster/context.ts';
 import { type ClusterTables, entriesOf, type Schedule } from '#plan/core/cluster/snapshot.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
-import { closed, continuedIn, failed, isOpen, pruned, recordAfter, retained } from './archive-results.ts';
+import { sealBaseBackups, continuedIn, failed, isOpen, pruned, recordAfter, retained } from './archive-results.ts';
 import { recordsIn } from './change.ts';
 import { parseImage } from './engines.ts';
 import { dataVolumeOf, type Server, serverOf } from './records.ts';
@@ -233,7 +233,7 @@ function planSlot(context: PlanContext, slot: ArchivedSlot, all: readonly Entry<
   for (const order of all)
     if (order.record.owner === ownerOf(volume)) advance(turn, order);
     else if (order.record.repository?.path === record.repository) turn.orders.push(order.record);
-  turn.record = closed(
+  turn.record = sealBaseBackups(
     turn.record,
     (snapshot) =>
       isDamaged(record, snapshot) ||
@@ -311,7 +311,10 @@ function advance(turn: Turn, entry: Entry<VolumeOrder>): void {
 const runs = ({ orders }: Turn, work: ArchiveWork['work']): boolean =>
   orders.some(({ archive }) => archive?.work === work);
 
-/** Checks whether work is due, and no order does it. After a failure, it waits for a pause. */
+/**
+ * Checks whether an order for this work should start now: its time has come, no order does it yet, and the pause after
+ * its last failure is over.
+ */
 function isDue(
   turn: Turn,
   work: ArchiveWork['work'],

@@ -1,7 +1,12 @@
-// Advances one move: preparing, copying, stopping, finishing, the switch, starting. Pure.
-// Guarantees: the last pass begins only after all users of the data have ended. One transaction switches all volume
-// records, and only if both agents are done and still no user runs. Before that, any failure leaves the data where it
-// was, and ends the hold.
+// Advances one move of data to another node. Pure. Its phases are:
+// - preparing: the agents check both sides;
+// - copying: the source sends the data while the apps run;
+// - stopping: the consumers of the data stop;
+// - finishing: the source sends the last changes, and then the volume records switch to the target;
+// - starting: the consumers start on the target.
+// Guarantees: the last changes are sent only after all consumers have stopped. One transaction switches all volume
+// records, and only if both agents are done and still no consumer runs. Before that, any failure leaves the data where
+// it was, and lets its consumers start again.
 import { replicasOf, updateSettingsOf } from '#model/apps/defaults.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { Move, VolumeOrder } from '#model/core/generated.ts';
@@ -34,18 +39,18 @@ import {
 import { reserve, targetCheck } from './target.ts';
 import { transferOrders } from './transfer.ts';
 
-/** One move in one plan. */
+/** What the planner knows while it advances one move. */
 export interface Step {
   context: PlanContext;
   entry: Entry<Move>;
   move: Move;
-  /** The older moves before their switch, as this plan leaves them. */
+  /** The older moves that have not switched yet, with the changes that this plan has made to them. */
   others: readonly Move[];
 }
 
 /**
- * How long services stay stopped for a last pass that meets a problem, and for any last pass besides ten times the
- * expected time.
+ * How long the consumers may stay stopped before a move fails. `troubled` applies if an agent reports a problem. `any`
+ * always applies, and grows by ten times the expected downtime.
  */
 export const stopLimitsMs = { troubled: 60_000, any: 600_000 };
 /** A move is done after this time, even if its services are not ready. */
@@ -61,7 +66,7 @@ export function advanceMove(
   const step = { context, entry, move: entry.record, others };
   const next = advance(step);
   if (hasEnded(next)) return next;
-  const [retryAt] = limitsOf(next).filter((ms) => ms > context.snapshot.nowMs);
+  const [retryAt] = deadlinesOf(next).filter((ms) => ms > context.snapshot.nowMs);
   context.blocked.push({
     key: entry.key,
     ...explainMove(context.snapshot.tables, next),
@@ -74,7 +79,11 @@ function advanceTransfer(step: Step): Move {
   return isBeforeSwitch(step.move) ? transfer(step) : awaitStart(step);
 }
 
-function limitsOf({
+/**
+ * Returns the deadlines of a move's current phase: none while its consumers run, those of `stopLimitsMs` while they are
+ * stopped, and that of `startLimitMs` after the switch.
+ */
+function deadlinesOf({
   expected_stop_s: expectedS = 0,
   stopped_at: stoppedAt = '',
   switched_at: switchedAt = '',
@@ -87,6 +96,7 @@ function limitsOf({
     : [stoppedMs + stopLimitsMs.troubled, stoppedMs + stopLimitsMs.any + 10_000 * expectedS];
 }
 
+/** Advances a move that has not switched yet: ends it, waits, or enters its next phase. */
 function transfer(step: Step): Move {
   const { context, move } = step;
   const { tables } = context.snapshot;
@@ -98,28 +108,25 @@ function transfer(step: Step): Move {
   // A drain starts another move with all volumes.
   if (phase !== 'pending' && !sameJson(move.volumes, group.volumes))
     return end(step, move.trigger === 'drain' ? 'cancelled' : 'failed', 'its volumes have changed meanwhile');
+
   const orders = phase === 'pending' ? [] : transferOrders(tables, move, group);
-  const isDone = orders.every((order) => statusOfStep(order)?.state === 'done');
-  const isDue =
-    isDone && (phase !== 'stopping' && phase !== 'finishing' ? true : runningUsers(tables, group).length === 0);
-  const problem = whyFailed(step, group, orders, isDue);
+  const areOrdersDone = orders.every((order) => statusOfStep(order)?.state === 'done');
+  const needsStoppedConsumers = phase === 'stopping' || phase === 'finishing';
+  const isPhaseComplete = areOrdersDone && (!needsStoppedConsumers || runningUsers(tables, group).length === 0);
+  const problem = whyFailed(step, group, orders, isPhaseComplete);
   if (problem !== undefined) return end(step, 'failed', problem);
-  const mayAdvance = isDue && context.nodes.get(move.to).health === 'alive';
+
+  const mayAdvance = isPhaseComplete && context.nodes.get(move.to).health === 'alive';
   reserve(context, group, move.to);
   if (mayAdvance && phase === 'finishing') return switchOver(step, group);
-  const { problem: _wait, ...rest } = move;
-  const next: Move = {
-    ...rest,
-    slots: [...group.slots],
-    volumes: [...group.volumes],
-    ...(mayAdvance && nextPhase(step, group)),
-  };
-  const desired = next.phase === undefined || next.phase === 'pending' ? [] : transferOrders(tables, next, group);
-  return write(
-    step,
-    next,
-    desired.flatMap((order) => orderWrite(context, order)),
-  );
+
+  // `problem` says why the move waits, and each plan finds that again.
+  const { problem: _previous, ...rest } = move;
+  const next: Move = { ...rest, slots: [...group.slots], volumes: [...group.volumes] };
+  if (mayAdvance) Object.assign(next, nextPhase(step, group));
+  const desiredOrders = (next.phase ?? 'pending') === 'pending' ? [] : transferOrders(tables, next, group);
+  const writes = desiredOrders.flatMap((order) => orderWrite(context, order));
+  return write(step, next, writes);
 }
 
 function whyCancelled({ context, move }: Step): string | undefined {
@@ -130,42 +137,48 @@ function whyCancelled({ context, move }: Step): string | undefined {
   return entry.record.leave_data ? 'its drain now leaves the data' : undefined;
 }
 
-/** Returns why a move has failed; undefined if it has not. `isDue`: the time for its phase is over. */
+/**
+ * Returns why a move has failed, or undefined if it can continue. `isPhaseComplete` says that the agents have done the
+ * orders of the current phase, and that no consumer runs that must be stopped.
+ */
 function whyFailed(
   { context, move, others }: Step,
   group: Group,
   orders: readonly VolumeOrder[],
-  isDue: boolean,
+  isPhaseComplete: boolean,
 ): string | undefined {
   const { nowMs, tables } = context.snapshot;
   const failed = orders.find((order) => statusOfStep(order)?.state === 'failed');
   if (failed) return orderProblemOf(failed);
   const rival = others.find((other) => group.slots.some((slot) => concerns(other, slot)));
   if (rival) return `the move ${rival.move_id} of the same data is under way`;
+
   const source = context.nodes.get(group.node);
   const target = context.nodes.get(move.to);
   const replaced = [source, target].find(
     (node, at) => move.machines && move.machines[at] !== machineNow(context, node),
   );
   if (replaced) return `node ${replaced.id} is another machine now`;
-  // Stopped services return to the source instead of waiting for the target. A complete copy needs no source.
+
+  // Once the consumers are stopped, the move does not wait for a lost target: they start again on the source.
   if (move.stopped_at === undefined ? target.health === 'failed' : isAbsent(target))
     return `node ${target.id} ${whyNotPlaceable(target)}`;
-  if (source.health === 'failed' && !(isDue && move.phase === 'finishing')) return `node ${source.id} is failed`;
-  if (
-    move.phase !== undefined &&
-    move.phase !== 'pending' &&
-    move.phase !== 'preparing' &&
-    ordersOf(tables, move).length < 2
-  )
-    return 'one of its orders is deleted or invalid';
-  if (isDue && target.health === 'alive')
+  const isCopyComplete = isPhaseComplete && move.phase === 'finishing';
+  if (source.health === 'failed' && !isCopyComplete) return `node ${source.id} is failed`;
+
+  const needsBothOrders = move.phase !== undefined && move.phase !== 'pending' && move.phase !== 'preparing';
+  if (needsBothOrders && ordersOf(tables, move).length < 2) return 'one of its orders is deleted or invalid';
+
+  // Before each next phase, the data must still be able to move, and the target must still suit it.
+  if (isPhaseComplete && target.health === 'alive')
     return obstacleOf(tables, group, move.options?.with_paths)?.problem ?? targetCheck(context, group, others)(move.to);
-  const [troubledMs = Infinity, anyMs = Infinity] = limitsOf(move);
+
+  const [troubledDeadlineMs = Infinity, deadlineMs = Infinity] = deadlinesOf(move);
   const trouble = orders.map(orderProblemOf).find((text) => text !== undefined);
-  if (trouble !== undefined && nowMs >= troubledMs) return trouble;
-  const [user] = nowMs >= anyMs ? runningUsers(tables, group) : [];
-  return nowMs >= anyMs ? (user === undefined ? 'its last pass timed out' : `${user} did not stop`) : undefined;
+  if (trouble !== undefined && nowMs >= troubledDeadlineMs) return trouble;
+  if (nowMs < deadlineMs) return undefined;
+  const [consumer] = runningUsers(tables, group);
+  return consumer === undefined ? 'its last pass timed out' : `${consumer} did not stop`;
 }
 
 /**
@@ -176,6 +189,7 @@ function machineNow({ snapshot }: PlanContext, { id, machine }: NodeView): strin
   return snapshot.tables.liveness.get(id)?.record.machine_id ?? machine;
 }
 
+/** Returns the fields with which a move enters its next phase, or only `problem` if its consumers must not stop yet. */
 function nextPhase(step: Step, group: Group): Partial<Move> {
   const { context, move } = step;
   if (move.phase === 'stopping') return { phase: 'finishing' };
@@ -194,16 +208,16 @@ function nextPhase(step: Step, group: Group): Partial<Move> {
 }
 
 /**
- * Returns why the data's consumers keep running for now: the disruption budget, a rollout, or a task. From this check
- * on, tasks wait.
+ * Returns why the consumers of the data must keep running for now: the disruption budget, a rollout, or a task. Once
+ * only tasks are in the way, it also keeps new tasks from starting.
  */
 function whyNotStopped({ context, move, others }: Step, group: Group): string | undefined {
   const { tables } = context.snapshot;
   for (const name of new Set(group.slots.map(({ service }) => service))) {
     const service = tables.services.get(name)?.record;
-    // A single server has no other instance to wait for, and the build for its replicas may never succeed.
+    // A database server that is still getting replicas has no other instance to wait for, and may never get one.
     if (!service || (replicatedVolumeOf(service.run) && !isReplicated(tables, name))) continue;
-    const { max_unavailable: most, min_ready_s: readyS } = updateSettingsOf(service);
+    const { max_unavailable: maxUnavailable, min_ready_s: readyS } = updateSettingsOf(service);
     const running = servicePartsOf(context, name, 1000 * readyS).instances.filter(({ isEnding }) => !isEnding);
     const own = group.slots.filter((slot) => slot.service === name).map(({ slot }) => slot);
     if (!running.some(({ mayServe, record }) => mayServe && own.includes(record.slot ?? -1))) continue;
@@ -216,7 +230,7 @@ function whyNotStopped({ context, move, others }: Step, group: Group): string | 
     const staying = new Set(
       running.flatMap(({ available, record: { slot = -1 } }) => (available && stays(slot) ? slot : [])),
     );
-    const allowed = replicatedVolumeOf(service.run) ? 1 : Math.max(1, most);
+    const allowed = replicatedVolumeOf(service.run) ? 1 : Math.max(1, maxUnavailable);
     if (replicasOf(service) - own.length - staying.size >= allowed)
       return `it waits until the other instances of ${name} are available (update.max_unavailable)`;
   }
@@ -227,6 +241,10 @@ function whyNotStopped({ context, move, others }: Step, group: Group): string | 
   return tasks.length > 0 ? `it waits until ${tasks[0]} has ended` : undefined;
 }
 
+/**
+ * Plans the transaction that gives the data to the target: it updates the volume records, and commits the orders.
+ * `more` and `guards` join that transaction.
+ */
 export function switchOver(
   step: Step,
   { node, records, volumes }: Group,
@@ -240,7 +258,9 @@ export function switchOver(
     const disks = desiredDisks(tables, entry.record);
     return replace(entry, { ...record, node_id: move.to, previous_node_id: node, ...(disks && { disks }) });
   });
-  // A mark names no slot, and the copy of these names on the node is now this one.
+
+  // Other slots may name the source as the node with their previous copy of the same volumes. A node has only one copy
+  // of each name, and from now on that is the one which this move leaves.
   for (const entry of [...tables.volumes.values()].flatMap((row) => [...row.values()])) {
     const { previous_node_id: previous, ...record } = entry.record;
     if (previous === node && !records.includes(entry) && record.sources.some((source) => volumes.includes(source)))
@@ -254,6 +274,9 @@ export function switchOver(
   );
 }
 
+/**
+ * Ends a move that has switched, once its instances are ready and the target has committed, or after `startLimitMs`.
+ */
 export function awaitStart(step: Step): Move {
   const { context, move } = step;
   const { nowMs, tables } = context.snapshot;
@@ -264,7 +287,7 @@ export function awaitStart(step: Step): Move {
   const isCommitted = ordersOf(tables, move).every(
     ({ record }) => record.node_id !== move.to || statusOfStep(record)?.state === 'done',
   );
-  if (!(isReady && isCommitted) && nowMs < (limitsOf(move)[0] ?? 0)) return move;
+  if (!(isReady && isCommitted) && nowMs < (deadlinesOf(move)[0] ?? 0)) return move;
   const now = timestamp(nowMs);
   return write(step, {
     ...move,
@@ -274,6 +297,7 @@ export function awaitStart(step: Step): Move {
   });
 }
 
+/** Ends a move before its switch, and aborts its orders. */
 export function end(step: Step, phase: 'cancelled' | 'failed', problem: string, writes: RecordWrite[] = []): Move {
   return write(step, { ...step.move, phase, problem, ended_at: timestamp(step.context.snapshot.nowMs) }, [
     ...lastSteps(step, 'abort'),
@@ -281,10 +305,12 @@ export function end(step: Step, phase: 'cancelled' | 'failed', problem: string, 
   ]);
 }
 
+/** Returns the writes that tell the agents to abort or to commit all orders of a move. */
 export function lastSteps({ context, move }: Step, step: 'abort' | 'commit'): RecordWrite[] {
   return ordersOf(context.snapshot.tables, move).map((entry) => replace(entry, { ...entry.record, step }));
 }
 
+/** Returns the write that creates or updates an order, or none if the order is unchanged. */
 export function orderWrite(context: PlanContext, order: VolumeOrder): RecordWrite[] {
   const before = context.snapshot.tables.orders.get(order.node_id)?.get(order.order_id);
   if (!before) return [{ key: context.key('volume-order', order.node_id, order.order_id), record: order, expect: 0 }];
@@ -292,8 +318,8 @@ export function orderWrite(context: PlanContext, order: VolumeOrder): RecordWrit
 }
 
 /**
- * Plans the next record of a move, with further writes. The record guards each transaction, so that none follows a
- * cancel.
+ * Plans one transaction with the next record of a move and further writes, and returns that record. The transaction
+ * fails if the move's record has changed meanwhile, so nothing is written after an operator has cancelled it.
  */
 export function write(
   { context, entry, move }: Step,

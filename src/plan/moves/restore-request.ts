@@ -19,6 +19,7 @@ import { type Group, groupOfSlot, type Obstacle, whyTied } from './group.ts';
 import { concerns, newMove, slotName } from '#plan/volumes/move-record.ts';
 import { replicaCopiesOf } from '#plan/volumes/replicated.ts';
 import { bestTarget, targetCheck } from './target.ts';
+import { withoutUndefined } from '#model/core/json.ts';
 
 export type Restore = NonNullable<Move['restore']>;
 export type RestorePart = Restore['parts'][number];
@@ -104,77 +105,148 @@ export function groupOfRestore(tables: ClusterTables, slot: SlotId, from = ''): 
   );
 }
 
-/** Returns the move that restores a backup, or what prevents it. `others`: the moves that are under way. */
+/** Returns the move that restores a backup, or what prevents it. `others` are the moves that are under way. */
 export function requestRestore(
   context: PlanContext,
   request: RestoreRequest,
   others: readonly Move[],
 ): Move | Obstacle {
   const { nonce, nowMs, tables } = context.snapshot;
-  const { as, at, revision, service, slot, trigger } = request;
-  const home = tables.volumes.get(service)?.get(String(slot))?.record.node_id;
-  // A deleted node may join again, and its copy must then be outdated.
-  const last = backupOf(tables, request)?.node_id;
-  const from = home ?? (last !== undefined && !tables.nodes.has(last) ? last : undefined);
-  const group = groupOfRestore(tables, request, from);
+  const { as, service, slot, trigger } = request;
+  const data = locateData(context, request);
+  const { from, group } = data;
+
   const rival = others.find((other) => group.slots.some((slot) => concerns(other, slot)));
   if (rival)
     return {
       problem: `the move ${rival.move_id} of the same data is under way`,
       advice: `wait for it, or cancel it: photoncloud-ctl volume move ${slotName(rival)} --cancel`,
     };
-  const isAlive = from !== undefined && context.nodes.get(from).livenessRevision !== 0;
-  const preferred = request.to ?? (isAlive ? from : undefined);
-  const leaves = as === undefined && from !== undefined && preferred !== from;
-  const silent = leaves && !isAlive ? from : silentMemberOf(context, request);
+
+  const silent = data.changesNode && !data.isAlive ? from : silentMemberOf(context, request);
   if (silent !== undefined && !request.is_source_off)
     return {
       problem: `node ${silent}, which has the data, does not report, and its instance may still run`,
       advice: `make sure that the machine is off, and confirm that: ${restoreCommand(slotName(request))} --machine-is-off`,
     };
-  const isLost = as === undefined && group.records.some(({ record }) => record.is_lost);
-  const records = group.records.map(({ record }) => record);
-  const wiped = as === undefined ? records.filter((record) => isWipedInside(tables, record, request)) : [];
-  const parts = restorePartsOf(tables, request, leaves || isLost ? records : wiped);
+
+  const parts = restorePartsOf(tables, request, recordsToRestore(tables, request, data));
   if ('problem' in parts) return parts;
   const sources = parts.flatMap((part) => part.sources);
-  const path = trigger === 'recover' ? sources.find((source) => source.startsWith('/')) : undefined;
-  if (path !== undefined)
-    return {
-      problem: `${path} belongs to the machine`,
-      advice: `restore it yourself: ${restoreCommand(slotName(request))} --machine-is-off`,
-    };
-  const nested = as === undefined ? whyNested(tables, request, group, sources) : undefined;
-  if (nested) return nested;
   const volumes = as === undefined ? sources : sources.map((source) => restoredNameOf(as, source, sources));
   const obstacle =
-    as === undefined ? (leaves && home ? whyTied(tables, group, true) : undefined) : takenName(tables, volumes);
-  const to =
-    obstacle ??
-    (preferred === from && from !== undefined
-      ? from
-      : chooseNode(context, { ...group, volumes }, preferred, others, request));
+    as === undefined ? whyNotReplaced(tables, request, data, sources) : whyNotCopied(tables, request, sources, volumes);
+  if (obstacle) return obstacle;
+
+  const staysOnNode = from !== undefined && data.preferred === from;
+  const to = staysOnNode ? from : chooseNode(context, { ...group, volumes }, data.preferred, others, request);
   if (typeof to !== 'string') return to;
-  const record = tables.services.get(service)?.record;
-  const running = record && requestedIn(tables, record);
-  const isFrozen = tables.meta?.record.restore?.confirmed === false;
-  const restore: Restore = {
-    parts,
-    ...(at !== undefined && { at }),
-    ...(request.archive && { archive: request.archive }),
-    ...(as !== undefined && { as }),
-    ...(request.skips_damaged && { skips_damaged: true }),
-    ...(request.trusted_databases && { trusted_databases: request.trusted_databases }),
-    ...(revision !== undefined && { revision }),
-    ...(revision !== undefined && running !== undefined && running !== revision && { held_revision: running }),
-    ...(leaves && !isAlive && { is_source_off: true }),
-    ...(request.needs_all && { needs_all: true }),
-    ...(needsSearch(tables, request, !isAlive || isLost || isFrozen) && { awaits_search: true }),
-    // The node may have a new disk, on which the app must not serve for long.
-    ...(as === undefined && isFrozen && { holds: true }),
+
+  const move = { service, slot, to, trigger, restore: restoreOf(tables, request, data, parts), volumes };
+  if (as !== undefined) return newMove(move, nonce, nowMs);
+  return newMove(withoutUndefined({ ...move, slots: [...group.slots], from }), nonce, nowMs);
+}
+
+/** Where the data of a slot is before its restore, and where it should go. */
+interface DataLocation {
+  /** The node that has the data, or the deleted node that had it. */
+  from: string | undefined;
+  hasVolumeRecord: boolean;
+  /** Whether the agent of that node reports. */
+  isAlive: boolean;
+  /** Whether the restore replaces data that counts as lost. */
+  isLost: boolean;
+  /** The slots that share the data. */
+  group: Group;
+  /** The node for the restored data; undefined if the placer must choose one. */
+  preferred: string | undefined;
+  /** Whether the restored data replaces data of another node. */
+  changesNode: boolean;
+}
+
+function locateData(context: PlanContext, request: RestoreRequest): DataLocation {
+  const { tables } = context.snapshot;
+  const recorded = tables.volumes.get(request.service)?.get(String(request.slot))?.record.node_id;
+  // A deleted node may join again, and its copy must then be outdated.
+  const backedUpOn = backupOf(tables, request)?.node_id;
+  const deleted = backedUpOn !== undefined && !tables.nodes.has(backedUpOn) ? backedUpOn : undefined;
+  const from = recorded ?? deleted;
+
+  const group = groupOfRestore(tables, request, from);
+  const isAlive = from !== undefined && context.nodes.get(from).livenessRevision !== 0;
+  const preferred = request.to ?? (isAlive ? from : undefined);
+  const replacesData = request.as === undefined;
+  return {
+    from,
+    hasVolumeRecord: recorded !== undefined,
+    isAlive,
+    isLost: replacesData && group.records.some(({ record }) => record.is_lost),
+    group,
+    preferred,
+    changesNode: replacesData && from !== undefined && preferred !== from,
   };
-  const replaced = as === undefined && { slots: [...group.slots], ...(from !== undefined && { from }) };
-  return newMove({ service, slot, to, trigger, restore, volumes, ...replaced }, nonce, nowMs);
+}
+
+/** Returns the volume records whose data must be restored together with that of the requested slot. */
+function recordsToRestore(tables: ClusterTables, request: RestoreRequest, data: DataLocation): Volume[] {
+  if (request.as !== undefined) return [];
+  const records = data.group.records.map(({ record }) => record);
+  if (data.changesNode || data.isLost) return records;
+  return records.filter((record) => isWipedInside(tables, record, request));
+}
+
+/** Returns what prevents a restore that replaces the data in use. */
+function whyNotReplaced(
+  tables: ClusterTables,
+  request: RestoreRequest,
+  data: DataLocation,
+  sources: string[],
+): Obstacle | undefined {
+  const obstacle = whyNotRecovered(request, sources) ?? whyNested(tables, request, data.group, sources);
+  if (obstacle) return obstacle;
+  return data.changesNode && data.hasVolumeRecord ? whyTied(tables, data.group, true) : undefined;
+}
+
+/** Returns what prevents a restore of `sources` into the new `volumes`. */
+function whyNotCopied(
+  tables: ClusterTables,
+  request: RestoreRequest,
+  sources: string[],
+  volumes: string[],
+): Obstacle | undefined {
+  return whyNotRecovered(request, sources) ?? takenName(tables, volumes);
+}
+
+/** Returns why the controller does not recover these volumes by itself: only an operator restores a bind mount. */
+function whyNotRecovered(request: RestoreRequest, sources: readonly string[]): Obstacle | undefined {
+  const path = sources.find((source) => source.startsWith('/'));
+  if (request.trigger !== 'recover' || path === undefined) return undefined;
+  return {
+    problem: `${path} belongs to the machine`,
+    advice: `restore it yourself: ${restoreCommand(slotName(request))} --machine-is-off`,
+  };
+}
+
+/** Returns the field `restore` of the move for a request. */
+function restoreOf(tables: ClusterTables, request: RestoreRequest, data: DataLocation, parts: RestorePart[]): Restore {
+  const { archive, as, at, revision } = request;
+  const service = tables.services.get(request.service)?.record;
+  const running = service && requestedIn(tables, service);
+  const isClusterUnconfirmed = tables.meta?.record.restore?.confirmed === false;
+
+  const restore = withoutUndefined<Restore>({ parts, at, archive, as });
+  if (request.skips_damaged) restore.skips_damaged = true;
+  if (request.trusted_databases) restore.trusted_databases = request.trusted_databases;
+  if (revision !== undefined) {
+    restore.revision = revision;
+    if (running !== undefined && running !== revision) restore.held_revision = running;
+  }
+  if (data.changesNode && !data.isAlive) restore.is_source_off = true;
+  if (request.needs_all) restore.needs_all = true;
+  if (needsSearch(tables, request, !data.isAlive || data.isLost || isClusterUnconfirmed)) restore.awaits_search = true;
+  // In a restored cluster the node may have a new, empty disk. So the app stops at once, and not only for the switch.
+  if (as === undefined && isClusterUnconfirmed) restore.holds = true;
+  return restore;
 }
 
 /** Returns the restore of a database server from its archive, if that has later writes than the dump. */
@@ -288,62 +360,80 @@ function restorePartsOf(
   records: readonly Volume[],
 ): RestorePart[] | Obstacle {
   const parts: RestorePart[] = [];
-  const ids = [request, ...records.map(({ service, slot }) => ({ service, slot: Number(slot) }))];
-  for (const id of ids) {
-    const isOwn = id === request;
+  const slots = [request, ...records.map(({ service, slot }) => ({ service, slot: Number(slot) }))];
+  for (const id of slots) {
+    const isRequested = id === request;
     const service = tables.services.get(id.service)?.record;
     const used = service ? sourcesToRestore(tables, service, id.slot, request) : [];
-    const all = used.filter((source) => (saverOf(tables, ids, source, request) ?? id) === id);
+    // A shared volume is restored from the backup of the slot that saves it.
+    const own = used.filter((source) => (saverOf(tables, slots, source, request) ?? id) === id);
+
     const startsEmpty = (source: string): boolean =>
-      !!request.needs_all && mayStartEmpty(tables, service, source, 'total');
-    // The backups of other slots have all that this one needs.
-    if (all.length < used.length && all.every(startsEmpty) && request.snapshot === undefined) continue;
-    const isSaved = (source: string): boolean =>
-      (!!service && coverageOf(source, service, tables) === 'included') ||
-      !!backupOf(tables, id)?.saved_sources?.includes(source);
-    // On the same node, data without backups stays as it is. On another one, the result must name it.
-    const sources = all.filter(
-      (source) => (records.length > 0 || isSaved(source)) && !parts.some((part) => part.sources.includes(source)),
-    );
-    if (isOwn && all.length > 0 && !all.some(isSaved))
+      request.needs_all === true && mayStartEmpty(tables, service, source, 'total');
+    const isCoveredByOthers = own.length < used.length && own.every(startsEmpty);
+    if (isCoveredByOthers && request.snapshot === undefined) continue;
+
+    const isSaved = (source: string): boolean => {
+      if (service && coverageOf(source, service, tables) === 'included') return true;
+      return backupOf(tables, id)?.saved_sources?.includes(source) ?? false;
+    };
+    if (isRequested && own.length > 0 && !own.some(isSaved))
       return {
-        problem: `${all[0]} is not backed up`,
+        problem: `${own[0]} is not backed up`,
         advice: `if an earlier backup has it, first run: photoncloud-ctl backup include ${id.service}`,
       };
-    if (isOwn && sources.length === 0)
+
+    // On the same node, a volume without backups stays as it is. Otherwise it is a part of the restore, so that the
+    // result reports it as missing.
+    const needed = records.length > 0 ? own : own.filter(isSaved);
+    const sources = needed.filter((source) => !parts.some((part) => part.sources.includes(source)));
+    if (isRequested && sources.length === 0)
       return { problem: 'it has no volume with data', advice: 'give the service the volumes that it had' };
     if (!service || sources.length === 0) continue;
-    const snapshot = isOwn ? request.snapshot : undefined;
-    const known = backupOf(tables, id)?.snapshots.find((candidate) =>
-      snapshot ? snapshot.startsWith(candidate.id) : !isLater(candidate.at, request.at),
-    );
-    const settings = backupSettingsOf(service, tables);
-    const target =
-      request.target ??
-      known?.target ??
-      (isOwn || (settings.schedule && sources.some(isSaved)) ? settings.target?.name : undefined);
-    if (target === undefined)
-      return {
-        problem: isOwn
-          ? 'it has no target for backups'
-          : `${slotName(id)} runs with it, and has no backup of ${sources[0]}`,
-        advice: isOwn
-          ? 'add the target that has its backups'
-          : `to do without that data: photoncloud-ctl volume release ${slotName(id)}`,
-      };
-    // The age of this snapshot is what allowed the recovery.
-    const chosen = request.trigger === 'recover' ? known?.id : snapshot;
-    parts.push({
-      service: id.service,
+
+    const part = choosePart(tables, request, {
+      hasSavedSource: sources.some(isSaved),
+      isRequested,
+      service,
       slot: id.slot,
       sources,
-      target,
-      ...(chosen !== undefined && { snapshot: chosen }),
     });
+    if ('problem' in part) return part;
+    parts.push(part);
   }
-  return parts.length > maxParts
-    ? { problem: `it needs more than ${maxParts} backups`, advice: 'share fewer volumes' }
-    : parts;
+
+  if (parts.length > maxParts)
+    return { problem: `it needs more than ${maxParts} backups`, advice: 'share fewer volumes' };
+  return parts;
+}
+
+/** Chooses the target, and if needed the snapshot, from which the volumes of one slot are restored. */
+function choosePart(
+  tables: ClusterTables,
+  request: RestoreRequest,
+  subject: { hasSavedSource: boolean; isRequested: boolean; service: Service; slot: number; sources: string[] },
+): RestorePart | Obstacle {
+  const { hasSavedSource, isRequested, service, slot, sources } = subject;
+  const id = { service: service.name, slot };
+  const named = isRequested ? request.snapshot : undefined;
+  const recorded = backupOf(tables, id)?.snapshots.find((candidate) =>
+    named ? named.startsWith(candidate.id) : !isLater(candidate.at, request.at),
+  );
+
+  const settings = backupSettingsOf(service, tables);
+  const mayUseOwnTarget = isRequested || (settings.schedule && hasSavedSource);
+  const target = request.target ?? recorded?.target ?? (mayUseOwnTarget ? settings.target?.name : undefined);
+  if (target === undefined && isRequested)
+    return { problem: 'it has no target for backups', advice: 'add the target that has its backups' };
+  if (target === undefined)
+    return {
+      problem: `${slotName(id)} runs with it, and has no backup of ${sources[0]}`,
+      advice: `to do without that data: photoncloud-ctl volume release ${slotName(id)}`,
+    };
+
+  // An automatic recovery uses exactly the snapshot whose age has allowed it.
+  const snapshot = request.trigger === 'recover' ? recorded?.id : named;
+  return withoutUndefined<RestorePart>({ ...id, sources, target, snapshot });
 }
 
 function isLater(time: string, limit: string | undefined): boolean {

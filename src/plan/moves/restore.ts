@@ -1,13 +1,13 @@
-// Advances a move whose source is a backup: the target restores it beside the data in use, all users stop, and the
+// Advances a move whose source is a backup: the target restores it beside the data in use, all consumers stop, and the
 // records switch. Pure.
 // Guarantees: before the switch, a failure changes no data. The transaction of the switch orders the previous node to
-// mark its copy, however long that node is lost. The users stay stopped until the restored data is in place, and the
-// revision for it is requested.
+// mark its copy, however long that node is lost. The consumers stay stopped until the restored data is in place, and
+// the revision for it is requested.
 import { backupCommandsOf } from '#model/backups/backups.ts';
 import { resolveRun } from '#model/apps/run.ts';
 import type { Entry } from '#model/store/entry.ts';
-import type { Move, Volume, VolumeOrder } from '#model/core/generated.ts';
-import { sameJson } from '#model/core/json.ts';
+import type { Move, Volume, VolumeOrder, Service } from '#model/core/generated.ts';
+import { sameJson, withoutUndefined } from '#model/core/json.ts';
 import { statusOfStep } from '#model/volumes/orders.ts';
 import { restoreCommand } from '#model/core/commands.ts';
 import { runOfRevision } from '#plan/grants/authors.ts';
@@ -24,7 +24,7 @@ import { agentAbsentGuard, replace } from '#plan/core/cluster/context.ts';
 import { isAbsent, whyNotPlaceable } from '#plan/nodes/node-health.ts';
 import { startWait } from '#plan/apps/services/grants.ts';
 import { requestedIn } from '#plan/apps/rollouts/requested-revision.ts';
-import type { RecordWrite } from '#plan/core/cluster/actions.ts';
+import type { RecordWrite, ClusterAction } from '#plan/core/cluster/actions.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { runningUsers } from '#plan/volumes/holds.ts';
 import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
@@ -48,7 +48,7 @@ import { nextRevisionOf, reserve } from './target.ts';
 import { imageToRun } from '#plan/images/reference.ts';
 import { abandonWrites, replicaCopiesOf } from '#plan/volumes/replicated.ts';
 
-/** How long the users may take to stop. */
+/** How long the consumers may take to stop. */
 const restoreStopLimitMs = 600_000;
 
 /** Plans the next step, and returns the record after it. */
@@ -161,118 +161,139 @@ function missingVolumesText(orders: readonly Entry<VolumeOrder>[]): string | und
   return lacks.length > 0 ? lacks.join('; ').slice(0, 1000) : undefined;
 }
 
+/** Writes the order for each part of a restore. If one of them must wait, writes none. */
 function begin(step: Step, restore: Restore): Move {
   const writes: RecordWrite[] = [];
   for (const [at, part] of restore.parts.entries()) {
-    const order = orderOf(step, restore, part, orderIdOf(step.move, at));
-    // The controller records the revision of a new service, or its built image, in a later plan.
-    if (order === undefined) return step.move;
-    if (typeof order === 'string') return end(step, 'failed', order);
-    writes.push(...orderWrite(step.context, order));
+    const planned = planOrder(step, restore, part, orderIdOf(step.move, at));
+    if ('waits' in planned) return step.move;
+    if ('problem' in planned) return end(step, 'failed', planned.problem);
+    writes.push(...orderWrite(step.context, planned.order));
   }
   return write(step, { ...step.move, phase: 'copying' }, writes);
 }
 
-/** Returns the order for one backup, or why there is none. */
-function orderOf(
-  { context, move }: Step,
-  restore: Restore,
-  part: RestorePart,
-  id: string,
-): VolumeOrder | string | undefined {
-  const { as, at, revision } = restore;
-  const { tables } = context.snapshot;
-  const { slot, snapshot, sources } = part;
+/** An order; or why the restore fails; or that a later plan must try again. */
+type PlannedOrder = { order: VolumeOrder } | { problem: string } | { waits: true };
+
+/** Plans the order that restores the backup of one slot on the target node. */
+function planOrder(step: Step, restore: Restore, part: RestorePart, id: string): PlannedOrder {
+  const { context, move } = step;
+  const { nowMs, tables } = context.snapshot;
+  const isOwnService = part.service === move.service;
   const service = tables.services.get(part.service)?.record;
   const target = tables.backupTargets.get(part.target)?.record;
-  if (!service?.run || !tables.meta) return `the service ${part.service} is deleted or invalid`;
-  if (!target) return `the target ${part.target} is deleted or invalid`;
-  const named = part.service === move.service ? revision : undefined;
-  const known = tables.revisions
-    .get(service.name)
-    ?.get(named ?? nextRevisionOf(tables, service)?.revision ?? '')?.record;
-  if (!known) return named === undefined ? undefined : `the revision ${named} is deleted`;
-  const imageDigest = imageToRun(known);
-  const wait = startWait(context, { service, revision: known.revision, spec: known.spec, imageDigest });
-  if (wait) return wait.reason === 'image_building' ? undefined : wait.message;
-  const ids = {
+  if (!service?.run || !tables.meta) return { problem: `the service ${part.service} is deleted or invalid` };
+  if (!target) return { problem: `the target ${part.target} is deleted or invalid` };
+
+  const requested = isOwnService ? restore.revision : undefined;
+  const revisionId = requested ?? nextRevisionOf(tables, service)?.revision ?? '';
+  const revision = tables.revisions.get(service.name)?.get(revisionId)?.record;
+  if (!revision && requested !== undefined) return { problem: `the revision ${requested} is deleted` };
+  // The controller records the revision of a new service, and its built image, in a later plan.
+  if (!revision) return { waits: true };
+  const imageDigest = imageToRun(revision);
+  const wait = startWait(context, { service, revision: revision.revision, spec: revision.spec, imageDigest });
+  if (wait?.reason === 'image_building') return { waits: true };
+  if (wait) return { problem: wait.message };
+
+  const ids = withoutUndefined<{ service: string; slot: string; stack?: string }>({
     service: service.name,
-    slot: String(slot),
-    ...(service.stack !== undefined && { stack: service.stack }),
-  };
+    slot: String(part.slot),
+    stack: service.stack,
+  });
   const repository =
-    recordedRepositoryOf(tables, part, at) ??
+    recordedRepositoryOf(tables, part, restore.at) ??
     previousPathsOf(tables.meta.record, ids)[0] ??
     repositoryPathOf(tables.meta.record, ids);
-  const repair = backupOf(tables, part)?.maintenance?.find(
+  const backups = backupOf(tables, part);
+  const repair = backups?.maintenance?.find(
     (task) => task.work === 'repair' && isAt(task, { repository, target: target.name }),
   );
   // Only a repair shows which files are damaged.
-  if (restore.skips_damaged && repair && isDue(repair, context.snapshot.nowMs)) return undefined;
-  const { disks } = recordAfter({ context, move }, part);
-  const isOfMachine = (source: string): boolean =>
-    source.startsWith('/') ||
-    (service.run?.volumes ?? []).some((volume) => volume.external && volume.source === source);
-  // After a total loss, the operator may have cloned the project. The commit sets those files aside, once no process
-  // uses them.
-  const mayBeCloned = (source: string): boolean =>
-    !!restore.needs_all &&
-    !!service.run?.volumes?.some(
-      (volume) => volume.source === source && volume.origin !== undefined && !volume.external,
-    );
-  const volumes = sources.map((source) => ({
-    service: service.name,
-    ...(as === undefined ? { source } : { source: restoredNameOf(as, source, sources), from: source }),
-    ...(as === undefined &&
-      isOfMachine(source) &&
-      !mayBeCloned(source) &&
-      move.from !== move.to && { must_be_empty: true }),
-    ...(startsEmpty({ context, move }, source) && { is_excluded: true }),
-    ...(disks?.[source]?.pool !== undefined && { pool: disks[source].pool }),
-  }));
-  const run = resolveRun(runOfRevision(service, known.spec));
-  const made = backupOf(tables, part)?.snapshots.find((candidate) => candidate.id === snapshot) ?? {
-    id: snapshot ?? '',
-  };
-  const refusal =
-    move.trigger === 'recover' ? whyNotLoaded(context, { ...ids, revision: known.revision, run }, made) : undefined;
-  if (refusal !== undefined)
-    return `${refusal}. Check the service, then run: ${restoreCommand(slotName(move))} --machine-is-off`;
-  const chosen = snapshot ?? (isRemote(target) ? recordedChoice({ context }, part, restore) : undefined);
+  if (restore.skips_damaged && repair && isDue(repair, nowMs)) return { waits: true };
+
+  const run = resolveRun(runOfRevision(service, revision.spec));
+  if (move.trigger === 'recover') {
+    const snapshot = backups?.snapshots.find(({ id }) => id === part.snapshot) ?? { id: part.snapshot ?? '' };
+    const refusal = whyNotLoaded(context, { ...ids, revision: revision.revision, run }, snapshot);
+    if (refusal !== undefined)
+      return { problem: `${refusal}. Check the service, then run: ${restoreCommand(slotName(move))} --machine-is-off` };
+  }
+
+  const image = imageDigest ? { image_digest: imageDigest } : {};
+  const app = { ...revision, ...revision.spec, ...image, ...ids, slot: part.slot, run, ...backupCommandsOf(service) };
   const order: VolumeOrder = {
     node_id: move.to,
     order_id: id,
     owner: ownerOf(move),
     task: 'restore',
     step: 'prepare',
-    volumes,
+    volumes: volumesToRestore(step, restore, part, service),
     repository: repositoryOf({ repository }, target),
-    app: orderAppOf({
-      ...known,
-      ...known.spec,
-      ...(imageDigest && { image_digest: imageDigest }),
-      ...ids,
-      slot,
-      run,
-      ...backupCommandsOf(service),
-    }),
-    ...(chosen === undefined ? at !== undefined && { at } : { snapshot: chosen }),
-    ...(restore.skips_damaged && { skips_damaged: true }),
-    // The server of another part may have a database of the same name.
-    ...(restore.trusted_databases && part.service === move.service && { trusted_databases: restore.trusted_databases }),
-    // No node has the built images after a total loss, and no instance runs that a missing image would keep stopped.
-    ...(restore.needs_all && { images: [] }),
-    // An old backup of the cluster may name a snapshot that is deleted.
-    ...(restore.needs_all && isRemote(target) && { at: move.created_at }),
+    app: orderAppOf(app),
   };
-  if (!restore.archive) return order;
+
+  const snapshot = part.snapshot ?? (isRemote(target) ? recordedChoice({ context }, part, restore) : undefined);
+  if (snapshot !== undefined) order.snapshot = snapshot;
+  else if (restore.at !== undefined) order.at = restore.at;
+  if (restore.skips_damaged) order.skips_damaged = true;
+  // The server of another part may have a database of the same name.
+  if (restore.trusted_databases && isOwnService) order.trusted_databases = restore.trusted_databases;
+  // After a total loss the order asks for no images: no node has the built ones, and no instance runs that needs them.
+  if (restore.needs_all) order.images = [];
+  // An old backup of the cluster may name a snapshot that is deleted. The agent then chooses one by this time.
+  if (restore.needs_all && isRemote(target)) order.at = move.created_at;
+
+  return withReplay(step, restore, part, order);
+}
+
+/** Returns the volumes of the order for one part of a restore. */
+function volumesToRestore(
+  step: Step,
+  { as, needs_all: isTotalLoss }: Restore,
+  part: RestorePart,
+  service: Service,
+): VolumeOrder['volumes'] {
+  const { disks } = recordAfter(step, part);
+  const changesNode = step.move.from !== step.move.to;
+
+  return part.sources.map((source) => {
+    const mounts = (service.run?.volumes ?? []).filter((mount) => mount.source === source);
+    const belongsToMachine = source.startsWith('/') || mounts.some(({ external }) => external);
+    // After a total loss, the operator may have cloned the project to this path. The agent sets those files aside when
+    // it commits the order.
+    const mayBeCloned = isTotalLoss && mounts.some(({ external, origin }) => origin !== undefined && !external);
+
+    const volume: VolumeOrder['volumes'][number] = { service: service.name, source };
+    if (as !== undefined) {
+      volume.source = restoredNameOf(as, source, part.sources);
+      volume.from = source;
+    } else if (changesNode && belongsToMachine && !mayBeCloned) {
+      volume.must_be_empty = true;
+    }
+    if (startsEmpty(step, source)) volume.is_excluded = true;
+    const pool = disks?.[source]?.pool;
+    if (pool !== undefined) volume.pool = pool;
+    return volume;
+  });
+}
+
+/**
+ * Adds the replay of WAL to the order of a restore to a point in time. The order of any other restore stays as it is.
+ */
+function withReplay({ context, move }: Step, restore: Restore, part: RestorePart, order: VolumeOrder): PlannedOrder {
+  if (!restore.archive) return { order };
+  const { tables } = context.snapshot;
   const archive = tables.archives.get(restore.archive.service)?.get(restore.archive.slot)?.record;
-  const point = archive && pointOf([archive], tables, at ?? '');
-  // The node may be repacking the directory. A controller interrupts its own prune for the order.
-  if (point && archive.pruning_since !== undefined && !isRemote(point.target)) return undefined;
-  return point
-    ? { ...order, ...replayOf(point, { work: 'restore', source: sources[0] ?? '', since: move.created_at }) }
-    : outsideWindow;
+  const point = archive && pointOf([archive], tables, restore.at ?? '');
+  if (!point) return { problem: outsideWindow };
+
+  // A node may be pruning its directory. For a remote target no wait is needed: the controller interrupts its prune.
+  if (archive.pruning_since !== undefined && !isRemote(point.target)) return { waits: true };
+
+  const replay = replayOf(point, { work: 'restore', source: part.sources[0] ?? '', since: move.created_at });
+  return { order: { ...order, ...replay } };
 }
 
 /** Returns the path of the repository that has the backup to restore, which may be inherited. */
@@ -418,71 +439,103 @@ function missingDatabaseWrites({ context }: Step, orders: readonly Entry<VolumeO
   });
 }
 
+/** Plans the transaction that puts the restored data in use: it commits the orders, and updates the volume records. */
 function switchOver(step: Step, restore: Restore, group: Group, orders: readonly Entry<VolumeOrder>[]): Move {
   const { context, move } = step;
-  const { nowMs, tables } = context.snapshot;
-  const { from, move_id: id, to, volumes = [] } = move;
   const writes = orders.map((entry) => replace(entry, { ...entry.record, step: 'commit' }));
-  const guards = restore.is_source_off ? [...agentAbsentGuard(context, context.nodes.get(from ?? ''))] : [];
-  const sharing = group.records.map(({ record: { service, slot, sources } }) => ({
+  const guards = restore.is_source_off ? [...agentAbsentGuard(context, context.nodes.get(move.from ?? ''))] : [];
+
+  // A restore into new volumes changes no data that is in use.
+  if (restore.as === undefined) {
+    const records = switchVolumeRecords(step, restore, group, orders);
+    guards.push(...records.guards);
+    writes.push(...records.writes, ...missingDatabaseWrites(step, orders), ...abandonOtherMembers(step));
+  }
+  writes.push(...outdatePreviousCopy(step, restore));
+
+  const { snapshot, total_bytes: bytes } = orders[0]?.record.status ?? {};
+  const result: Restore = { ...restore };
+  if (snapshot) result.snapshot = snapshot;
+  if (restore.needs_all) result.parts = restore.parts.map((part, at) => withWarning(part, orders[at]?.record));
+
+  const next = withoutUndefined<Move>({
+    ...move,
+    problem: missingVolumesText(orders) ?? move.problem,
+    phase: 'starting',
+    switched_at: timestamp(context.snapshot.nowMs),
+    bytes: bytes ?? move.bytes,
+    restore: result,
+  });
+  return write(step, next, writes, guards);
+}
+
+/** Returns a write for the volume record of each slot that uses the restored data, or a guard if it stays the same. */
+function switchVolumeRecords(step: Step, restore: Restore, group: Group, orders: readonly Entry<VolumeOrder>[]) {
+  const { context, move } = step;
+  const { tables } = context.snapshot;
+  const sharingSlots = group.records.map(({ record: { service, slot, sources } }) => ({
     service,
     slot: Number(slot),
-    sources: sources.filter((source) => volumes.includes(source)),
+    sources: sources.filter((source) => move.volumes?.includes(source)),
   }));
-  const problem = missingVolumesText(orders);
-  // A volume that the backup lacks keeps its identity: an empty mount point must not pass for it.
-  const restored = restore.parts.flatMap(
-    (part) => (problem !== undefined && backupOf(tables, part)?.saved_sources) || part.sources,
-  );
-  const excluded = orders.flatMap(({ record }) =>
-    record.volumes.flatMap((volume) => (volume.is_excluded ? volume.source : [])),
-  );
-  for (const parts of Map.groupBy(restore.as === undefined ? [...restore.parts, ...sharing] : [], slotName).values()) {
+
+  // Only restored volumes get a new copy id. One that the backup lacks keeps its id, so that an empty mount point does
+  // not pass for it.
+  const lacksVolumes = missingVolumesText(orders) !== undefined;
+  const restored = restore.parts.flatMap((part) => {
+    const saved = lacksVolumes ? backupOf(tables, part)?.saved_sources : undefined;
+    return saved ?? part.sources;
+  });
+  const ordered = orders.flatMap(({ record }) => record.volumes);
+  const excluded = ordered.filter((volume) => volume.is_excluded).map(({ source }) => source);
+
+  const writes: RecordWrite[] = [];
+  const guards: ClusterAction['guards'][number][] = [];
+  for (const parts of Map.groupBy([...restore.parts, ...sharingSlots], slotName).values()) {
     const [{ service, slot }] = parts as [RestorePart];
     const sources = [...new Set(parts.flatMap((part) => part.sources))].slice(0, maxSources);
-    const before = tables.volumes.get(service)?.get(String(slot));
     if (sources.length === 0) continue;
+
     const filled = restored.filter((source) => sources.includes(source));
     const { is_lost: _lost, ...record } = withNewCopies(recordAfter(step, { service, slot, sources }), filled);
-    const key = context.key('volume', service, String(slot));
     const after = withoutCopies(acceptingRestoredDatabases(record, filled), excluded);
+
+    const key = context.key('volume', service, String(slot));
+    const before = tables.volumes.get(service)?.get(String(slot));
     // If no app has started since the last restore, the record stays the same.
     if (before && sameJson(before.record, after)) guards.push({ key, modRevision: before.modRevision });
     else writes.push({ key, record: after, expect: before?.modRevision ?? 0 });
   }
-  if (restore.as === undefined) writes.push(...missingDatabaseWrites(step, orders));
-  const owner = tables.services.get(move.service)?.record;
-  // The other members clone the restored data.
-  for (const entry of owner && restore.as === undefined ? replicaCopiesOf(tables, owner) : [])
-    if (owner && entry.record.slot !== String(move.slot)) writes.push(...abandonWrites(context, owner, entry));
-  if (from !== undefined && from !== to) {
-    const left = restore.parts.flatMap(({ service, sources }) => sources.map((source) => ({ source, service })));
-    const copies = restore.is_source_off ? expectedOn(tables, from, left) : left;
-    writes.push(
-      ...orderWrite(context, {
-        node_id: from,
-        order_id: id,
-        owner: ownerOf(move),
-        task: 'outdate',
-        step: 'mark',
-        volumes: copies,
-      }),
-    );
-  }
-  const { snapshot, total_bytes: bytes } = orders[0]?.record.status ?? {};
-  const next: Move = {
-    ...move,
-    ...(problem !== undefined && { problem }),
-    phase: 'starting',
-    switched_at: timestamp(nowMs),
-    ...(bytes !== undefined && { bytes }),
-    restore: {
-      ...restore,
-      ...(snapshot && { snapshot }),
-      ...(restore.needs_all && { parts: restore.parts.map((part, at) => withWarning(part, orders[at]?.record)) }),
-    },
-  };
-  return write(step, next, writes, guards);
+  return { guards, writes };
+}
+
+/**
+ * Returns the writes with which the other members of a replicated server give up their copies, to clone the new one.
+ */
+function abandonOtherMembers({ context, move }: Step): RecordWrite[] {
+  const { tables } = context.snapshot;
+  const service = tables.services.get(move.service)?.record;
+  if (!service) return [];
+
+  const others = replicaCopiesOf(tables, service).filter(({ record }) => record.slot !== String(move.slot));
+  return others.flatMap((entry) => abandonWrites(context, service, entry));
+}
+
+/** Returns the order with which the previous node marks its copy as outdated; none if the data stays on its node. */
+function outdatePreviousCopy({ context, move }: Step, restore: Restore): RecordWrite[] {
+  const { from, move_id: id, to } = move;
+  if (from === undefined || from === to) return [];
+
+  const replaced = restore.parts.flatMap(({ service, sources }) => sources.map((source) => ({ source, service })));
+  const volumes = restore.is_source_off ? expectedOn(context.snapshot.tables, from, replaced) : replaced;
+  return orderWrite(context, {
+    node_id: from,
+    order_id: id,
+    owner: ownerOf(move),
+    task: 'outdate',
+    step: 'mark',
+    volumes,
+  });
 }
 
 /**

@@ -41,7 +41,7 @@ export function Revisions({ service }: OfService) {
                 <Row
                   key={revision.revision}
                   service={service}
-                  one={revision}
+                  revision={revision}
                   changed={(withValues(revision) ?? revision).from_previous}
                 />
               ))}
@@ -53,7 +53,7 @@ export function Revisions({ service }: OfService) {
   );
 }
 
-function Row({ service, one: revision, changed }: OfService & { one: Revision; changed: Revision['from_previous'] }) {
+function Row({ service, revision, changed }: OfService & { revision: Revision; changed: Revision['from_previous'] }) {
   return (
     <li aria-label={`Revision ${revision.number ?? revision.revision}`}>
       <div className="row revision">

@@ -47,6 +47,7 @@ import { needsUser, processUserOf } from '#plan/grants/process-users.ts';
 import { whyHeld, whyUnchecked } from '#plan/volumes/new-database.ts';
 import { driverOff } from './local-instances.ts';
 import { exposureOf, isTrialDue, trialSpecOf } from './trial.ts';
+import { withoutUndefined, unlessEmpty } from '#model/core/json.ts';
 
 /**
  * Failed starts before a broken unit is replaced. A new unit could fail for the same reason, so this must not happen
@@ -84,7 +85,7 @@ export function dueInMs(work: LocalInstance, monotonicMs: number): number | unde
 /** Plans the next steps of an instance that the agent runs itself. */
 export function planInstance(snapshot: NodeSnapshot, work: LocalInstance): Steps {
   const driver = driverOf(work.assignment);
-  if (!driver) return { actions: [], blocked: [] };
+  if (!driver) return steps();
   const key = instanceKey(work.name);
   const blocked = (reason: Reason, retryInMs?: number): Steps => ({
     actions: [],
@@ -114,7 +115,7 @@ export function planInstance(snapshot: NodeSnapshot, work: LocalInstance): Steps
       return blocked(halt);
     case 'gone':
     case 'unknown':
-      return { actions: [], blocked: [] };
+      return steps();
   }
 }
 
@@ -144,62 +145,64 @@ function aboutStart(at: Position): ReturnType<typeof about> & Pick<Assignment, '
   return { ...about(at), ...(copies && { copies }) };
 }
 
+/** Plans the next steps of an instance that should run: to create, start, restart or replace its unit. */
 function stepsTowardsRunning(at: Position): Steps {
   const { snapshot, work, unit, blocked } = at;
+  const isTrusted = snapshot.trustLevel === 'trusted';
   if (snapshot.trustLevel === 'waiting') return blocked(reasonOf('waiting'));
-  if (isOver(snapshot, work) || work.memory.endedWith !== undefined) return { actions: [], blocked: [] };
-  if (!unit && snapshot.trustLevel !== 'trusted') return blocked(frozenReason(snapshot));
+  if (isOver(snapshot, work) || work.memory.endedWith !== undefined) return steps();
+  if (!unit && !isTrusted) return blocked(frozenReason(snapshot));
+
   const refusal = work.refusal ?? whyHeld(work);
   if (refusal && unit?.state !== 'running') return blocked(refusal);
-  const taken = takenControl(snapshot, work.assignment, unit);
-  // The address is part of the unit's environment: remove the unit, and create a new one after the controller has
-  // chosen another port.
-  if (taken !== undefined) return unit ? stepsTowardsGone(at, sentenceOf(taken)) : blocked(taken);
+
+  // The control address is part of the unit's environment. If its port is in use, the agent removes the unit, and
+  // creates a new one after the controller has chosen another port.
+  const portProblem = takenControl(snapshot, work.assignment, unit);
+  if (portProblem) return unit ? stepsTowardsGone(at, sentenceOf(portProblem)) : blocked(portProblem);
   if (!unit) return stepsTowardsUnit(at);
-  const { revision } = work.assignment;
-  if (
-    snapshot.trustLevel === 'trusted' &&
-    work.origin === 'assigned' &&
-    revision &&
-    unit.labels.revision &&
-    unit.labels.revision !== revision
-  ) {
-    return stepsTowardsGone(at, `its revision is ${unit.labels.revision}; the desired revision is ${revision}`);
+
+  const desired = work.assignment.revision;
+  const actual = unit.labels.revision;
+  const isOutdated = desired && actual && actual !== desired;
+  if (isOutdated && isTrusted && work.origin === 'assigned')
+    return stepsTowardsGone(at, `its revision is ${actual}; the desired revision is ${desired}`);
+
+  if (unit.state === 'running') {
+    const { restarting } = work.memory;
+    return restarting ? steps(stopUnit(at, unit, sentenceOf(restarting.reason))) : steps();
   }
-  if (unit.state !== 'running' && unit.joined !== work.joining?.target?.id)
-    return snapshot.trustLevel === 'trusted'
-      ? stepsTowardsGone(at, 'the container that it joins was replaced')
-      : blocked(frozenReason(snapshot));
-  if (unit.state !== 'running' && isBroken(at)) return stepsTowardsGone(at, 'it is damaged and cannot start again');
-  switch (unit.state) {
-    case 'running': {
-      const { restarting } = work.memory;
-      return restarting
-        ? { actions: [stopUnit(at, unit, sentenceOf(restarting.reason))], blocked: [] }
-        : { actions: [], blocked: [] };
-    }
-    case 'created':
-      return firstStart(at, unit, 'created but not started');
-    case 'exited': {
-      if (work.isResting) return firstStart(at, unit, 'the machine has booted');
-      const crash = work.memory.crash;
-      const remainingMs = crash ? crash.retryAt - snapshot.monotonicMs : 0;
-      const why = crash && sentenceOf(crash.reason);
-      if (remainingMs <= trialAheadMs && isTrialDue(work, unit)) return trialSteps(at, unit);
-      if (why !== undefined && remainingMs > 0)
-        return blocked(reasonOf('crashed', { problem: why, failures: crash?.failures }), remainingMs);
-      const gate = whyUnchecked(work) ?? filterGate(snapshot, work.assignment) ?? closingGate(snapshot, work);
-      if (gate) return blocked(gate);
-      const reason =
-        work.memory.halted === undefined
-          ? (why ?? 'it has exited')
-          : 'the store is reachable again and still has its assignment';
-      return {
-        actions: [{ ...aboutStart(at), kind: 'start_unit', unit: unit.id, restart: true, reason }],
-        blocked: [],
-      };
-    }
+
+  if (unit.joined !== work.joining?.target?.id) {
+    if (!isTrusted) return blocked(frozenReason(snapshot));
+    return stepsTowardsGone(at, 'the container that it joins was replaced');
   }
+  if (isBroken(at)) return stepsTowardsGone(at, 'it is damaged and cannot start again');
+  if (unit.state === 'created') return firstStart(at, unit, 'created but not started');
+  if (work.isResting) return firstStart(at, unit, 'the machine has booted');
+  return restart(at, unit);
+}
+
+/** Returns a plan with these actions, in which nothing is blocked. */
+function steps(...actions: NodeAction[]): Steps {
+  return { actions, blocked: [] };
+}
+
+/** Plans the restart of a unit that has exited. After a crash, it first waits for the backoff. */
+function restart(at: Position, unit: Unit): Steps {
+  const { snapshot, work, blocked } = at;
+  const { crash, halted } = work.memory;
+  const backoffMs = crash ? crash.retryAt - snapshot.monotonicMs : 0;
+  if (backoffMs <= trialAheadMs && isTrialDue(work, unit)) return trialSteps(at, unit);
+  if (crash && backoffMs > 0)
+    return blocked(reasonOf('crashed', { problem: sentenceOf(crash.reason), failures: crash.failures }), backoffMs);
+
+  const gate = whyUnchecked(work) ?? filterGate(snapshot, work.assignment) ?? closingGate(snapshot, work);
+  if (gate) return blocked(gate);
+
+  const whyExited = crash ? sentenceOf(crash.reason) : 'it has exited';
+  const reason = halted === undefined ? whyExited : 'the store is reachable again and still has its assignment';
+  return steps({ ...aboutStart(at), kind: 'start_unit', unit: unit.id, restart: true, reason });
 }
 
 function firstStart(at: Position, unit: Unit, reason: string): Steps {
@@ -210,7 +213,9 @@ function firstStart(at: Position, unit: Unit, reason: string): Steps {
     : { actions: [{ ...aboutStart(at), kind: 'start_unit', unit: unit.id, restart: false, reason }], blocked: [] };
 }
 
-/** Tries a start. Without a network, that waits for no gate. */
+/**
+ * Plans a trial start, which shows whether the app would open a new database. It has no network, so it waits for none.
+ */
 function trialSteps(at: Position, unit: Unit): Steps {
   const { snapshot, work } = at;
   const trial: NodeAction = {
@@ -221,7 +226,7 @@ function trialSteps(at: Position, unit: Unit): Steps {
     exposure: exposureOf(snapshot, work.assignment),
     reason: 'it could open a new database',
   };
-  return { actions: [trial], blocked: [] };
+  return steps(trial);
 }
 
 /** A previous sidecar may keep its ports for a moment. */
@@ -244,8 +249,8 @@ function takenControl(snapshot: NodeSnapshot, assignment: Assignment, unit: Unit
 }
 
 /**
- * Checks whether the unit can never start again and may be replaced; that of a task only for another address, before it
- * ever ran.
+ * Checks whether a unit can never start again, and may be replaced. The unit of a task is replaced only if it needs
+ * another address, before it ever ran.
  */
 function isBroken({ snapshot, work }: Position): boolean {
   if (snapshot.trustLevel !== 'trusted' || work.origin !== 'assigned') return false;
@@ -286,46 +291,53 @@ function startGate(at: Position): Reason | undefined {
   return taskGate(snapshot, work.assignment);
 }
 
+/** Plans to get the image of an instance, to create its unit, and to start it if nothing prevents that. */
 function stepsTowardsUnit(at: Position): Steps {
   const { snapshot, work, blocked } = at;
   const { assignment } = work;
   const run = runHere(snapshot, assignment);
   const { hasImage, hasOwnNetwork, isContainer } = abilitiesOf(run);
-  if (needsUser(assignment) && snapshot.processUsers && run.user === undefined)
-    return blocked(reasonOf('users_used_up'));
-  const network = hasOwnNetwork ? containerNetworkOf(snapshot, assignment) : undefined;
-  const actions: NodeAction[] = [];
   const image = assignment.image_digest ?? run.image;
-  if (hasImage) {
-    if (!image) return blocked(reasonOf('invalid_record', { problem: 'the assignment names no image' }));
-    const { stack } = assignment;
-    if (!snapshot.images.has(imageKey(image, stack)))
-      actions.push({
-        ...about(at),
-        kind: 'ensure_image',
-        image,
-        ...(stack !== undefined && { stack }),
-        reason: `runs ${image}`,
-      });
-  }
-  if ((hasOwnNetwork && !network) || (isContainer && (areNamesUnproven(snapshot) || isResolvConfPending(snapshot)))) {
-    const waits = blocked(reasonOf('network_pending', { service: assignment.service }));
-    return { ...waits, actions };
-  }
-  // Its service keeps a bridge, so that no rule takes it for an app on the host network.
-  const spec = unitSpecOf(snapshot, work, run.network === 'none' || run.join?.network ? undefined : network);
-  actions.push({ ...aboutStart(at), kind: 'create_unit', spec, reason: 'assigned to this node' });
+
+  const lacksUser = needsUser(assignment) && snapshot.processUsers && run.user === undefined;
+  if (lacksUser) return blocked(reasonOf('users_used_up'));
+  if (hasImage && !image) return blocked(reasonOf('invalid_record', { problem: 'the assignment names no image' }));
+
+  // The image is pulled even while the unit waits for its network.
+  const actions = hasImage && image ? pullIfMissing(at, image) : [];
+  const network = hasOwnNetwork ? containerNetworkOf(snapshot, assignment) : undefined;
+  const waitsForBridge = hasOwnNetwork && !network;
+  const waitsForDns = isContainer && (areNamesUnproven(snapshot) || isResolvConfPending(snapshot));
+  if (waitsForBridge || waitsForDns)
+    return { ...blocked(reasonOf('network_pending', { service: assignment.service })), actions };
+
+  // The service has a bridge even if its container stays off it: without one, the firewall would treat the service as
+  // an app on the host network.
+  const staysOffBridge = run.network === 'none' || run.join?.network;
+  const spec = unitSpecOf(snapshot, work, staysOffBridge ? undefined : network);
+  const reason = 'assigned to this node';
+  actions.push({ ...aboutStart(at), kind: 'create_unit', spec, reason });
+
   const gate = startGate(at);
-  // The next plan starts a task: the store may have been lost during the image pull, and the task may run elsewhere by
-  // then.
-  if (!gate && !assignment.job && !isTrialDue(work, undefined))
-    actions.push({ ...aboutStart(at), kind: 'start_unit', restart: false, reason: 'assigned to this node' });
-  return { actions, blocked: gate ? blocked(gate).blocked : [] };
+  if (gate) return { ...blocked(gate), actions };
+  // Only the next plan starts a task: the store may be lost during the pull, and the task may then run elsewhere.
+  if (assignment.job || isTrialDue(work, undefined)) return steps(...actions);
+  return steps(...actions, { ...aboutStart(at), kind: 'start_unit', restart: false, reason });
 }
 
+/** Returns the action that gets an image, or none if the node has it. */
+function pullIfMissing(at: Position, image: string): NodeAction[] {
+  const { stack } = at.work.assignment;
+  if (at.snapshot.images.has(imageKey(image, stack))) return [];
+
+  const pull = { ...about(at), kind: 'ensure_image', image, reason: `runs ${image}` } as const;
+  return [stack === undefined ? pull : { ...pull, stack }];
+}
+
+/** Plans to stop and remove the unit of an instance. `why` replaces the reason that follows from its assignment. */
 function stepsTowardsGone(at: Position, why?: string): Steps {
   const { work, unit } = at;
-  if (!unit) return { actions: [], blocked: [] };
+  if (!unit) return steps();
   const reason =
     why ??
     (work.origin === 'leaving' ? 'no longer assigned to this node' : `its desired state is ${work.assignment.desired}`);
@@ -338,19 +350,18 @@ function stepsTowardsGone(at: Position, why?: string): Steps {
     reason,
   };
   if (outputIsDue(at.snapshot, work)) return at.blocked(reasonOf('output_pending'));
-  if (unit.state !== 'running') return { actions: [remove], blocked: [] };
-  const steps = stepsTowardsStop(at, reason);
+  if (unit.state !== 'running') return steps(remove);
+  const stop = stepsTowardsStop(at, reason);
   // Before a task's unit is removed, the agent must read its exit code and its last output.
-  if (work.assignment.job && work.origin === 'assigned') return steps;
-  return steps.actions.some(({ kind }) => kind === 'stop_unit')
-    ? { ...steps, actions: [...steps.actions, remove] }
-    : steps;
+  if (work.assignment.job && work.origin === 'assigned') return stop;
+  const stopsNow = stop.actions.some(({ kind }) => kind === 'stop_unit');
+  return stopsNow ? { ...stop, actions: [...stop.actions, remove] } : stop;
 }
 
-/** Calls `pre_stop` first, if the service has it. */
+/** Plans to stop a running unit. If the service has a `pre_stop` hook, that comes first. */
 function stepsTowardsStop(at: Position, reason: string): Steps {
   const { snapshot, work, unit, blocked } = at;
-  if (unit?.state !== 'running') return { actions: [], blocked: [] };
+  if (unit?.state !== 'running') return steps();
   const hook = hookStep(snapshot, work, unit);
   if (hook.action === 'wait') return blocked(reasonOf('pre_stop', { path: work.assignment.pre_stop?.path ?? '/' }));
   if (hook.action === 'nothing') return { actions: [stopUnit(at, unit, reason)], blocked: [] };
@@ -459,80 +470,97 @@ export function volumesOf(
 }
 
 /** Returns the spec of an instance's container or process. */
-export function unitSpecOf(
-  snapshot: NodeSnapshot,
-  { assignment, joining, memory, name }: LocalInstance,
-  network: UnitNetwork | undefined,
-): UnitSpec {
+export function unitSpecOf(snapshot: NodeSnapshot, work: LocalInstance, network: UnitNetwork | undefined): UnitSpec {
+  const { assignment, name } = work;
+  const { instance_id: instance, resources, revision = '', service, slot = 0 } = assignment;
   const run = runHere(snapshot, assignment);
-  const { app, resources, service, instance_id } = assignment;
-  const image = assignment.image_digest ?? run.image;
-  const { hasImage, hasOwnNetwork, isContainer, schedulesChecks } = abilitiesOf(run);
-  const check = schedulesChecks ? containerCheckOf(assignment) : undefined;
-  const extra = publishedExtra(snapshot, assignment, network);
-  const exposed =
-    app && listens(assignment) ? [app.container_port, ...(assignment.extra_ports ?? []).map(({ port }) => port)] : [];
-  const isOnHost = run.network === 'host';
-  const table = tableOf(snapshot.clusterId, snapshot.nodeId);
-  return {
-    labels: {
-      cluster: snapshot.clusterId,
-      node: snapshot.nodeId,
-      service,
-      instance: instance_id,
-      revision: assignment.revision ?? '',
-    },
-    ...(image !== undefined && hasImage && { image }),
-    ...(run.command && { command: run.command }),
-    ...(run.digest !== undefined && { digest: run.digest }),
+  const { hasImage, isContainer, schedulesChecks } = abilitiesOf(run);
+
+  return withoutUndefined<UnitSpec>({
+    labels: { cluster: snapshot.clusterId, node: snapshot.nodeId, service, instance, revision },
+    image: hasImage ? (assignment.image_digest ?? run.image) : undefined,
+    command: run.command,
+    digest: run.digest,
     args: run.args,
-    ...(run.unit !== undefined && { unit: run.unit }),
+    unit: run.unit,
     env: environmentOf(snapshot, assignment),
-    ...(run.env_file !== undefined && { envFile: run.env_file }),
-    ...(run.secrets && { secrets: unitSecretsOf(run, secretsDirectoryOf(snapshot.secrets.root, name)) }),
-    ...(run.user !== undefined && { user: run.user }),
+    envFile: run.env_file,
+    secrets: run.secrets && unitSecretsOf(run, secretsDirectoryOf(snapshot.secrets.root, name)),
+    user: run.user,
     volumes: volumesOf(run, assignment),
-    ...(run.image_volumes !== undefined && {
-      imageVolumes: { prefix: run.image_volumes, slot: assignment.slot ?? 0 },
-    }),
-    ...(run.volume_paths && { volumePaths: run.volume_paths }),
-    ...(app &&
-      listens(assignment) &&
-      !isOnHost &&
-      (!hasOwnNetwork || isPublished(snapshot, assignment, network, run.host_port)) && {
-        publish: { addr: app.addr, port: app.port, containerPort: app.container_port },
-      }),
-    ...(extra.length > 0 && { publishExtra: extra }),
-    ...(network && !run.join?.network && exposed.length > 0 && { exposed }),
-    ...(run.publish && { publications: run.publish }),
-    ...(network && { network: network.name }),
-    ...(joining?.target && { joined: joining.target.id }),
-    ...joinedResolvConfOf(run, joining?.target),
-    ...(isOnHost && { cgroup: cgroupNameOf(table, service) }),
-    ...(network && memory.address !== undefined && { address: memory.address }),
-    // The sidecar answers only services that it knows.
-    ...((isOnHost || network?.bridge !== undefined) && needsMesh(snapshot, assignment) && dnsOf(snapshot, run)),
-    ...(resources?.cpu_millicores !== undefined && { cpuMillicores: resources.cpu_millicores }),
-    ...(resources?.memory_bytes !== undefined && { memoryBytes: resources.memory_bytes }),
-    ...(run.stop_signal && { stopSignal: run.stop_signal }),
-    ...(check && { check }),
-    ...(assignment.job && { once: true }),
-    sandbox: {
+    imageVolumes: run.image_volumes === undefined ? undefined : { prefix: run.image_volumes, slot },
+    volumePaths: run.volume_paths,
+    ...portFieldsOf(snapshot, assignment, run, network),
+    ...networkFieldsOf(snapshot, work, run, network),
+    cpuMillicores: resources?.cpu_millicores,
+    memoryBytes: resources?.memory_bytes,
+    stopSignal: run.stop_signal || undefined,
+    check: schedulesChecks ? containerCheckOf(assignment) : undefined,
+    once: assignment.job ? true : undefined,
+    sandbox: withoutUndefined<UnitSpec['sandbox']>({
       capAdd: isContainer ? capabilitiesOf(run) : run.sandbox.cap_add,
       noNewPrivileges: run.sandbox.no_new_privileges,
-      ...(run.sandbox.pids_limit !== undefined && { pidsLimit: run.sandbox.pids_limit }),
+      pidsLimit: run.sandbox.pids_limit,
       readOnlyRoot: run.sandbox.read_only_root,
-      ...(run.sandbox.unconfined && { unconfined: run.sandbox.unconfined }),
-    },
-    // On the host network, a container has the machine's name; on that of another container, the name of that one.
-    ...(isContainer && {
-      container: {
-        ...(!isOnHost && !run.join?.network && { hostname: defaultHostnameOf(assignment) }),
-        ...containerOptionsOf(run),
-        ...(run.external_networks && { external_networks: withReplicaName(run.external_networks, assignment) }),
-      },
+      unconfined: run.sandbox.unconfined,
     }),
-  };
+    container: isContainer ? containerFieldsOf(assignment, run) : undefined,
+  });
+}
+
+/** Returns the fields of a spec that say which ports the unit exposes, and which it publishes on this machine. */
+function portFieldsOf(
+  snapshot: NodeSnapshot,
+  assignment: Assignment,
+  run: ResolvedRun,
+  network: UnitNetwork | undefined,
+): Pick<UnitSpec, 'publish' | 'publishExtra' | 'exposed' | 'publications'> {
+  const { extra_ports: extraPorts = [] } = assignment;
+  const app = listens(assignment) ? assignment.app : undefined;
+  const needsHostPort = !abilitiesOf(run).hasOwnNetwork || isPublished(snapshot, assignment, network, run.host_port);
+  const isMainPublished = app && run.network !== 'host' && needsHostPort;
+  const isExposed = app && network && !run.join?.network;
+
+  return withoutUndefined({
+    publish: isMainPublished ? { addr: app.addr, port: app.port, containerPort: app.container_port } : undefined,
+    publishExtra: unlessEmpty(publishedExtra(snapshot, assignment, network)),
+    exposed: isExposed ? [app.container_port, ...extraPorts.map(({ port }) => port)] : undefined,
+    publications: run.publish,
+  });
+}
+
+/** Returns the fields of a spec that say which network the unit is on, and how it resolves names. */
+function networkFieldsOf(
+  snapshot: NodeSnapshot,
+  { assignment, joining, memory }: LocalInstance,
+  run: ResolvedRun,
+  network: UnitNetwork | undefined,
+): Pick<UnitSpec, 'network' | 'joined' | 'cgroup' | 'address' | 'dns' | 'resolvConf'> {
+  const isOnHost = run.network === 'host';
+  const table = tableOf(snapshot.clusterId, snapshot.nodeId);
+  // The sidecar responds only to the DNS queries of services in the mesh.
+  const usesSidecarDns = (isOnHost || network?.bridge !== undefined) && needsMesh(snapshot, assignment);
+  const dns = usesSidecarDns ? dnsOf(snapshot, run) : undefined;
+
+  return withoutUndefined({
+    network: network?.name,
+    joined: joining?.target?.id,
+    ...joinedResolvConfOf(run, joining?.target),
+    cgroup: isOnHost ? cgroupNameOf(table, assignment.service) : undefined,
+    address: network ? memory.address : undefined,
+    ...dns,
+  });
+}
+
+/** Returns the options that only a container has. */
+function containerFieldsOf(assignment: Assignment, run: ResolvedRun): NonNullable<UnitSpec['container']> {
+  const options = containerOptionsOf(run);
+  // A container that shares the network of the machine, or of another container, shares its host name too.
+  const sharesNetwork = run.network === 'host' || run.join?.network;
+  const container = sharesNetwork ? { ...options } : { hostname: defaultHostnameOf(assignment), ...options };
+
+  if (run.external_networks) container.external_networks = withReplicaName(run.external_networks, assignment);
+  return container;
 }
 
 type ExternalNetworks = NonNullable<Run['external_networks']>;

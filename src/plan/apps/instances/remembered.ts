@@ -6,7 +6,7 @@ import { containerAddresses } from '#plan/network/addresses/container-addresses.
 import { isEnding, isLeaving, type LocalInstance, phaseOf } from '#plan/core/node/local-instance.ts';
 import type { Assignment, ContainerRange, DriverName, Grant, IngressTable } from '#model/core/generated.ts';
 import { driverOf } from '#model/core/drivers.ts';
-import { sameJson } from '#model/core/json.ts';
+import { sameJson, withoutUndefined, unlessEmpty } from '#model/core/json.ts';
 import { afterCrash, exitReason, runKey } from '#plan/apps/health/readiness-and-crashes.ts';
 import { begunAfter, taskEnd } from './task.ts';
 import { probeStateOf } from '#plan/apps/health/container-check.ts';
@@ -44,12 +44,12 @@ export interface DesiredState {
    * observed.
    */
   resting?: Record<string, string | null>;
-  /** Of the services with assignments. */
+  /** The grants of the services with assignments. */
   grants?: Grant[];
   table?: IngressTable;
   /** The ingress record exists, but was never readable: Caddy keeps its routes. */
   tableUnknown?: boolean;
-  /** Of all nodes. */
+  /** The address ranges of all nodes. */
   ranges?: ContainerRange[];
 }
 
@@ -59,61 +59,71 @@ export interface DesiredRecords {
   appAddr: string;
   assignments: Assignment[];
   broken: string[];
-  /** Of the services with assignments, by service. */
+  /** The grants of the services with assignments, by service. */
   grants: ReadonlyMap<string, Grant | 'broken'>;
   /** `broken`: the record exists, but is unreadable. */
   table: IngressTable | undefined | 'broken';
-  /** Of all nodes, by their first address. Absent: none. */
+  /** The address ranges of all nodes, by their first address. */
   ranges?: ReadonlyMap<string, ContainerRange | 'broken'>;
 }
 
-/** Adopts the store's current records. `drivers`: the drivers that this agent runs. */
+/**
+ * Returns the desired state after a read of the store. If a record is unreadable, its previous version stays. `drivers`
+ * are those that this agent runs.
+ */
 export function desiredStateAfter(
   before: DesiredState | undefined,
   seen: DesiredRecords,
   drivers: ReadonlySet<DriverName>,
 ): DesiredState {
   const grants = [...seen.grants].flatMap(([service, grant]) =>
-    grant === 'broken' ? (before?.grants?.find((grant) => grant.service === service) ?? []) : grant,
+    grant === 'broken' ? (before?.grants?.find((previous) => previous.service === service) ?? []) : grant,
   );
   const ranges = [...(seen.ranges ?? [])].flatMap(([address, range]) =>
-    range === 'broken' ? (before?.ranges?.find((range) => range.address === address) ?? []) : range,
+    range === 'broken' ? (before?.ranges?.find((previous) => previous.address === address) ?? []) : range,
   );
-  const now = new Set(seen.assignments.map(instanceName));
-  const leaving = new Map<string, Assignment>();
-  for (const assignment of [...(before?.leaving ?? []), ...(before?.assignments ?? [])]) {
-    const name = instanceName(assignment);
-    if (!now.has(name)) leaving.set(name, assignment);
-  }
   const table = seen.table === 'broken' ? before?.table : seen.table;
-  const known = new Set(
-    [...(before?.assignments ?? []), ...(before?.leaving ?? [])].filter(driverOf).map(instanceName),
-  );
+
+  // An instance whose assignment has disappeared keeps its last one while it leaves.
+  const previous = [...(before?.leaving ?? []), ...(before?.assignments ?? [])];
+  const leaving = new Map(previous.map((assignment) => [instanceName(assignment), assignment]));
+  for (const assignment of seen.assignments) leaving.delete(instanceName(assignment));
+
+  // Apps that were assigned while the machine was off start in order with the others.
+  const known = new Set(previous.filter(driverOf).map(instanceName));
   const added = seen.assignments.filter((assignment) => !known.has(instanceName(assignment)));
-  // Those that were assigned while the machine was off start in order too.
-  const resting = { ...(before?.isFromLastBoot && atRest(added)), ...before?.resting };
-  const sinceThen = new Set(before?.untouched);
-  const untouched = [...seen.assignments, ...leaving.values()].flatMap((assignment) => {
+  const addedWhileOff = before?.isFromLastBoot ? atRest(added) : {};
+  const resting = { ...addedWhileOff, ...before?.resting };
+
+  const untouchedBefore = new Set(before?.untouched);
+  const isUntouched = (assignment: Assignment): boolean => {
     const driver = driverOf(assignment);
+    if (!driver || drivers.has(driver)) return false;
     const name = instanceName(assignment);
-    return driver && !drivers.has(driver) && (!known.has(name) || sinceThen.has(name)) ? [name] : [];
-  });
-  return {
+    return !known.has(name) || untouchedBefore.has(name);
+  };
+  const untouched = [...seen.assignments, ...leaving.values()].filter(isUntouched).map(instanceName);
+
+  return withoutUndefined<DesiredState>({
     environment: seen.environment,
     appAddr: seen.appAddr,
-    assignments: [...seen.assignments].sort((a, b) => (instanceName(a) < instanceName(b) ? -1 : 1)),
+    assignments: seen.assignments.toSorted(byInstanceName),
     broken: [...seen.broken].sort(),
-    leaving: [...leaving.values()].sort((a, b) => (instanceName(a) < instanceName(b) ? -1 : 1)),
-    ...(untouched.length > 0 && { untouched: untouched.sort() }),
-    ...(before?.begun && { begun: before.begun }),
-    ...(before?.interrupted && { interrupted: before.interrupted }),
-    ...(before?.ended && { ended: before.ended }),
-    ...(Object.keys(resting).length > 0 && { resting }),
-    ...(grants.length > 0 && { grants }),
-    ...(table && { table }),
-    ...(seen.table === 'broken' && !table && { tableUnknown: true }),
-    ...(ranges.length > 0 && { ranges }),
-  };
+    leaving: [...leaving.values()].sort(byInstanceName),
+    untouched: unlessEmpty(untouched.sort()),
+    begun: before?.begun,
+    interrupted: before?.interrupted,
+    ended: before?.ended,
+    resting: Object.keys(resting).length > 0 ? resting : undefined,
+    grants: unlessEmpty(grants),
+    table,
+    tableUnknown: seen.table === 'broken' && !table ? true : undefined,
+    ranges: unlessEmpty(ranges),
+  });
+}
+
+function byInstanceName(a: Assignment, b: Assignment): number {
+  return instanceName(a) < instanceName(b) ? -1 : 1;
 }
 
 function atRest(assignments: readonly Assignment[]): Record<string, null> {
@@ -197,71 +207,88 @@ export function withEnded(desired: DesiredState, work: readonly LocalInstance[])
   return codes.length > 0 ? { ...rest, ended } : rest;
 }
 
-/** Returns the memory of each instance after this snapshot. Calls `chance` once for each exited unit. */
+type MemoryInput = Pick<
+  NodeSnapshot,
+  'nowMs' | 'monotonicMs' | 'trustLevel' | 'busy' | 'engines' | 'networks' | 'waits' | 'mesh' | 'ended' | 'interrupted'
+>;
+
+/** Returns the memory of each instance after this snapshot. Calls `random` once for each crashed unit. */
 export function remember(
-  snapshot: Pick<
-    NodeSnapshot,
-    | 'nowMs'
-    | 'monotonicMs'
-    | 'trustLevel'
-    | 'busy'
-    | 'engines'
-    | 'networks'
-    | 'waits'
-    | 'mesh'
-    | 'ended'
-    | 'interrupted'
-  >,
+  snapshot: MemoryInput,
   work: readonly LocalInstance[],
   probes: ReadonlyMap<string, ProbeState>,
-  chance: () => number,
+  random: () => number,
 ): Map<string, InstanceMemory> {
-  const next = new Map<string, InstanceMemory>();
   const addresses = containerAddresses(snapshot, work);
+  const memories = new Map<string, InstanceMemory>();
   for (const instance of work) {
-    const { drainingSinceMs, drainBeganAt = snapshot.nowMs, crash, databases, inbound, listening } = instance.memory;
-    const memory: InstanceMemory = {};
-    const ending = isEnding(instance);
-    const since =
-      drainingSinceMs ??
-      (snapshot.trustLevel === 'trusted' || instance.outage === 'stop' ? snapshot.monotonicMs : undefined);
-    if (ending && since !== undefined) {
-      memory.drainingSinceMs = since;
-      memory.drainBeganAt = drainBeganAt;
-    }
-    if (ending && inbound !== undefined) memory.inbound = inbound;
-    if (instance.isResting && snapshot.trustLevel !== 'waiting')
-      memory.restingSinceMs = instance.memory.restingSinceMs ?? snapshot.monotonicMs;
-    if (listening) memory.listening = listening;
-    if (databases) memory.databases = databases;
-    const probe = probeStateOf(instance, probes.get(instance.name), snapshot.monotonicMs);
-    if (probe) memory.probe = probe;
-    const probed = { ...instance, memory: { ...instance.memory, ...(probe && { probe }) } };
-    const restarting = ending
-      ? undefined
-      : restartAfter(probed, snapshot.monotonicMs, snapshot.busy.has(instanceKey(instance.name)));
-    if (restarting) memory.restarting = restarting;
-    if (crash) memory.crash = crash;
-    const address = addresses.get(instance.name);
-    if (address !== undefined) memory.address = address;
-    const end = taskEnd(instance, snapshot.nowMs, snapshot.interrupted?.includes(instance.name) === true);
-    if (end) memory.taskEnd = end;
-    if (!isLeaving(instance)) Object.assign(memory, endAfter(snapshot, instance, restarting !== undefined));
-    const mayStayEnded = memory.endedWith !== undefined || memory.watch === 'undecided';
-    const unit = instance.unit.known ? instance.unit.value : undefined;
-    if (!isLeaving(instance) && unit?.state === 'exited' && !end && !mayStayEnded && !instance.isResting) {
-      // A unit that the agent stopped itself has not crashed.
-      if (instance.outage !== 'none' || instance.memory.halted === runKey(unit)) memory.halted = runKey(unit);
-      else
-        memory.crash = afterCrash(
-          crash,
-          unit,
-          snapshot.monotonicMs,
-          chance(),
-          restarting?.reason ?? exitReason(unit, instance.assignment.resources),
-        );
-    }
-    if (Object.keys(memory).length > 0) next.set(instance.name, memory);
+    const memory = memoryAfter(snapshot, instance, probes.get(instance.name), addresses.get(instance.name));
+    Object.assign(memory, exitAfter(snapshot, instance, memory, random));
+    if (Object.keys(memory).length > 0) memories.set(instance.name, memory);
   }
-  return next;
+  return memories;
+}
+
+/** Returns the memory of one instance after this snapshot, apart from a new crash. */
+function memoryAfter(
+  snapshot: MemoryInput,
+  instance: LocalInstance,
+  probeResult: ProbeState | undefined,
+  address: InstanceMemory['address'] | undefined,
+): InstanceMemory {
+  const { monotonicMs, nowMs } = snapshot;
+  const { memory: before, name } = instance;
+  const waitsSinceBoot = instance.isResting && snapshot.trustLevel !== 'waiting';
+
+  const probe = probeStateOf(instance, probeResult, monotonicMs);
+  const probed = probe ? { ...instance, memory: { ...before, probe } } : instance;
+  const isBusy = snapshot.busy.has(instanceKey(name));
+  const restarting = isEnding(instance) ? undefined : restartAfter(probed, monotonicMs, isBusy);
+
+  const memory = withoutUndefined<InstanceMemory>({
+    ...drainAfter(snapshot, instance),
+    restingSinceMs: waitsSinceBoot ? (before.restingSinceMs ?? monotonicMs) : undefined,
+    listening: before.listening,
+    databases: before.databases,
+    probe,
+    restarting,
+    crash: before.crash,
+    address,
+    taskEnd: taskEnd(instance, nowMs, snapshot.interrupted?.includes(name) === true),
+  });
+  if (isLeaving(instance)) return memory;
+  return { ...memory, ...endAfter(snapshot, instance, restarting !== undefined) };
+}
+
+/** Returns what the agent remembers of an instance's drain: when it began, and how many connections are open. */
+function drainAfter(snapshot: MemoryInput, instance: LocalInstance): InstanceMemory {
+  if (!isEnding(instance)) return {};
+  const { drainingSinceMs, drainBeganAt, inbound } = instance.memory;
+  const drain: InstanceMemory = inbound === undefined ? {} : { inbound };
+
+  const mayBegin = snapshot.trustLevel === 'trusted' || instance.outage === 'stop';
+  if (drainingSinceMs !== undefined || mayBegin) {
+    drain.drainingSinceMs = drainingSinceMs ?? snapshot.monotonicMs;
+    drain.drainBeganAt = drainBeganAt ?? snapshot.nowMs;
+  }
+  return drain;
+}
+
+/** Returns `crash` or `halted` for a unit that has exited although it should run, and otherwise nothing. */
+function exitAfter(
+  snapshot: MemoryInput,
+  instance: LocalInstance,
+  memory: InstanceMemory,
+  random: () => number,
+): InstanceMemory {
+  const unit = instance.unit.known ? instance.unit.value : undefined;
+  if (unit?.state !== 'exited' || isLeaving(instance) || instance.isResting) return {};
+  const mayStayEnded = memory.taskEnd || memory.endedWith !== undefined || memory.watch === 'undecided';
+  if (mayStayEnded) return {};
+
+  const wasStoppedByAgent = instance.outage !== 'none' || instance.memory.halted === runKey(unit);
+  if (wasStoppedByAgent) return { halted: runKey(unit) };
+
+  const reason = memory.restarting?.reason ?? exitReason(unit, instance.assignment.resources);
+  return { crash: afterCrash(instance.memory.crash, unit, snapshot.monotonicMs, random(), reason) };
 }

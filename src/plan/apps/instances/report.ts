@@ -26,7 +26,7 @@ import type { Unit } from '#plan/core/unit.ts';
 import { isTransientFailure, lastingAttempts } from '#plan/core/backoff.ts';
 import { type ConditionView, mergeConditions } from '#plan/core/conditions.ts';
 import { maxSources } from '#model/volumes/slot-volumes.ts';
-import { sameJson } from '#model/core/json.ts';
+import { sameJson, withoutUndefined, unlessEmpty } from '#model/core/json.ts';
 import { closedStreams, servedStreams } from '#plan/network/sidecars/streams.ts';
 import { isSlow, observedPart, withListeningPorts } from '#plan/core/observed-instance.ts';
 import {
@@ -71,65 +71,102 @@ import { caddyAddressesOf } from '#model/ingress/routes.ts';
 /** How long an app may answer while its sidecar does not serve it before the agent reports the reason. */
 const sidecarPatienceMs = 10_000;
 
-/** Returns the current state and reason of an instance. */
+/** Returns the current state of an instance, and the reason for it. */
 export function instanceVerdictOf(
   snapshot: NodeSnapshot,
   plan: NodePlan,
   work: LocalInstance,
   record: ServiceInstance,
 ): Verdict {
-  const kept: Verdict = { state: record.state, ...reasonFieldsOf(record) };
-  if (record.state === 'gone') return kept;
-  const task = isLeaving(work) ? undefined : taskVerdict(snapshot, work, record);
+  if (record.state === 'gone') return unchanged(record);
+  if (isLeaving(work)) return verdictOfLeaving(snapshot, work, record);
+  const task = taskVerdict(snapshot, work, record);
   if (task) return task;
-  const waits = whyNotRunning(snapshot, plan, work, record);
-  const driver = driverOf(work.assignment);
-  // A task ends by itself, and only its engine knows how.
-  const lost = driver && !work.assignment.job ? whyLost(snapshot, driver, record.container_id) : undefined;
-  if (isLeaving(work)) {
-    // An unreachable engine recovers by itself. If the driver is off, the operator must turn it on.
-    const off = driver !== undefined && snapshot.engines[driver] === undefined;
-    const gone = phaseOf(work, snapshot.monotonicMs) === 'gone';
-    // An agent that lost its state files does not know that the unit was started, but the record has its id.
-    if (gone && !(off && record.container_id !== undefined)) return { state: 'gone' };
-    if (neverBegan(snapshot, work, record)) return { state: 'gone' };
-    const reason = off ? driverOff(work.assignment, driver) : (lost ?? hookProblem(snapshot, work.name));
-    return { state: 'draining', ...(reason && reasonFields(reason)) };
-  }
+
   const { endedWith, watch } = work.memory;
-  if (record.state === 'draining' || watch === 'undecided') return kept;
-  const held = whyHeld(work) ?? whyUnchecked(work);
-  if (held) return unhealthy(held);
-  // A compose file that declares a port describes a server. As completed, it would replace a working one.
+  if (record.state === 'draining' || watch === 'undecided') return unchanged(record);
+  const databaseProblem = whyHeld(work) ?? whyUnchecked(work);
+  if (databaseProblem) return unhealthy(databaseProblem);
+
+  // A service of a stack that declares a port is a server. If its exit counted as completed, a rollout would replace a
+  // working instance with it.
   const isServer = work.assignment.mesh.every_port === true && listens(work.assignment);
   if (endedWith === 0 && !isServer) return { state: 'completed' };
   if (endedWith !== undefined) return unhealthy(reasonOf('not_restarted', { exit_code: endedWith }));
+
   if (snapshot.isShuttingDown && work.outage === 'stop') return notReady(record, reasonFields(reasonOf('rebooting')));
-  if (lost) return notReady(record, reasonFields(lost));
-  if (work.isResting && record.state !== 'starting') return notReady(record, whyResting(waits));
-  if (driver) {
-    if (!work.unit.known && record.state === 'starting') return notReady(record, waits);
-    // Probes of the app do not need the engine.
-    if (!work.unit.known) return work.memory.probe ? verdictOfRunning(snapshot, work, record) : kept;
-    const unit = work.unit.value;
-    if (!unit || unit.state === 'created') return notReady(record, waits);
-    const { crash, halted, restarting } = work.memory;
-    if (work.isResting) return notReady(record, waits);
-    if (unit.state === 'exited' && snapshot.isShuttingDown) return unhealthy(reasonOf('rebooting'));
-    if (unit.state === 'exited' && halted !== undefined)
-      return unhealthy(reasonOf('store_outage', { after_s: work.assignment.stop_after_s ?? 0 }));
-    // The firewall, not the app, is why it stays down.
-    if (
-      unit.state === 'exited' &&
-      waits?.reason_code &&
-      waits.reason_code === filterGate(snapshot, work.assignment)?.code
-    )
-      return { state: 'unhealthy', ...waits };
-    if (unit.state === 'exited')
-      return unhealthy(work.refusal ?? startFailure(snapshot, work) ?? crash?.reason ?? reasonOf('exited'));
-    if (restarting) return unhealthy(restarting.reason);
-  } else if (work.refusal) return notReady(record, reasonFields(work.refusal));
+  const engineProblem = whyEngineLost(snapshot, work, record);
+  if (engineProblem) return notReady(record, reasonFields(engineProblem));
+  const obstacle = whyNotRunning(snapshot, plan, work, record);
+  if (work.isResting && record.state !== 'starting') return notReady(record, whyResting(obstacle));
+
+  if (driverOf(work.assignment)) return verdictOfUnit(snapshot, work, record, obstacle);
+  if (work.refusal) return notReady(record, reasonFields(work.refusal));
   return verdictOfRunning(snapshot, work, record);
+}
+
+/** Returns the state and the reason that the record already has. */
+function unchanged(record: Verdict): Verdict {
+  return { state: record.state, ...reasonFieldsOf(record) };
+}
+
+/** Returns why the engine of an app counts as lost. A task has no such reason: only its engine knows how it ends. */
+function whyEngineLost(
+  snapshot: NodeSnapshot,
+  { assignment }: LocalInstance,
+  record: ServiceInstance,
+): Reason | undefined {
+  const driver = driverOf(assignment);
+  if (!driver || assignment.job) return undefined;
+  return whyLost(snapshot, driver, record.container_id);
+}
+
+/** Returns the state of an instance that must leave this node: draining, or gone. */
+function verdictOfLeaving(snapshot: NodeSnapshot, work: LocalInstance, record: ServiceInstance): Verdict {
+  const driver = driverOf(work.assignment);
+  const isDriverOff = driver !== undefined && snapshot.engines[driver] === undefined;
+
+  // Without its driver the agent cannot see a unit, but a container id in the record shows that one was started.
+  const mayHaveUnseenUnit = isDriverOff && record.container_id !== undefined;
+  if (phaseOf(work, snapshot.monotonicMs) === 'gone' && !mayHaveUnseenUnit) return { state: 'gone' };
+  if (neverBegan(snapshot, work, record)) return { state: 'gone' };
+
+  if (isDriverOff) return { state: 'draining', ...reasonFields(driverOff(work.assignment, driver)) };
+  const reason = whyEngineLost(snapshot, work, record) ?? hookProblem(snapshot, work.name);
+  return reason ? { state: 'draining', ...reasonFields(reason) } : { state: 'draining' };
+}
+
+/** Returns the state of an instance that the agent runs itself. `obstacle` is what prevents its start, if known. */
+function verdictOfUnit(
+  snapshot: NodeSnapshot,
+  work: LocalInstance,
+  record: ServiceInstance,
+  obstacle: ReasonFields | undefined,
+): Verdict {
+  if (!work.unit.known) {
+    if (record.state === 'starting') return notReady(record, obstacle);
+    // The engine does not respond, but probes of the app do not need it.
+    return work.memory.probe ? verdictOfRunning(snapshot, work, record) : unchanged(record);
+  }
+
+  const unit = work.unit.value;
+  if (!unit || unit.state === 'created' || work.isResting) return notReady(record, obstacle);
+  if (unit.state === 'exited') return verdictOfExited(snapshot, work, obstacle);
+  if (work.memory.restarting) return unhealthy(work.memory.restarting.reason);
+  return verdictOfRunning(snapshot, work, record);
+}
+
+/** Returns `unhealthy`, with the reason why a unit has exited or stays down. */
+function verdictOfExited(snapshot: NodeSnapshot, work: LocalInstance, obstacle: ReasonFields | undefined): Verdict {
+  const { crash, halted } = work.memory;
+  if (snapshot.isShuttingDown) return unhealthy(reasonOf('rebooting'));
+  if (halted !== undefined) return unhealthy(reasonOf('store_outage', { after_s: work.assignment.stop_after_s ?? 0 }));
+
+  const waitsForFirewall =
+    obstacle?.reason_code && obstacle.reason_code === filterGate(snapshot, work.assignment)?.code;
+  if (waitsForFirewall) return { state: 'unhealthy', ...obstacle };
+
+  return unhealthy(work.refusal ?? startFailure(snapshot, work) ?? crash?.reason ?? reasonOf('exited'));
 }
 
 /** Returns the state that follows from the health check, and then from the verify probe. */
@@ -181,6 +218,7 @@ function startFailure(snapshot: NodeSnapshot, work: LocalInstance): Reason | und
   return attempts === undefined ? reason : withDetails(reason, { attempts });
 }
 
+/** Returns what keeps the agent from starting an instance, or undefined if that is not worth a report. */
 function whyNotRunning(
   snapshot: NodeSnapshot,
   plan: NodePlan,
@@ -206,54 +244,91 @@ function whyNotRunning(
   );
 }
 
+/** Returns the state of a running app, from its sidecar, its `post_start` hook and its health check. */
 function verdictOfProbe(snapshot: NodeSnapshot, work: LocalInstance, record: Verdict): Verdict {
-  const { probe } = work.memory;
-  const kept: Verdict = { state: record.state, ...reasonFieldsOf(record) };
-  const { app, health } = work.assignment;
-  const taken = needsMesh(snapshot, work.assignment) ? takenPort(snapshot, work.assignment) : undefined;
-  // A previous instance may keep its port for a moment.
-  const startedAt = work.unit.known ? work.unit.value?.startedAt : undefined;
-  const waitedMs = probe ? snapshot.monotonicMs - probe.sinceMs : snapshot.nowMs - (startedAt ?? snapshot.nowMs);
-  const whyUnserved = waitedMs >= sidecarPatienceMs ? reasonFields(taken ?? reasonOf('sidecar_pending')) : undefined;
-  // First, because callers also use an instance whose probe times out.
-  if (taken !== undefined) return notReady(record, whyUnserved);
-  const down = needsMesh(snapshot, work.assignment) ? whySidecarDown(snapshot, work.assignment.service) : undefined;
-  if (down) return notReady(record, reasonFields(down));
-  const hook = postStartWait(snapshot, work);
-  if (hook) return hook.code === 'post_start' ? notReady(record, reasonFields(hook)) : unhealthy(hook);
-  const isProbed = health.type === 'command' || (app !== undefined && listens(work.assignment));
-  // An image may have a check of its own, even if the app has no port.
-  if (health.type !== 'none' && (isProbed || probe) && mainPortDueInMs(work, snapshot.nowMs) !== 0) {
-    if (!probe) return kept;
-    if (!probe.ready) {
-      const limit = work.assignment.health.unhealthy_after ?? 3;
-      // Callers use it, as a previous agent reported it as ready. It stays so until this agent has seen enough
-      // failures.
-      const isCalled = record.state === 'ready' || record.reason_code === 'node_lost';
-      if (isCalled && !work.memory.crash && probe.failures < limit) return kept;
-      // It has not failed yet after a boot, and callers may use it.
-      if (record.reason_code === 'rebooting' && probe.failures < limit) return kept;
-      const counted = probe.failures > 0 || record.state !== 'starting';
-      if (!counted) return notReady(record, undefined);
-      const enough = record.state !== 'starting' || probe.failures >= limit;
-      // With a timeout, callers may use the instance. Until its sidecar has opened its port, another program may answer
-      // there.
-      const isServing = isCalled || isSlow(record) || !awaitsSidecar(snapshot, work);
-      const reason = reasonOf('probe_failed', {
-        problem: probe.reason,
-        timeout_ms: probe.unreadySinceMs === undefined || !isServing ? undefined : probe.timeoutMs,
-      });
-      return { state: enough ? 'unhealthy' : 'starting', ...reasonFields(reason) };
-    }
+  const { assignment, memory } = work;
+
+  // The sidecar comes before the health check, because callers use even an instance whose check times out.
+  if (needsMesh(snapshot, assignment)) {
+    const taken = takenPort(snapshot, assignment);
+    if (taken) return notReady(record, afterSidecarPatience(snapshot, work, taken));
+    const down = whySidecarDown(snapshot, assignment.service);
+    if (down) return notReady(record, reasonFields(down));
   }
+
+  const hook = postStartWait(snapshot, work);
+  if (hook?.code === 'post_start') return notReady(record, reasonFields(hook));
+  if (hook) return unhealthy(hook);
+
+  if (needsHealthCheck(work, snapshot.nowMs)) {
+    if (!memory.probe) return unchanged(record);
+    if (!memory.probe.ready) return verdictOfFailedCheck(snapshot, work, record, memory.probe);
+  }
+
   // After a crash its reason stays, so that it does not flap.
   if (settlesInMs(work, snapshot.nowMs) !== undefined)
-    return notReady(record, work.memory.crash && reasonFields(work.memory.crash.reason));
-  if (isClosed(work) && !work.memory.databases?.isLate) return notReady(record, undefined);
-  if (record.state !== 'ready' && databaseDueInMs(work, snapshot.nowMs) !== undefined)
-    return notReady(record, whyNotListening(work));
-  if (record.state !== 'ready' && awaitsSidecar(snapshot, work)) return notReady(record, whyUnserved);
+    return notReady(record, memory.crash && reasonFields(memory.crash.reason));
+  if (isClosed(work) && !memory.databases?.isLate) return notReady(record, undefined);
+
+  // The remaining conditions only keep an instance from becoming ready.
+  if (record.state === 'ready') return { state: 'ready' };
+  if (databaseDueInMs(work, snapshot.nowMs) !== undefined) return notReady(record, whyNotListening(work));
+  if (awaitsSidecar(snapshot, work))
+    return notReady(record, afterSidecarPatience(snapshot, work, reasonOf('sidecar_pending')));
   return { state: 'ready' };
+}
+
+/**
+ * Returns a reason about the sidecar once the app has waited for `sidecarPatienceMs`. Before that it returns undefined,
+ * as a previous instance may keep its port for a moment.
+ */
+function afterSidecarPatience(
+  { monotonicMs, nowMs }: NodeSnapshot,
+  { memory: { probe }, unit }: LocalInstance,
+  reason: Reason,
+): ReasonFields | undefined {
+  const startedAt = unit.known ? unit.value?.startedAt : undefined;
+  const waitedMs = probe ? monotonicMs - probe.sinceMs : nowMs - (startedAt ?? nowMs);
+  return waitedMs >= sidecarPatienceMs ? reasonFields(reason) : undefined;
+}
+
+/** Checks whether an instance must pass a health check to be ready. */
+function needsHealthCheck(work: LocalInstance, nowMs: number): boolean {
+  const { app, health } = work.assignment;
+  if (health.type === 'none') return false;
+
+  const isProbed = health.type === 'command' || (app !== undefined && listens(work.assignment));
+  // An image may have a check of its own, even if the app has no port.
+  const hasCheck = isProbed || work.memory.probe !== undefined;
+  const hasStoppedWaitingForPort = mainPortDueInMs(work, nowMs) === 0;
+  return hasCheck && !hasStoppedWaitingForPort;
+}
+
+/** Returns the state of a running app that does not pass its health check. */
+function verdictOfFailedCheck(
+  snapshot: NodeSnapshot,
+  work: LocalInstance,
+  record: Verdict,
+  probe: NonNullable<LocalInstance['memory']['probe']>,
+): Verdict {
+  const hasFailedEnough = probe.failures >= (work.assignment.health.unhealthy_after ?? 3);
+  const getsCalls = record.state === 'ready' || record.reason_code === 'node_lost';
+
+  // A new agent has no results yet. It keeps the state from before its restart, or from before the boot, until it has
+  // seen enough failures: callers may be using the instance.
+  if (!hasFailedEnough && getsCalls && !work.memory.crash) return unchanged(record);
+  if (!hasFailedEnough && record.reason_code === 'rebooting') return unchanged(record);
+  if (record.state === 'starting' && probe.failures === 0) return notReady(record, undefined);
+
+  // Callers still use an instance whose reason has a timeout. So the reason has none until the sidecar has opened the
+  // instance's port: another program may respond there.
+  const mayGetCalls = getsCalls || isSlow(record) || !awaitsSidecar(snapshot, work);
+  const isOnlySlow = mayGetCalls && probe.unreadySinceMs !== undefined;
+  const reason = reasonOf('probe_failed', {
+    problem: probe.reason,
+    timeout_ms: isOnlySlow ? probe.timeoutMs : undefined,
+  });
+  return hasFailedEnough ? unhealthy(reason) : notReady(record, reasonFields(reason));
 }
 
 /** Returns why a database server is not ready; undefined during a usual start. */
@@ -303,9 +378,9 @@ export interface InstanceFacts {
   copies?: CopyIds | undefined;
   databases?: InstanceReport['databases'];
   verify?: InstanceReport['verify'];
-  /** Absent if it is unknown: the last one stays. */
+  /** The container's address for other nodes. If it is unknown, the record keeps the previous one. */
   routed?: RoutedAddress | undefined;
-  /** Absent if it is unknown: the last one stays. */
+  /** The subset of the instance. If it is unknown, the record keeps the previous one. */
   member?: Pick<InstanceReport, 'subset'> | undefined;
 }
 
@@ -355,7 +430,7 @@ export function instanceReport(
   return { ...next, reported_at: timestamp(nowMs) };
 }
 
-/** What constraints read of a machine. An absent field is unknown. */
+/** The facts of a machine that placement constraints can test. An absent field is unknown. */
 export type Platform = Pick<NodeReport, 'arch' | 'devices' | 'system'>;
 
 /** What an agent reports about its machine. */
@@ -439,7 +514,7 @@ function isStillPlanned({ busy, waits }: NodeSnapshot, { actions, blocked }: Nod
 }
 
 /** Returns why Caddy does not run, or lacks the routes. */
-function* caddyProblems(snapshot: NodeSnapshot, plan: NodePlan): Generator<[AgentCondition, Reason]> {
+function* caddyProblems(snapshot: NodeSnapshot, plan: NodePlan): Generator<NodeProblem> {
   const wait = isStillPlanned(snapshot, plan, 'caddy') ? snapshot.waits.get('caddy') : undefined;
   if (wait?.code === 'caddy_refused') yield [wait.code, reasonOfFailure(wait)];
   if (wait?.code === 'process_failed')
@@ -456,92 +531,152 @@ function* caddyProblems(snapshot: NodeSnapshot, plan: NodePlan): Generator<[Agen
   }
 }
 
-/** Returns the node's current problems. */
+/** A problem of the node: the type of its condition, and its reason. */
+type NodeProblem = [AgentCondition, Reason];
+
+/** Returns the node's current problems, without duplicates. */
 export function nodeConditionsOf(snapshot: NodeSnapshot, plan: NodePlan): ConditionView[] {
-  const found: ConditionView[] = [];
-  const add = (type: AgentCondition, reason: Reason): void => {
+  const problems = [
+    ...engineProblems(snapshot),
+    ...storageProblems(snapshot),
+    ...identityProblems(snapshot),
+    ...failedActionProblems(snapshot),
+    ...caddyProblems(snapshot, plan),
+    ...ingressProblems(snapshot),
+    ...sidecarProblems(snapshot),
+    ...networkProblems(snapshot),
+  ];
+
+  const conditions: ConditionView[] = [];
+  for (const [type, reason] of problems) {
     const condition = { type, ...explainReason(reason) };
-    if (!found.some((view) => sameJson(view, condition))) found.push(condition);
-  };
+    if (!conditions.some((other) => sameJson(other, condition))) conditions.push(condition);
+  }
+  return conditions;
+}
+
+/** Yields the engines that do not respond, and the drivers that are off although an instance needs them. */
+function* engineProblems(snapshot: NodeSnapshot): Generator<NodeProblem> {
+  const leaving = snapshot.leaving.filter((assignment) => !snapshot.untouched.has(instanceName(assignment)));
+  const neededDrivers = new Set([...snapshot.assignments, ...leaving].map((assignment) => driverOf(assignment)));
+
   for (const driver of driverNames) {
     const engine = snapshot.engines[driver];
     if (engine && !engine.known)
-      add(
+      yield [
         'engine_unreachable',
         reasonOf('engine_unreachable', { driver, problem: engine.reason, advice: engine.advice }),
-      );
-    const left = snapshot.leaving.filter((assignment) => !snapshot.untouched.has(instanceName(assignment)));
-    if (!engine && [...snapshot.assignments, ...left].some((assignment) => driverOf(assignment) === driver))
-      add('driver_off', reasonOf('driver_off', { driver }));
+      ];
+    if (!engine && neededDrivers.has(driver)) yield ['driver_off', reasonOf('driver_off', { driver })];
   }
-  if (snapshot.engineDisk && isAlmostFull(snapshot.engineDisk))
-    add('disk_low', reasonOf('disk_low', { path: snapshot.engineDisk.path }));
-  for (const { path, problem } of snapshot.unusableDisks ?? [])
-    if (problem === 'full') add('disk_full', reasonOf('no_space', { path }));
-    else add('disk_read_only', reasonOf('disk_read_only', { path }));
-  for (const reason of divergedCopies(snapshot)) add('copy_diverged', reason);
-  const lost = snapshot.identity && identityProblem(snapshot.nodeId, snapshot.identity);
-  if (lost) add('identity_lost', reasonOf('identity_lost', { problem: lost.message, advice: lost.next }));
-  const here = new Set([
-    identityKey,
-    ...[...snapshot.assignments, ...snapshot.leaving].map(({ service }) => meshKey(service)),
-  ]);
-  for (const [key, wait] of [...snapshot.waits].sort(([a], [b]) => (a < b ? -1 : 1))) {
-    if (wait.code === 'disk_full') add('disk_full', reasonOfFailure(wait));
-    // A refused certificate does not matter after its service has left the node.
-    if (
-      here.has(key) &&
-      (wait.code.startsWith('api_') || wait.code === 'certificate_invalid' || wait.code === 'invalid_config')
-    )
-      add('certificate_failed', reasonOfFailure(wait));
-    if (key.startsWith('process/')) add('sidecar_down', reasonOfFailure(wait));
+}
+
+/** Yields the disks that are full, almost full or read-only, and the copies of volumes that have diverged. */
+function* storageProblems(snapshot: NodeSnapshot): Generator<NodeProblem> {
+  const { engineDisk, unusableDisks = [] } = snapshot;
+  if (engineDisk && isAlmostFull(engineDisk)) yield ['disk_low', reasonOf('disk_low', { path: engineDisk.path })];
+
+  for (const { path, problem } of unusableDisks) {
+    if (problem === 'full') yield ['disk_full', reasonOf('no_space', { path })];
+    else yield ['disk_read_only', reasonOf('disk_read_only', { path })];
   }
-  for (const [type, reason] of caddyProblems(snapshot, plan)) add(type, reason);
+
+  for (const reason of divergedCopies(snapshot)) yield ['copy_diverged', reason];
+}
+
+/** Yields the problem of a node that can no longer prove its identity. */
+function* identityProblems({ identity, nodeId }: NodeSnapshot): Generator<NodeProblem> {
+  const lost = identity && identityProblem(nodeId, identity);
+  if (lost) yield ['identity_lost', reasonOf('identity_lost', { problem: lost.message, advice: lost.next })];
+}
+
+/** Returns the action keys of the certificates that this node needs: its own, and those of the services on it. */
+function certificateKeysOf({ assignments, leaving }: NodeSnapshot): Set<string> {
+  return new Set([identityKey, ...[...assignments, ...leaving].map(({ service }) => meshKey(service))]);
+}
+
+/** Yields the failed actions that concern the whole node: a full disk, a certificate, or the start of a sidecar. */
+function* failedActionProblems(snapshot: NodeSnapshot): Generator<NodeProblem> {
+  const certificateKeys = certificateKeysOf(snapshot);
+  const failures = [...snapshot.waits].sort(([a], [b]) => (a < b ? -1 : 1));
+
+  for (const [key, failure] of failures) {
+    const { code } = failure;
+    const isRefused = code.startsWith('api_') || code === 'certificate_invalid' || code === 'invalid_config';
+    if (code === 'disk_full') yield ['disk_full', reasonOfFailure(failure)];
+    if (isRefused && certificateKeys.has(key)) yield ['certificate_failed', reasonOfFailure(failure)];
+    if (key.startsWith('process/')) yield ['sidecar_down', reasonOfFailure(failure)];
+  }
+}
+
+/** Yields what an ingress node cannot serve: the PROXY protocol, the accounts of routes, or the floating address. */
+function* ingressProblems(snapshot: NodeSnapshot): Generator<NodeProblem> {
   const { features, running, table } = snapshot.caddy;
-  if (running.known && table?.proxies?.proxy_protocol && !features?.includes('proxy_protocol'))
-    add('caddy_too_old', reasonOf('caddy_too_old'));
+  const lacksProxyProtocol = table?.proxies?.proxy_protocol && !features?.includes('proxy_protocol');
+  if (running.known && lacksProxyProtocol) yield ['caddy_too_old', reasonOf('caddy_too_old')];
+
   for (const reason of [accountsProblem(snapshot.caddy), keepalivedProblem(snapshot)])
-    if (reason) add(reason.code, reason);
-  if (snapshot.mesh.processes.known) {
-    for (const [name, { failures = 0 }] of snapshot.mesh.processes.value) {
-      // The message stays the same, so that it does not flap.
-      if (failures >= downAfterExits) add('sidecar_down', reasonOf('crashed', { problem: `${name} exits repeatedly` }));
-    }
+    if (reason) yield [reason.code, reason];
+}
+
+/** Yields the sidecars that crash, the certificates that they cannot use, and the problems that they report. */
+function* sidecarProblems(snapshot: NodeSnapshot): Generator<NodeProblem> {
+  const { barred, certificates, processes, served } = snapshot.mesh;
+  for (const [name, { failures = 0 }] of processes.known ? processes.value : []) {
+    // The message has no count, so that it does not flap.
+    if (failures >= downAfterExits)
+      yield ['sidecar_down', reasonOf('crashed', { problem: `${name} exits repeatedly` })];
   }
-  for (const [service, certificate] of snapshot.mesh.certificates) {
-    if (certificate.state === 'expired')
-      add(
-        'certificate_expired',
-        reasonOf('certificate_expired', { service, expired_at: timestamp(certificate.notAfter) }),
-      );
+
+  for (const [service, { notAfter, state }] of certificates) {
+    if (state !== 'expired') continue;
+    yield ['certificate_expired', reasonOf('certificate_expired', { service, expired_at: timestamp(notAfter) })];
   }
-  for (const [service, problem] of snapshot.mesh.barred) {
-    if (here.has(meshKey(service))) add('certificate_revoked', reasonOf('certificate_revoked', { service, problem }));
+
+  const certificateKeys = certificateKeysOf(snapshot);
+  for (const [service, problem] of barred) {
+    if (!certificateKeys.has(meshKey(service))) continue;
+    yield ['certificate_revoked', reasonOf('certificate_revoked', { service, problem })];
   }
-  for (const [service, served] of snapshot.mesh.served) {
-    for (const problem of served.problems.slice(0, 4))
-      add('sidecar_problem', reasonOf('sidecar_problem', { service, problem }));
-    // Ingress routes have no instance that could report this problem.
-    for (const address of service === reservedService ? takenAddresses(snapshot, service) : [])
-      add('sidecar_problem', reasonOf('port_taken', { address, port: portOf(address) }));
+
+  for (const [service, { problems }] of served) {
+    for (const problem of problems.slice(0, 4))
+      yield ['sidecar_problem', reasonOf('sidecar_problem', { service, problem })];
+    // An instance reports its own ports that are in use, but ingress routes have no instance.
+    if (service !== reservedService) continue;
+    for (const address of takenAddresses(snapshot, service))
+      yield ['sidecar_problem', reasonOf('port_taken', { address, port: portOf(address) })];
   }
-  for (const reason of closedStreams(snapshot)) add('route_closed', reason);
+
+  for (const reason of closedStreams(snapshot)) yield ['route_closed', reason];
+}
+
+/**
+ * Yields the problems of the firewall, of routes and calls between nodes, and of names; also second writers of data.
+ */
+function* networkProblems(snapshot: NodeSnapshot): Generator<NodeProblem> {
+  const { assignments, mesh } = snapshot;
   const unfiltered = filterProblem(snapshot);
-  // Also on an empty node: otherwise it would get instances again.
-  if (unfiltered && filterFailureOf(snapshot) !== undefined)
-    add('isolation_off', reasonOf('filter_failed', { problem: sentenceOf(unfiltered) }));
-  else if (unfiltered && snapshot.assignments.some((assignment) => needsMesh(snapshot, assignment)))
-    add(unfiltered.code, unfiltered);
-  const detour = localCallsProblem(snapshot);
-  if (detour) add(detour.code, detour);
-  for (const reason of [...routingProblems(snapshot), ...secondWriterProblems(snapshot)]) add(reason.code, reason);
-  for (const reason of unreachableNodes(snapshot)) add(reason.code, reason);
-  const nameless = servicesWithoutNames(snapshot);
-  if (nameless.length > 0) add('names_missing', reasonOf('names_missing', { services: nameless }));
-  if (!snapshot.mesh.enabled && snapshot.assignments.some((assignment) => assignment.mesh.mode === 'agent')) {
-    add('mesh_off', reasonOf('mesh_off'));
+  if (unfiltered && filterFailureOf(snapshot) !== undefined) {
+    // A node reports a failed firewall even if it is empty: otherwise it would get instances again.
+    yield ['isolation_off', reasonOf('filter_failed', { problem: sentenceOf(unfiltered) })];
+  } else if (unfiltered && assignments.some((assignment) => needsMesh(snapshot, assignment))) {
+    yield [unfiltered.code, unfiltered];
   }
-  return found;
+
+  const reasons = [
+    localCallsProblem(snapshot),
+    ...routingProblems(snapshot),
+    ...secondWriterProblems(snapshot),
+    ...unreachableNodes(snapshot),
+  ];
+  for (const reason of reasons) if (reason) yield [reason.code, reason];
+
+  const nameless = servicesWithoutNames(snapshot);
+  if (nameless.length > 0) yield ['names_missing', reasonOf('names_missing', { services: nameless })];
+
+  const needsSidecar = assignments.some((assignment) => assignment.mesh.mode === 'agent');
+  if (needsSidecar && !mesh.enabled) yield ['mesh_off', reasonOf('mesh_off')];
 }
 
 const maxConditions = 40;
@@ -556,51 +691,49 @@ export function nodeReport(
   facts: NodeFacts,
   heartbeatDue: boolean,
 ): NodeReport | undefined {
-  const since = timestamp(snapshot.nowMs);
-  const now = facts.conditions.map((condition) => ({ ...condition, since }));
-  const conditions = mergeConditions(before.conditions ?? [], now, () => true).slice(0, maxConditions);
-  const moved = movedAddress(facts.address);
-  const applied = appliedNow(snapshot, before.ingress_revision);
-  const caddy = caddyNow(snapshot, before.caddy);
-  const streams = servedStreams(snapshot, before.streams);
-  const floating = floatingReport(snapshot, before.floating);
-  const trusted = trustedHere(snapshot) ?? before.trusted_cas;
-  const next: NodeReport = {
-    last_heartbeat: before.last_heartbeat ?? since,
+  const now = timestamp(snapshot.nowMs);
+  const found = facts.conditions.map((condition) => ({ ...condition, since: now }));
+  const conditions = mergeConditions(before.conditions ?? [], found, () => true).slice(0, maxConditions);
+
+  const next = withoutUndefined<NodeReport>({
+    last_heartbeat: before.last_heartbeat ?? now,
     machine_id: facts.machineId,
     hostname: facts.hostname,
     capacity: { cpu_millicores: facts.cpuMillicores, memory_bytes: facts.memoryBytes },
     ...facts.platform,
-    ...(moved && { moved }),
+    moved: movedAddress(facts.address),
     drivers: enabledDrivers(snapshot),
-    ...(facts.containerEngine !== undefined && { container_engine: facts.containerEngine }),
+    container_engine: facts.containerEngine,
     policy: snapshot.policy,
-    ...(facts.apiPort !== undefined && { api_port: facts.apiPort }),
-    ...(applied !== undefined && { ingress_revision: applied }),
-    ...(caddy && { caddy }),
-    ...(streams && { streams }),
-    ...(floating && { floating }),
-    ...(facts.localNames && { local_names: facts.localNames }),
-    ...(facts.wireguard && { wireguard: facts.wireguard }),
-    ...(facts.osUpdate && { os_update: facts.osUpdate }),
+    api_port: facts.apiPort,
+    ingress_revision: ingressRevisionOf(snapshot, before.ingress_revision),
+    caddy: caddyReportOf(snapshot, before.caddy),
+    streams: servedStreams(snapshot, before.streams),
+    floating: floatingReport(snapshot, before.floating),
+    local_names: facts.localNames,
+    wireguard: facts.wireguard,
+    os_update: facts.osUpdate,
     ...facts.volumes,
     ...reportedMarks(snapshot),
-    ...(facts.pools?.length && { pools: facts.pools }),
-    ...(trusted && { trusted_cas: trusted }),
-    ...(facts.images && facts.images.length > 0 && { images: [...facts.images] }),
-    ...(conditions.length > 0 && { conditions }),
-  };
-  return heartbeatDue || !sameJson(next, before) ? { ...next, last_heartbeat: since } : undefined;
+    pools: unlessEmpty(facts.pools),
+    trusted_cas: trustedHere(snapshot) ?? before.trusted_cas,
+    images: unlessEmpty(facts.images?.slice()),
+    conditions: unlessEmpty(conditions),
+  });
+
+  if (!heartbeatDue && sameJson(next, before)) return undefined;
+  return { ...next, last_heartbeat: now };
 }
 
 /** Returns the revision of the ingress table that Caddy runs. An unreachable Caddy keeps its routes. */
-function appliedNow(snapshot: NodeSnapshot, before: number | undefined): number | undefined {
+function ingressRevisionOf(snapshot: NodeSnapshot, before: number | undefined): number | undefined {
   const { running, table } = snapshot.caddy;
   if (!running.known && table) return before;
   return appliedRevision(snapshot) ?? (table ? before : undefined);
 }
 
-function caddyNow(snapshot: NodeSnapshot, before: NodeReport['caddy']): NodeReport['caddy'] {
+/** Returns what the node reports about Caddy. While Caddy does not respond, the previous report stays. */
+function caddyReportOf(snapshot: NodeSnapshot, before: NodeReport['caddy']): NodeReport['caddy'] {
   const { caddy } = snapshot;
   if (!caddy.table || caddy.mode === 'off') return undefined;
   if (!caddy.running.known) return before;

@@ -133,37 +133,47 @@ function retire(pass: Pass, { state, view }: Occupant, filler: InstanceView): vo
 
 /** Starts the successor of the instances of a slot, and stops the instances that need not wait for it. */
 function replace(pass: Pass, { number, occupants }: Slot): void {
-  const { managed } = pass;
-  const living = occupants.filter(({ state }) => state !== 'dead');
   // A member that has lost its copy must not return with its node.
   for (const { cause, state, view } of occupants) if (state === 'dead' && isMember(view)) stop(pass, view, cause);
-  // Serving instances stay until their successor may start.
-  if (
-    living.length > 0 &&
-    (waitsForDependency(pass, number) || waitsForData(pass, number) || waitsForNode(pass, number))
-  )
-    return;
-  const stopsFirst = mustStopFirst(managed, living);
-  const standIn = servingInstanceOf(living);
-  if (stopsFirst && standIn && waitsBeforeStop(pass, number, standIn)) return;
-  for (const { cause, state, view } of living) {
-    // If a new rollout interrupts another one, a slot may have two instances, which use up the surge that their
+
+  // The living instances stay until their successor may start.
+  const living = occupants.filter(({ state }) => state !== 'dead');
+  if (living.length > 0 && successorMustWait(pass, number)) return;
+  const stopsFirst = mustStopFirst(pass.managed, living);
+  const serving = servingInstanceOf(living);
+  if (stopsFirst && serving && waitsBeforeStop(pass, number, serving)) return;
+
+  for (const occupant of living) {
+    const { cause, view } = occupant;
+    // If a rollout interrupts another one, a slot may have two instances. The second one uses up the surge that the
     // successor needs.
-    if (view !== standIn && standIn) stop(pass, view, `${standIn.id} fills the same slot`);
-    else if (view.mayServe && !view.ready && !view.slow) continue;
-    else if (
-      state === 'outdated'
-        ? stopsFirst || !view.mayServe
-        : state === 'unstartable' || (stopsFirst && (isMember(view) || mayMove(pass, number)))
-    )
-      stop(pass, view, cause);
+    if (serving && view !== serving) stop(pass, view, `${serving.id} fills the same slot`);
+    else if (stopsBeforeSuccessor(pass, number, occupant, stopsFirst)) stop(pass, view, cause);
   }
+  // A later pass starts the successor, once these instances are gone.
+  if (stopsFirst && living.length > 0) return;
+
   const [first] = occupants;
   const reason = first ? `it replaces ${first.view.id}: ${first.cause}` : 'a replica is missing';
-  if (stopsFirst && living.length > 0) return;
-  const reported = pass.blocked.length;
+  const blockedBefore = pass.blocked.length;
   start(pass, number, reason);
-  if (pass.blocked.length > reported) makeRoom(pass, number, living);
+  const isStartBlocked = pass.blocked.length > blockedBefore;
+  if (isStartBlocked) makeRoom(pass, number, living);
+}
+
+/** Checks whether a slot's next instance waits for a dependency, its data or its node. If so, records the reason. */
+function successorMustWait(pass: Pass, slot: number): boolean {
+  return waitsForDependency(pass, slot) || waitsForData(pass, slot) || waitsForNode(pass, slot);
+}
+
+/** Checks whether an instance stops now, without waiting until its successor is ready. */
+function stopsBeforeSuccessor(pass: Pass, slot: number, { state, view }: Occupant, stopsFirst: boolean): boolean {
+  // Its node was lost and has returned, but has not reported the instance yet.
+  const awaitsReport = view.mayServe && !view.ready && !view.slow;
+  if (awaitsReport) return false;
+  if (state === 'outdated') return stopsFirst || !view.mayServe;
+  if (state === 'unstartable') return true;
+  return stopsFirst && (isMember(view) || mayMove(pass, slot));
 }
 
 /**

@@ -139,46 +139,97 @@ function specFor(
 
 // ---------------------------------------------------------------- its place
 
+/** Decides whether an instance can stay on its node. The first reason against that counts. */
 function classifyPlace(managed: ManagedService, view: InstanceView, node: Node): Classified {
-  const { id } = view.node;
-  if (usesTakenPort(managed.context, view)) return { state: 'unstartable', cause: 'another process uses its port' };
-  if (awaitsAbandonedCopy(managed.context.snapshot.tables, view.record, view.assignment?.record))
-    return { state: 'unstartable', cause: 'it waits for data that no record expects' };
-  if (awaitsMadeDecision(managed.context.snapshot.tables, view.record, view.assignment?.record))
-    return { state: 'unstartable', cause: 'a user has decided about its database' };
+  const cause = whyNeverStarts(managed, view);
+  if (cause !== undefined) return { state: 'unstartable', cause };
+
   if (managed.slotNodes) {
-    const own = managed.slotNodes.get(view.record.slot ?? -1) ?? id;
-    return own === id ? current : { state: 'misplaced', cause: `its slot belongs to node ${own}` };
+    const slotNode = managed.slotNodes.get(view.record.slot ?? -1) ?? view.node.id;
+    return slotNode === view.node.id ? current : { state: 'misplaced', cause: `its slot belongs to node ${slotNode}` };
   }
+
+  return (
+    classifyUnfitNode(managed, view, node) ??
+    classifyPlacement(managed, view, node) ??
+    classifyRequestedMove(managed, view) ??
+    classifyEviction(managed, view, node)
+  );
+}
+
+/** Returns why an instance can never start with its assignment, although a successor on the same node could. */
+function whyNeverStarts({ context }: ManagedService, view: InstanceView): string | undefined {
+  const { tables } = context.snapshot;
+  const assignment = view.assignment?.record;
+  if (usesTakenPort(context, view)) return 'another process uses its port';
+  if (awaitsAbandonedCopy(tables, view.record, assignment)) return 'it waits for data that no record expects';
+  if (awaitsMadeDecision(tables, view.record, assignment)) return 'a user has decided about its database';
+  return undefined;
+}
+
+/** Classifies an instance whose node lacks its driver, image or data, or refuses it. Otherwise returns undefined. */
+function classifyUnfitNode(managed: ManagedService, view: InstanceView, node: Node): Classified | undefined {
+  const { id } = view.node;
+  const { reason_code: reasonCode, slot = 0 } = view.record;
+  const run = view.assignment?.record.run;
+
   const driver = assignedDriver(view);
-  if (!view.ready && view.assignment?.record.run !== undefined && lacksDriver(node, driver))
+  if (!view.ready && run !== undefined && lacksDriver(node, driver))
     return leaves(managed, view, 'unstartable', `the agent of node ${id} does not run the driver ${driver}`);
-  const withoutImage = view.record.reason_code === 'image_missing' && classifyMissingImage(managed, view, node);
-  if (withoutImage) return withoutImage;
-  const mounts = { claims: managed.context.disks, run: view.assignment?.record.run ?? {}, slot: view.record.slot ?? 0 };
-  const marked = view.record.reason_code === 'copy_marked' ? markedCopyOn(node, mounts) : undefined;
-  if (marked !== undefined)
-    return leaves(managed, view, 'unstartable', `node ${id} has an outdated or incomplete copy of ${marked}`);
+
+  if (reasonCode === 'image_missing') {
+    const withoutImage = classifyMissingImage(managed, view, node);
+    if (withoutImage) return withoutImage;
+  }
+
+  if (reasonCode === 'copy_marked') {
+    const volume = markedCopyOn(node, { claims: managed.context.disks, run: run ?? {}, slot });
+    if (volume !== undefined)
+      return leaves(managed, view, 'unstartable', `node ${id} has an outdated or incomplete copy of ${volume}`);
+  }
+
   const refusal = refusedRun(view, node);
-  if (refusal) return leaves(managed, view, 'unstartable', `the policy of node ${id} refuses ${refusal.value}`);
-  // It was placed before the node had reported its architecture. With an emulator, it may work.
-  if (!view.mayServe && lacksArchitecture(node, architecturesOf(managed, view.record.revision)))
+  return refusal && leaves(managed, view, 'unstartable', `the policy of node ${id} refuses ${refusal.value}`);
+}
+
+/** Classifies an instance that the placer would not put on its node now. Otherwise returns undefined. */
+function classifyPlacement(managed: ManagedService, view: InstanceView, node: Node): Classified | undefined {
+  const { id } = view.node;
+  const { pinned, revision, slot = 0 } = view.record;
+
+  // The instance was placed before the node reported its architecture. If it serves, the node has an emulator.
+  if (!view.mayServe && lacksArchitecture(node, architecturesOf(managed, revision)))
     return leaves(managed, view, 'misplaced', `its image is not for ${node.arch}, the architecture of node ${id}`);
+
   // An instance that was written by hand may run on any node.
-  if (view.record.pinned !== true && excludes(managed.service.placement ?? {}, node))
+  if (pinned !== true && excludes(managed.service.placement ?? {}, node))
     return leaves(managed, view, 'misplaced', `the placement of its service excludes node ${id}`);
-  const subject = { service: managed.service.name, slot: view.record.slot ?? 0, run: view.assignment?.record.run };
-  const apart = whyApart(managed.context, subject, id);
-  if (apart !== undefined) return leaves(managed, view, 'misplaced', apart);
-  if (view.node.intent === 'draining' && isMember(view) && !view.record.pinned)
-    return { state: 'misplaced', cause: `node ${id} is draining` };
-  if (view.node.intent === 'draining')
-    return staysBound(managed, view, `${id} reboots`) ?? leaves(managed, view, 'misplaced', `node ${id} is draining`);
+
+  const subject = { service: managed.service.name, slot, run: view.assignment?.record.run };
+  const cause = whyApart(managed.context, subject, id);
+  return cause === undefined ? undefined : leaves(managed, view, 'misplaced', cause);
+}
+
+/** Classifies an instance that a drain or a rebalance moves. Otherwise returns undefined. */
+function classifyRequestedMove(managed: ManagedService, view: InstanceView): Classified | undefined {
+  const { id, intent } = view.node;
+  if (intent === 'draining') {
+    const cause = `node ${id} is draining`;
+    if (isMember(view) && !view.record.pinned) return { state: 'misplaced', cause };
+    return staysBound(managed, view, `${id} reboots`) ?? leaves(managed, view, 'misplaced', cause);
+  }
+
   const step = rebalanceOf(managed, view);
-  if (step) return leaves(managed, view, 'misplaced', `a rebalance moves it to node ${step.to}`);
+  return step && leaves(managed, view, 'misplaced', `a rebalance moves it to node ${step.to}`);
+}
+
+/** Decides whether a problem of its node evicts an instance: now, later, or not at all. */
+function classifyEviction(managed: ManagedService, view: InstanceView, node: Node): Classified {
   const eviction = evictionOf(managed, view, node);
   if (!eviction) return current;
   const { atMs, problem } = eviction;
+  const { id } = view.node;
+
   const bound = staysBound(managed, view, `${id} ${problem}`);
   if (bound) return bound;
   if (atMs <= managed.context.snapshot.nowMs || isBound(managed, view))

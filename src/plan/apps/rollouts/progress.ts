@@ -7,6 +7,7 @@ import { editCommand, outputPlace, releaseCommand, rollbackAdvice } from '#model
 import { replacementOf, type ServiceRequest } from './replaced-change.ts';
 import { failedUpdateOf } from './requested-revision.ts';
 import { type ExplainedReason, reasonIn } from '#plan/core/explained-reason.ts';
+import { withoutUndefined } from '#model/core/json.ts';
 
 /** A service to wait for. */
 export interface Target {
@@ -63,75 +64,131 @@ export interface Progress {
 
 /** Returns the progress of a service. Ignores its status until the controller has seen the write. */
 export function progressOf(target: Target, observed: Observed): Progress {
-  const { status, instances } = observed;
+  const { status } = observed;
   if (observed.service === undefined) return { state: 'failed', text: 'its record was deleted' };
   if (!status || status.observed_mod_revision < target.modRevision)
     return { state: 'waiting', text: 'waiting for a controller' };
+
   const replacement = target.request && replacementOf(target.request, status, observed);
   if (replacement !== undefined) return replaced(target.service, replacement);
   if (observed.isJob && observed.replicas !== 0) return { state: 'done', text: 'seen by a controller' };
-  const others = instances.filter((instance) => isOther(instance, status));
-  // The status may ask for fewer instances for now: none until the runs of a previous job end.
-  const desired = observed.replicas ?? status.desired;
-  const { completed = 0 } = status;
+
+  const summary = summarize(target.service, observed, status);
+  const { advice, counts, why } = summary;
+  const failure = findFailure(target.service, observed, summary);
+  if (failure) return failure;
+
+  const canary = status.rollout?.canary;
+  if (canary && observed.replicas !== 0) return canaryProgressOf(target.service, observed, summary, canary);
+
+  // A global service without a node has all the instances that it needs, but its revision has not run.
+  if (target.request?.revision !== undefined && observed.replicas === undefined && summary.desired === 0) {
+    const toCheck = 'compare its placement with the roles and labels of the nodes: photoncloud-ctl node list';
+    return { state: 'waiting', text: `${counts}: ${why || 'no node can run it'}`, advice: advice ?? toCheck };
+  }
+
+  return rolloutProgressOf(observed, summary);
+}
+
+/** The numbers and the obstacles of a service, from which its progress follows. */
+interface Summary {
+  status: ServiceStatus;
+  /** The number of instances that the service should have. */
+  desired: number;
+  /** The number of instances that are ready or have completed. */
+  available: number;
+  outdated: number;
+  /** These numbers as text, such as `2/3 ready, 1 updated`. */
+  counts: string;
+  /** All obstacles as text; empty if there is none. */
+  why: string;
+  /** The obstacle that the operator should fix first. */
+  obstacle: Obstacle | undefined;
+  advice: Progress['advice'] | undefined;
+}
+
+function summarize(service: string, observed: Observed, status: ServiceStatus): Summary {
+  const { instances, replicas } = observed;
+  const { completed = 0, ready, updated } = status;
+  // The service's own number comes first: the status asks for no instances until the runs of a previous job end.
+  const desired = replicas ?? status.desired;
+  const outdated = instances.filter((instance) => isOther(instance, status)).length;
+
+  const running = [`${ready}/${desired} ready`];
+  if (completed > 0) running.push(`${completed} completed`);
+  running.push(`${updated} updated`);
+  if (outdated > 0) running.push(`${outdated} outdated left`);
   const stopping = instances.length === 0 ? 'stopped' : `${instances.length} still stopping`;
-  const running = `${status.ready}/${desired} ready, ${completed > 0 ? `${completed} completed, ` : ''}${status.updated} updated${others.length > 0 ? `, ${others.length} outdated left` : ''}`;
-  const counts = observed.replicas === 0 ? stopping : running;
-  const obstacles = obstaclesOf(target.service, status, instances);
-  const root = rootObstacle(observed, new Set([target.service]));
-  const found = root ?? obstacles[0];
-  const why = [...obstacles, ...(root ? [root] : [])]
-    .map(({ message, reason, what }) => `${what}${reason}: ${message}`)
-    .join('; ');
-  const advice = found && { advice: adviceOn(found.reason, found.about, found.details) };
+  const counts = replicas === 0 ? stopping : running.join(', ');
+
+  const own = obstaclesOf(service, status, instances);
+  const root = rootObstacle(observed, new Set([service]));
+  const obstacles = root ? [...own, root] : own;
+  const why = obstacles.map(({ message, reason, what }) => `${what}${reason}: ${message}`).join('; ');
+  const obstacle = root ?? own[0];
+  const advice = obstacle && adviceOn(obstacle.reason, obstacle.about, obstacle.details);
+
+  return { status, desired, available: ready + completed, outdated, counts, why, obstacle, advice };
+}
+
+/** The reasons of an instance that do not go away by waiting. */
+const lastingReasons = ['not_restarted', 'post_start_failed', 'database_new', 'database_unchecked'];
+
+/** Returns the progress of a service whose rollout, or one of whose instances, has failed for good. */
+function findFailure(service: string, { instances }: Observed, summary: Summary): Progress | undefined {
+  const { counts, status, why } = summary;
   const { rollout } = status;
   if (rollout?.state === 'failed' || rollout?.state === 'rolled_back') {
+    let text = `${counts}: rollout ${rollout.state.replace('_', ' ')}`;
+    if (rollout.message) text += `: ${rollout.message}`;
+    if (why) text += `; ${why}`;
+
     const update = failedUpdateOf(status);
-    return {
-      state: 'failed',
-      text: `${counts}: rollout ${rollout.state.replace('_', ' ')}${rollout.message ? `: ${rollout.message}` : ''}${why ? `; ${why}` : ''}`,
-      ...(advice ?? { advice: adviceOn(`rollout_${rollout.state}`, { service: target.service }) }),
-      ...(update && { advice: adviceOn(update.type, {}, update.details) }),
-    };
+    if (update) return { state: 'failed', text, advice: adviceOn(update.type, {}, update.details) };
+    return { state: 'failed', text, advice: summary.advice ?? adviceOn(`rollout_${rollout.state}`, { service }) };
   }
-  const lasting = ['not_restarted', 'post_start_failed', 'database_new', 'database_unchecked'];
-  const ended = instances.find(
-    (instance) => lasting.includes(instance.reason_code ?? '') && !isOther(instance, status),
+
+  const failed = instances.find(
+    (instance) => lastingReasons.includes(instance.reason_code ?? '') && !isOther(instance, status),
   );
-  if (ended) return failedProgressOf(ended, counts);
-  if (rollout?.canary && observed.replicas !== 0) {
-    const { instances: canaries, ready_at: readyAt } = rollout.canary;
-    const old = status.ready + completed - status.updated;
-    const text = `${old}/${desired} ready, ${status.updated}/${canaries} canaries ready${why ? `: ${why}` : ''}`;
-    const isReady =
-      readyAt !== undefined &&
-      old === desired &&
-      status.updated === canaries &&
-      instances.length === desired + canaries;
-    // Only a user can continue, so a longer wait would always time out.
-    if (isReady)
-      return { state: 'done', text: `${text}; next: ${adviceOn('canary_waiting', { service: target.service })}` };
-    return { state: 'waiting', text, ...advice };
-  }
-  // A global service without a node has all the instances that it needs, but its revision has not run.
-  if (target.request?.revision !== undefined && observed.replicas === undefined && desired === 0) {
-    const toCheck = 'compare its placement with the roles and labels of the nodes: photoncloud-ctl node list';
-    return { state: 'waiting', text: `${counts}: ${why || 'no node can run it'}`, advice: advice?.advice ?? toCheck };
-  }
-  const complete =
-    status.ready + completed >= desired &&
-    status.updated === desired &&
-    others.length === 0 &&
-    observed.unreadable === 0;
-  const isStopping = observed.replicas === 0 && instances.length > 0;
-  const behind = instances.filter(
-    ({ secret_versions: has = [], state }) =>
-      state === 'ready' && observed.versions?.some((version) => !has.includes(version)),
-  );
-  const isDue = isStopping || behind.length > 0 || status.conditions.some(({ type }) => type === 'subset_empty');
-  if (complete && !isDue && rollout?.state !== 'progressing') return { state: 'done', text: counts };
-  const secrets = complete && behind.length > 0 ? `, ${behind.length} with a previous version of a secret` : '';
-  return { state: 'waiting', text: `${counts}${secrets}${why ? `: ${why}` : ''}`, ...advice, ...shareOf(found) };
+  return failed && failedProgressOf(failed, counts);
+}
+
+/** Returns the progress of a rollout with canaries. It is done once they are ready, as only a user can promote them. */
+function canaryProgressOf(
+  service: string,
+  { instances }: Observed,
+  { advice, available, desired, status, why }: Summary,
+  canary: NonNullable<NonNullable<ServiceStatus['rollout']>['canary']>,
+): Progress {
+  const previous = available - status.updated;
+  let text = `${previous}/${desired} ready, ${status.updated}/${canary.instances} canaries ready`;
+  if (why) text += `: ${why}`;
+
+  const areAllReady = canary.ready_at !== undefined && previous === desired && status.updated === canary.instances;
+  const hasNoOthers = instances.length === desired + canary.instances;
+  if (areAllReady && hasNoOthers)
+    return { state: 'done', text: `${text}; next: ${adviceOn('canary_waiting', { service })}` };
+  return withoutUndefined<Progress>({ state: 'waiting', text, advice });
+}
+
+/** Returns the progress of a rollout that has not failed, and has no canaries. */
+function rolloutProgressOf({ instances, replicas, unreadable, versions = [] }: Observed, summary: Summary): Progress {
+  const { advice, available, counts, desired, outdated, status, why } = summary;
+  const hasAllInstances = available >= desired && status.updated === desired && outdated === 0 && unreadable === 0;
+  const withOldSecrets = instances.filter(
+    ({ secret_versions: has = [], state }) => state === 'ready' && versions.some((version) => !has.includes(version)),
+  ).length;
+  const isStopping = replicas === 0 && instances.length > 0;
+  const hasEmptySubset = status.conditions.some(({ type }) => type === 'subset_empty');
+
+  const isChanging = isStopping || withOldSecrets > 0 || hasEmptySubset || status.rollout?.state === 'progressing';
+  if (hasAllInstances && !isChanging) return { state: 'done', text: counts };
+
+  let text = counts;
+  if (hasAllInstances && withOldSecrets > 0) text += `, ${withOldSecrets} with a previous version of a secret`;
+  if (why) text += `: ${why}`;
+  return withoutUndefined<Progress>({ state: 'waiting', text, advice, ...shareOf(summary.obstacle) });
 }
 
 /** Returns the progress bar of an obstacle that is the pull of an image. */

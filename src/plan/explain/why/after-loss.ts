@@ -1,4 +1,5 @@
-// Corrects the advice for a service that has lost its data, files or image with a machine, for `problems` and `why`. Pure.
+// Corrects the advice for a service that has lost its data, files or image with a machine, for `problems` and `why`.
+// Pure.
 import type { ClusterMeta, Service, Stack } from '#model/core/generated.ts';
 import { rebuildCommand } from '#model/core/commands.ts';
 import type { ReasonCode } from '#model/explain/reasons.ts';
@@ -15,7 +16,7 @@ interface LossFacts {
 
 const ofBoth: readonly ReasonCode[] = ['bound', 'no_node'];
 const ofImage = new Set<string>([...ofBoth, 'image_missing'] satisfies ReasonCode[]);
-const ofData = new Set<string>([
+const dataReasons = new Set<string>([
   ...ofBoth,
   'copy_marked',
   'copy_missing',
@@ -36,7 +37,8 @@ export function adviceAfterLoss(facts: LossFacts, reason: string, usual: string)
   if (reason === 'files_missing' && stack?.source?.git)
     return `the controller sends them from the deployed commit. If this lasts, ${deployLatest(stack)}`;
   // Without a restore, the records know each move, so another copy is one that an operator has released.
-  const copies = meta?.restore && ofData.has(reason) && mayAdopt(service) ? describeCopies(data(), service.name) : [];
+  const copies =
+    meta?.restore && dataReasons.has(reason) && mayAdopt(service) ? describeCopies(data(), service.name) : [];
   if (copies.length === 0) return advice;
   return `first check a copy that the restored cluster does not know, as it may be newer than any backup: ${copies.join('; ')}; otherwise ${advice}`;
 }

@@ -24,7 +24,7 @@ import { proxyKeyVersion, settleSecrets } from './route-secrets.ts';
 import { fitIntoTable } from './size-limits.ts';
 import { httpsOf, settleHttps } from './https.ts';
 import { settleLocalNames } from './local-names.ts';
-import { sameJson } from '#model/core/json.ts';
+import { sameJson, withoutUndefined } from '#model/core/json.ts';
 import { routeOptionsOf, type TableRoute } from '#model/ingress/route-options.ts';
 import { authPortOf, authRefusal } from './forward-auth.ts';
 import { type HostOwner, settleHosts, type Statuses } from './host-owners.ts';
@@ -273,76 +273,97 @@ function publish(
   const id = `ingress-${sha256Hex(node.id).slice(0, 8)}`;
   const assignmentKey = context.key('assignment', node.id, reservedService, id);
   const before = tables.assignments.get(reservedService)?.get(assignmentKey);
-  const leading = new Set((table?.record.routes ?? []).map(calledName));
-  for (const { auth_addr: asked, forward_auth: auth } of table?.record.routes ?? [])
-    if (auth && asked) leading.add(calledName(auth));
-  if (context.invalid.ingress.has(node.id)) {
-    // The agent still serves the last table that it could read.
-    for (const called of before?.record.mesh.upstreams ?? []) leading.add(calledName(called));
-    if (unreported.length > 0) {
-      const problem = `is invalid, and may have routes of services whose records are invalid too (${unreported.join(', ')})`;
-      context.blocked.push({ key: tableKey, ...explain('invalid_record', { key: tableKey, problem }) });
-      return leading;
-    }
+
+  const inTable = calledByTable(table?.record);
+  const inTableOrAssignment = new Set([...inTable, ...(before?.record.mesh.upstreams ?? []).map(calledName)]);
+  const isTableInvalid = context.invalid.ingress.has(node.id);
+  if (isTableInvalid && unreported.length > 0) {
+    const problem = `is invalid, and may have routes of services whose records are invalid too (${unreported.join(', ')})`;
+    context.blocked.push({ key: tableKey, ...explain('invalid_record', { key: tableKey, problem }) });
+    return inTableOrAssignment;
   }
-  if (isBehind(context, node))
-    for (const called of before?.record.mesh.upstreams ?? []) leading.add(calledName(called));
-  const called = [
-    ...new Set([
-      ...claims.map(calledName),
-      ...claims.flatMap(({ auth }) => (auth ? [calledName(auth)] : [])),
-      ...leading,
-    ]),
-  ].sort();
+
+  // If the agent is behind, or cannot read the table, it serves an older one. The assignment has its upstreams.
+  const mayServeOlderTable = isBehind(context, node) || isTableInvalid;
+  const stillCalled = mayServeOlderTable ? inTableOrAssignment : inTable;
+  const authServices = claims.flatMap(({ auth }) => auth ?? []);
+  const called = [...new Set([...claims.map(calledName), ...authServices.map(calledName), ...stillCalled])].sort();
   const streams = streamsOf(node.id, before?.record);
+
   // The assignment stays, even without routes: its deletion would release ports on which the sidecar still listens.
-  const assignment =
-    called.length + streams.length === 0 && !before
-      ? undefined
-      : withStreams(meshOnly(context, node, id, called, before), streams);
-  const addr = appAddrOf(record);
-  const binds = new Map(assignment?.mesh.upstreams?.map((upstream) => [calledName(upstream), upstream.bind]));
-  const addressOf = (target: CalledPort | undefined): string | undefined => {
-    const bind = target && binds.get(calledName(target));
-    return bind === undefined ? undefined : `${addr.includes(':') ? `[${addr}]` : addr}:${bind}`;
-  };
-  const routes = claims.flatMap((claim) => {
-    const upstream = addressOf(claim);
-    return upstream === undefined ? [] : [routeOf(tables.clusterId, claim, upstream, addressOf(claim.auth))];
-  });
-  const proxies = tables.meta ? tables.meta.record.ingress : table?.record.proxies;
+  const needsAssignment = called.length > 0 || streams.length > 0 || before !== undefined;
+  const assignment = needsAssignment ? withStreams(meshOnly(context, node, id, called, before), streams) : undefined;
+  const routes = routesThrough(assignment, appAddrOf(record), tables.clusterId, claims);
   if (routes.length < claims.length)
     context.blocked.push({ key: tableKey, ...explain('no_free_port', { node: node.id }) });
+
+  const proxies = tables.meta ? tables.meta.record.ingress : table?.record.proxies;
+  const nextTable = changedTable(table?.record, record, { ...parts, proxies, routes });
   const writes: RecordWrite[] = [];
-  const derived = { ...parts, proxies, routes };
-  if (
-    !table ||
-    Object.entries(derived).some(([name, value]) => !sameJson(table.record[name as keyof typeof derived], value))
-  ) {
-    const { announces, dashboard, floating, https, secrets } = parts;
-    const next: IngressTable = {
-      ...Object.fromEntries(Object.entries(table?.record ?? {}).filter(([name]) => !(name in derived))),
-      ...(proxies && { proxies }),
-      // The replacement of an unreadable table needs a higher revision than the agent has applied.
-      revision: (table?.record.revision ?? record.ingress_revision ?? 0) + 1,
-      listen: table?.record.listen ?? [],
-      ...(announces && { announces }),
-      ...(dashboard && { dashboard }),
-      ...(floating && { floating }),
-      ...(https && { https }),
-      ...(secrets && { secrets }),
-      routes,
-    };
-    writes.push({ key: tableKey, record: next, expect: table?.modRevision ?? modRevisionOf(context, tableKey) });
+  if (nextTable)
+    writes.push({ key: tableKey, record: nextTable, expect: table?.modRevision ?? modRevisionOf(context, tableKey) });
+  if (assignment && !sameJson(assignment, before?.record)) {
+    const expect = before?.modRevision ?? modRevisionOf(context, assignmentKey);
+    writes.push({ key: assignmentKey, record: assignment, expect });
   }
-  if (assignment && !sameJson(assignment, before?.record))
-    writes.push({
-      key: assignmentKey,
-      record: assignment,
-      expect: before?.modRevision ?? modRevisionOf(context, assignmentKey),
-    });
   if (writes.length > 0) planAction(context, 'ingress_write', tableKey, 'its routes changed', writes);
-  return leading;
+  return stillCalled;
+}
+
+/** Returns the services, with their extra ports, that the routes of a table call: as targets, or for `forward_auth`. */
+function calledByTable(table: IngressTable | undefined): Set<string> {
+  const routes = table?.routes ?? [];
+  const called = new Set(routes.map(calledName));
+  for (const { auth_addr: address, forward_auth: auth } of routes) if (auth && address) called.add(calledName(auth));
+  return called;
+}
+
+/** Returns a route for each claim whose target has a port in the assignment of the node's sidecar. */
+function routesThrough(
+  assignment: Assignment | undefined,
+  sidecarAddress: string,
+  clusterId: string,
+  claims: Served['claims'],
+): IngressTable['routes'] {
+  const host = sidecarAddress.includes(':') ? `[${sidecarAddress}]` : sidecarAddress;
+  const ports = new Map(assignment?.mesh.upstreams?.map((upstream) => [calledName(upstream), upstream.bind]));
+  const addressOf = (target: CalledPort | undefined): string | undefined => {
+    const port = target && ports.get(calledName(target));
+    return port === undefined ? undefined : `${host}:${port}`;
+  };
+
+  return claims.flatMap((claim) => {
+    const upstream = addressOf(claim);
+    return upstream === undefined ? [] : [routeOf(clusterId, claim, upstream, addressOf(claim.auth))];
+  });
+}
+
+/** The fields of an ingress table that the controller derives from other records. */
+type DerivedFields = Omit<Served, 'claims' | 'streamsOf'> & {
+  proxies: IngressTable['proxies'];
+  routes: IngressTable['routes'];
+};
+
+/** Returns the next revision of a node's table, or undefined if the table already has these fields. */
+function changedTable(table: IngressTable | undefined, node: Node, derived: DerivedFields): IngressTable | undefined {
+  const names = Object.keys(derived) as (keyof DerivedFields)[];
+  if (table && names.every((name) => sameJson(table[name], derived[name]))) return undefined;
+
+  const otherFields = Object.fromEntries(Object.entries(table ?? {}).filter(([name]) => !(name in derived)));
+  const { announces, dashboard, floating, https, proxies, routes, secrets } = derived;
+  return withoutUndefined<IngressTable>({
+    ...otherFields,
+    proxies,
+    // The replacement of an unreadable table needs a higher revision than the agent has applied.
+    revision: (table?.revision ?? node.ingress_revision ?? 0) + 1,
+    listen: table?.listen ?? [],
+    announces,
+    dashboard,
+    floating,
+    https,
+    secrets,
+    routes,
+  });
 }
 
 /** Returns the `mod_revision` of the unreadable record that the controller replaces; 0 if there is none. */

@@ -76,34 +76,63 @@ function planAmongOthers(snapshot: NodeSnapshot, all: readonly LocalInstance[], 
 
 /** Returns the milliseconds until the node needs another plan; undefined if time alone changes nothing. */
 export function planAgainInMs(snapshot: NodeSnapshot, work: readonly LocalInstance[]): number | undefined {
-  const due = work
-    .flatMap((instance) => [
-      dueInMs(instance, snapshot.monotonicMs),
-      outageDueInMs(snapshot, instance.assignment),
-      settlesInMs(instance, snapshot.nowMs),
-      databaseDueInMs(instance, snapshot.nowMs),
-    ])
-    .concat(work.map((instance) => mainPortDueInMs(instance, snapshot.nowMs) || undefined))
-    .concat(routesDueInMs(snapshot))
+  const waitsForStoreAfterBoot = snapshot.isFromLastBoot && snapshot.trustLevel === 'waiting';
+  const delaysMs = [
+    work.flatMap((instance) => instanceDelaysMs(snapshot, instance)),
+    routesDueInMs(snapshot),
+    retryDelaysMs(snapshot),
+    pollDelaysMs(snapshot),
+    certificateDelaysMs(snapshot),
+    snapshot.isShuttingDown || waitsForStoreAfterBoot ? rebootAgainMs : undefined,
+  ]
+    .flat()
     .filter((ms) => ms !== undefined);
-  for (const wait of snapshot.waits.values()) if (wait.remainingMs > 0) due.push(wait.remainingMs);
-  const processes = snapshot.mesh.processes.known ? [...snapshot.mesh.processes.value.values()] : [];
-  for (const process of [snapshot.caddy.process, snapshot.keepalived?.process])
-    if (process?.known) processes.push(process.value);
-  for (const { retryAtMs } of processes)
-    if (retryAtMs !== undefined && retryAtMs > snapshot.monotonicMs) due.push(retryAtMs - snapshot.monotonicMs);
-  for (const sinceMs of [snapshot.mesh.pendingSinceMs, snapshot.caddy.pendingSinceMs]) {
-    if (sinceMs !== undefined) due.push(askAgainInMs(snapshot.monotonicMs - sinceMs));
+
+  return delaysMs.length === 0 ? undefined : Math.min(...delaysMs);
+}
+
+/** Returns the time left on each timer of an instance; undefined for a timer that does not run. */
+function instanceDelaysMs(snapshot: NodeSnapshot, instance: LocalInstance): (number | undefined)[] {
+  return [
+    dueInMs(instance, snapshot.monotonicMs),
+    outageDueInMs(snapshot, instance.assignment),
+    settlesInMs(instance, snapshot.nowMs),
+    databaseDueInMs(instance, snapshot.nowMs),
+    // 0 means that the wait for the port is over.
+    mainPortDueInMs(instance, snapshot.nowMs) || undefined,
+  ];
+}
+
+/** Returns the time until each retry of a failed action, and until each restart of a sidecar, Caddy or keepalived. */
+function retryDelaysMs({ caddy, keepalived, mesh, monotonicMs, waits }: NodeSnapshot): number[] {
+  const delaysMs = [...waits.values()].map(({ remainingMs }) => remainingMs);
+
+  const processes = mesh.processes.known ? [...mesh.processes.value.values()] : [];
+  for (const process of [caddy.process, keepalived?.process]) if (process?.known) processes.push(process.value);
+  for (const { retryAtMs } of processes) if (retryAtMs !== undefined) delaysMs.push(retryAtMs - monotonicMs);
+
+  return delaysMs.filter((ms) => ms > 0);
+}
+
+/** Returns the time until the agent asks the sidecars and Caddy again, if they have not applied a change yet. */
+function pollDelaysMs({ caddy, mesh, monotonicMs }: NodeSnapshot): number[] {
+  return [mesh.pendingSinceMs, caddy.pendingSinceMs]
+    .filter((sinceMs) => sinceMs !== undefined)
+    .map((sinceMs) => askAgainInMs(monotonicMs - sinceMs));
+}
+
+/** Returns the time until each renewal that is near, and until a node without a valid identity checks for a new one. */
+function certificateDelaysMs({ identity, mesh, monotonicMs, nodeId, nowMs }: NodeSnapshot): number[] {
+  const delaysMs: number[] = [];
+  for (const certificate of [identity?.certificate, ...mesh.certificates.values()]) {
+    if (!certificate) continue;
+    const replaceInMs = (replaceAtMs(certificate) ?? 0) - monotonicMs;
+    const renewInMs = (certificate.renewAt ?? 0) - nowMs;
+    delaysMs.push(...[replaceInMs, renewInMs].filter((ms) => ms > 0 && ms < soonMs));
   }
-  for (const certificate of [snapshot.identity?.certificate, ...snapshot.mesh.certificates.values()]) {
-    const leftMs = ((certificate && replaceAtMs(certificate)) ?? 0) - snapshot.monotonicMs;
-    const renewInMs = (certificate?.renewAt ?? 0) - snapshot.nowMs;
-    due.push(...[leftMs, renewInMs].filter((ms) => ms > 0 && ms < soonMs));
-  }
-  if (snapshot.identity && identityProblem(snapshot.nodeId, snapshot.identity)) due.push(joinedAgainMs);
-  if (snapshot.isShuttingDown || (snapshot.isFromLastBoot && snapshot.trustLevel === 'waiting'))
-    due.push(rebootAgainMs);
-  return due.length === 0 ? undefined : Math.min(...due);
+
+  if (identity && identityProblem(nodeId, identity)) delaysMs.push(joinedAgainMs);
+  return delaysMs;
 }
 
 /** Later changes are noticed by the agent's regular passes, and timers can't run for months. */

@@ -18,7 +18,7 @@ import { hasEnded, isBeforeSwitch, newMove } from '#plan/volumes/move-record.ts'
 import { tiesOf } from '#plan/volumes/placement.ts';
 import { explainStep, isOpen, type RebalanceStep, servicesOfStep } from '#plan/volumes/rebalance-step.ts';
 import {
-  dataUnitOf,
+  planGroupMove,
   hasReplicas,
   type Settled,
   settledService,
@@ -26,6 +26,7 @@ import {
   type Unit,
   slotUnitOf,
   whyStays,
+  type PlannedMove,
 } from './units.ts';
 
 /** One pass over the steps. */
@@ -117,29 +118,34 @@ function begin(pass: Pass, step: RebalanceStep): RebalanceStep {
     const waiting = enter(pass, step, 'waiting', wait);
     return nowMs < deadlineOf(context, waiting) ? waiting : enter(pass, step, 'failed', wait);
   }
-  const unit = unitFor(pass, step, (name) => settled.get(name) ?? `${name} has no replicas`);
-  if (typeof unit === 'string') return enter(pass, step, 'skipped', unit);
+  const planned = planStepMove(pass, step, (name) => settled.get(name) ?? `${name} has no replicas`);
+  if ('blockedBy' in planned) return enter(pass, step, 'skipped', planned.blockedBy);
+
+  const unit = planned.move;
   const survey = { context, moves: context.moves.underWay.filter(isBeforeSwitch), placers: new Map() };
   if (targetNodesOf(survey, unit, 'as-good').some(({ view }) => view.id === step.to)) return start(pass, step, unit);
   // A previous step may make the room.
   return pass.busy.size > 0 ? step : enter(pass, step, 'skipped', `node ${step.to} no longer suits it`);
 }
 
-/** Returns the unit that a step moves, or why it no longer can. */
-function unitFor(
+/** Returns the instances that a step moves, or why they can no longer move. */
+function planStepMove(
   { context, rebalance }: Pass,
   step: RebalanceStep,
   find: (service: string) => Settled | string,
-): Unit | string {
-  const elsewhere = `it is no longer on node ${step.from}`;
+): PlannedMove {
+  const elsewhere = { blockedBy: `it is no longer on node ${step.from}` };
   if (step.data_of) {
     const group = groupOfSlot(context.snapshot.tables, step, step.from);
-    return group ? dataUnitOf(context, group, rebalance.move_options, find) : elsewhere;
+    return group ? planGroupMove(context, group, rebalance.move_options, find) : elsewhere;
   }
-  const of = find(step.service);
-  if (typeof of === 'string') return of;
-  const view = of.views.get(step.slot);
-  return view?.node.id === step.from ? (whyStays(context, of, view) ?? slotUnitOf(context, of, step.slot)) : elsewhere;
+
+  const settled = find(step.service);
+  if (typeof settled === 'string') return { blockedBy: settled };
+  const view = settled.views.get(step.slot);
+  if (view?.node.id !== step.from) return elsewhere;
+  const blockedBy = whyStays(context, settled, view);
+  return blockedBy === undefined ? { move: slotUnitOf(context, settled, step.slot) } : { blockedBy };
 }
 
 function start(pass: Pass, step: RebalanceStep, { group, members }: Unit): RebalanceStep {

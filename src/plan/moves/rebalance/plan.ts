@@ -10,7 +10,7 @@ import { type Group, groupsOn } from '#plan/moves/group.ts';
 import { isBeforeSwitch, movesOf, newMove, slotName } from '#plan/volumes/move-record.ts';
 import type { RebalanceStep } from '#plan/volumes/rebalance-step.ts';
 import {
-  dataUnitOf,
+  planGroupMove,
   hasReplicas,
   type Settled,
   settledService,
@@ -98,10 +98,10 @@ function collectUnits(context: PlanContext, { options, services, withData }: Reb
       const unit = slotUnitOf(context, of, slot);
       const problem = whyStays(context, of, view);
       const group = groups.get(`${unit.node} ${slotName({ service: name, slot })}`);
-      const together = group && dataUnitOf(context, group, options, find);
-      if (group && typeof together === 'object') dataUnits.set(group, together);
+      const withData = group && planGroupMove(context, group, options, find);
+      if (group && withData && 'move' in withData) dataUnits.set(group, withData.move);
       else if (problem === undefined) units.push(unit);
-      else fixed.push({ unit, problem: typeof together === 'string' ? together : problem });
+      else fixed.push({ unit, problem: withData && 'blockedBy' in withData ? withData.blockedBy : problem });
     }
   }
   return { units: [...units, ...dataUnits.values()], fixed, stays };

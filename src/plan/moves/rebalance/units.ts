@@ -107,32 +107,37 @@ export function whyStays(context: PlanContext, of: Settled, view: InstanceView):
   return (order === 'stop-first' || surge === 0) && isNeeded ? 'it would stop before its successor starts' : undefined;
 }
 
-/** Returns the unit that moves the slots of a group with their data, or why they stay. */
-export function dataUnitOf(
+/** The instances that move together, or why they cannot. */
+export type PlannedMove = { move: Unit } | { blockedBy: string };
+
+/** Plans how the slots of a group move together with their data, or returns why they must stay. */
+export function planGroupMove(
   context: PlanContext,
   group: Group,
   options: Move['options'],
   find: (service: string) => Settled | string,
-): Unit | string {
+): PlannedMove {
   const obstacle = obstacleOf(context.snapshot.tables, group, options?.with_paths);
-  if (obstacle) return `${obstacle.problem}; ${obstacle.advice}`;
+  if (obstacle) return { blockedBy: `${obstacle.problem}; ${obstacle.advice}` };
+
   const members: Member[] = [];
   for (const { service, slot } of group.slots) {
     if (!group.assignments.some((assignment) => assignment.service === service && assignment.slot === slot)) continue;
-    const of = find(service);
-    if (typeof of === 'string') return of;
-    const view = of.views.get(slot);
-    const fixed = view && whyFixed(of, view);
-    if (fixed !== undefined) return fixed;
-    for (const { request } of slotUnitOf(context, of, slot).members) {
-      // The others of the group arrive with it.
+    const settled = find(service);
+    if (typeof settled === 'string') return { blockedBy: settled };
+    const view = settled.views.get(slot);
+    const fixed = view && whyFixed(settled, view);
+    if (fixed !== undefined) return { blockedBy: fixed };
+
+    for (const { request } of slotUnitOf(context, settled, slot).members) {
+      // An affinity within the group needs no check, as both services arrive together.
       const affinities = request.affinities.filter(
         (other) => !group.slots.some((slot) => slot.service === other.service),
       );
-      members.push({ of, request: { ...request, affinities } });
+      members.push({ of: settled, request: { ...request, affinities } });
     }
   }
-  return { node: group.node, members, group };
+  return { move: { node: group.node, members, group } };
 }
 
 /** What a search for targets reads. */

@@ -45,7 +45,8 @@ export function planDockerRule({ engines, firewall, policy, trustLevel }: NodeSn
 }
 
 /**
- * Returns the rules for calls from and to `networks`. `hasNames`: whether the virtual addresses belong to this machine.
+ * Returns the firewall's rules for calls that stay in the kernel, from and to `networks`. `hasNames` says whether the
+ * virtual addresses of services belong to this machine.
  */
 export function localCallRulesOf(
   snapshot: NodeSnapshot,
@@ -53,64 +54,136 @@ export function localCallRulesOf(
   { hasNames, networks, work }: { hasNames: boolean; networks: readonly UnitNetwork[]; work: readonly LocalInstance[] },
 ): LocalCallRules | undefined {
   if (networks.length === 0) return undefined;
-  const { addresses, local, ranges, view } = firewall;
-  const otherRanges = (ranges?.others ?? []).map(({ range }) => range);
+  const otherRanges = (firewall.ranges?.others ?? []).map(({ range }) => range);
   const rules: LocalCallRules = { bridges: {}, otherRanges, routes: [], redirects: [], fixedSources: [] };
-  const byService = Map.groupBy(work, ({ assignment }) => assignment.service);
+  const layout = layoutOf(snapshot, firewall, networks);
+  const workByService = Map.groupBy(work, ({ assignment }) => assignment.service);
+
+  const callersByService = snapshot.policy.local_calls === false ? undefined : firewall.local?.callers;
+  for (const [service, callers] of callersByService ?? []) {
+    const here: ServiceHere = { work: workByService.get(service) ?? [], networks: layout.networksOf(service) };
+    if (callers.length === 0 || here.work.some(({ assignment }) => assignment.mesh.needs_sidecars)) continue;
+
+    const target = calledServiceOf(layout, service, here, callers);
+    allowDirectCalls(rules, layout, target);
+    if (hasNames) addCallsByName(rules, { firewall, layout, snapshot }, target);
+  }
+  if (!hasNames) return rules;
+
+  const sourcesOf = (service: string): string[] => [
+    ...layout.networksOf(service).map(({ subnet }) => subnet),
+    ...addressesOf(layout.remoteContainersOf(service)),
+  ];
+  return withFixedAddresses(rules, firewall, { bridgesOf: layout.bridgesOf, sourcesOf });
+}
+
+/** Where the containers of services are: on which bridges of this node, and at which addresses of other nodes. */
+interface Layout {
+  networksOf: (service: string) => UnitNetwork[];
+  bridgesOf: (service: string) => string[];
+  remoteContainersOf: (service: string) => readonly Container[];
+  /** Checks whether a bridge is in this node's address range, which other nodes reach over WireGuard. */
+  isRouted: (bridge: string) => boolean;
+}
+
+function layoutOf({ mesh }: NodeSnapshot, firewall: FirewallSnapshot, networks: readonly UnitNetwork[]): Layout {
   // An operator who revokes the identity of a service for good also ends its calls.
-  const usable = networks.filter(({ service }) => !snapshot.mesh.barred.has(service));
-  const own = Map.groupBy(usable, ({ service }) => service);
-  const bridgesOf = (service: string): string[] => (own.get(service) ?? []).flatMap(({ bridge }) => bridge ?? []);
+  const usable = networks.filter(({ service }) => !mesh.barred.has(service));
+  const byService = Map.groupBy(usable, ({ service }) => service);
+  const ownRange = firewall.ranges?.own;
   const routed = new Set(
-    usable.flatMap(({ bridge, gateway }) => (ranges?.own && isInRange(ranges.own, gateway) ? [bridge] : [])),
+    usable.filter(({ gateway }) => ownRange && isInRange(ownRange, gateway)).map(({ bridge }) => bridge),
   );
-  const elsewhere = new Map(
-    [...(local?.services.keys() ?? [])].map((service) => [service, containersElsewhere(firewall, service)]),
-  );
-  const addressesOf = (containers: readonly Container[] = []): string[] => containers.map(({ address }) => address);
+  const services = [...(firewall.local?.services.keys() ?? [])];
+  const remote = new Map(services.map((service) => [service, containersElsewhere(firewall, service)]));
+
+  return {
+    networksOf: (service) => byService.get(service) ?? [],
+    bridgesOf: (service) => (byService.get(service) ?? []).flatMap(({ bridge }) => bridge ?? []),
+    remoteContainersOf: (service) => remote.get(service) ?? [],
+    isRouted: (bridge) => routed.has(bridge),
+  };
+}
+
+function addressesOf(containers: readonly Container[]): string[] {
+  return containers.map(({ address }) => address);
+}
+
+/** A service that other services may call without a sidecar. */
+interface CalledService {
+  service: string;
+  here: ServiceHere;
+  /** Its containers on other nodes whose ports are known. */
+  remote: Container[];
+  /** The ports that each of its containers declares. */
+  declared: ContainerPorts[];
+  /** Its ports for HTTP and gRPC, whose calls still pass the sidecars. */
+  sidecarPorts: number[];
+  /** The services that may call it, and their bridges on this node. */
+  callers: readonly string[];
+  callerBridges: string[];
+}
+
+function calledServiceOf(
+  layout: Layout,
+  service: string,
+  here: ServiceHere,
+  callers: readonly string[],
+): CalledService {
+  const remote = layout.remoteContainersOf(service).filter(({ ports }) => ports);
+  const declared = [...here.work.map(containerPortsOf), ...remote.flatMap(({ ports }) => ports ?? [])];
+  const callerBridges = callers.flatMap(layout.bridgesOf).sort();
+  return { service, here, remote, declared, sidecarPorts: portsByRequest(declared), callers, callerBridges };
+}
+
+/** Adds the rules that let the callers of a service reach the addresses of its containers. */
+function allowDirectCalls(rules: LocalCallRules, layout: Layout, target: CalledService): void {
+  const { callerBridges, callers, declared, here, remote, service, sidecarPorts } = target;
   const callsOf = (bridge: string): BridgeCalls =>
     (rules.bridges[bridge] ??= { callers: [], remoteCallers: [], remoteTargets: [], sidecarPorts: [] });
-  for (const [service, sources] of (snapshot.policy.local_calls === false ? undefined : local?.callers) ?? []) {
-    const here: ServiceHere = { work: byService.get(service) ?? [], networks: own.get(service) ?? [] };
-    if (sources.length === 0 || here.work.some(({ assignment }) => assignment.mesh.needs_sidecars)) continue;
-    const remote = (elsewhere.get(service) ?? []).filter(({ ports }) => ports);
-    const declared = [...here.work.map(containerPortsOf), ...remote.flatMap(({ ports }) => ports ?? [])];
-    const sidecarPorts = portsByRequest(declared);
-    const callers = sources.flatMap(bridgesOf).sort();
-    const onlyPorts = here.work.some(hasGrantedPorts) ? portsOf(declared).map(({ port }) => port) : undefined;
-    for (const bridge of bridgesOf(service)) {
-      const remoteCallers = routed.has(bridge) ? sources.flatMap((source) => addressesOf(elsewhere.get(source))) : [];
-      Object.assign(callsOf(bridge), {
-        callers: callers.filter((other) => other !== bridge),
-        remoteCallers,
-        sidecarPorts,
-        onlyPorts,
-      });
-    }
-    for (const bridge of callers) if (routed.has(bridge)) callsOf(bridge).remoteTargets.push(...addressesOf(remote));
-    // A bridge cannot forward a translated call to itself.
-    const others = callers.filter((bridge) => !bridgesOf(service).includes(bridge));
-    const address = addresses.get(service);
-    if (!hasNames || address === undefined || others.length === 0) continue;
-    const all = addressesOf([...containersHere(snapshot, here), ...remote]);
-    const ports = sidecarPorts.map((port) => ({ port, to: addresses.get(calledName({ service, port })) ?? address }));
-    if (all.length > 0 && ports.length > 0) rules.redirects.push({ addresses: all, callers: others, ports });
-    const named =
-      view.known && view.value.forwarding === 'open' ? namedContainers(snapshot, firewall, service, here) : undefined;
-    const from = named?.some(({ node }) => node !== snapshot.nodeId)
-      ? others.filter((bridge) => routed.has(bridge))
-      : others;
-    const ways =
-      named &&
-      (named.every(({ ports }) => ports?.isEveryPort) ? everyPort(named, sidecarPorts) : mappedPorts(named, declared));
-    if (ways && from.length > 0 && (ways.isEveryPort || destinationsOf(ways).length > 0))
-      rules.routes.push({ address, callers: from, ...ways });
+  const onlyPorts = here.work.some(hasGrantedPorts) ? portsOf(declared).map(({ port }) => port) : undefined;
+
+  // Calls to its containers on this node.
+  for (const bridge of layout.bridgesOf(service)) {
+    const remoteCallers = layout.isRouted(bridge) ? addressesOf(callers.flatMap(layout.remoteContainersOf)) : [];
+    const localCallers = callerBridges.filter((caller) => caller !== bridge);
+    Object.assign(callsOf(bridge), { callers: localCallers, remoteCallers, sidecarPorts, onlyPorts });
   }
-  const sourcesOf = (service: string): string[] => [
-    ...(own.get(service) ?? []).map(({ subnet }) => subnet),
-    ...addressesOf(elsewhere.get(service)),
-  ];
-  return hasNames ? withFixedAddresses(rules, firewall, { bridgesOf, sourcesOf }) : rules;
+
+  // Calls to its containers on other nodes.
+  for (const bridge of callerBridges.filter(layout.isRouted))
+    callsOf(bridge).remoteTargets.push(...addressesOf(remote));
+}
+
+/**
+ * Adds the rules that translate addresses for a service. A route leads from its virtual address to its containers. A
+ * redirect leads from a container's port for HTTP or gRPC to the sidecar.
+ */
+function addCallsByName(
+  rules: LocalCallRules,
+  { firewall, layout, snapshot }: { firewall: FirewallSnapshot; layout: Layout; snapshot: NodeSnapshot },
+  { callerBridges, declared, here, remote, service, sidecarPorts }: CalledService,
+): void {
+  const { addresses, view } = firewall;
+  const address = addresses.get(service);
+  // A bridge cannot forward a translated call to itself.
+  const callers = callerBridges.filter((bridge) => !layout.bridgesOf(service).includes(bridge));
+  if (address === undefined || callers.length === 0) return;
+
+  const containers = addressesOf([...containersHere(snapshot, here), ...remote]);
+  const ports = sidecarPorts.map((port) => ({ port, to: addresses.get(calledName({ service, port })) ?? address }));
+  if (containers.length > 0 && ports.length > 0) rules.redirects.push({ addresses: containers, callers, ports });
+
+  if (!view.known || view.value.forwarding !== 'open') return;
+  const targets = namedContainers(snapshot, firewall, service, here);
+  if (!targets) return;
+
+  const hasRemoteTarget = targets.some(({ node }) => node !== snapshot.nodeId);
+  const routedCallers = hasRemoteTarget ? callers.filter(layout.isRouted) : callers;
+  const opensEveryPort = targets.every((container) => container.ports?.isEveryPort);
+  const ways = opensEveryPort ? everyPort(targets, sidecarPorts) : mappedPorts(targets, declared);
+  const hasDestination = ways.isEveryPort || destinationsOf(ways).length > 0;
+  if (routedCallers.length > 0 && hasDestination) rules.routes.push({ address, callers: routedCallers, ...ways });
 }
 
 const destinationsOf = ({ others, ports }: Ways): Destination[] => [...others, ...ports.flatMap(({ to }) => to)];
@@ -157,7 +230,10 @@ function portsByRequest(declared: readonly ContainerPorts[]): number[] {
   return [...new Set(ports.map(({ port }) => port))].sort((a, b) => a - b);
 }
 
-/** Returns the ways in a stack. */
+/**
+ * Returns the destinations for a service of a stack: each port leads to the same port of a container, except
+ * `sidecarPorts`.
+ */
 function everyPort(containers: readonly Container[], sidecarPorts: readonly number[]): Ways {
   return {
     ports: sidecarPorts.map((port) => ({ port, to: [] })),
@@ -166,7 +242,9 @@ function everyPort(containers: readonly Container[], sidecarPorts: readonly numb
   };
 }
 
-/** Returns the ways outside of stacks: an extra port leads to itself, any other port to the main one. */
+/**
+ * Returns the destinations for a service outside of stacks: an extra port leads to itself, any other to the main port.
+ */
 function mappedPorts(containers: readonly Container[], declared: readonly ContainerPorts[]): Ways {
   const extra = Map.groupBy(
     declared.flatMap((port) => port.extra),

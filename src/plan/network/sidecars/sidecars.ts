@@ -408,62 +408,75 @@ function removeEnded(
   return [{ kind: 'write_mesh_config', key: meshKey(service), service, config, reason }];
 }
 
+/**
+ * Plans the certificate and the configuration file with which a sidecar serves one service. Adds to `blocked` if the
+ * service cannot get its first file yet.
+ */
 function stepsOfService(
   snapshot: NodeSnapshot,
   service: string,
-  list: readonly LocalInstance[],
+  instances: readonly LocalInstance[],
   blocked: Blocked[],
 ): NodeAction[] {
-  const { mesh } = snapshot;
   const key = meshKey(service);
-  const actions: NodeAction[] = [];
-  const certificate = mesh.certificates.get(service);
-  if (isCertificateDue(snapshot, service, list)) {
-    actions.push({ kind: 'issue_certificate', key, service, first: !certificate, reason: whyDue(certificate) });
-  }
+  const certificate = snapshot.mesh.certificates.get(service);
+  const onDisk = snapshot.mesh.files.get(service);
+
   // The sidecar keeps the current certificate until the new one is here; the next plan then updates the configuration.
-  const onDisk = mesh.files.get(service);
-  if (!certificate || certificate.state === 'expired') return [...removeEnded(snapshot, service, list), ...actions];
-  // Without a trusted store the file stays as it is, unless the service stops during the outage: then it must get no
-  // new calls.
-  // After a boot, the file has the drain of the shutdown.
-  const mayChange = list.some((work) => work.outage === 'stop' || work.isResting);
-  const ours = snapshot.trustLevel === 'trusted' || snapshot.isFromLastBoot || mayChange;
-  const desired = ours ? desiredConfigOf(snapshot, service, list) : undefined;
+  const renewal: NodeAction[] = [];
+  if (isCertificateDue(snapshot, service, instances))
+    renewal.push({ kind: 'issue_certificate', key, service, first: !certificate, reason: whyDue(certificate) });
+  const whileFileWaits = (): NodeAction[] => [...removeEnded(snapshot, service, instances), ...renewal];
+  if (!certificate || certificate.state === 'expired') return whileFileWaits();
+
+  const mayWrite = mayChangeConfig(snapshot, instances);
+  const desired = mayWrite ? desiredConfigOf(snapshot, service, instances) : undefined;
   if (!onDisk && !desired) blocked.push({ key, ...explain('network_pending', { service }) });
-  if (desired && !(onDisk?.isIntact && sameJson(desired, onDisk.config))) {
-    if (arePortsPending(snapshot, service)) return [...removeEnded(snapshot, service, list), ...actions];
-    actions.unshift({
-      kind: 'write_mesh_config',
-      key,
-      service,
-      config: desired,
-      reason: onDisk === undefined ? 'the service has no configuration yet' : 'the configuration has changed',
-    });
-    return actions;
+
+  const isFileCurrent = onDisk?.isIntact && sameJson(desired, onDisk.config);
+  if (desired && !isFileCurrent) {
+    if (arePortsPending(snapshot, service)) return whileFileWaits();
+    const reason = onDisk ? 'the configuration has changed' : 'the service has no configuration yet';
+    return [{ kind: 'write_mesh_config', key, service, config: desired, reason }, ...renewal];
   }
-  if (!onDisk || (ours && !desired)) return [...removeEnded(snapshot, service, list), ...actions];
+  if (!onDisk || (mayWrite && !desired)) return whileFileWaits();
+
+  return [
+    ...renewal,
+    ...planReload(snapshot, service, onDisk.digest),
+    ...planPrune(snapshot, service, certificate.fingerprint),
+  ];
+}
+
+/**
+ * Checks whether the agent may change the configuration of a service. That needs a trusted store, with two exceptions:
+ * a service that stops during an outage must get no new calls, and after a boot the file still drains the instances.
+ */
+function mayChangeConfig({ isFromLastBoot, trustLevel }: NodeSnapshot, instances: readonly LocalInstance[]): boolean {
+  if (trustLevel === 'trusted' || isFromLastBoot) return true;
+  return instances.some(({ isResting, outage }) => outage === 'stop' || isResting);
+}
+
+/** Plans a reload if a sidecar has missed a change. Usually it notices changes by itself, as it watches its files. */
+function planReload({ mesh, monotonicMs, trust }: NodeSnapshot, service: string, configDigest: string): NodeAction[] {
+  const waitedMs = monotonicMs - (mesh.pendingSinceMs ?? monotonicMs);
+  if (waitedMs < reloadAfterMs || !mesh.asked.has(service)) return [];
+
+  const reload = (reason: string): NodeAction[] => [{ kind: 'reload_sidecar', key: meshKey(service), service, reason }];
   const served = mesh.served.get(service);
-  // A sidecar watches its directory and notices changes by itself. Ask for a reload only if it missed one.
-  const patient = snapshot.monotonicMs - (mesh.pendingSinceMs ?? snapshot.monotonicMs) >= reloadAfterMs;
-  const isOld = served?.configDigest !== onDisk.digest;
-  if (patient && mesh.asked.has(service) && (isOld || !hasBundle(served, snapshot.trust?.bundle ?? served.trusts))) {
-    const reason = served
-      ? `the sidecar uses ${isOld ? 'an old configuration' : 'old roots'}`
-      : 'the sidecar does not serve it yet';
-    actions.push({ kind: 'reload_sidecar', key, service, reason });
-  }
-  const previous = mesh.previousCertificates.get(service) ?? [];
-  if (previous.length > 0 && certificate && served?.fingerprintSha256 === certificate.fingerprint) {
-    actions.push({
-      kind: 'prune_certificates',
-      key,
-      service,
-      directories: [...previous],
-      reason: 'the sidecar uses a newer one',
-    });
-  }
-  return actions;
+  if (!served) return reload('the sidecar does not serve it yet');
+  if (served.configDigest !== configDigest) return reload('the sidecar uses an old configuration');
+  if (!hasBundle(served, trust?.bundle ?? served.trusts)) return reload('the sidecar uses old roots');
+  return [];
+}
+
+/** Plans to delete the previous certificates of a service, once its sidecar uses the one with this fingerprint. */
+function planPrune({ mesh }: NodeSnapshot, service: string, fingerprint: string): NodeAction[] {
+  const directories = [...(mesh.previousCertificates.get(service) ?? [])];
+  if (directories.length === 0 || mesh.served.get(service)?.fingerprintSha256 !== fingerprint) return [];
+  return [
+    { kind: 'prune_certificates', key: meshKey(service), service, directories, reason: 'the sidecar uses a newer one' },
+  ];
 }
 
 function whyStarted(view: ProcessView | undefined): string {

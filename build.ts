@@ -1,5 +1,5 @@
-// Builds the programs in dist/ as single files that need only Node 24. The store also needs LMDB's native part, built
-// for one platform.
+// Builds the programs in dist/ as single files that need only Node 24, each with a source map for its stack traces. The
+// store also needs LMDB's native part, built for one platform.
 // Guarantees: the same sources give the same bytes, and no program loads code from other files, except the starter that
 // packages put before the CLI. Each program is valid as a script and as an ES module, so that it runs from any
 // directory, and an old Node.js can read it and report its version.
@@ -8,13 +8,16 @@ import { globSync, readFileSync } from 'node:fs';
 import { chmod, mkdir, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { builtinModules, createRequire } from 'node:module';
 import { dirname, join, relative } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { build, type Metafile, type Plugin } from 'esbuild';
 import { bundleDashboard } from '#controller/dashboard/bundle.ts';
+import { embed } from '#model/core/embed.ts';
 import {
   ctlStarterName,
   minNodeVersion,
   nativeName,
   packageName,
+  programHead,
   type ProgramName,
   programs,
 } from '#package/programs.ts';
@@ -86,6 +89,10 @@ async function buildProgram(
     bundle: true,
     write: false,
     metafile: true,
+    // The map names its sources relative to this file, which is not written.
+    outfile: join(root, name),
+    sourcemap: 'external',
+    sourcesContent: false,
     platform: 'node',
     target: `node${minNodeVersion}`,
     format: 'esm',
@@ -106,17 +113,28 @@ async function buildProgram(
       lmdbBeside,
       ownWorker,
       embeddedThreads,
+      embeddedScripts,
     ],
     logLevel: 'warning',
   });
-  const [output] = result.outputFiles;
-  if (!output) throw new Error(`esbuild returned no output for ${name}`);
-  const code = asAscii(output.text.replace(/^#!.*\n/, ''));
+  const [map, output] = result.outputFiles;
+  if (!map || !output) throw new Error(`esbuild returned no output for ${name}`);
+
+  // The line of a shebang stays, because the map counts it.
+  const code = asAscii(output.text.replace(/^#!.*/, ''));
   const first = `"use strict";${requireOfBundle}${heapFlags[name] ?? ''}`;
   // A script allows `await` only inside a function.
-  const script = `${refuseOldNode(name)}\n(async()=>{${first}\n${code}})();\n`;
-  await replaceFile(file, `#!/usr/bin/env node\n${script}`, 0o755);
+  const head = `${programHead}${refuseOldNode(name)}\n(async()=>{${first}\n`;
+  await replaceFile(file, `${head}${code}})();\n`, 0o755);
+  await replaceFile(`${file}.map`, mapAfter(head, map.text), 0o644);
   return result.metafile;
+}
+
+/** Returns the source map of code that follows the lines of `head`. */
+function mapAfter(head: string, map: string): string {
+  const { mappings, ...rest } = JSON.parse(map) as { mappings: string };
+  const emptyLines = ';'.repeat(head.split('\n').length - 1);
+  return JSON.stringify({ ...rest, mappings: emptyLines + mappings });
 }
 
 /**
@@ -184,6 +202,24 @@ const embeddedThreads: Plugin = {
         contents: `import{Worker}from'node:worker_threads';
           export function startThread(options){return new Worker(${code},{...options,eval:true})}`,
       };
+    });
+  },
+};
+
+/** Replaces each call of `embed` by the text of its program. Other plugins must come first. */
+export const embeddedScripts: Plugin = {
+  name: 'embedded-scripts',
+  setup(build) {
+    build.onLoad({ filter: /\.ts$/ }, ({ path }) => {
+      const source = readFileSync(path, 'utf8');
+      if (!source.includes("from '#model/core/embed.ts'")) return undefined;
+
+      const importer = { url: pathToFileURL(path).href };
+      const textOf = (_call: string, file: string): string => JSON.stringify(embed(importer, file));
+      const call = /\bembed\(import\.meta, '([^']+)'\)/g;
+      if (/\bembed\(/.test(source.replaceAll(call, '')))
+        throw new Error(`${path} must call embed as embed(import.meta, './FILE'), in one line`);
+      return { contents: source.replaceAll(call, textOf), loader: 'ts' };
     });
   },
 };
@@ -411,7 +447,8 @@ async function licenseOf(packageDir: string): Promise<string> {
 // ---------------------------------------------------------------- make build
 
 const dist = join(root, 'dist');
-const outputs = [...Object.keys(programs), ctlStarterName, nativeName, 'THIRD-PARTY-LICENSES.txt'];
+const scripts = [...Object.keys(programs), ctlStarterName];
+const outputs = [...scripts, ...scripts.map((name) => `${name}.map`), nativeName, 'THIRD-PARTY-LICENSES.txt'];
 
 /** Returns a digest of the names and contents of the matching files, except tests. */
 function digestOf(patterns: readonly string[]): string {

@@ -51,7 +51,7 @@ import { Recreator } from './stacks/recreator.ts';
 import { openOwnStore } from './store/connect.ts';
 import { backupArgument, runBackupWorker } from '#controller/store/backup-worker.ts';
 import { whenAborted } from '#platform/promises.ts';
-import type { ProblemFacts } from '#plan/explain/problems/problem.ts';
+import type { ProblemFacts } from '#plan/explain/findings/facts.ts';
 import { imageSourcesFor } from '#plan/images/sources.ts';
 import { withoutUndefined } from '#model/core/json.ts';
 

@@ -19,7 +19,7 @@ import { mayCertify } from '#pki/ca/external.ts';
 import { issueLeaf, issueServerCertificate } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 import { nextCa } from '#plan/certificates/ca-record.ts';
-import { expiryTroubles } from '#plan/explain/doctor/authorities.ts';
+import { caExpiryFindings } from '#plan/explain/findings/certificates.ts';
 
 let pki: CompanyPki;
 before(() => void (pki = new CompanyPki()));
@@ -33,7 +33,7 @@ async function bed(...flags: string[]) {
   const context = testContext();
   // OpenSSL verifies with the real time.
   context.clock.jumpWall(Date.now() - context.clock.now());
-  await ctl(context, 'cert', 'init', '--ca-dir', caDir, ...flags);
+  await ctl(context, 'cluster', 'cert', 'init', '--ca-dir', caDir, ...flags);
   const api = ['https://10.0.0.1:8443', 'https://api.corp.example:8443'];
   const controller = {
     controller_id: 'c',
@@ -49,7 +49,7 @@ async function bed(...flags: string[]) {
   const rotate = async (...args: string[]): Promise<string> => {
     await context.clock.advance(1000);
     context.printed.out = '';
-    assert.equal(await ctl(context, 'cert', 'rotate-ca', '--ca-dir', caDir, ...flags, ...args), 0);
+    assert.equal(await ctl(context, 'cluster', 'cert', 'rotate-ca', '--ca-dir', caDir, ...flags, ...args), 0);
     return context.printed.out;
   };
   const request = async (): Promise<string> => rotate('--ca-csr', csrFile).then(() => readFileSync(csrFile, 'utf8'));
@@ -215,9 +215,9 @@ test('doctor warns 180 days before the first certificate of the chain expires, a
     issueLeaf(issuing, { identity, publicKey: generateKey().privateKey, now: end + dayMs }).notAfter,
     end + 91 * dayMs,
   );
-  assert.deepEqual(expiryTroubles(await record(), end - 181 * dayMs), []);
+  assert.deepEqual(caExpiryFindings(await record(), end - 181 * dayMs), []);
   assert.match(
-    expiryTroubles(await record(), end - 179 * dayMs)[0]?.message ?? '',
+    caExpiryFindings(await record(), end - 179 * dayMs)[0]?.message ?? '',
     new RegExp(`issuing CA ${issuing.caId} expires in`),
   );
   // Backups and `store secure` try each CA of the directory that can still sign.

@@ -30,11 +30,6 @@ export const dataTexts: CommandTexts = {
     examples: { 'Move a database to another machine': 'volume move shop_data --to node-2' },
     guides: ['move-data'],
   },
-  'volume moves': {
-    summary: 'list the running moves, and those of the last day',
-    examples: { 'See the progress of moves and restores': 'volume moves' },
-    guides: ['move-data'],
-  },
   'volume delete': {
     summary: 'delete a volume with its data',
     text: 'Delete a volume with its data. This cannot be undone, and is refused while a service uses the volume. The command shows how much data that is, and asks.',
@@ -116,19 +111,21 @@ export const dataTexts: CommandTexts = {
     args: target,
     examples: { 'Check a target': 'backup target test offsite' },
   },
-  'backup target remove': {
-    summary: 'remove a target and its keys; its files stay',
+  'backup target delete': {
+    summary: 'delete a target and its keys; its files stay',
     args: target,
-    examples: { 'Remove an unused target': 'backup target remove local' },
+    examples: { 'Delete an unused target': 'backup target delete local' },
   },
   'backup run': {
-    summary: 'back up a service now, and wait for the result',
-    args: { service: replica },
+    summary: 'back up a service or a stack now, and wait for the result',
+    args: { 'service|stack': `${replica}; or a stack, for its services that \`backup list\` shows` },
     examples: { 'Make a backup before a risky change': 'backup run shop-db' },
   },
   'backup list': {
     summary: 'list the backups',
-    args: { service: 'list each backup of this service; by default, a summary of all services' },
+    args: {
+      'service|stack': 'list each backup of this service, or a summary of this stack; by default, of all services',
+    },
     examples: { 'See what is backed up': 'backup list', 'List the backups of a service': 'backup list shop-db' },
   },
   'backup restore': {
@@ -238,11 +235,6 @@ export const dataTexts: CommandTexts = {
   'db rotate': {
     summary: 'give the databases new passwords, and restart their apps',
     examples: { 'Rotate all passwords of a server': 'db rotate main' },
-  },
-  'db cancel': {
-    summary: 'cancel an upgrade, a rotation or a restore',
-    text: 'Cancel the upgrade, rotation or restore of a server, or acknowledge its failure.',
-    examples: { 'Cancel an upgrade': 'db cancel main' },
   },
   'db allow': {
     summary: "let a stack's deployers create databases on a server",

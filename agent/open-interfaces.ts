@@ -80,6 +80,8 @@ type SharedParts = Awaited<ReturnType<typeof openSharedParts>>;
 export async function openInterfaces(config: AgentConfig, log: Log): Promise<MainInterfaces> {
   const clock = systemClock;
   const random = systemRandom;
+  // Read before `createWatchdog`, which removes this environment variable.
+  const isSystemdUnit = process.env['NOTIFY_SOCKET'] !== undefined;
   const watchdog = createWatchdog(clock, log, stalledAfterMs);
   const shared = await openSharedParts(config, log);
   const { asking, connection, controllers, drivers, engines, facts } = shared;
@@ -104,7 +106,7 @@ export async function openInterfaces(config: AgentConfig, log: Log): Promise<Mai
     watchHangs: (events) => new HangWatch({ clock, config, events, log }),
     kills: shared.kills,
     runWithin: connection.leaseThread.runWithin,
-    watchMemory: (onChange) => watchMemory(drivers, log, onChange),
+    watchMemory: (onChange) => watchMemory({ drivers, isSystemdUnit, log }, onChange),
     usage: shared.usage,
     engineDisk: (content) => engineDiskOf(drivers, content),
     unusableDisks: () => unusableDisksOf(config.data_dir, drivers),
@@ -279,9 +281,8 @@ function createHandlerParts(config: AgentConfig, shared: SharedParts, opened: Op
 }
 
 /** Creates the part that watches the machine's memory. */
-function watchMemory(drivers: readonly Driver[], log: Log, onChange: () => void): MemoryWatch {
+function watchMemory({ drivers, isSystemdUnit, log }: { drivers: readonly Driver[]; isSystemdUnit: boolean; log: Log }, onChange: () => void): MemoryWatch {
   // An agent that a user has started by hand is not in charge of the machine's memory.
-  const isSystemdUnit = process.env['NOTIFY_SOCKET'] !== undefined;
   const guard = isSystemdUnit ? startThrashGuard(log) : undefined;
   return new MemoryWatch({ clock: systemClock, kernel: createKernelMemory(drivers), guard, onChange });
 }

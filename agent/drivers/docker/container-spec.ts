@@ -432,7 +432,6 @@ function requestedBody(
   });
 }
 
-type HostConfig = NonNullable<ContainerCreateOptions['HostConfig']>;
 type Sysctls = ReturnType<typeof sysctlsOf>;
 
 /** Returns the labels of a container: those of its service, and the agent's own, which take precedence. */

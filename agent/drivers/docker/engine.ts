@@ -459,9 +459,8 @@ export class DockerEngine implements ContainerEngine {
       try {
         return await this.#sendCreate(name, body, spec);
       } catch (error) {
-        // If our resolv.conf is missing, the container gets Docker's own. Not so in a joined network, where Docker
-        // would
-        // mount the file writable as soon as it exists.
+        // If our resolv.conf is missing, the container gets Docker's own. Not so in a joined network, where
+        // Docker would mount the file writable as soon as it exists.
         const { resolvConf, ...withoutResolvConf } = spec;
         const lacksResolvConf = resolvConf !== undefined && isSourceMissing(error, resolvConf);
         if (lacksResolvConf && !spec.container?.join?.network) return this.#create(withoutResolvConf, secretEnv);

@@ -56,7 +56,7 @@ export async function undoRevision(context: Context, service: string, flags: Und
   if (prune) throw needsStack('--prune', service);
   if (restoreEnv || restoreAllEnv) throw needsStack('restoring environment variables', service);
 
-  const result = await withConsent(context, { allowHostAccess, isStored: true }, (consent) =>
+  const result = await withConsent(context, { allowHostAccess, isUnreviewed: true }, (consent) =>
     context.ops.undoRollout({ service, toRevision: to, ...consent }),
   );
   return finishChanges(context, result, describeUndone, wait);

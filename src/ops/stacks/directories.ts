@@ -237,7 +237,7 @@ async function compareWithLocal(
   // A volume loses its hash when its service is deleted. And the hash of a commit is not comparable with that of an
   // upload, as git packs equal files differently.
   const isComparable = decided.content !== undefined && (!isCommit || facts.wasCommit);
-  const isBaseline = state === 'filled' && facts.isVersioned && !isComparable && !isKept(facts.basis);
+  const isBaseline = state === 'filled' && facts.isVersioned === true && !isComparable && !isKept(facts.basis);
   const place = local && (state === 'new' || isBaseline) ? withContent(decided, path, local.sha256) : decided;
   return { state, place, local, isCurrent: local?.sha256 === place.content, isBaseline };
 }

@@ -292,7 +292,7 @@ function withReplay({ context, move }: Step, restore: Restore, part: RestorePart
   // A node may be pruning its directory. For a remote target no wait is needed: the controller interrupts its prune.
   if (archive.pruning_since !== undefined && !isRemote(point.target)) return { waits: true };
 
-  const replay = replayOf(point, { work: 'restore', source: part.sources[0] ?? '', since: move.created_at });
+  const replay = replayOf(point, { work: 'restore' as const, source: part.sources[0] ?? '', since: move.created_at });
   return { order: { ...order, ...replay } };
 }
 

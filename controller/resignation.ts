@@ -29,18 +29,18 @@ export class Resignation {
     return this.#options.clock.monotonic() < this.#pausedUntilMs;
   }
 
-  /** Call it when a term, or a pass of the leader, begins. */
+  /** Starts the timer after which a stalled leader resigns. Call it when a term, or a pass of the leader, begins. */
   expectSuccess(): void {
     if (this.#mayResign) this.#timer ??= this.#options.clock.after(maxStallMs, () => this.#resignIfUseful());
   }
 
-  /** Call it when a pass of the leader has succeeded. */
+  /** Stops that timer after a successful pass of the leader, and allows a later resignation. */
   noteSuccess(): void {
     this.#mayResign = true;
     this.cancel();
   }
 
-  /** Call it at the end of a term. */
+  /** Stops the timer after which a stalled leader resigns. */
   cancel(): void {
     this.#timer?.cancel();
     this.#timer = undefined;

@@ -446,7 +446,7 @@ export class MeshService {
     this.#calls.stop();
   }
 
-  /** Addresses of this node, where its instances accept calls. */
+  /** Returns the addresses of this node, where its instances accept calls. */
   #ownHosts(): ReadonlySet<string> {
     return new Set(this.#config.instances.map(({ bind }) => bind.host));
   }

@@ -186,7 +186,7 @@ export class Workers implements Serving {
     this.#killIfHung(index, { child, line });
   }
 
-  /** The kernel would still give a hung process its share of the connections. */
+  /** Watches a worker, and kills it if it hangs: the kernel would still give it its share of the connections. */
   #killIfHung(index: number, { child, line }: Worker): void {
     const { clock, log } = this.#options;
     const { pid } = child;

@@ -63,7 +63,10 @@ export interface EnforcementSource {
   enforcement: () => Pick<Enforcement, 'lagging'> | undefined;
 }
 
-/** No policy of the node turns this off: the response has nothing of the machine. */
+/**
+ * Responds with the parts of this node that do not enforce these records yet. No policy of the node turns this off, as
+ * the response reveals nothing of the machine.
+ */
 export async function answerEnforcement(
   source: EnforcementSource,
   keys: readonly string[],

@@ -27,7 +27,10 @@ const registries = new RegistryClient();
 /** Characters of all paths of one image. */
 const maxVolumesLength = 4096;
 
-/** Without `stack`, the repository is a catalog. */
+/**
+ * Serves requests about a git repository on an upgraded connection: its host key, its refs, and the files of a commit.
+ * Without `stack`, the repository is a catalog.
+ */
 export async function answerGit(source: GitSource, stack: string | undefined, upgrade: IncomingMessage): Promise<void> {
   await source.repositories.admit();
   await answerChannel(upgrade, async (text, send, signal) => {

@@ -76,7 +76,10 @@ async function sendLogs(response: ServerResponse, source: LogSource, asked: LogR
   return true;
 }
 
-/** The filter is a plain text: with a pattern, one line could cost the agent minutes. */
+/**
+ * Checks whether a log item passes the text and the end time of a query. The filter is a plain text: with a pattern,
+ * one line could cost the agent minutes.
+ */
 function matches(item: LogItem, { grep = '', untilMs }: LogQuery): boolean {
   return (
     !('text' in item) ||

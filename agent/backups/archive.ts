@@ -162,7 +162,9 @@ async function saveBase(at: Attempt): Promise<Progress> {
   return { snapshot: await save(at, shownOf(at, paths.base, dump)), archive: { segment } };
 }
 
-/** Without `after`, the script only frees space. So it does on a disk that is full at the retry too. */
+/**
+ * Fetches the WAL that follows `after`. Without `after`, or if the disk is full even at the retry, it only frees space.
+ */
 async function fetchWal(at: Attempt, after: string | undefined): ReturnType<typeof runBeside> {
   const { clock, copies, run, volume, work } = at;
   const directory = after && (await copies.withDirectory(volume, async ({ real }) => real));
@@ -209,7 +211,10 @@ async function find({ clock, session }: Attempt): Promise<Progress> {
   return { archive: { found: found.slice(0, maxFound) } };
 }
 
-/** Only for a directory. If that lacks a snapshot, another node may have it, and nothing is deleted. */
+/**
+ * Deletes the surplus snapshots of an archive in a directory. If a snapshot to keep is missing, another node may have
+ * it: then it deletes nothing, and reports that.
+ */
 async function prune({ session: { restic }, work }: Attempt): Promise<Progress> {
   const { keep = [] } = work;
   const all = await restic.snapshots();

@@ -47,7 +47,7 @@ const lostList = 'photoncloud.damaged';
 
 const checkOuterEveryMs = 50;
 
-/** An app may have chosen the name of a database. */
+/** Returns the name of a database, shortened and without control characters: an app may have chosen it. */
 const shownName = (name: string): string => name.replaceAll(/\p{Cc}/gu, '?').slice(0, 64);
 
 const failsIfTrusted = (database: string): string => `${shownName(database)} does not load even if it is trusted`;

@@ -82,7 +82,7 @@ export class Certificates {
     };
   }
 
-  /** Directories of all other certificates, also of incomplete ones. */
+  /** Returns the directories of all other certificates, also of incomplete ones. */
   previous(): string[] {
     return this.#names.filter((name) => name !== this.#current?.fingerprint);
   }
@@ -220,7 +220,10 @@ export class Certificates {
   }
 }
 
-/** Certificates have times in whole seconds: if two begin in the same second, the one with the later expiry counts. */
+/**
+ * Checks whether certificate `a` begins after `b`. If both begin in the same second, the one with the later expiry is
+ * newer.
+ */
 function isNewer(a: StoredCertificate, b: StoredCertificate): boolean {
   return a.notBefore > b.notBefore || (a.notBefore === b.notBefore && a.notAfter > b.notAfter);
 }

@@ -28,8 +28,8 @@ export class TrustBundle {
   }
 
   /**
-   * Fingerprints of the roots; empty without a readable bundle. Reads the file again if `fresh`, because `join` may
-   * have changed it.
+   * Returns the fingerprints of the roots; empty without a readable bundle. Reads the file again if `fresh`, because
+   * `join` may have changed it.
    */
   async fingerprints(fresh: boolean): Promise<readonly string[]> {
     if (fresh || !this.#fingerprints) this.#fingerprints = [...(await this.#roots()).keys()];

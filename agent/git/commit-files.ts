@@ -29,7 +29,9 @@ const maxReadBytes = 2 ** 20;
 const lacksFile = () => new PhotonError('invalid_argument', 'the commit lacks a file');
 const tooLarge = (what: string, bytes: number) => new PhotonError('too_large', `${what} more than ${bytesText(bytes)}`);
 
-/** It follows from the content: web servers tell versions apart by it. */
+/**
+ * Returns a modification time that follows from the content of a file, as web servers tell versions apart by that time.
+ */
 const timeOf = ({ id }: TreeEntry): Date => new Date(Date.UTC(2025, 0) + Number.parseInt(id.slice(0, 6), 16) * 1000);
 
 /** Reads objects, one after another, with one run of git. */

@@ -39,7 +39,7 @@ const keepMs = 24 * 3_600_000;
 const maxBytes = 2 ** 30;
 const maxCommits = 200;
 
-/** A directory that stays is removed at the next start. */
+/** Removes a directory, and ignores a failure: the next start removes what is left. */
 const remove = (directory: string): Promise<void> =>
   rm(directory, { recursive: true, force: true }).catch(() => undefined);
 
@@ -100,7 +100,7 @@ export class Repositories {
     }
   }
 
-  /** At its timeout, the queue starts the next fetch, and this one continues. */
+  /** Queues a fetch. If it takes too long, the queue starts the next one, and this one continues. */
   #inTurn(fetch: () => Promise<Cached>): Promise<Cached> {
     const { promise, reject, resolve } = Promise.withResolvers<Cached>();
     void succeeds(this.#fetches.add(() => fetch().then(resolve, reject), { timeout: gitLimits.turnMs }));

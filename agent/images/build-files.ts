@@ -36,7 +36,7 @@ const workName = '_work';
 const keptRecords = 20;
 const maxJsonBytes = 4 * 1024 ** 2;
 
-/** Node.js fails at a path that is longer than PATH_MAX, and a build can create one. */
+/** Removes a path with `rm`: Node.js fails at a path that is longer than PATH_MAX, and a build can create one. */
 const remove = (path: string): Promise<unknown> => runProgram('rm', ['-rf', '--', path]);
 const list = (path: string): Promise<string[]> => readdir(path).catch(() => []);
 

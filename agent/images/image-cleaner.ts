@@ -62,8 +62,8 @@ export class ImageCleaner implements Part {
   }
 
   /**
-   * Whether the services of a stack may run an image without a pull of their own; undefined if the agent does not know
-   * the image.
+   * Checks whether the services of a stack may run an image without a pull of their own; undefined if the agent does
+   * not know the image.
    */
   isOpenTo(stack: string | undefined, id: string): boolean | undefined {
     const known = this.#pulled.find((image) => image.id === id);

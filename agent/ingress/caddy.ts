@@ -119,7 +119,7 @@ export function caddyFiles(paths: AgentPaths): NonNullable<CaddySnapshot['files'
   return { certificates: `${storageOf(paths)}/caddy/certificates`, acmeRoots: paths.acmeRoots };
 }
 
-/** Address of the configured Caddy's admin API. */
+/** Returns the address of the configured Caddy's admin API. */
 export function caddyAdminAddress(config: AgentConfig, paths: AgentPaths): string {
   return config.caddy.mode === 'managed' ? `unix:${paths.caddySocket}` : config.caddy.admin;
 }

@@ -83,7 +83,7 @@ export class Keepalived implements Part {
     this.#timer = undefined;
   }
 
-  /** With `checksAddress`, throws `conflict` if a device has the address. */
+  /** Starts keepalived with this configuration. With `checksAddress`, throws `conflict` if a device has the address. */
   async run(config: KeepalivedConfig, checksAddress: boolean): Promise<void> {
     const { files, floatingNetwork, processes } = this.#options;
     const directory = this.#directory;

@@ -223,7 +223,7 @@ async function recordedIp(
   return (await askAddresses(asking, { peers: [nodeId] }).catch(() => []))[0]?.ip;
 }
 
-/** Flags must match an existing configuration. */
+/** Throws `invalid_argument` if `--node-id` or `--data-dir` contradicts the existing configuration. */
 function refuseFlags(config: AgentConfig, { configFile, nodeId, dataDir }: JoinOptions): void {
   const pairs = [
     ['--node-id', nodeId, '$.node.node_id', config.node.node_id],

@@ -247,7 +247,10 @@ class Forwarder {
     if (!source.reader) void this.#readWhileDue(source);
   }
 
-  /** Never rejects. */
+  /**
+   * Reads the output of a source as long as it may have more, and retries after failures. Waits while the buffer is
+   * full. Never rejects.
+   */
   async #readWhileDue(source: Source): Promise<void> {
     const { clock, log, random } = this.#options;
     const { signal } = this.#stop;

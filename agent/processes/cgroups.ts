@@ -230,7 +230,7 @@ export class Cgroups {
     return this.#groups(name).map((group) => join(group, 'cgroup.procs'));
   }
 
-  /** Pids in the group. */
+  /** Returns the pids in the group. */
   members(name: string): number[] {
     return membersOf(this.#groups(name));
   }
@@ -252,7 +252,7 @@ export class Cgroups {
   }
 }
 
-/** Pids in the directories of a group. */
+/** Returns the pids in the directories of a group. */
 export function membersOf(groups: readonly string[]): number[] {
   return [...new Set(groups.flatMap((group) => readOrEmpty(join(group, 'cgroup.procs')).match(/\d+/g) ?? []))].map(
     Number,

@@ -417,7 +417,10 @@ export class LocalStarter implements ProcessStarter {
     return join(this.#dir, `${name}.${ending}`);
   }
 
-  /** Process names are unique only within a state directory, but cgroups belong to the whole machine. */
+  /**
+   * Returns the name of a process's cgroup. It has a hash of the state directory, as cgroups belong to the whole
+   * machine.
+   */
   #group(name: string): string {
     return `${sha256Hex(this.#dir).slice(0, 12)}-${name}`;
   }

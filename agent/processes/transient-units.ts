@@ -67,8 +67,8 @@ const ofSandboxed = [
 ];
 
 /**
- * Whether this process is the agent's own unit. Any other agent may have other namespaces than those in which systemd
- * starts units.
+ * Checks whether this process is the agent's own unit. Any other agent may have other namespaces than those in which
+ * systemd starts units.
  */
 export function isAgentUnit(): boolean {
   const isUnit = /^0::(\/[^/]+\.slice)+\/photoncloud-agent\.service$/m.test(readOrEmpty('/proc/self/cgroup'));

@@ -10,7 +10,7 @@ export interface UserIds {
   gid: number;
 }
 
-/** Arguments of `setpriv` before a command that runs as a user, and may listen on ports below 1024. */
+/** Returns the arguments of `setpriv` before a command that runs as a user, and may listen on ports below 1024. */
 export function asUser({ uid, gid }: Partial<UserIds>): string[] {
   const capability = '=-all,+net_bind_service';
   return [

@@ -30,7 +30,9 @@ const pollMs = 2000;
 /** As the schema of the report allows. */
 const maxTextLength = 800;
 
-/** Every user of the cluster can read the report, and the URL of a repository may have a token. */
+/**
+ * Shortens a text, and cuts its URLs down to their hosts: every user can read the report, and a URL may have a token.
+ */
 const publicText = (text: string): string =>
   text.replaceAll(/(\w:\/\/)(?:[^\s/]*@)?([^\s/]*)\S*/g, '$1$2').slice(0, maxTextLength);
 

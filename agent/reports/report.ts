@@ -433,7 +433,10 @@ function onlyReasonChanged(before: InstanceReport | undefined, after: InstanceRe
   );
 }
 
-/** An app can change its subset each second, which would use up the writes of its node. */
+/**
+ * Checks whether two reports differ only in the subset. An app can change that each second, which would use up the
+ * writes of its node.
+ */
 function onlySubsetChanged(before: InstanceReport | undefined, after: InstanceReport): boolean {
   const rest = ({ subset: _subset, reported_at: _at, ...others }: InstanceReport): object => others;
   return before !== undefined && before.subset !== after.subset && sameJson(rest(before), rest(after));

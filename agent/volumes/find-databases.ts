@@ -149,7 +149,10 @@ async function databasesBelow(root: string, directories: readonly string[]): Pro
   return found;
 }
 
-/** `named`: the volumes of the node's engine. */
+/**
+ * Returns a function that finds the databases in a bind mount or a named volume. `named` has the volumes of the node's
+ * engine.
+ */
 export function storedDatabaseFinder(named: VolumeStore | undefined): FindStoredDatabases {
   return async ({ path, seenAt, source }) => {
     const search = async (root: string): Promise<FoundDatabase[]> =>

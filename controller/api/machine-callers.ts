@@ -197,7 +197,10 @@ const requestErrors: ReadonlySet<ErrorCode> = new Set([
   'identity_taken',
 ]);
 
-/** Errors in the request are returned to the caller; other reasons appear only in the log. */
+/**
+ * Returns the HTTP response for an error. The caller learns only of faults in its request; other reasons appear only in
+ * the log.
+ */
 function answerOf(error: PhotonError, requestId: string): Answer {
   const seeLog = `; see the controller's log (request ${requestId})`;
   if (requestErrors.has(error.code)) {

@@ -102,7 +102,7 @@ export class MachineRoutes {
     this.#fetched = new FailureLimit({ clock: options.clock, burst: 1000, refillMs: 200, maxAddresses: 4096 });
   }
 
-  /** A plugin, so that its errors and bodies keep their own form. */
+  /** Registers the routes for machines. As a Fastify plugin, they have their own error handler and body parser. */
   readonly plugin = async (app: FastifyInstance): Promise<void> => {
     const { authorities, keys, secrets } = this.#options;
     app.removeAllContentTypeParsers();

@@ -2,7 +2,10 @@
 import type { Task } from '#loop/planned-tasks.ts';
 import { asPhotonError } from '#model/core/errors.ts';
 
-/** `work` returns undefined if this controller has no keys. */
+/**
+ * Wraps work on a repository as a task that reports its result or its problem. `work` returns undefined if this
+ * controller has no keys.
+ */
 export function repositoryTask<Input, Result>(
   work: (input: Input, signal: AbortSignal) => Promise<Result> | undefined,
 ): Task<Input, Result | { problem: string }> {

@@ -166,7 +166,10 @@ export class Repository {
     return { staying, hasSecondWriter };
   }
 
-  /** As `postdatedSnapshots`. Reads the backups of the cluster only if a snapshot is ahead of our own clock. */
+  /**
+   * Returns the ids that `postdatedSnapshots` finds. Reads the backups of the cluster only if a snapshot is ahead of
+   * our own clock.
+   */
   async #postdated(all: Snapshot[], recorded: readonly string[] | undefined, since: string): Promise<string[]> {
     if (!recorded || postdatedSnapshots(all, recorded, { since, clusterBackupMs: 0 }).length === 0) return [];
     return postdatedSnapshots(all, recorded, { since, clusterBackupMs: await this.#lastClusterBackupMs() });

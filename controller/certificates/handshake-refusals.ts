@@ -47,8 +47,8 @@ export class Refusals {
   }
 
   /**
-   * As `note`, but writes the first refusals of this actor at once, unless those of many actors have used up the common
-   * budget.
+   * Records a refusal. It writes the first ones of an actor at once, unless many actors have used up the common budget;
+   * then it only counts, as `note` does.
    */
   noteAtOnce(refused: Refused): void {
     if (this.#atOnce.fail(refused.actor) === 'limited' || this.#allAtOnce.fail('all') === 'limited') this.note(refused);
@@ -56,8 +56,8 @@ export class Refusals {
   }
 
   /**
-   * As `note`, for a user's request. The user chooses its subject and reason, so beyond a few kinds only the number is
-   * kept.
+   * Counts a refused request of a user. The user chooses its subject and reason, so beyond a few kinds only the number
+   * is kept.
    */
   noteRequest(request: Omit<Refused, 'action'>): void {
     const refused = { ...request, action: 'request_refused' };

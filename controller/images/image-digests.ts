@@ -65,7 +65,10 @@ export class ImageDigests {
     }
   }
 
-  /** A question without a stack is that of the cluster, or goes to a registry for which the cluster has a login. */
+  /**
+   * Queues a question to a registry. Each stack may use only half of the queue. Without `stack`, the question is the
+   * cluster's own, or uses its login.
+   */
   #enqueue(stack: string | undefined, work: () => Promise<void>): void {
     const run = (): Promise<void> => this.#queue.add(work);
     if (stack === undefined) return void run();

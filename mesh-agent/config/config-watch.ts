@@ -77,7 +77,7 @@ export class ConfigSource {
   }
 }
 
-/** Files at a path, and whether each must be named after its service. */
+/** Returns the files at a path, and whether each must be named after its service. */
 async function filesAt(path: string): Promise<[file: string, named: boolean][]> {
   try {
     if (!(await stat(path)).isDirectory()) return [[path, false]];

@@ -221,7 +221,7 @@ export class Discovery {
     return this.#meshAccess;
   }
 
-  /** Fingerprints of the certificates that are refused now. */
+  /** Returns the fingerprints of the certificates that are refused now. */
   revoked(): ReadonlySet<string> {
     return this.#revoked;
   }

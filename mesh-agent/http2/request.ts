@@ -125,7 +125,7 @@ const ok = new Field(':status', '200', 'indexed');
 const grpcType = new Field('content-type', 'application/grpc', 'indexed');
 const plainText = new Field('content-type', 'text/plain; charset=utf-8', 'indexed');
 
-/** Fields that end a gRPC call (https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md). */
+/** Returns the fields that end a gRPC call (https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md). */
 export function grpcStatus(status: number, message: string): Field[] {
   const coded = encodeURIComponent(message).replaceAll('%20', ' ');
   return [new Field('grpc-status', String(status)), new Field('grpc-message', coded)];

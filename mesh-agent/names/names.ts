@@ -179,7 +179,7 @@ export class Names {
     return [...this.#problems.values()].map((problem) => `names do not work: ${problem.explain()}`);
   }
 
-  /** Addresses that another process uses. */
+  /** Returns the addresses that another process uses. */
   taken(): string[] {
     return [...this.#problems].flatMap(([where, { cause }]) =>
       (cause as NodeJS.ErrnoException)?.code === 'EADDRINUSE' ? [where] : [],

@@ -252,7 +252,7 @@ export class Calls {
     this.#connections.retire();
   }
 
-  /** Also stops following subsets. Call after the last connection has closed. */
+  /** Stops following subsets and testing endpoints, and closes. Call it after the last connection has closed. */
   stop(): void {
     this.#subsets.close();
     this.#connections.stopTests();

@@ -25,7 +25,10 @@ export class UnansweredConnections<T> {
     this.#options = options;
   }
 
-  /** Call when a connection has opened. The checks end with the last connection. */
+  /**
+   * Starts the regular checks for unanswered connections, which end with the last connection. Call it when a connection
+   * has opened.
+   */
   watch(): void {
     this.#timer ??= repeat(this.#options.clock, everyMs, 'unanswered connections', () => this.#check());
   }

@@ -83,7 +83,10 @@ function credentialsIn(fields: Fields): Pick<Login, 'user' | 'password'> | undef
   return colon < 0 ? undefined : { user: text.slice(0, colon), password: text.slice(colon + 1) };
 }
 
-/** Caddy adds the address of its peer to `X-Forwarded-For`, and keeps the addresses before it only for a trusted proxy. */
+/**
+ * Returns the client's address, from `X-Forwarded-For`. Caddy adds the address of its peer to `X-Forwarded-For`, and
+ * keeps the addresses before it only for a trusted proxy.
+ */
 function senderIn(fields: Fields): string {
   const addresses = (fields.get('x-forwarded-for') ?? '').split(',');
   return senderOf((addresses.at(-2) ?? addresses.at(-1) ?? '').trim());

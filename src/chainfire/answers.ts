@@ -29,7 +29,7 @@ const headerText = (text: string): string =>
     [...Buffer.from(character)].map((byte) => `%${byte.toString(16).toUpperCase().padStart(2, '0')}`).join(''),
   );
 
-/** `hasBegun`: the response headers were sent already. */
+/** Ends a call with an error status. `hasBegun` says that the response headers were sent already. */
 export function fail(call: Call, { code, message }: StatusError, hasBegun = false): void {
   const status = { 'grpc-status': String(code), 'grpc-message': headerText(message) };
   call.end(headerBlock(hasBegun ? status : { ...headers, ...status }));
@@ -90,7 +90,10 @@ export async function sendLong<T>(
   }
 }
 
-/** Undefined if the client cancels the call in the meantime. */
+/**
+ * Runs the steps of a response, one in each turn of the event loop. Returns their result, or undefined if the client
+ * cancels the call.
+ */
 async function made<T>(call: Call, steps: Steps<T>): Promise<T | undefined> {
   for (;;) {
     await turn();

@@ -102,7 +102,7 @@ export class Call implements StreamUser {
     });
   }
 
-  /** For a response that is built while it is sent. */
+  /** Queues a response that is built while it is sent. */
   queueLong(answer: () => Promise<void>): void {
     this.#client.queueLong(answer);
   }
@@ -116,7 +116,7 @@ export class Call implements StreamUser {
     this.#isBlocked = this.waitingBytes > 0;
   }
 
-  /** Only this many of the received bytes are still needed. */
+  /** Releases the received bytes of this call, except for this many. */
   keep(bytes: number): void {
     this.#client.release(this, this.held - bytes);
   }
@@ -127,7 +127,7 @@ export class Call implements StreamUser {
     this.#stream.trailers(trailers);
   }
 
-  /** The same as `end`, without trailers. */
+  /** Ends the call with these bytes, and without trailers. */
   endWith(bytes: Buffer): void {
     this.#finish();
     this.#stream.data(bytes, true);
@@ -248,7 +248,7 @@ export class ClientCalls {
     this.#client.load[call.isComplete ? 'complete' : 'incomplete'] -= bytes;
   }
 
-  /** The request is complete: it is answered now, or when there is room for its response. */
+  /** Answers a complete request now, or postpones it until there is room for its response. */
   requestComplete(call: Call): void {
     call.isComplete = true;
     const { load } = this.#client;
@@ -302,7 +302,7 @@ export class ClientCalls {
     this.#resumeReceiving();
   }
 
-  /** No request waits any more. */
+  /** Reads from the connection again once no request waits, unless the client's load is still too high. */
   #resumeReceiving(): void {
     clearTimeout(this.#progressTimer);
     this.#progressTimer = undefined;
@@ -322,10 +322,7 @@ export class ClientCalls {
     return setTimeout(contain('http2_connection', this, look), limits.maxStalledMs).unref();
   }
 
-  /**
-   * The server is answering many requests of this client: it reads nothing from this connection until the load is
-   * lower.
-   */
+  /** Stops reading from this connection until the server has answered enough requests of its client. */
   #pauseForLoad(): void {
     this.#connection.pauseReceiving(true);
     this.#loadTimer ??= setTimeout(() => {

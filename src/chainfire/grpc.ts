@@ -105,7 +105,7 @@ function decoded<T>(type: Message<T>, bytes: Buffer): T {
 
 type Made<Answer> = Draft<Answer> | LongAnswer<Answer>;
 
-/** One request, one response. `bytes` is the length of the request. */
+/** Returns a gRPC method with one request and one response. `run` gets the length of the request as `bytes`. */
 export function unary<Request, Answer>(
   request: Message<Request>,
   answer: Message<Answer>,
@@ -216,7 +216,10 @@ export class GrpcServer {
     return this.#connections.size;
   }
 
-  /** `certificateNames`: the names in the client's certificate. */
+  /**
+   * Serves gRPC on a new connection, unless its client has too many. `certificateNames` are those in the client's
+   * certificate.
+   */
   take(socket: Socket, certificateNames: readonly string[]): void {
     const connected = this.#clients.connect(socket.remoteAddress ?? '', certificateNames);
     if (!connected) return void socket.destroy();

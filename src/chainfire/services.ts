@@ -22,7 +22,7 @@ export interface ServiceOptions {
   clientUrls: readonly string[];
 }
 
-/** All methods by path. */
+/** Returns the all methods by path. */
 export function createMethods(options: ServiceOptions): Map<string, Method> {
   const { store } = options;
   const services = {
@@ -154,7 +154,7 @@ function kv(store: Store): Record<string, Method> {
   };
 }
 
-/** The operations of both branches, nested ones included. */
+/** Returns the operations of both branches, nested ones included. */
 function opsOf({ success, failure }: wire.TxnRequest): wire.RequestOp[] {
   return [...success, ...failure].flatMap((op) => (op.request_txn ? opsOf(op.request_txn) : [op]));
 }

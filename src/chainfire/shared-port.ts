@@ -25,7 +25,10 @@ export class SharedPort {
     this.#http1 = createServer(containEach('page', answer));
   }
 
-  /** `certificateNames`: the names in the client's certificate. */
+  /**
+   * Hands a new connection to the gRPC or the HTTP/1 server, by its first bytes. `certificateNames` are those in the
+   * client's certificate.
+   */
   take(socket: Socket, certificateNames: readonly string[]): void {
     const owner = { destroy: () => socket.destroy() };
     let seen = Buffer.alloc(0);

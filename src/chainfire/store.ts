@@ -133,7 +133,7 @@ export class Store {
     return this.#isFull || (this.#isTight && this.#isReserveMissing());
   }
 
-  /** Free pages of the file are as useful as free space on the disk. */
+  /** Checks whether the space that is kept for a full disk is too small. Free pages of the file count as such space. */
   #isReserveMissing(): boolean {
     return this.#reserve.bytes + this.fileBytes - this.usedBytes < this.#reserveBytes;
   }
@@ -165,7 +165,7 @@ export class Store {
     this.#isFull = true;
   }
 
-  /** The store accepts writes again if the data is below the quota. */
+  /** Clears the alarm of a full store, which then accepts writes again if the data is below the quota. */
   clearAlarm(): void {
     this.#isFull = false;
     this.#keepReserve();
@@ -181,8 +181,9 @@ export class Store {
   }
 
   /**
-   * Call it within a write transaction, with all puts that the request may run. A node depends only on its own share,
-   * so that no other writer can end its liveness or its reports.
+   * Throws if the quota, the reserve or a node's share has no room for these puts. Call it within a write transaction,
+   * with all puts that the request may run. A node depends only on its own share, so that no other writer can end its
+   * liveness or its reports.
    */
   checkSpace({ isManager }: Actor, puts: readonly PutRequest[]): void {
     if (isManager) return this.#checkQuota();
@@ -209,7 +210,7 @@ export class Store {
     if (this.isFull) throw refused('no_space');
   }
 
-  /** A put that keeps the value writes a copy of it. */
+  /** Returns the size of the value that a put writes. A put that keeps the value writes a copy of it. */
   #valueBytes({ key, value, ignore_value: keepsValue }: PutRequest): number {
     const { history } = this.keyspace;
     const head = keepsValue ? history.head(key) : undefined;
@@ -223,7 +224,7 @@ export class Store {
     return embeddedLimit(part, this.quotaBytes, this.#nodes.count);
   }
 
-  /** The shares that are more than half used, of the nodes whose reports the caller may read. */
+  /** Returns the shares that are more than half used, of the nodes whose reports the caller may read. */
   crowdedShares(caller: Caller): ShareUsage[] {
     if (!this.users.enabled) return [];
     const mayRead = this.#readPermissionOf(caller);
@@ -235,8 +236,8 @@ export class Store {
   }
 
   /**
-   * Call it within a write transaction. The leases of the user end, or they would count for the next user with this
-   * name.
+   * Deletes a user, and expires its leases: they would count for the next user with this name. Call it within a write
+   * transaction.
    */
   deleteUser(name: string): void {
     this.users.deleteUser(name);
@@ -245,7 +246,10 @@ export class Store {
 
   // ---------------------------------------------------------------- leases
 
-  /** Call this and `revokeLease` within a write transaction. */
+  /**
+   * Grants a lease with the requested id, or with a free one for 0. Call this and `revokeLease` within a write
+   * transaction.
+   */
   grantLease({ name, isManager }: Actor, asked: bigint, ttlS: number): { id: bigint; ttlS: number } {
     // Other users have a limited number of leases, and a node needs one however full the store is.
     if (isManager) this.#checkQuota();
@@ -339,7 +343,7 @@ export class Store {
     this.#keepReserve();
   }
 
-  /** A hash of the history up to a revision; 0 means the newest. */
+  /** Returns a hash of the history up to a revision; 0 means the newest. */
   hash(revision: number): Steps<number> {
     if (revision > this.revision) throw refused('future_revision');
     if (revision > 0 && revision < this.keyspace.compacted) throw refused('compacted');
@@ -374,7 +378,10 @@ export class Store {
     return this.#reserve.release() ? undefined : refused('no_space');
   }
 
-  /** The user of a stream while it is open. It is identified once, at the start, because a token lives only minutes. */
+  /**
+   * Returns a function that gives the user of an open stream. It identifies the user only once, because a token lives
+   * only minutes.
+   */
   actorOnStream(caller: Caller): () => Actor {
     let name = '';
     return () => {

@@ -168,7 +168,7 @@ export class WatchHub {
     }
   }
 
-  /** Permissions have changed: cancels the watches that are no longer allowed. */
+  /** Cancels the watches that are no longer allowed after a change of permissions. */
   checkPermissions(): void {
     for (const session of this.#sessions) session.checkPermissions();
   }
@@ -229,7 +229,7 @@ class WatchSession implements Listener<WatchRequest> {
     this.#options.onGone();
   }
 
-  /** An event may be missing: the stream fails, and the client starts its watches again. */
+  /** Fails the stream, as an event may be missing. The client then starts its watches again. */
   fail(thrown: unknown): void {
     this.#options.answers.fail(thrown);
   }
@@ -299,7 +299,7 @@ class WatchSession implements Listener<WatchRequest> {
     this.#send({ watch_id: id, canceled: true, ...reason });
   }
 
-  /** From now on, the watch gets new changes as they are published. */
+  /** Lets a watch that has caught up get new changes as they are published. */
   #join(watch: Watch): void {
     this.#behind.delete(watch);
     if (!watch.range.isSingleKey) return void this.#ofRanges.add(watch);
@@ -325,7 +325,10 @@ class WatchSession implements Listener<WatchRequest> {
 
   // ---------------------------------------------------------------- events
 
-  /** `changes` are all changes after the last published revision up to `revision`. */
+  /**
+   * Sends new changes to the watches of their keys. `changes` are all changes after the last published revision up to
+   * `revision`.
+   */
   publish(changes: readonly Change[], revision: number): void {
     const byWatch = new Map<Watch, Change[]>();
     const want = (watch: Watch, change: Change): void => {
@@ -349,7 +352,7 @@ class WatchSession implements Listener<WatchRequest> {
     if (this.#behind.size > 0) this.#options.onBehind();
   }
 
-  /** There are too many changes up to `revision` to send them at once. */
+  /** Lets all watches read from the history, as there are too many changes up to `revision` to send them at once. */
   fallBehind(revision: number): void {
     for (const watch of this.#watches.values())
       if (!this.#behind.has(watch)) this.#readFromHistory(watch, this.#publishedRevision + 1);
@@ -357,7 +360,7 @@ class WatchSession implements Listener<WatchRequest> {
     if (this.#behind.size > 0) this.#options.onBehind();
   }
 
-  /** The watch reads from the history, starting at a revision. */
+  /** Lets a watch read from the history, starting at a revision. */
   #readFromHistory(watch: Watch, revision: number): void {
     watch.next = { revision, sub: 0 };
     this.#leave(watch);
@@ -385,7 +388,10 @@ class WatchSession implements Listener<WatchRequest> {
     return this.#options.answers.waitingBytes > slowBytes;
   }
 
-  /** A watch that starts at a future revision is behind too, and waits. */
+  /**
+   * Checks whether the history has events for a watch that is behind. A watch that starts at a future revision has none
+   * yet.
+   */
   #hasPendingEvents(): boolean {
     for (const { next } of this.#behind) if (next.revision <= this.#publishedRevision) return true;
     return false;
@@ -422,7 +428,7 @@ class WatchSession implements Listener<WatchRequest> {
     }
   }
 
-  /** All events of a revision are collected. */
+  /** Sends the collected events of a revision, in fragments if there are many. */
   #sendGathered(watch: Watch): void {
     const fragments = watch.gathered.splice(0);
     for (const [at, events] of fragments.entries())
@@ -447,7 +453,10 @@ class WatchSession implements Listener<WatchRequest> {
   }
 }
 
-/** All changes of one revision stay together, unless there are very many. */
+/**
+ * Reads the next changes from the history, up to a limit. All changes of one revision stay together, unless there are
+ * very many.
+ */
 function readPiece(
   history: Keyspace['history'],
   { from, upTo, maxChanges }: Pick<Piece, 'from' | 'upTo' | 'maxChanges'>,

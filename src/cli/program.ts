@@ -236,7 +236,7 @@ async function checkDirect(given: unknown[], { env, isDirect }: Host): Promise<v
     await refuseOtherCluster(`${command.parent?.name()} ${command.name()}`, command.optsWithGlobals(), env);
 }
 
-/** Wrappers that open the store for a command, run it and close the store; `ran` gets the exit code. */
+/** Returns wrappers that open the store for a command, run it and close the store; `ran` gets the exit code. */
 function runners(host: Host, open: Open, ran: (code: number) => void): Runners {
   const flagsOf = (given: unknown[]): GlobalFlags => (given.at(-1) as Command).optsWithGlobals();
   const onCluster: Runner<DirectContext> =

@@ -100,7 +100,7 @@ async function callOnce(mesh: URL, name: string, path: string, options: CallOpti
 const idempotent = new Set(['GET', 'HEAD', 'OPTIONS', 'TRACE', 'PUT', 'DELETE']);
 
 /**
- * Whether a call that failed before it reached the mesh agent can be repeated (RFC 9110 §9.2.2). A streamed body
+ * Checks whether a call that failed before it reached the mesh agent can be repeated (RFC 9110 §9.2.2). A streamed body
  * cannot.
  */
 function mayRepeat(thrown: unknown, { method, body }: CallOptions): boolean {

@@ -38,7 +38,7 @@ export const meshFailures = {
 
 export type MeshFailureCode = keyof typeof meshFailures;
 
-/** The entry of a code that arrived over the network. */
+/** Returns the entry of a code that arrived over the network. */
 export function meshFailureOf(code: string): MeshFailure | undefined {
   return Object.hasOwn(meshFailures, code) ? meshFailures[code as MeshFailureCode] : undefined;
 }

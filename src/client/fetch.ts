@@ -8,8 +8,8 @@ import { callService } from './call.ts';
 const bodiless = new Set([101, 204, 205, 304]);
 
 /**
- * fetch for `http://SERVICE/PATH`, through the mesh. Does not follow redirects. Without a response it throws the errors
- * of callService.
+ * Fetches `http://SERVICE/PATH` through the mesh, as `fetch` does. Does not follow redirects. Without a response it
+ * throws the errors of callService.
  */
 export async function meshFetch(input: string | URL | Request, init?: RequestInit): Promise<Response> {
   const request = new Request(input, init);

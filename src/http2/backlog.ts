@@ -45,7 +45,7 @@ export class Backlog {
     return this.#bytes > this.#maxBytes * fullShare;
   }
 
-  /** `bytes` is the change in what the holder keeps; it may be negative. */
+  /** Adds to the bytes that a holder keeps; `bytes` may be negative. Above the limit, it ends the worst holder. */
   change(holder: Holder, bytes: number): void {
     this.#bytes += bytes;
     if (holder.keptBytes === 0) this.#holders.delete(holder);

@@ -205,7 +205,9 @@ export class Connection implements Carrier {
     return this.#held;
   }
 
-  /** Client side only, and only if `room` is above 0. */
+  /**
+   * Opens a stream, and sends the head of a request. Call it only on the client side, and only if `room` is above 0.
+   */
   request(fields: readonly Field[], isEnd: boolean, user: StreamUser): Stream {
     const stream = this.#open(this.#nextId);
     this.#nextId += 2;
@@ -246,7 +248,7 @@ export class Connection implements Carrier {
     this.ping(refuse);
   }
 
-  /** The peer broke a rule or a limit of the user: it gets the reason. */
+  /** Ends the connection because the peer broke a rule or a limit, and sends it the reason. */
   refuse(code: number, message: string): void {
     this.#fail(new Http2Error(code, message));
   }
@@ -298,7 +300,10 @@ export class Connection implements Carrier {
     this.#whole(() => this.#sender.trailers(stream, section));
   }
 
-  /** After an exception the peer may lack part of a message or of the header table: only closing is safe. */
+  /**
+   * Runs `send`, and closes the connection if it throws: the peer may then lack part of a message or of the header
+   * table.
+   */
   #whole(send: () => void): void {
     try {
       send();
@@ -315,14 +320,14 @@ export class Connection implements Carrier {
     this.#grantWindow(stream);
   }
 
-  /** `bytes` is the change in what is kept for the request until the stream ends. */
+  /** Adds to the bytes that are kept for a request until its stream ends; `bytes` may be negative. */
   keep(stream: Stream, bytes: number): void {
     if (stream.isOver) return;
     stream.keptBytes += bytes;
     this.#sender.keep(bytes);
   }
 
-  /** While paused, the peer gets no more of the connection's window. */
+  /** Pauses or resumes receiving. While it is paused, the peer gets no more of the connection's window. */
   pauseReceiving(isPaused: boolean): void {
     this.#isPaused = isPaused;
     this.#openWindow();
@@ -378,7 +383,7 @@ export class Connection implements Carrier {
     });
   }
 
-  /** The peer broke a rule of the stream: it gets a reset, the user gets the message. */
+  /** Resets a stream whose rule the peer broke, and gives the message to the stream's user. */
   #refuseStream(stream: Stream, { code, message }: Http2Error): void {
     this.reset(stream, code);
     stream.giveReset({ code, by: 'fault', isUnprocessed: false, message });
@@ -404,7 +409,7 @@ export class Connection implements Carrier {
     if (stream.isSent) this.#over(stream, undefined);
   }
 
-  /** `reset`: what to report to the user. */
+  /** Ends a stream, and frees what it holds. `reset` is what to report to its user. */
   #over(stream: Stream, reset: Reset | undefined): void {
     if (stream.isOver) return;
     stream.isOver = true;
@@ -489,8 +494,8 @@ export class Connection implements Carrier {
   };
 
   /**
-   * Frames without effect cost processor time: their rate is limited. `cost`: how many others the frame costs as much
-   * as.
+   * Counts a frame without effect, and throws if there are too many: they cost processor time. It counts as `cost`
+   * frames.
    */
   #onIdleFrame(cost = 1): void {
     if (this.#idleFrames.spend(cost)) return;
@@ -498,7 +503,7 @@ export class Connection implements Carrier {
     if (!this.#idleFrames.spend(cost)) throw new Http2Error(errors.enhanceYourCalm, 'too many frames without effect');
   }
 
-  /** The stream of a frame, or undefined if it ended before the peer could know. */
+  /** Returns the stream of a frame, or undefined if it ended before the peer could know. */
   #streamOf(id: number): Stream | undefined {
     const begun = this.#isServer ? this.#lastPeerId : this.#nextId - 2;
     if (id % 2 === 0 || id > begun) throw new Http2Error(errors.protocol, `stream ${id} does not exist`);
@@ -531,7 +536,7 @@ export class Connection implements Carrier {
     else this.#grantWindow(stream);
   }
 
-  /** A frame for a stream that had ended in both directions. */
+  /** Answers a frame for a stream that had ended in both directions with a reset. */
   #onLate(id: number): void {
     this.#onIdleFrame();
     this.#sender.send(numberFrame(frameTypes.reset, id, errors.streamClosed));
@@ -628,7 +633,7 @@ export class Connection implements Carrier {
     });
   }
 
-  /** Cancelled requests cost as much as others: their rate is limited. */
+  /** Counts a cancelled request, and throws if there are too many: they cost as much as others. */
   #onGivenUp(): void {
     if (!this.#resets.spend()) throw new Http2Error(errors.enhanceYourCalm, 'too many cancelled requests');
   }
@@ -733,7 +738,7 @@ export class Connection implements Carrier {
     this.#refuseStream(stream, wrong);
   }
 
-  /** Priorities have no effect (RFC 9113 §5.3.2). */
+  /** Checks the form of a PRIORITY frame, which has no effect (RFC 9113 §5.3.2). */
   #onPriority(id: number, payload: Buffer): void {
     if (id === 0) throw new Http2Error(errors.protocol, 'PRIORITY must name a stream');
     if (payload.length === 5) return;

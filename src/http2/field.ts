@@ -46,7 +46,7 @@ function faultOf(spelled: string, value: string): string | undefined {
   return undefined;
 }
 
-/** Total size of the fields, as limits count it. */
+/** Returns the total size of the fields, as limits count it. */
 export const sizeOf = (fields: readonly Field[]): number => fields.reduce((sum, { size }) => sum + size, 0);
 
 /** The first value of a field, by its lower-case name. */

@@ -31,7 +31,7 @@ const errorNames =
   `NO_ERROR PROTOCOL_ERROR INTERNAL_ERROR FLOW_CONTROL_ERROR SETTINGS_TIMEOUT STREAM_CLOSED FRAME_SIZE_ERROR REFUSED_STREAM CANCEL
   COMPRESSION_ERROR CONNECT_ERROR ENHANCE_YOUR_CALM INADEQUATE_SECURITY HTTP_1_1_REQUIRED`.split(/\s+/);
 
-/** The name in RFC 9113 §7. */
+/** Returns the name of an error code in RFC 9113 §7. */
 export const errorName = (code: number): string => errorNames[code] ?? `error ${code}`;
 
 /** The peer broke a rule. If thrown, it closes the connection with this code. */
@@ -51,12 +51,12 @@ export const maxFrame = 16_384;
 export const defaultWindow = 65_535;
 export const maxWindowBytes = 2 ** 31 - 1;
 
-/** A frame with its head written; the caller fills the payload. */
+/** Returns a frame with its head written; the caller fills the payload. */
 export function frame(type: number, flags: number, stream: number, length: number): Buffer {
   return head(Buffer.allocUnsafe(headLength + length), type, flags, stream, length);
 }
 
-/** The head alone; the payload follows as a separate buffer. */
+/** Returns the head alone; the payload follows as a separate buffer. */
 export function frameHead(type: number, flags: number, stream: number, length: number): Buffer {
   return head(Buffer.allocUnsafe(headLength), type, flags, stream, length);
 }
@@ -71,7 +71,7 @@ function head(bytes: Buffer, type: number, flags: number, stream: number, length
   return bytes;
 }
 
-/** A frame whose payload is one number: RST_STREAM, WINDOW_UPDATE. */
+/** Returns a frame whose payload is one number: RST_STREAM, WINDOW_UPDATE. */
 export function numberFrame(type: number, stream: number, value: number): Buffer {
   const bytes = frame(type, 0, stream, 4);
   bytes.writeUInt32BE(value, headLength);
@@ -102,7 +102,7 @@ export function pingFrame(payload: Buffer, isAck: boolean): Buffer {
   return bytes;
 }
 
-/** Whether the bytes begin as an HTTP/2 server does: with a SETTINGS frame. */
+/** Checks whether the bytes begin as an HTTP/2 server does: with a SETTINGS frame. */
 export function beginsWithSettings(bytes: Buffer): boolean {
   return (
     bytes.length >= headLength &&
@@ -112,7 +112,7 @@ export function beginsWithSettings(bytes: Buffer): boolean {
   );
 }
 
-/** The payload without its padding. Throws Http2Error. */
+/** Returns the payload without its padding. Throws Http2Error. */
 export function withoutPadding(flagged: number, payload: Buffer): Buffer {
   if ((flagged & flags.padded) === 0) return payload;
   const padding = payload[0] ?? maxFrame;
@@ -127,7 +127,10 @@ export class FrameReader {
   /** Bytes that must arrive before the next frame can be read. */
   #needed: number = headLength;
 
-  /** If `take` throws, the rest of the chunk is lost. Throws Http2Error if a frame is too large. */
+  /**
+   * Calls `take` for each frame that these bytes complete. If `take` throws, the rest of the chunk is lost. Throws
+   * Http2Error if a frame is too large.
+   */
   read(bytes: Buffer, take: (type: number, flagged: number, stream: number, payload: Buffer) => void): void {
     this.#parts.push(bytes);
     this.#length += bytes.length;

@@ -5,7 +5,9 @@ import { Field } from './field.ts';
 import { errors, Http2Error } from './frames.ts';
 import { huffmanDecoded } from './huffman.ts';
 
-/** After an invalid block the table is unknown: the connection cannot be read further. */
+/**
+ * Returns the error for an invalid block. After that the table is unknown, so the connection cannot be read further.
+ */
 const broken = (message: string): Http2Error => new Http2Error(errors.compression, message);
 
 const fixed: readonly Field[] = [
@@ -290,7 +292,7 @@ export class HeaderWriter {
   }
 }
 
-/** A block that neither changes nor needs the peer's table, so it is valid on any connection. */
+/** Returns a block that neither changes nor needs the peer's table, so it is valid on any connection. */
 export function headerBlock(fields: Record<string, string>): Buffer {
   const lines = Object.entries(fields).map(([name, value]) => new Field(name, value));
   return Buffer.from(new HeaderWriter().write(lines));

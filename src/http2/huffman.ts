@@ -14,8 +14,8 @@ const lengths =
 const endOfString = 256;
 
 /**
- * The nodes of the code's tree, two places each, for bit 0 and bit 1. A positive number is another node, a negative one
- * `~symbol`.
+ * Returns the nodes of the code's tree, two places each, for bit 0 and bit 1. A positive number is another node, a
+ * negative one `~symbol`.
  */
 function grow(): number[] {
   const tree = [0, 0];
@@ -63,7 +63,7 @@ for (let node = 0, ones = 1; ones < 8; ones++) ends.add((node = tree[node + 1] ?
 
 let decoded = Buffer.alloc(1024);
 
-/** The text as latin1, or undefined if a code or the padding is invalid. */
+/** Decodes a Huffman-coded text as latin1. Returns undefined if a code or the padding is invalid. */
 export function huffmanDecoded(bytes: Buffer): string | undefined {
   // The shortest code has five bits.
   if (decoded.length < bytes.length * 2) decoded = Buffer.alloc(bytes.length * 2);

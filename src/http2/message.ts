@@ -45,7 +45,7 @@ export function checkAnswer(fields: readonly Field[]): Head {
   return { fault: fault ?? (isValid ? undefined : 'a response needs a valid :status'), length, status: Number(status) };
 }
 
-/** Why a trailer section is malformed. */
+/** Returns why a trailer section is malformed, or undefined. */
 export const checkTrailers = (fields: readonly Field[]): string | undefined => read(fields, []).fault;
 
 interface Reading {

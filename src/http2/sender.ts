@@ -172,14 +172,17 @@ export class Sender {
     this.keep(bytes);
   }
 
-  /** Credit for DATA frames sent since the last call, except those cut short by a tiny window. */
+  /**
+   * Returns and resets the credit for the DATA frames sent since the last call, except those cut short by a tiny
+   * window.
+   */
   takeUseful(): number {
     const useful = this.#useful;
     this.#useful = 0;
     return useful;
   }
 
-  /** The bytes that the peer accepts on a stream. May be negative (RFC 9113 §6.9.2). */
+  /** Returns the bytes that the peer accepts on a stream. May be negative (RFC 9113 §6.9.2). */
   windowOf(stream: Stream): number {
     return this.#initialWindow + stream.sendCredit;
   }
@@ -223,7 +226,7 @@ export class Sender {
     stream.waiting.length = 0;
   }
 
-  /** `bytes` is the change in what is kept for open streams. */
+  /** Adds to the bytes that are kept for open streams; `bytes` may be negative. */
   keep(bytes: number): void {
     this.keptBytes += bytes;
     this.#options.backlog.change(this, bytes);

@@ -111,12 +111,12 @@ export class Stream {
     this.#carrier.consumed(this, bytes);
   }
 
-  /** `bytes` is the change in what the user keeps of the request: it counts towards the limit. */
+  /** Adds to the bytes that the user keeps of the request, which count towards the limit; `bytes` may be negative. */
   keep(bytes: number): void {
     this.#carrier.keep(this, bytes);
   }
 
-  /** Server side: once the response is sent, the client may stop sending its request (RFC 9113 §8.1). */
+  /** Tells the client to stop sending its request, once the response is sent (RFC 9113 §8.1). For the server side. */
   stopAfterEnd(code: number = errors.none): void {
     this.stopCode = code;
     if (this.isSent) this.reset(code);

@@ -87,12 +87,12 @@ export class Executor<A extends Action> {
     return started;
   }
 
-  /** Keys whose actions run or are queued. */
+  /** Returns the keys whose actions run or are queued. */
   busy(): ReadonlySet<string> {
     return this.#busy;
   }
 
-  /** By wait name: see `waitName`. */
+  /** Returns the backoff of each failed action by its `waitName`, and forgets old failures. */
   backoffs(): ReadonlyMap<string, KeyBackoff> {
     const now = this.#options.clock.monotonic();
     const result = new Map<string, KeyBackoff>();
@@ -110,7 +110,7 @@ export class Executor<A extends Action> {
     for (const [name, failure] of this.#failures) if (failure.key === key) this.#failures.delete(name);
   }
 
-  /** Milliseconds until the first backoff ends, or undefined. */
+  /** Returns the milliseconds until the first backoff ends, or undefined. */
   nextRetryInMs(): number | undefined {
     const waits = [...this.backoffs().values()]
       .map((backoff) => backoff.remainingMs)

@@ -105,8 +105,8 @@ export class PlanGuard {
   }
 
   /**
-   * The first timeout suspects the new inputs, and the second one all. After that, the cluster is just large. If the
-   * longest time is too short as well, the search begins again.
+   * Reacts to a plan that took too long. The first timeout suspects the new inputs, and the second one all. After that,
+   * the cluster is just large. If the longest time is too short as well, the search begins again.
    */
   #noteTimeout(step: Step): void {
     this.#beWary();

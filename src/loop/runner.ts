@@ -66,7 +66,7 @@ export class Runner {
     return new Promise((resolve) => this.#waiters.push(resolve));
   }
 
-  /** Monotonic ms of the end of the last successful pass; undefined before the first. */
+  /** Returns the monotonic ms of the end of the last successful pass; undefined before the first. */
   lastPassAt(): number | undefined {
     return this.#lastPassAt;
   }

@@ -38,7 +38,7 @@ const completionFiles: Readonly<Record<string, readonly string[]>> = {
   fish: ['fish/vendor_completions.d/photoncloud-ctl.fish', `fish/vendor_completions.d/${shortName}.fish`],
 };
 
-/** `programDir`: as `buildPrograms` has written it. `dir` must not exist. */
+/** Builds a release in `dir`, which must not exist, from what `buildPrograms` has written to `programDir`. */
 export async function buildRelease(programDir: string, dir: string, info: Omit<ReleaseInfo, 'id'>): Promise<Release> {
   const digest = createHash('sha256').update(process.version);
   const write = async (name: string, content: string | Buffer, mode = 0o644): Promise<void> => {
@@ -87,7 +87,7 @@ export async function buildRelease(programDir: string, dir: string, info: Omit<R
   return { ...release, dir };
 }
 
-/** Each unit with a user of its own gets the lines of hardening.conf. */
+/** Returns the name and the text of each systemd unit. One with a user of its own gets the lines of hardening.conf. */
 async function units(): Promise<[name: string, text: string][]> {
   const read = (name: string): Promise<string> => readFile(join(import.meta.dirname, 'units', name), 'utf8');
   const names = (await readdir(join(import.meta.dirname, 'units'))).filter((name) => name !== 'hardening.conf').sort();
@@ -105,7 +105,7 @@ async function versionIn(packageDir: string): Promise<string> {
 }
 
 /**
- * The directory of a package: the installed one, or else a download. npm installs only those of this machine's
+ * Returns the directory of a package: the installed one, or else a download. npm installs only those of this machine's
  * architecture.
  */
 async function npmPackage(name: string, version: string): Promise<string> {

@@ -23,14 +23,14 @@ const label = /^[a-z0-9](?:[a-z0-9-]*[a-z0-9])?$/;
 const dottedLabels = /^[a-z0-9](?:[a-z0-9-]*[a-z0-9])?(?:\.[a-z0-9](?:[a-z0-9-]*[a-z0-9])?)*$/;
 const maxName = 63;
 
-/** The identity of a certificate on a node: a service's, or the node's own if no service is given. */
+/** Returns the identity of a certificate on a node: a service's, or the node's own if no service is given. */
 export function identityOn(clusterId: string, nodeId: string, service: string | undefined): SpiffeIdentity {
   return service === undefined
     ? { clusterId, kind: 'node', name: nodeId }
     : { clusterId, kind: 'service', name: service };
 }
 
-/** The SPIFFE id of an identity. Throws `invalid_argument` if a part is not allowed. */
+/** Returns the SPIFFE id of an identity. Throws `invalid_argument` if a part is not allowed. */
 export function spiffeId(identity: SpiffeIdentity): string {
   const problem = problemOf(identity);
   if (problem !== undefined) throw new PhotonError('invalid_argument', `invalid identity: ${problem}`);

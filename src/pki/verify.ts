@@ -60,13 +60,13 @@ export interface TlsFacts {
 
 const maxChain = 6;
 
-/** The roots of a PEM bundle. Throws `certificate_invalid`. */
+/** Returns the roots of a PEM bundle. Throws `certificate_invalid`. */
 export function trustAnchors(bundlePem: string): X509Certificate[] {
   return readCertificates(bundlePem).map((bytes) => new X509Certificate(bytes));
 }
 
 /**
- * The peer's certificate and, on a client's socket, its chain: in DER, empty if the peer presented none. For
+ * Returns the peer's certificate and, on a client's socket, its chain: in DER, empty if the peer presented none. For
  * `verifyPeer`.
  */
 export function presentedChain(socket: TLSSocket): Buffer[] {
@@ -77,8 +77,8 @@ export function presentedChain(socket: TLSSocket): Buffer[] {
 }
 
 /**
- * Only the peer's certificate in DER, if it presented one: enough for `verifyPeer` with `tls`. For each connection, as
- * reading the chain leaks five kilobytes of native memory in Node 24.
+ * Returns only the peer's certificate in DER, if it presented one, which is enough for `verifyPeer` with `tls`. Use it
+ * for each connection, as reading the chain leaks five kilobytes of native memory in Node 24.
  */
 export function presentedLeaf(socket: TLSSocket): Buffer[] {
   // Node returns an empty object if there is no certificate.
@@ -162,7 +162,10 @@ export function isIssuedBy(certificate: X509Certificate, issuer: X509Certificate
   return certificate.checkIssued(issuer) && certificate.verify(issuer.publicKey);
 }
 
-/** `below`: how many authorities are between this one and the leaf. */
+/**
+ * Returns why a certificate is unfit as an issuer, or undefined. `below` is the number of authorities between it and
+ * the leaf.
+ */
 function issuerProblem(issuer: X509Certificate, below: number, now: number): string | undefined {
   let facts: CertificateFacts;
   try {
@@ -193,7 +196,7 @@ const tlsReasons: Readonly<Record<string, PeerRefusal>> = {
   CERT_NOT_YET_VALID: 'issuer_invalid',
 };
 
-/** Why TLS does not trust the peer. An unauthorized peer is refused, whatever the reason. */
+/** Returns why TLS does not trust the peer. An unauthorized peer is refused, whatever the reason. */
 function checkTls(tls: TlsFacts, facts: CertificateFacts, now: number): Refused | undefined {
   if (tls.authorized) return undefined;
   const error = tls.error ?? 'no reason given';
@@ -221,7 +224,10 @@ function timeProblem({ notBefore, notAfter }: CertificateFacts, now: number, who
     : undefined;
 }
 
-/** SPIFFE X509-SVID §4: a leaf must not sign certificates. */
+/**
+ * Returns why a certificate is unfit for a peer, or undefined. For example, it must not sign certificates (SPIFFE
+ * X509-SVID §4).
+ */
 function checkLeaf(facts: CertificateFacts): Refused | undefined {
   if (facts.keyAlgorithm !== oids.p256 || facts.signatureAlgorithm !== oids.ecdsaWithSha256)
     return refuse('wrong_algorithm', 'the certificate needs a P-256 key and a signature with ECDSA and SHA-256');

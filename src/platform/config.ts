@@ -117,7 +117,7 @@ export const listenAddress = {
   title: 'HOST:PORT, [IPV6]:PORT or :PORT',
 } as const;
 
-/** `[health]`: the address of /healthz, /readyz and /metrics. */
+/** Returns the schema of `[health]`, with the address of /healthz, /readyz and /metrics. */
 export function healthSection(listen: string) {
   const address = described(
     { ...listenAddress, default: listen },
@@ -189,7 +189,7 @@ export function checkConfig(value: unknown, file: string, validate: ConfigValida
   throw new PhotonError('invalid_config', problems.join('\n  '), { where: file });
 }
 
-/** `/cluster/endpoints/0` becomes `.cluster.endpoints[0]`. */
+/** Converts a JSON pointer to a path: `/cluster/endpoints/0` becomes `.cluster.endpoints[0]`. */
 function pathOf(pointer: string): string {
   const segments = pointer.split('/').slice(1);
   return segments

@@ -31,12 +31,12 @@ const tallies = new Map<string, Tally>();
 const uncaughtAt: number[] = [];
 let servingLog: Log | undefined;
 
-/** From now on the program continues after an exception and logs it to `log`. */
+/** Lets the program continue after each later uncaught exception, and logs it to `log`. */
 export function continueAfterExceptions(log: Log): void {
   servingLog = log;
 }
 
-/** The number of exceptions so far, by `what`. */
+/** Returns the number of exceptions so far, by `what`. */
 export function exceptionCounts(): [what: string, count: number][] {
   return [...tallies].map(([what, { count }]) => [what, count]);
 }
@@ -63,7 +63,7 @@ export function contain<A extends unknown[]>(
   return contained as unknown as (...args: A) => void;
 }
 
-/** The same if the first argument is the owner, as in a server's `connection` event. */
+/** Wraps a callback as `contain` does, if its first argument is the owner, as in a server's `connection` event. */
 export function containEach<O extends { destroy(): unknown }, A extends unknown[]>(
   what: string,
   callback: (owner: O, ...rest: A) => unknown,
@@ -81,7 +81,7 @@ export function retryOnce(what: string, work: () => void): void {
   }
 }
 
-/** The same as `contain`, for an exception that the caller has caught. */
+/** Logs an exception that the caller has caught, and destroys its owner, as `contain` does. */
 export function endOwner(what: string, owner: Owner | undefined, thrown: unknown): void {
   noteException(what, thrown);
   try {
@@ -106,7 +106,9 @@ export function noteException(what: string, thrown: unknown): void {
     servingLog.error({ err: thrown, what, count: tally.count }, 'caught an unexpected exception');
 }
 
-/** Whether the program continues after an uncaught exception. */
+/**
+ * Logs an uncaught exception, and returns whether the program continues. It does not after too many, or without memory.
+ */
 export function continuesAfter(thrown: unknown): boolean {
   if (!servingLog) return false;
   noteException('program', thrown);
@@ -121,7 +123,7 @@ export function continuesAfter(thrown: unknown): boolean {
   return false;
 }
 
-/** Without memory, further work would fail too. */
+/** Checks whether an exception means that no memory is left. */
 function isOutOfMemory(thrown: unknown): boolean {
   if (!(thrown instanceof Error)) return false;
   return (

@@ -62,7 +62,10 @@ export class LogOutput {
     if (lines.length > 0) this.#send(Buffer.from(lines.join('')), lines.length);
   }
 
-  /** One write at a time, so that an output that hangs occupies only one thread of the pool. */
+  /**
+   * Writes these bytes, and then the lines that wait. Only one write runs at a time, so that an output that hangs
+   * occupies only one thread of the pool.
+   */
   #send(bytes: Buffer, lines: number): void {
     write(this.#descriptor, bytes, (error, written) => {
       if (error?.code === 'EAGAIN') return void setTimeout(() => this.#send(bytes, lines), retryMs);

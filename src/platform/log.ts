@@ -57,7 +57,7 @@ function prettified(destination: DestinationStream): DestinationStream {
   return { write: (line) => destination.write(prettify(line)) };
 }
 
-/** The real `Log`. Creates the file `copy` with mode 0600. */
+/** Creates the real `Log`, and the file `copy` with mode 0600. */
 export function createLog(options: LogOptions): Log {
   const outputTo = (descriptor: number, output: string): LogOutput =>
     new LogOutput(descriptor, (lines) =>

@@ -8,7 +8,7 @@ export const systemRandom: Random = {
   hex: (bytes) => randomBytes(bytes).toString('hex'),
 };
 
-/** A value within ± `share` of the middle: `jittered(random, 30_000, 0.1)` is 27 to 33 seconds. */
+/** Returns a value within ± `share` of the middle: `jittered(random, 30_000, 0.1)` is 27 to 33 seconds. */
 export function jittered(random: Random, middle: number, share: number): number {
   return middle * (1 + share * (2 * random.next() - 1));
 }

@@ -106,7 +106,7 @@ export class RegistryClient implements Registries {
     return architecturesIn(next?.kind === 'blobs' ? (await repository.read('GET', `blobs/${next.digest}`)).text : text);
   }
 
-  /** The configuration of an image, as JSON. */
+  /** Returns the configuration of an image, as JSON. */
   async configurationOf(image: string, ofCluster: ClusterLogin = {}): Promise<string> {
     const { digest, tag } = referenceOf(image);
     const repository = await this.#open(image, ofCluster);
@@ -117,7 +117,7 @@ export class RegistryClient implements Registries {
     return text;
   }
 
-  /** The signatures of an image that is named by its digest. Downloads each one when the caller asks for it. */
+  /** Yields the signatures of an image that is named by its digest. Downloads each one when the caller asks for it. */
   async *signaturesOf(image: string, ofCluster: ClusterLogin = {}): AsyncGenerator<ImageSignature> {
     const { digest = '' } = referenceOf(image);
     const repository = await this.#open(image, ofCluster);
@@ -141,8 +141,8 @@ export class RegistryClient implements Registries {
   }
 
   /**
-   * Whether the registry names a token service to which this client would not send the login. Docker would. False if
-   * that is unknown.
+   * Checks whether the registry names a token service to which this client would not send the login. Docker would.
+   * False if that is unknown.
    */
   exposes(host: string, login: RegistryPassword): Promise<boolean> {
     return this.#connect(host, undefined, { login })
@@ -188,7 +188,7 @@ export class RegistryClient implements Registries {
       : repository;
   }
 
-  /** Certificates of the CAs that only this registry uses; empty if there are none. */
+  /** Returns the certificates of the CAs that only this registry uses; empty if there are none. */
   async #ownCas(host: string): Promise<string> {
     const directory = join(this.#certificatesDirectory, host);
     const names = await readdir(directory).catch(() => []);
@@ -204,7 +204,10 @@ export class RegistryClient implements Registries {
   }
 }
 
-/** The digests of manifests that refer to an image: from the referrers API, or else from the tag that replaces it. */
+/**
+ * Returns the digests of manifests that refer to an image: from the referrers API, or else from the tag that replaces
+ * it.
+ */
 async function referrersOf(
   repository: Repository,
   digest: string,
@@ -227,7 +230,7 @@ async function referrersOf(
   return { digests, isComplete: true };
 }
 
-/** Those of Node.js and those of the machine, which Docker trusts. */
+/** Returns the CAs of Node.js and those of the machine, which Docker trusts. */
 function knownCas(): string[] {
   return [...new Set([...getCACertificates('default'), ...getCACertificates('system')])];
 }
@@ -256,7 +259,7 @@ const notTls = /wrong version number|packet length too long/;
 const unknownCa =
   /^(DEPTH_ZERO_SELF_SIGNED_CERT|SELF_SIGNED_CERT_IN_CHAIN|UNABLE_TO_(VERIFY_LEAF_SIGNATURE|GET_ISSUER_CERT(_LOCALLY)?))$/;
 
-/** OpenSSL's own text helps no operator. */
+/** Explains why a connection to a registry has failed, as OpenSSL's own text helps no operator. */
 function connectionProblem({ code = '', message }: NodeJS.ErrnoException, host: string): string {
   if (unknownCa.test(code))
     return `has a certificate of an unknown CA: to trust it, save that of the CA as /etc/docker/certs.d/${host}/ca.crt on the machines of controllers and nodes`;
@@ -269,8 +272,8 @@ function connectionProblem({ code = '', message }: NodeJS.ErrnoException, host: 
 const localAddress = 'it leads to a loopback or link-local address';
 
 /**
- * A lookup for a connection to this URL, which yields only addresses that the registry may lead to. Throws if the URL
- * itself has another.
+ * Returns a lookup for a connection to this URL, which yields only addresses that the registry may lead to. Throws if
+ * the URL itself has another.
  */
 function checkedLookup(registry: string, url: URL): LookupFunction {
   const port = Number(url.port || (url.protocol === 'https:' ? 443 : 80));
@@ -313,7 +316,7 @@ class Repository {
     this.#options = options;
   }
 
-  /** Whether the registry answers TLS with something else, or its port is closed. */
+  /** Checks whether the registry answers TLS with something else, or its port is closed. */
   async lacksTls(): Promise<boolean> {
     try {
       await this.#send(this.#options.address, 'HEAD', {});
@@ -324,7 +327,7 @@ class Repository {
     }
   }
 
-  /** False if the registry does not ask for a login. */
+  /** Logs in to the registry. Returns false if it does not ask for a login. */
   async logIn(): Promise<boolean> {
     await this.read('GET', '');
     return this.#authorization !== undefined;
@@ -343,7 +346,7 @@ class Repository {
     return answer;
   }
 
-  /** Like `read`, but undefined if the status means that it is absent. */
+  /** Reads as `read` does, but returns undefined if the status means that it is absent. */
   async find(what: string, isAbsent = (status: number): boolean => status === 404): Promise<Answer | undefined> {
     const answer = await this.#follow('GET', what);
     if (answer.status === 200) return answer;
@@ -351,7 +354,7 @@ class Repository {
     return undefined;
   }
 
-  /** The answer after redirects and the login, whatever its status. */
+  /** Returns the answer after redirects and the login, whatever its status. */
   async #follow(method: 'GET' | 'HEAD', what: string): Promise<Answer> {
     const { address, path } = this.#options;
     let at = path === undefined ? address : new URL(`${path}/${what}`, address);
@@ -375,7 +378,7 @@ class Repository {
     throw this.problem('redirects too often');
   }
 
-  /** The header that a challenge asks for. The target of a redirect gets no login. */
+  /** Returns the header that a challenge asks for. The target of a redirect gets no login. */
   async #authorize(at: URL, header: string | undefined, isOwn: boolean): Promise<string> {
     const challenge = challengeOf(header);
     const login = isOwn ? this.#options.login : undefined;

@@ -30,17 +30,17 @@ const fieldsOf = (value: unknown): Fields => (typeof value === 'object' && value
 const listOf = (value: unknown): Fields[] => (Array.isArray(value) ? value.map(fieldsOf) : []);
 const isOfSigstore = (type: unknown): boolean => typeof type === 'string' && type.startsWith(bundleFamily);
 
-/** The tag of the manifest that lists the signed payloads of an image. */
+/** Returns the tag of the manifest that lists the signed payloads of an image. */
 export function signatureTagOf(digest: string): string {
   return `${referrersTagOf(digest)}.sig`;
 }
 
-/** The tag that lists what refers to an image, in a registry without the referrers API. */
+/** Returns the tag that lists what refers to an image, in a registry without the referrers API. */
 export function referrersTagOf(digest: string): string {
   return digest.replace(':', '-');
 }
 
-/** The signatures that a manifest lists, each with the digest of its payload. */
+/** Returns the signatures that a manifest lists, each with the digest of its payload. */
 export function listedSignatures(manifest: string): { payloadDigest: string; signature: string }[] {
   const listed = listOf(parsedObject(manifest)?.['layers']).flatMap(({ annotations, digest }) => {
     const signature = fieldsOf(annotations)['dev.cosignproject.cosign/signature'];
@@ -54,8 +54,8 @@ function isAttestation({ annotations }: Fields): boolean {
 }
 
 /**
- * The digests of the manifests in a list of referrers, the likely signatures first. Under the tag, cosign lists no true
- * type.
+ * Returns the digests of the manifests in a list of referrers, the likely signatures first. Under the tag, cosign lists
+ * no true type.
  */
 export function listedReferrers(index: string): string[] {
   const listed = listOf(parsedObject(index)?.['manifests']);
@@ -64,8 +64,8 @@ export function listedReferrers(index: string): string[] {
 }
 
 /**
- * The digest of the bundle in the manifest of a referrer, or why it is skipped. Undefined if it is nothing like a
- * signature.
+ * Returns the digest of the bundle in the manifest of a referrer, or why it is skipped. Undefined if it is nothing like
+ * a signature.
  */
 export function bundleIn(manifest: string): string | ImageSignature | undefined {
   const fields = parsedObject(manifest) ?? {};
@@ -86,8 +86,8 @@ type Finding = 'signed' | MissingSignature;
 const ranking: readonly MissingSignature[] = ['too_many', 'other_key', 'other_image', 'unsupported', 'attestation'];
 
 /**
- * Whether one of the keys signed the image with this digest, or else what was found. Reads no further than to the first
- * good signature.
+ * Returns `signed` if one of the keys signed the image with this digest, or else what was found. Reads no further than
+ * to the first good signature.
  */
 export async function checkSignatures(
   keys: readonly KeyObject[],

@@ -16,12 +16,12 @@ export type SavedLogin = { login: RegistryLogin } | { helper: string } | { probl
 
 const hub = 'https://index.docker.io/v1/';
 
-/** A registry, as `docker login` and credential helpers name it. */
+/** Returns the name of a registry as `docker login` and credential helpers use it. */
 export function serverAddressOf(host: string): string {
   return host === hubHost ? hub : host;
 }
 
-/** Old versions of `docker login` saved whole URLs. */
+/** Returns the host of an entry in config.json, where old versions of `docker login` saved whole URLs. */
 function hostOf(registry: string): string {
   return registry.replace(/^https?:\/\//, '').replace(/\/.*/, '');
 }
@@ -33,8 +33,8 @@ function entryOf(entries: unknown, registry: string): unknown {
 }
 
 /**
- * `text`: the content of config.json. Returns a login, the helper to ask, a problem, or undefined if the registry has
- * no entry.
+ * Finds a registry in the text of Docker's config.json. Returns a login, the helper to ask, a problem, or undefined if
+ * it has no entry.
  */
 export function savedLogin(text: string, registry: string): SavedLogin {
   const config = parsedObject(text);
@@ -60,7 +60,7 @@ export function savedLogin(text: string, registry: string): SavedLogin {
   return { login: { serveraddress: registry, username, password } };
 }
 
-/** The login in a credential helper's output; undefined if it has none. */
+/** Returns the login in a credential helper's output; undefined if it has none. */
 export function helperLogin(text: string, registry: string): RegistryLogin | undefined {
   const { Username: username, Secret: secret } = parsedObject(text) ?? {};
   if (typeof username !== 'string' || typeof secret !== 'string' || secret === '') return undefined;
@@ -76,7 +76,10 @@ export interface FoundLogin {
   problem?: string;
 }
 
-/** The next step if a registry requires a login, or another one. `found`: the result of `findLogin` in `directory`. */
+/**
+ * Returns the next step if a registry requires a login, or another one. `found`: the result of `findLogin` in
+ * `directory`.
+ */
 export function loginAdvice(host: string, ofCluster: ClusterLogin, found: FoundLogin, directory: string): string {
   const command = loginCommand(host, ofCluster.stack);
   if (ofCluster.problem !== undefined)
@@ -90,7 +93,7 @@ export function loginAdvice(host: string, ofCluster: ClusterLogin, found: FoundL
 const refusal =
   /unauthori[sz]ed|no basic auth credentials|authentication required|access denied|forbidden|(^|: )denied:/i;
 
-/** Whether a pull failed because the registry requires a login, or a different one. */
+/** Checks whether a pull failed because the registry requires a login, or a different one. */
 export function wantsLogin(words: string): boolean {
   return refusal.test(words);
 }

@@ -16,12 +16,15 @@ const maxAnswerLength = 65_536;
 /** A helper's output if it has no login: the image may be public. */
 const notFound = /credentials not found/i;
 
-/** DOCKER_CONFIG, else ~/.docker. The directory may be missing. */
+/** Returns Docker's directory of settings: DOCKER_CONFIG, or else ~/.docker. It may be missing. */
 export function dockerConfigDirectory(): string {
   return process.env['DOCKER_CONFIG'] || join(homedir(), '.docker');
 }
 
-/** `directory`: the one with config.json. `signal` ends a running credential helper. Never rejects. */
+/**
+ * Finds the login for a registry: the cluster's, or else that of config.json in `directory`. `signal` ends a running
+ * credential helper. Never rejects.
+ */
 export async function findLogin(
   host: string,
   ofCluster: ClusterLogin,
@@ -48,7 +51,7 @@ export async function findLogin(
   return { problem: `docker-credential-${saved.helper}, which ${file} names, ${ended ?? 'returned no valid login'}` };
 }
 
-/** `ended`: why there is no response. */
+/** Runs a credential helper of Docker, and returns its output. `ended` says why there is no response. */
 function askHelper(
   command: string,
   registry: string,

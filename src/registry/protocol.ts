@@ -20,18 +20,21 @@ export function isDigest(text: unknown): text is string {
   return typeof text === 'string' && /^sha256:[0-9a-f]{64}$/.test(text);
 }
 
-/** Whether a reference is safe in a URL. Other names exist in no registry. */
+/** Checks whether a reference is safe in a URL. Other names exist in no registry. */
 export function isValidReference({ digest, path, tag }: ImageReference): boolean {
   if (digest !== undefined && !isDigest(digest)) return false;
   return path.split('/').every((part) => /^[a-z0-9][a-z0-9._-]*$/.test(part)) && /^\w[\w.-]{0,127}$/.test(tag);
 }
 
-/** Docker Hub answers 401 for a name that it does not have, and no official image is private. */
+/**
+ * Checks whether an image may be private. Docker Hub answers 401 for a name that it does not have, and no official
+ * image is private.
+ */
 export function mayBePrivate(host: string, path: string): boolean {
   return host !== hubHost || !path.startsWith('library/');
 }
 
-/** The API of a registry; undefined if the host is invalid. `hasOwnCa`: it uses TLS on loopback too. */
+/** Returns the API of a registry; undefined if the host is invalid. `hasOwnCa`: it uses TLS on loopback too. */
 export function addressOf(host: string, hasOwnCa: boolean): URL | undefined {
   if (!/^[a-zA-Z0-9.:[\]-]+$/.test(host)) return undefined;
   const scheme = isLoopbackRegistry(host) && !hasOwnCa ? 'http' : 'https';
@@ -39,8 +42,8 @@ export function addressOf(host: string, hasOwnCa: boolean): URL | undefined {
 }
 
 /**
- * Whether `insecure-registries` in the text of Docker's daemon.json has the host. A subnet has only IPv4 addresses: DNS
- * must not decide.
+ * Checks whether `insecure-registries` in the text of Docker's daemon.json has the host. A subnet has only IPv4
+ * addresses: DNS must not decide.
  */
 export function isInsecure(host: string, daemonJson: string): boolean {
   const listed: unknown = parsedObject(daemonJson)?.['insecure-registries'];
@@ -52,7 +55,8 @@ export function isInsecure(host: string, daemonJson: string): boolean {
 }
 
 /**
- * Where an answer leads, to a token service or by a redirect; undefined if the address is missing, invalid or unsafe.
+ * Returns where an answer leads, to a token service or by a redirect; undefined if the address is missing, invalid or
+ * unsafe.
  */
 export function nextAddress(from: URL, address: string | undefined): URL | undefined {
   const to = address === undefined ? null : URL.parse(address, from.href);
@@ -63,7 +67,8 @@ export function nextAddress(from: URL, address: string | undefined): URL | undef
 }
 
 /**
- * The query of the next page in a Link header, with its `?`. Host and path are left out: a list never leads elsewhere.
+ * Returns the query of the next page in a Link header, with its `?`. Host and path are left out: a list never leads
+ * elsewhere.
  */
 export function nextPageQuery(link: string | string[] | undefined): string | undefined {
   return /^<[^<>?]*(\?[^<>#\s]*)>\s*;\s*rel="?next\b/.exec(String(link))?.[1];
@@ -80,13 +85,13 @@ export function challengeOf(header: string | undefined): Challenge | undefined {
   return { scheme: 'bearer', realm: field('realm') ?? '', service: field('service') };
 }
 
-/** The token in an answer of a token service; undefined if it has none that fits into a header. */
+/** Returns the token in an answer of a token service; undefined if it has none that fits into a header. */
 export function tokenIn(text: string): string | undefined {
   const { access_token: access, token = access } = parsedObject(text) ?? {};
   return typeof token === 'string' && /^[\x21-\x7e]+$/.test(token) ? token : undefined;
 }
 
-/** Undefined if a text is no JSON object. */
+/** Parses a JSON object. Returns undefined for any other text. */
 export function parsedObject(text: string): Record<string, unknown> | undefined {
   // The error message would quote the text, which may have a login.
   const value = unlessThrown((): unknown => JSON.parse(text));
@@ -94,7 +99,8 @@ export function parsedObject(text: string): Record<string, unknown> | undefined 
 }
 
 /**
- * The digest of the manifest for Linux in a list for several platforms, or of the configuration in the manifest of one.
+ * Returns the digest of the manifest for Linux in a list for several platforms, or of the configuration in the manifest
+ * of one.
  */
 export function nextDigest(manifest: string): { kind: 'manifests' | 'blobs'; digest: string } | undefined {
   const { config, manifests } = parsedObject(manifest) ?? {};
@@ -109,8 +115,8 @@ export function nextDigest(manifest: string): { kind: 'manifests' | 'blobs'; dig
 }
 
 /**
- * The architectures for Linux in a list for several platforms, or in the configuration of one image; undefined if one
- * is unknown.
+ * Returns the architectures for Linux in a list for several platforms, or in the configuration of one image; undefined
+ * if one is unknown.
  */
 export function architecturesIn(text: string): string[] | undefined {
   const { manifests, ...own } = parsedObject(text) ?? {};
@@ -133,7 +139,7 @@ const architectureAliases = new Map<unknown, string>(
   Object.entries({ ...architectures, i386: '386', armhf: 'arm', armel: 'arm' }),
 );
 
-/** The paths that an image declares with VOLUME, in its configuration or in Docker's description of it. */
+/** Returns the paths that an image declares with VOLUME, in its configuration or in Docker's description of it. */
 export function volumesIn(configuration: string): string[] {
   const { Config, config = Config } = parsedObject(configuration) ?? {};
   return Object.keys((config as { Volumes?: object | null } | null | undefined)?.Volumes ?? {}).sort();

@@ -66,7 +66,7 @@ export class Election {
     return this.#isLeaseValid() ? this.#leadership : undefined;
   }
 
-  /** Last known value of the leader key. */
+  /** Returns the last known value of the leader key. */
   leader(): string | undefined {
     return this.#leader;
   }

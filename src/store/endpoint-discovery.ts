@@ -47,7 +47,7 @@ export class EndpointDiscovery {
     return this.#options.tls.secured(this.#endpoints);
   }
 
-  /** Options to open a connection with. */
+  /** Returns the options to open a connection with. */
   connection(): Pick<StoreOptions, 'endpoints' | 'currentEndpoints' | 'contact'> {
     const currentEndpoints = (): readonly string[] => this.endpoints;
     const { contact } = logContact(this.#options.log, currentEndpoints);

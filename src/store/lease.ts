@@ -50,7 +50,7 @@ export class LeaseHolder {
     keepRunning(options.clock, this.#closed.signal, 'lease', () => this.#run());
   }
 
-  /** The lease, or undefined while there is none. */
+  /** Returns the lease, or undefined while there is none. */
   current(): string | undefined {
     return this.#current;
   }

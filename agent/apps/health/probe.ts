@@ -76,7 +76,7 @@ function misplacedApp(target: ProbeTarget): string | undefined {
 }
 
 const what = 'probe';
-/** An exception fails the probe. */
+/** Returns an owner that turns an exception into a failed probe. */
 const failing = (done: (answer: Failure) => void): Owner => ({ destroy: (error) => done(fail(error.message)) });
 
 /** Returns the first answer, or a failure after the timeout. `begin` returns a function that closes its connection. */

@@ -37,7 +37,8 @@ export class ConfigFiles {
   }
 
   /**
-   * Subdirectories whose containers exist, or are gone; none if the disk fails. Call it before you list the containers.
+   * Lists the subdirectories whose containers exist or existed; none if the disk fails. Call it before you list the
+   * containers.
    */
   async written(): Promise<string[]> {
     const names = await diskFiles.list(this.#directory).catch(() => []);

@@ -274,7 +274,10 @@ function envOf(
   ];
 }
 
-/** Directories in memory. A read-only container gets a writable /tmp, unless it mounts its own. */
+/**
+ * Returns the tmpfs mounts of a container, with their options. A read-only container gets a writable /tmp, unless it
+ * mounts its own.
+ */
 function tmpfsOf({ container = {}, sandbox, volumes }: UnitSpec): Record<string, string> {
   const own = (container.tmpfs ?? []).map(({ options = [], path, size_bytes: size }) => [
     path,

@@ -594,7 +594,10 @@ export class DockerEngine implements ContainerEngine {
     await (isAttached(found) ? this.held.hold(id, start) : start());
   }
 
-  /** `prepare` runs once all mounted directories exist. */
+  /**
+   * Starts a container through the queue of starts, with its mounts checked. `prepare` runs once all mounted
+   * directories exist.
+   */
   async #startInTurn(
     id: string,
     found: Docker.ContainerInspectInfo,
@@ -749,7 +752,10 @@ export class DockerEngine implements ContainerEngine {
     await this.#removeEtcCopies();
   }
 
-  /** Never rejects: the next removal of a container repeats it. */
+  /**
+   * Deletes the copies of /etc that no container uses. A failure is only logged: the next removal of a container tries
+   * again.
+   */
   async #removeEtcCopies(): Promise<void> {
     const { clusterId: cluster, isPodman, nodeId: node } = this.#options;
     if (isPodman) return;

@@ -133,8 +133,8 @@ export class DockerLogs {
   }
 
   /**
-   * Whether the engine gets from the start of the last `tail` lines to the line at `last`. It skips earlier lines
-   * without reading them.
+   * Checks whether the engine gets from the start of the last `tail` lines to the line at `last`. It skips earlier
+   * lines without reading them.
    */
   async #reaches(
     container: Docker.Container,

@@ -147,7 +147,10 @@ export class MountTargets {
     return isRuncFixed(version) ? undefined : version;
   }
 
-  /** `hasTargets`: the app can influence where a mount ends up. */
+  /**
+   * Throws if the mounts or the image of a container make its start unsafe. `hasTargets` says that the app can
+   * influence where a mount ends up.
+   */
   async #check(found: Docker.ContainerInspectInfo, mounts: Mount[], hasTargets: boolean): Promise<void> {
     const oldRunc = hasTargets || found.Config.WorkingDir ? await this.#oldRunc() : undefined;
     const layers = await this.#options.storage.layersOf(found);

@@ -139,7 +139,7 @@ export class DockerOneShots implements OneShots {
     }
   }
 
-  /** As `run`, for a container of the agent's own programs, which passes no check of an app. */
+  /** Runs a container of the agent's own programs, as `run` does, but without the checks for an app. */
   async runAs(
     spec: UnitSpec,
     body: Docker.ContainerCreateOptions,
@@ -159,7 +159,10 @@ export class DockerOneShots implements OneShots {
     }
   }
 
-  /** `onSuccess`: called before the removal, if the exit code is 0. */
+  /**
+   * Runs a container to its end with these streams, and removes it. If its exit code is 0, calls `onSuccess` before the
+   * removal.
+   */
   async run(
     spec: UnitSpec,
     { input, output }: OneShotStreams,

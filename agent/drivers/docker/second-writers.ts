@@ -110,7 +110,10 @@ export class SecondWriters {
     return Promise.all(writers.map((writer) => this.#kill(writer, service)));
   }
 
-  /** An orderly stop would write more. */
+  /**
+   * Kills a container of Docker Compose that runs on the data of a service, and records that. It gets no orderly stop,
+   * which would write more.
+   */
   async #kill(listed: Docker.ContainerInfo, service: string): Promise<SecondWriter> {
     const { clock, docker, log } = this.#options;
     const writer: SecondWriter = {
@@ -156,7 +159,7 @@ export class SecondWriters {
     ));
   }
 
-  /** Never rejects. */
+  /** Saves the containers that were taken over and the second writers, after any earlier save. Never rejects. */
   #save(): Promise<unknown> {
     const { saved } = this.#options;
     return (this.#saving = this.#saving.then(() =>

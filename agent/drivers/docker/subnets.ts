@@ -30,8 +30,8 @@ export function parsePool(pool: string, prefix: number): Subnet {
 }
 
 /**
- * Subnets of the pool that overlap nothing in use. The first one depends on `seed`, so that several agents on one
- * machine rarely try the same one.
+ * Returns the subnets of the pool that overlap nothing in use. The first one depends on `seed`, so that several agents
+ * on one machine rarely try the same one.
  */
 export function* freeSubnets(pool: Subnet, prefix: number, used: readonly Subnet[], seed: string): Generator<Subnet> {
   const count = 2 ** (prefix - pool.prefix);

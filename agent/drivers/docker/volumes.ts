@@ -254,8 +254,8 @@ function unwrittenMark(path: string): string {
 }
 
 /**
- * Differs after any change of an entry, whatever the clock does; undefined if it can't be read. The directory itself
- * does not count: many entrypoints change its owner.
+ * Returns a hash of a directory that differs after any change of an entry, whatever the clock does; undefined if it
+ * can't be read. The directory itself does not count: many entrypoints change its owner.
  */
 async function fingerprintOf(path: string): Promise<string | undefined> {
   const found = await runTool('find', [path, '-xdev', '-mindepth', '1', '-printf', '%i %C@ %s %P\\0']).catch(

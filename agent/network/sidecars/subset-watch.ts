@@ -5,7 +5,10 @@ import type { Part, PassResult } from '#agent/core/part.ts';
 
 const everyMs = 1000;
 
-/** `ask` must start a pass if the response for these services has changed. */
+/**
+ * Returns a part that calls `ask` regularly while this node runs services with subsets. `ask` must start a pass if
+ * their response has changed.
+ */
 export function watchSubsets(clock: Clock, ask: (services: readonly string[]) => Promise<unknown>): Part {
   let timer: Timer | undefined;
   let services: string[] = [];

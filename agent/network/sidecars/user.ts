@@ -100,7 +100,7 @@ async function shareAll(directory: string, gid: number): Promise<void> {
     await share(join(entry.parentPath, entry.name), gid, entry.isDirectory() ? modes.directory : modes.file);
 }
 
-/** Files may disappear meanwhile. */
+/** Gives a file to a group, and adds these permissions. Ignores a symlink, and a file that has disappeared. */
 async function share(path: string, gid: number, mode: number): Promise<void> {
   try {
     const found = await lstat(path);

@@ -70,7 +70,10 @@ export async function addToAccount(
     : reply.code(204).send());
 }
 
-/** Also true for a link that was cut short, so that its error speaks of an invitation. */
+/**
+ * Checks whether a secret is an invitation. That holds even for a truncated one, so that its error speaks of an
+ * invitation.
+ */
 function isInvited(secret: string | undefined): secret is string {
   return secret?.startsWith('photoncloud_invitation_') === true;
 }

@@ -80,7 +80,10 @@ export class Callers {
     this.#checks = repeat(options.clock, checkEveryMs, 'api_people', () => this.#check());
   }
 
-  /** A hook for `onRequest`, so that the body of a stranger is never parsed. Throws `api_denied`. */
+  /**
+   * Authenticates a request, and counts it among the open ones of its user. It runs as `onRequest`, so that the body of
+   * a stranger is never parsed. Throws `api_denied`.
+   */
   readonly admit = async (request: FastifyRequest, { raw: response }: FastifyReply): Promise<void> => {
     const ended = new AbortController();
     response.once('close', () => ended.abort());
@@ -110,13 +113,16 @@ export class Callers {
   };
 
   /**
-   * A hook for `preHandler`: a caller can hold back the end of its body until it has lost a role. Throws `api_denied`.
+   * Throws `api_denied` if the caller's login has changed since `admit`. It runs as `preHandler`, as a caller can hold
+   * back the end of its body until it has lost a role.
    */
   readonly confirm = async (request: FastifyRequest): Promise<void> => {
     if (!sameJson(await this.#credentialOf(request)?.holder(), this.of(request).holder)) throw changedLogin();
   };
 
-  /** As `admit`, for the routes that need no login. A foreign page could log a browser in as another user. */
+  /**
+   * Refuses a cross-site request to a route that needs no login: a foreign page could log a browser in as another user.
+   */
   readonly admitStranger = async (request: FastifyRequest): Promise<void> => refuseCrossSite(request);
 
   /**

@@ -32,9 +32,10 @@ export function permitDelete(
 }
 
 /**
- * Revoking a lease deletes its keys, and attaching a key or keeping the lease alive decides when they are deleted: all
- * need the right to write them. Listing the keys needs the right to read them. Reads one key for each range with this
- * right: a lease can have any number.
+ * Throws `permission_denied` unless the actor has this access to all keys of a lease. Revoking a lease deletes its
+ * keys, and attaching a key or keeping the lease alive decides when they are deleted: all need the right to write them.
+ * Listing the keys needs the right to read them. Reads one key for each range with this right: a lease can have any
+ * number.
  */
 export function permitLease(
   actor: Actor,

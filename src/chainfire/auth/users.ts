@@ -67,7 +67,7 @@ export class Users {
     this.#now = now;
   }
 
-  /** Call it after a write was rolled back. */
+  /** Forgets the cached permissions. Call it after a write was rolled back. */
   reload(): void {
     this.#actors.clear();
   }
@@ -83,7 +83,10 @@ export class Users {
 
   // ---------------------------------------------------------------- the sender's permissions
 
-  /** `names` are the names in the client's certificate. Throws if neither the token nor a name identifies a user. */
+  /**
+   * Returns the caller's user, with its permissions. `names` are the names in the client's certificate. Throws if
+   * neither the token nor a name identifies a user.
+   */
   actor(token: string | undefined, names: readonly string[]): Actor {
     if (!this.enabled) return unrestricted;
     const name = token === undefined ? names.find((name) => this.#data.auth.get(userKey(name))) : this.#userOf(token);
@@ -304,7 +307,8 @@ export class Users {
 const unrestricted: Actor = { name: '', isRoot: true, isManager: true, may: () => true, rangeAround: () => everything };
 
 /**
- * Whether the range contains all keys of a cluster. If it begins before all clusters, it contains all of them or none.
+ * Checks whether the range contains all keys of a cluster. If it begins before all clusters, it contains all of them or
+ * none.
  */
 const hasCluster = (range: KeyRange): boolean =>
   covers(range, below(clusterPrefix(clusterIn(range.from.toString()) ?? 'any')));

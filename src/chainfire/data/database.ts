@@ -154,7 +154,10 @@ const directoryInUse = (dir: string): PhotonError =>
 const formatKey = Buffer.from('format');
 const metaEnd = Buffer.from('/meta');
 
-/** Call it within the transaction of each put. The file gets this program's format when a cluster in it does. */
+/**
+ * Upgrades the format of the file when a put gives a cluster in it this program's format. Call it within the
+ * transaction of each put.
+ */
 export function followFormat({ meta }: Pick<Data, 'meta'>, key: Buffer, value: Buffer): void {
   if (key.length < metaEnd.length || metaEnd.compare(key, key.length - metaEnd.length) !== 0) return;
   if (kindOfKey(key.toString()) === 'cluster' && formatIn(value.toString()) === formatVersion)
@@ -162,8 +165,9 @@ export function followFormat({ meta }: Pick<Data, 'meta'>, key: Buffer, value: B
 }
 
 /**
- * Call it within a write transaction. A file of the previous format keeps it, so that the previous release can open it
- * again.
+ * Throws `invalid_config` if this program does not support the format of the file, and gives a new file the current
+ * one. Call it within a write transaction. A file of the previous format keeps it, so that the previous release can
+ * open it again.
  */
 function checkFormat(meta: Tree, file: string): void {
   const format = meta.get(formatKey)?.[0];

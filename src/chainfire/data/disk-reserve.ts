@@ -10,7 +10,7 @@ const pieceBytes = 33_554_432;
 const spareBytes = 4_194_304;
 const triedBytes = 1_048_576;
 
-/** Whether the disk, or this user's quota on it, is full. LMDB passes on the system's error text. */
+/** Checks whether the disk, or this user's quota on it, is full. LMDB passes on the system's error text. */
 export function isDiskFull(thrown: unknown): boolean {
   const { code, message } = thrown as NodeJS.ErrnoException;
   return code === 'ENOSPC' || code === 'EDQUOT' || /no space|quota exceeded|MDB_MAP_FULL/i.test(message);
@@ -66,8 +66,8 @@ export class Reserve {
   }
 
   /**
-   * Whether a write failed because the disk is full. LMDB reports a short write as an I/O error: writing a small file
-   * shows the cause.
+   * Checks whether a write failed because the disk is full. LMDB reports a short write as an I/O error: writing a small
+   * file shows the cause.
    */
   isCausedByFullDisk(thrown: unknown): boolean {
     if (isDiskFull(thrown)) return true;

@@ -81,7 +81,7 @@ class Pages {
     this.#count = count;
   }
 
-  /** The number of the first damaged page; undefined if there is none. */
+  /** Returns the number of the first damaged page; undefined if there is none. */
   firstDamaged(roots: readonly bigint[]): number | undefined {
     for (const root of roots) this.#add(root);
     // The list grows during the loop: branch pages add the pages below them.

@@ -92,13 +92,13 @@ export class History {
 
   // ---------------------------------------------------------------- reading
 
-  /** The newest version of a key. */
+  /** Returns the newest version of a key. */
   head(key: Buffer): Head | undefined {
     const found = find(this.#trees.live, key);
     return found && readHead(found);
   }
 
-  /** The first keys of a range, at most `limit`, as they were before `end`. */
+  /** Returns the first keys of a range, at most `limit`, as they were before `end`. */
   page(range: KeyRange, end: Place, limit: number): Page {
     const { live, gone } = this.#trees;
     if (end.revision <= this.cleaned) throw refused('compacted');
@@ -159,8 +159,8 @@ export class History {
   }
 
   /**
-   * Whether there may be more keys than are counted at once. The answer is cached, because it is slow to get from the
-   * database.
+   * Checks whether there may be more keys than are counted at once. The answer is cached, because it is slow to get
+   * from the database.
    */
   #hasMany(): boolean {
     if (this.revision < this.#refreshAt) return this.#mayHaveMany;
@@ -169,31 +169,33 @@ export class History {
     return (this.#mayHaveMany = entryCount > countedKeys / 2);
   }
 
-  /** The bytes of an entry, for `records.ts`. The buffer belongs to the database: the next read overwrites it. */
+  /**
+   * Returns the bytes of an entry, for `records.ts`. The buffer belongs to the database: the next read overwrites it.
+   */
   entry(place: Buffer): Buffer | undefined {
     return this.#trees.history.getBinaryFast(place);
   }
 
-  /** The KeyValue of a version, encoded as it is sent to clients. */
+  /** Returns the KeyValue of a version, encoded as it is sent to clients. */
   kv(place: Place): Buffer {
     const bytes = this.#trees.history.get(placeKey(place));
     if (!bytes) throw new Error(`the history has no entry ${place.revision}.${place.sub}`);
     return readEntry(bytes).kv;
   }
 
-  /** The previous entry of the same key, or undefined if it was compacted or never existed. */
+  /** Returns the previous entry of the same key, or undefined if it was compacted or never existed. */
   before({ before }: Entry): Entry | undefined {
     const bytes = before.revision > 0 ? this.#trees.history.get(placeKey(before)) : undefined;
     return bytes && readEntry(bytes);
   }
 
-  /** Entries in order, starting at a revision or at one of its changes. */
+  /** Yields the entries in order, starting at a revision or at one of its changes. */
   *entries(from: number, upTo = this.revision, sub = 0): Generator<Place & Entry> {
     const bounds = { start: placeKey({ revision: from, sub }), end: placeKey({ revision: upTo + 1, sub: 0 }) };
     for (const { key, value } of this.#trees.history.getRange(bounds)) yield { ...readPlace(key), ...readEntry(value) };
   }
 
-  /** A hash of all entries up to a revision. */
+  /** Returns a hash of all entries up to a revision. */
   *hash(upTo: number): Steps<number> {
     const pace = new Pace();
     let sum = 0;
@@ -265,8 +267,8 @@ export class History {
   }
 
   /**
-   * The place that the entry after `before` jumps to: the entry whose depth is this depth with the last 1 bit cleared.
-   * A search among n entries reads about (log n)² of them, and a write reads one on average.
+   * Returns the place that the entry after `before` jumps to: the entry whose depth is this depth with the last 1 bit
+   * cleared. A search among n entries reads about (log n)² of them, and a write reads one on average.
    */
   #jumpFrom(before: Newest): Place | undefined {
     const depth = before.depth + 1;
@@ -341,7 +343,10 @@ function headOf(newest: Newest, { kv }: Entry): Head {
   return { ...newest, created, version, lease };
 }
 
-/** The database throws if a key is longer than its limit. */
+/**
+ * Returns the value of a key, or undefined. It checks the length first, as the database throws for a key that is too
+ * long.
+ */
 const find = (tree: Tree, key: Buffer): Buffer | undefined => (key.length > maxKeyBytes ? undefined : tree.get(key));
 
 /** Returns a new object for each use: the database modifies it. */
@@ -349,11 +354,14 @@ function boundsOf({ from, to }: KeyRange): { start?: Buffer; end?: Buffer } {
   return { ...(from.length > 0 && { start: bound(from) }), ...(to && { end: bound(to) }) };
 }
 
-/** If the key is too long, its beginning plus a zero byte sorts between the same keys. */
+/**
+ * Returns a key that is short enough to bound a range. The beginning of a long key plus a zero byte sorts between the
+ * same keys.
+ */
 const bound = (key: Buffer): Buffer =>
   key.length > maxKeyBytes ? Buffer.concat([key.subarray(0, maxKeyBytes), Buffer.from([0])]) : key;
 
-/** The range after the last key, if the limit was reached. */
+/** Returns the range after the last key, if the limit was reached. */
 function restOf(range: KeyRange, found: readonly Found[], limit: number): KeyRange | undefined {
   const last = found.at(-1);
   return last && found.length >= limit ? restAfter(range, last.key) : undefined;

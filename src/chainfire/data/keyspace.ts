@@ -79,12 +79,12 @@ class Change {
     return this.#subs > 0 ? this.#before + 1 : this.#before;
   }
 
-  /** Everything is written: from now on, others can read it. */
+  /** Makes the changes of this request visible to readers. */
   finish(): void {
     if (this.#subs > 0) this.#history.revision = this.revision;
   }
 
-  /** The end of what a range reads: everything that the request has done so far, or an older revision. */
+  /** Returns the end of what a range reads: everything that the request has done so far, or an older revision. */
   end(asked: number): Place {
     if (asked <= 0) return { revision: this.#before + 1, sub: this.#subs };
     this.oldest = Math.min(this.oldest, asked);
@@ -159,7 +159,10 @@ export class Keyspace {
 
   // ---------------------------------------------------------------- ranges
 
-  /** If a range takes more than one step, it and all ranges after it are read later: reading needs no transaction. */
+  /**
+   * Starts to read a range within a request, and returns its response, which may be filled later. If a range takes more
+   * than one step, it and all ranges after it are read later: reading needs no transaction.
+   */
   #range(request: RangeRequest, change: Change): Draft<RangeResponse> {
     const answer: Draft<RangeResponse> = { header: { revision: change.revision } };
     const steps = readRange(this.history, request, change.end(request.revision), change.pace);
@@ -258,7 +261,7 @@ export class Keyspace {
     return compare.result === compareResults.greater ? order > 0 : order < 0;
   }
 
-  /** Negative if the stored value is less than the value in the comparison. */
+  /** Compares a key's version with the value in a comparison. The result is negative if the stored value is less. */
   #order(compare: Compare, version: Version | undefined): number {
     switch (compare.target) {
       case compareTargets.value:
@@ -317,7 +320,7 @@ function firstOf<T>(all: Iterable<T>, limit: number): T[] {
   return found;
 }
 
-/** Steps of a range whose contents are complete. */
+/** Yields no steps, for a range whose contents are complete. */
 function* nothing(): Steps<void> {}
 
 function* fill(answer: object, steps: Steps<object>): Steps<void> {

@@ -30,7 +30,7 @@ export class Kvs extends EncodedList {
     this.#pace = pace;
   }
 
-  /** `place`: the entry's key in the history. Returns whether the step should end. */
+  /** Adds the entry with this key in the history. Returns whether the step should end. */
   add(place: Buffer): boolean {
     const at = this.length++ * placeLength;
     if (at === this.#places.length) this.#places = Buffer.concat([this.#places], 2 * at);

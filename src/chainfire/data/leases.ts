@@ -31,8 +31,8 @@ const nothing = Buffer.alloc(0);
 const maxGapMs = 1000;
 
 /**
- * A clock that stops while the server cannot receive requests, for example while the disk hangs: a client that sends
- * its keep-alives in time must not lose its lease.
+ * Returns a clock that stops while the server cannot receive requests, for example while the disk hangs: a client that
+ * sends its keep-alives in time must not lose its lease.
  */
 export function responsiveTime(now: () => number): () => number {
   let before = now();
@@ -86,13 +86,13 @@ export class Leases implements LeaseIndex {
     return [...this.#leases.keys()];
   }
 
-  /** Leases that have expired. */
+  /** Returns the leases that have expired. */
   expired(): bigint[] {
     const now = this.#now();
     return [...this.#leases].flatMap(([id, { expiresAt }]) => (expiresAt <= now ? [id] : []));
   }
 
-  /** In seconds; undefined if the lease does not exist. */
+  /** Returns the granted and the remaining time of a lease in seconds; undefined if it does not exist. */
   timeOf(id: bigint): { grantedS: number; leftS: number } | undefined {
     const lease = this.#leases.get(id);
     return lease && { grantedS: lease.grantedS, leftS: this.#leftS(lease) };
@@ -107,7 +107,7 @@ export class Leases implements LeaseIndex {
     return lease.grantedS;
   }
 
-  /** Keys in order, starting at `from`. */
+  /** Yields the keys in order, starting at `from`. */
   *keysOf(id: bigint, from: Buffer = nothing): Generator<Buffer> {
     const start = Buffer.concat([idBytes(id), from]);
     for (const key of this.#trees.attached.getKeys({ start })) {
@@ -149,7 +149,7 @@ export class Leases implements LeaseIndex {
     }
   }
 
-  /** Callers must delete the lease's keys first. */
+  /** Forgets a lease. The caller must delete its keys first. */
   remove(id: bigint): void {
     this.#leases.delete(id);
     void this.#trees.leases.remove(idBytes(id));

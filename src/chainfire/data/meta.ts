@@ -45,7 +45,7 @@ export class Meta {
     void this.#data.meta.put(keys.cleaned, placeKey(place));
   }
 
-  /** Generated at random at the first start. */
+  /** Returns the ids of the cluster and the member, which it chooses at random at the first start. */
   async ids(): Promise<{ cluster: bigint; member: bigint }> {
     let found = this.#data.meta.get(keys.ids);
     if (!found) {

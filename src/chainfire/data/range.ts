@@ -12,28 +12,31 @@ export interface KeyRange {
 const zero = Buffer.from([0]);
 export const everything: KeyRange = { from: Buffer.alloc(0), to: undefined, isSingleKey: false };
 
-/** An empty `rangeEnd` means one key, a zero byte means no end. Returns undefined if the range cannot contain a key. */
+/**
+ * Converts etcd's `key` and `range_end` to a range. An empty `rangeEnd` means one key, a zero byte means no end.
+ * Returns undefined if the range cannot contain a key.
+ */
 export function keyRange(key: Buffer, rangeEnd: Buffer): KeyRange | undefined {
   if (rangeEnd.length === 0) return { from: key, to: Buffer.concat([key, zero]), isSingleKey: true };
   if (rangeEnd.equals(zero)) return { from: key, to: undefined, isSingleKey: false };
   return key.compare(rangeEnd) < 0 ? { from: key, to: rangeEnd, isSingleKey: false } : undefined;
 }
 
-/** All keys that begin with this text, which must end with a slash: the next character is the digit 0. */
+/** Returns all keys that begin with this text, which must end with a slash: the next character is the digit 0. */
 export const below = (prefix: string): KeyRange => ({
   from: Buffer.from(prefix),
   to: Buffer.from(`${prefix.slice(0, -1)}0`),
   isSingleKey: false,
 });
 
-/** The part of a range after a key. */
+/** Returns the part of a range after a key. */
 export const restAfter = (range: KeyRange, key: Buffer): KeyRange => ({ ...range, from: Buffer.concat([key, zero]) });
 
 export function holds({ from, to }: KeyRange, key: Buffer): boolean {
   return from.compare(key) <= 0 && (to === undefined || key.compare(to) < 0);
 }
 
-/** Whether `outer` contains all of `inner`. */
+/** Checks whether `outer` contains all of `inner`. */
 export function covers(outer: KeyRange, inner: KeyRange): boolean {
   return (
     outer.from.compare(inner.from) <= 0 &&

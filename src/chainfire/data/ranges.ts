@@ -33,7 +33,7 @@ interface Candidate extends Place {
   by: number | Buffer;
 }
 
-/** `end`: the first place that is not included. */
+/** Reads a range in steps, as it was before the place `end`. */
 export function* readRange(
   history: History,
   request: RangeRequest,
@@ -121,7 +121,7 @@ function filterOf(request: RangeRequest): (head: Head) => boolean {
 
 const valueOf = (history: History, place: Place): Buffer => KeyValue.decode(history.kv(place)).value;
 
-/** `position`: the index among the keys of the range. */
+/** Returns the value by which a request sorts a key. `position` is its index among the keys of the range. */
 function sortKey(
   history: History,
   head: Head,
@@ -143,7 +143,7 @@ function comparison(history: History, order: number): (left: Candidate, right: C
   };
 }
 
-/** A stable merge sort: equal items keep their order, ascending or descending. */
+/** Sorts in steps, by a stable merge sort: equal items keep their order, ascending or descending. */
 function* sorted<T>(items: T[], compare: (left: T, right: T) => number): Steps<T[]> {
   if (items.length <= runLength) return items.sort(compare);
   yield;

@@ -8,7 +8,7 @@ export interface Place {
   sub: number;
 }
 
-/** Whether a place comes before `end`. */
+/** Checks whether a place comes before `end`. */
 export function isBefore(place: Place, end: Place): boolean {
   return place.revision < end.revision || (place.revision === end.revision && place.sub < end.sub);
 }
@@ -64,15 +64,15 @@ export function placeKey(place: Place): Buffer {
 const reused = Buffer.alloc(placeLength);
 
 /**
- * The version's place, as its key in the history. It returns the same buffer each time, because ranges call this very
- * often.
+ * Returns the version's place, as its key in the history. It returns the same buffer each time, because ranges call
+ * this very often.
  */
 export function placeOfHead(head: Buffer): Buffer {
   for (let at = 0; at < placeLength; at++) reused[at] = head[at] as number;
   return reused;
 }
 
-/** The index entry of a deleted key. */
+/** Returns the index entry of a deleted key. */
 export function deletionBytes(newest: Newest): Buffer {
   const bytes = Buffer.allocUnsafe(lengths.deletion);
   writePlace(bytes, 0, newest);
@@ -90,7 +90,7 @@ export function headBytes(head: Head): Buffer {
   return bytes;
 }
 
-/** Whether the key exists: the bytes are a head, not a deletion. */
+/** Checks whether the key exists: the bytes are a head, not a deletion. */
 export const isHead = (bytes: Buffer): boolean => bytes.length > lengths.deletion;
 
 /** Reads a head or a deletion. */
@@ -117,7 +117,7 @@ export function entryBytes(isDelete: boolean, { before, jump }: Links, kv: Draft
 
 const hasJump = (entry: Buffer): boolean => ((entry[0] as number) & flags.hasJump) !== 0;
 
-/** The offset of the KeyValue, which extends to the end. */
+/** Returns the offset of the KeyValue, which extends to the end. */
 export const kvStart = (entry: Buffer): number => 1 + (hasJump(entry) ? 2 : 1) * placeLength;
 
 export function readLinks(entry: Buffer): Links {

@@ -12,7 +12,7 @@ export class RetentionPolicy {
     this.#keep = keep;
   }
 
-  /** Call it regularly with the newest revision. Returns the revision up to which the store may compact, or 0. */
+  /** Notes the newest revision, and returns the revision up to which the store may compact, or 0. Call it regularly. */
   note(atMs: number, revision: number): number {
     if ('revisions' in this.#keep) return Math.max(0, revision - this.#keep.revisions);
     this.#marks.push({ atMs, revision });

@@ -8,7 +8,7 @@ const countLength = 6;
 /** Keeps every byte of a key. */
 const encoding = 'latin1';
 
-/** The share that a key counts for, if any. */
+/** Returns the share that a key counts for, if any. */
 export const shareOfKey = (key: Buffer): Share | undefined => shareOf(key.toString(encoding));
 
 const idOf = ({ clusterId, nodeId, part }: Share): Buffer => Buffer.from(`${clusterId}/${nodeId}/${part}`, encoding);
@@ -29,7 +29,7 @@ export class Shares {
     return this.#trees.shares.get(idOf(share))?.readUIntBE(0, countLength) ?? 0;
   }
 
-  /** All shares that have a version. */
+  /** Yields all shares that have a version. */
   *all(): Generator<Share & { bytes: number }> {
     for (const { key, value } of this.#trees.shares.getRange({})) {
       const [clusterId = '', nodeId = '', part] = key.toString(encoding).split('/');
@@ -38,8 +38,8 @@ export class Shares {
   }
 
   /**
-   * Call it within the write transaction that adds (1) or removes (-1) a version. A deletion is a version without a
-   * value.
+   * Adds (1) or subtracts (-1) the size of a version in the share of its node. Call it within the write transaction. A
+   * deletion is a version without a value.
    */
   count(sign: 1 | -1, key: Buffer, valueBytes: number): void {
     const share = shareOfKey(key);

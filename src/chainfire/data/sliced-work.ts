@@ -38,7 +38,7 @@ export class Pace {
   #left = stepBytes;
   #toGather = maxGatheredBytes;
 
-  /** Reading a key counts as much as copying some bytes. Returns whether the step should end. */
+  /** Charges keys and bytes to the budget of the current step. Returns whether the step should end. */
   spend(keys: number, bytes = 0): boolean {
     this.#left -= keys * keyBytes + bytes;
     if (this.#left > 0) return false;

@@ -69,7 +69,7 @@ export class Writes {
     return this.#add(() => ({ next: () => ({ done: true, value: run() }) }), client);
   }
 
-  /** The same for a write that may be long. It may run again from the start if the disk was full. */
+  /** Queues a write that runs in steps, as it may be long. It may run again from the start if the disk was full. */
   doSteps<T>(run: () => Steps<T>, client?: object): Promise<T> {
     return this.#add(run, client);
   }
@@ -113,7 +113,7 @@ export class Writes {
     });
   }
 
-  /** The next writes. Each client has the same share, and those with few writes come first. */
+  /** Takes the next writes. Each client has the same share, and those with few writes come first. */
   #takeSome(): Job[] {
     const clients = [...Map.groupBy(this.#waiting, ({ client }) => client).values()];
     if (clients.length === 1) return this.#waiting.splice(0, maxAtOnce);

@@ -49,7 +49,7 @@ export class ListWriter extends protobuf.BufferWriter {
     return this;
   }
 
-  /** The same as `finish`, with the lists that were not copied between the buffers. */
+  /** Returns the encoded message as `finish` does, but in parts, so that the lists between them are not copied. */
   finishParts(): Part[] {
     this.len -= this.#gapBytes;
     const written = this.finish() as Buffer;
@@ -68,7 +68,7 @@ function copyPieces(list: EncodedList, buffer: Buffer, afterTag: number): void {
   for (const piece of list.pieces()) at += piece.copy(buffer, at);
 }
 
-/** The size of an element of `length` bytes, with its tag and length. */
+/** Returns the size of an element of `length` bytes, with its tag and length. */
 export function elementBytes(length: number): number {
   let head = 2;
   for (let rest = length; rest >= 0x80; rest >>>= 7) head++;

@@ -122,7 +122,10 @@ function fieldOf([name, { type, rule, isId, isOptional }]: [string, FieldDescrip
   return { name, isList: rule === 'repeated', absent: isOptional ? undefined : absent, decoded, toEncode };
 }
 
-/** protobufjs keeps defaults in a prototype, where neither a spread nor a comparison finds them. */
+/**
+ * Converts a decoded message to a plain object: protobufjs keeps defaults in a prototype, where neither a spread nor a
+ * comparison finds them.
+ */
 function plainObject(fields: readonly Field[], found: Fields): Fields {
   const result: Fields = {};
   for (const { name, isList, absent, decoded } of fields) {
@@ -132,7 +135,10 @@ function plainObject(fields: readonly Field[], found: Fields): Fields {
   return result;
 }
 
-/** protobufjs writes each field that it gets, but an empty `prev_kv` would arrive as a KeyValue. */
+/**
+ * Returns a message to encode, without the fields that have their default: protobufjs writes each field that it gets,
+ * and an empty `prev_kv` would arrive as a KeyValue.
+ */
 function withoutDefaults(fields: readonly Field[], draft: Fields): Fields {
   const result: Fields = {};
   for (const { name, isList, absent, toEncode } of fields) {

@@ -129,7 +129,9 @@ export class Connection {
     }
   }
 
-  /** The JSON of each line, read no faster than it is iterated. Throws as `json`. */
+  /**
+   * Sends a request, and yields the JSON of each line of the response, no faster than it is iterated. Throws as `json`.
+   */
   async *lines<T>(server: Server, request: ApiRequest): AsyncGenerator<T> {
     const response = await this.#open(server, {
       ...request,

@@ -143,7 +143,10 @@ const readLogs: Resume<'readLogs'> = (input, { clock }) => {
   };
 };
 
-/** With several rows, the timeout holds for each, so it counts from the end of the previous row. */
+/**
+ * Resumes the wait for an activity after a lost connection. With several rows, the timeout holds for each, so it counts
+ * from the end of the previous row.
+ */
 const followActivity: Resume<'followActivity'> = (input, outside) => {
   let rowWait = wait(input, outside);
   let rowCount = 0;

@@ -12,11 +12,11 @@ export function caOptions(command: Command) {
     .option('--passphrase-file <file>', 'file with the passphrase that encrypts the keys (PHOTONCLOUD_CA_PASSPHRASE)');
 }
 
-/** The option of `install` and `cert rotate-ca` for the first step to an external CA. */
+/** Returns the option of `install` and `cert rotate-ca` for the first step to an external CA. */
 export const csrOption = () =>
   new Option('--ca-csr <file>', 'for an external CA, step 1: only write a request for your PKI to this file');
 
-/** The option for the second step. */
+/** Returns the option for the second step to an external CA. */
 export const signedOption = () =>
   new Option(
     '--signed-ca <file...>',

@@ -19,7 +19,10 @@ export async function explainRefusal(thrown: unknown, connection: StoreOptions, 
   return (await foreignCertificate(connection, clusterId)) ?? withCluster(thrown, clusterId);
 }
 
-/** Permissions cover one cluster, so a mistyped cluster id looks like missing permissions. */
+/**
+ * Adds to a refusal the advice to check the cluster's id: permissions cover one cluster, so a mistyped id looks like
+ * missing permissions.
+ */
 function withCluster({ code, message, where, next, cause }: PhotonError, clusterId: string): PhotonError {
   const check = `Check that the cluster is ${clusterId} (--cluster)`;
   return new PhotonError(code, message, { where, next: next ? `${check}. ${next}` : check, cause });

@@ -16,7 +16,10 @@ export interface LearnedEndpoints {
   learn: (context: OpContext) => Promise<void>;
 }
 
-/** Endpoints of a flag or of the environment are used as they are. */
+/**
+ * Returns the store's endpoints as last learned from the controllers, and a function that updates them. Endpoints from
+ * a flag or the environment are used as they are.
+ */
 export async function openLearnedEndpoints(
   settings: Settings,
   flags: GlobalFlags,

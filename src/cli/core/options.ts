@@ -33,7 +33,9 @@ const machineConfigFile = '/etc/photoncloud/config.toml';
 type FileSettings = Partial<ClusterSection>;
 export type Environment = Readonly<Record<string, string | undefined>>;
 
-/** Paths in a configuration file start at its directory, so that credentials still work after they were copied. */
+/**
+ * Resolves the paths in a configuration file from its directory, so that credentials still work after they were copied.
+ */
 function inDirectory(directory: string, settings: FileSettings): FileSettings {
   const found = (['ca_file', 'cert_file', 'key_file', 'password_file'] as const).flatMap((name) => {
     const path = settings[name];
@@ -43,8 +45,9 @@ function inDirectory(directory: string, settings: FileSettings): FileSettings {
 }
 
 /**
- * Settings in the order flag, environment, file, default. Throws `invalid_config` with the source of the wrong value.
- * `own`: the store of this machine's agent, used if no other store is named.
+ * Returns the settings, each from a flag, the environment, the file or its default, in that order. Throws
+ * `invalid_config` with the source of a wrong value. `own` is the store of this machine's agent, used if no other is
+ * named.
  */
 export async function resolveSettings(flags: GlobalFlags, env: Environment, own?: ClusterSection): Promise<Settings> {
   const file = configFile(flags, env);

@@ -20,7 +20,10 @@ export interface Topic {
 const web = (lines: string): string =>
   `services:\n  web:\n    image: example/web:1\n${lines.replaceAll(/^/gm, '    ')}`;
 
-/** The volume is external, so that a wrong name or node fails, and creates no empty one. */
+/**
+ * Returns a compose file that runs a service on the previous copy of its data. The volume is external, so that a wrong
+ * name or node fails, and creates no empty one.
+ */
 const rescue = (service: string, lines: string, path: string): string => `services:
   ${service}:
 ${lines.replaceAll(/^/gm, '    ')}

@@ -39,7 +39,7 @@ export function deviceSecret(): string {
   return secret;
 }
 
-/** Like `fetch`, with the session. */
+/** Sends a request as `fetch` does, with the key of the session. */
 export function request(path: string, init: RequestInit = {}): Promise<Response> {
   const headers = new Headers(init.headers);
   headers.set(sessionKeyHeader, sessionKey.read());
@@ -68,7 +68,7 @@ function posting(body: unknown, accept: string, signal: AbortSignal | null): Req
   };
 }
 
-/** For the routes that are not operations. */
+/** Posts JSON to a route that is not an operation, and returns the parsed response. */
 export async function post<R>(path: string, body: unknown = {}, signal: AbortSignal | null = null): Promise<R> {
   const response = await send(path, posting(body, 'application/json', signal));
   const text = await response.text().catch((error: unknown) => {
@@ -77,7 +77,7 @@ export async function post<R>(path: string, body: unknown = {}, signal: AbortSig
   return (text === '' ? null : JSON.parse(text)) as R;
 }
 
-/** The lines of a body, also the empty ones. */
+/** Calls `onLine` for each line of a body, including the empty ones. */
 export async function readLines(response: Response, onLine: (line: string) => void): Promise<void> {
   const reader = response.body?.pipeThrough(new TextDecoderStream()).getReader();
   let rest = '';

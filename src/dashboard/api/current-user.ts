@@ -7,7 +7,7 @@ import type { OperationName, ResultOf } from './types.ts';
 
 export type Roles = ResultOf<'whoAmI'>['roles'];
 
-/** `deployer of shop, viewer` */
+/** Formats roles, such as `deployer of shop, viewer`. */
 export function describeRoles(roles: Readonly<Roles>): string {
   return roles.map(({ role, stack }) => (stack ? `${role} of ${stack}` : role)).join(', ');
 }
@@ -30,7 +30,10 @@ export function useLoginMethods() {
   });
 }
 
-/** False until the answer has arrived. Without `stack`: for the cluster, or for any stack of the user. */
+/**
+ * Returns whether the user may call an operation. False until the answer has arrived. Without `stack`: for the cluster,
+ * or for any stack of the user.
+ */
 export function useMay(operation: OperationName, stack?: string): boolean {
   const input = { operation, ...(stack !== undefined && { stack }) };
   // The response changes only with the roles.

@@ -34,7 +34,9 @@ function refresh(): void {
   timer = outdated.size > 0 ? setTimeout(refresh, gatherMs) : undefined;
 }
 
-/** Without notices, everything may have changed. */
+/**
+ * Marks the queries that watch the changed records as outdated, and refreshes them soon. Without notices, it marks all.
+ */
 export function noteChanges(notices?: readonly ChangeNotice[]): void {
   const paths = notices?.map(({ id, kind }) => `${kind}/${id}/`);
   for (const query of queries.getQueryCache().getAll()) {

@@ -64,7 +64,7 @@ function optionsOf<N extends OperationName>(
   };
 }
 
-/** The result of an operation that changes nothing, kept up to date. */
+/** Returns the result of an operation that changes nothing, kept up to date. */
 export function useOperation<N extends OperationName>(
   name: N,
   input: InputOf<N>,
@@ -76,7 +76,9 @@ export function useOperation<N extends OperationName>(
 const validRecords = (listed: ResultOf<'listRecords'>): unknown =>
   listed.flatMap(({ record, valid }) => (valid ? [record] : []));
 
-/** The valid records of a kind, or those whose id starts with these parts. Invalid ones are among the problems. */
+/**
+ * Returns the valid records of a kind, or those whose id starts with these parts. Invalid ones are among the problems.
+ */
 export function useRecords<K extends Kind>(
   kind: K,
   id?: string,
@@ -90,7 +92,7 @@ export function useRecords<K extends Kind>(
   }) as UseQueryResult<RecordOf<K>[]>;
 }
 
-/** The database servers. Pages share this query, and so its list of watched kinds. */
+/** Returns the database servers. Pages share this query, and so its list of watched kinds. */
 export function useServers(enabled = true) {
   const watch = ['service', 'service-status', 'database-change', 'archive', 'backup-target', 'liveness'] as const;
   return useOperation('listDatabases', {}, { watch, enabled });

@@ -11,7 +11,7 @@ type ActivityKind = Activity['kind'];
 
 const watch = ['move', 'volume-order', 'rebalance', 'reboot', 'database-change', 'takeover', 'backup-request'] as const;
 
-/** The activities of a kind, or of all kinds; the newest first. */
+/** Returns the activities of a kind, or of all kinds; the newest first. */
 export function useActivities(kind?: ActivityKind) {
   return useOperation('listActivities', { kind }, { watch });
 }
@@ -46,7 +46,7 @@ export function ActivityProgress({ activity }: { activity: Activity }) {
   );
 }
 
-/** The activities that have not ended, of one kind or of all. Shows nothing if there is none. */
+/** Shows the activities that have not ended, of one kind or of all. Shows nothing if there is none. */
 export function ActivitiesUnderWay({ kind }: { kind?: ActivityKind }) {
   const open = useActivities(kind).data?.filter((activity) => !hasEnded(activity)) ?? [];
   if (open.length === 0) return null;

@@ -21,7 +21,7 @@ const roleLabels = {
   builder: 'Builder: fetches repositories and builds images',
 };
 
-/** The name and the roles of a new node: their input, their flags and their fields. */
+/** Returns the name and the roles of a new node: their input, their flags and their fields. */
 function useNewNode() {
   const { bind, reset, values } = useFields({ node: '' });
   const [roles, setRoles] = useState<string[]>([]);
@@ -126,7 +126,7 @@ function JoinState({ id }: { id: string }) {
   );
 }
 
-/** An active node can still be unable to run apps, so its problems follow. */
+/** Shows whether a new node has joined, and then its problems: an active node can still be unable to run apps. */
 function JoinedNode({ node }: { node: string }) {
   const found = useRecords('node', node);
   const all = useOperation('listProblems', {});

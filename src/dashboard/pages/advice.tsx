@@ -158,7 +158,7 @@ function Run({
   );
 }
 
-/** An operation that waits reports in its result that it has not finished. Others may have warnings. */
+/** Returns what the user must know about the result of an operation: that it has not finished, or its warnings. */
 function caveatOf(result: unknown): string | undefined {
   const {
     outcome = 'done',

@@ -18,7 +18,7 @@ const order = Object.keys(tones);
 
 const longest = 400;
 
-/** A finding can name every service. */
+/** Shows the text of a finding. A long one is folded, as a finding can name every service. */
 function Message({ text }: { text: string }) {
   if (text.length <= longest) return <Paragraph text={text} />;
   return (

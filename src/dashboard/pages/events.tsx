@@ -51,7 +51,10 @@ export function EventsPage() {
   );
 }
 
-/** `subject`: such as `service/web`, `stack/shop` or `node/node-1`. `children` show more of the same time. */
+/**
+ * Shows past problems and events, of the cluster or of a `subject` such as `service/web`. `children` show more of the
+ * same time.
+ */
 export function History({ subject, children }: { subject?: string; children?: ReactNode }) {
   const [range] = useTimeRange('24h');
   const [search, setSearch] = useSearchParams();
@@ -90,7 +93,10 @@ export function History({ subject, children }: { subject?: string; children?: Re
   );
 }
 
-/** The latest notable events of a week, with one entry for each crash loop. With `only`, nothing if there is none. */
+/**
+ * Shows the latest notable events of a week, with one entry for each crash loop. With `only`, it shows nothing if there
+ * is none.
+ */
 export function Recent({ title, subject, only }: { title: string; subject?: string; only?: Listed['mark'] }) {
   const events = useOperation('listEvents', { since: '7d', subject, limit: 300, notable: true, grouped: true }, live);
   const latest = events.data?.filter(({ mark }) => !only || mark === only).slice(only ? -3 : -6) ?? [];
@@ -114,7 +120,7 @@ export function Recent({ title, subject, only }: { title: string; subject?: stri
   );
 }
 
-/** `items`: newest last. */
+/** Shows the newest items first, with a button for more. `items` has the newest last. */
 function List<T>({
   items,
   first,
@@ -163,7 +169,7 @@ function Period({ from, to }: { from: string; to: string | undefined }) {
   );
 }
 
-/** The subject of an event or a problem, in words. */
+/** Shows the subject of an event or a problem, in words. */
 function Concerned({ subject }: { subject: string }) {
   const [kind = '', name = ''] = subject.split('/');
   if (kind === 'backup' || kind === 'archive') return <Subject subject={`service/${name}`} />;

@@ -20,7 +20,7 @@ interface UserLoginProps {
   onDone: () => void;
 }
 
-/** The ways in which a user logs in. */
+/** Shows the ways in which a user logs in. */
 export function UserLogin({ name, onDone }: UserLoginProps) {
   const { data: methods } = useLoginMethods();
   const { values, bind } = useFields({ name: name ?? '', password: '', code: '' });
@@ -59,7 +59,7 @@ export function UserLogin({ name, onDone }: UserLoginProps) {
   );
 }
 
-/** Nothing of a previous session stays in the page's memory. */
+/** Loads the dashboard again after a login, so that nothing of a previous session stays in memory. */
 function enter(): void {
   if (location.pathname === '/login') location.replace('/');
   else location.reload();

@@ -56,7 +56,7 @@ export function RebootNode({ node }: { node: string }) {
   );
 }
 
-/** `name`: that of the activity. */
+/** Shows the progress of a node's reboot. `name` is that of its activity. */
 function RebootProgress({ node, name }: { node: string; name: string | undefined }) {
   const { data: [run] = [], isFetchedAfterMount } = useActivities('reboot');
   if (!isFetchedAfterMount) return <p role="status">Waiting for a controller</p>;

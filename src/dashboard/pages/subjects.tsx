@@ -39,7 +39,7 @@ export function stateOf({ state, ready, desired, is_job: isJob, hasProblem }: Se
   return { tone: state === 'failed' ? 'bad' : state === 'stopped' ? 'idle' : 'good', label: wordsOf(state) };
 }
 
-/** Those that need attention first. */
+/** Sorts services so that those that need attention come first. */
 export function byUrgency(services: readonly ServiceSummary[]): ServiceSummary[] {
   return services.toSorted((a, b) => urgency.indexOf(stateOf(a).tone) - urgency.indexOf(stateOf(b).tone));
 }
@@ -107,7 +107,7 @@ export function ServiceLinks({ names }: { names: readonly string[] }) {
   ));
 }
 
-/** Links to apps. The URL of a wildcard route leads nowhere. */
+/** Shows links to apps. The URL of a wildcard route is no link, as it leads nowhere. */
 export function Urls({ urls = [], most = 3 }: { urls?: readonly string[] | undefined; most?: number }) {
   return (
     <span className="urls">
@@ -155,7 +155,7 @@ export function ServiceTable({ services, first }: { services: readonly ServiceSu
   );
 }
 
-/** `service/web slot 1`, with a link if it has a page. */
+/** Shows a subject such as `service/web slot 1`, with a link if it has a page. */
 export function Subject({ subject }: { subject: string }) {
   const [, kind, name = '', rest] = /^(service|instance|job-run|node|stack)\/(\w[\w.-]*)(.*)/s.exec(subject) ?? [];
   if (kind === undefined || (kind === 'instance' && !rest?.startsWith('/'))) return <strong>{subject}</strong>;

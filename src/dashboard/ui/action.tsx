@@ -71,7 +71,7 @@ export function Action<N extends OperationName>(props: ActionProps<N>) {
   );
 }
 
-/** Operations that write several records report the failure of each in their result. */
+/** Throws if the result of an operation that writes several records reports a failure of one. */
 function checkWritten(result: unknown): void {
   const records = (Array.isArray(result) ? result : []) as Partial<ResultOf<'applyDocuments'>[number]>[];
   const failures = records.flatMap(({ error, id, kind }) =>

@@ -106,7 +106,7 @@ export function splitChanges(changes: Preview['changes']): { own: Change[]; inte
   return { own, internal: internal.filter(({ action }) => action !== 'unchanged') };
 }
 
-/** The result of a dry run, without its host access. */
+/** Shows the result of a dry run, without its host access. */
 export function Planned({ preview: { changes, actions, blocked, warnings = [] } }: { preview: Preview }) {
   const { own, internal } = splitChanges(changes);
   const isOnlyInternal = internal.length > 0 && own.every(({ action }) => action === 'unchanged');

@@ -8,7 +8,7 @@ interface Labelled {
   hint?: ReactNode;
 }
 
-/** The texts of a form. `bind` returns the `value` and `onChange` of one field. */
+/** Returns the texts of a form. `bind` returns the `value` and `onChange` of one field. */
 export function useFields<Values extends Record<string, string>>(blank: Values) {
   const [values, setValues] = useState(blank);
   const set = (changed: Partial<Values>): void => setValues((last) => ({ ...last, ...changed }));
@@ -101,7 +101,7 @@ export function CheckField({
   );
 }
 
-/** A value with its name and a button that copies it. */
+/** Shows a value with its name and a button that copies it. */
 export function CopyField({ label, hint, text }: Labelled & { text: string }) {
   return (
     <div className="field" role="group" aria-label={label}>

@@ -70,7 +70,7 @@ export function Section({
   );
 }
 
-/** Each tab has an address. */
+/** Shows tabs, of which each is a link to its own address. */
 export function Tabs({ tabs }: { tabs: readonly { label: string; href: string; isCurrent?: boolean }[] }) {
   const [location] = useLocation();
   return (
@@ -108,7 +108,7 @@ export function Notice({ tone, title, children }: { tone: Tone; title: ReactNode
   );
 }
 
-/** `children`: how to get the first one. */
+/** Shows that a list is empty. `children` say how to get the first entry. */
 export function Empty({ title, children }: { title: string; children?: ReactNode }) {
   return (
     <div className="empty">
@@ -128,7 +128,7 @@ export function Loading() {
   );
 }
 
-/** What failed, why, and what to do. `scope`: what the advice may act on; see `scopeOfError`. */
+/** Shows what failed, why, and what to do. `scope`: what the advice may act on; see `scopeOfError`. */
 export function Failure({ error, scope }: { error: Error; scope?: ActionScope | undefined }) {
   const { advice, expected, path } = error instanceof RequestError ? error.problem : {};
   return (
@@ -145,8 +145,8 @@ export function Failure({ error, scope }: { error: Error; scope?: ActionScope | 
 }
 
 /**
- * The last answer, and a dialog in it, outlast a failure of the controller. Without a connection, the frame has the
- * warning.
+ * Shows the result of a query, or that it is loading or has failed. The last result, and a dialog in it, outlast a
+ * failure of the controller. Without a connection, the frame has the warning.
  */
 export function Loaded<T>({
   query: { data, error },

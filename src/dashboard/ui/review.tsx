@@ -112,7 +112,7 @@ interface FindingRow {
   isQuote?: boolean;
 }
 
-/** The findings, warnings and notes among the events; refusals first. */
+/** Shows the findings, warnings and notes among the events; refusals first. */
 export function Findings({ events }: { events: readonly StackEvent[] }) {
   const rows = events.flatMap((event): FindingRow[] => {
     if (event.type === 'warning' || event.type === 'note')
@@ -145,7 +145,7 @@ export function Findings({ events }: { events: readonly StackEvent[] }) {
 }
 
 /**
- * The preview of a dry run or its refusal, and the findings. `isBrief`: without the keys that are only ignored or
+ * Shows the preview of a dry run or its refusal, and the findings. `isBrief`: without the keys that are only ignored or
  * noted.
  */
 export function Outcome({
@@ -175,8 +175,8 @@ export function Outcome({
 }
 
 /**
- * Beside an editor: the changed records, and the host access that they need. `empty` and `hint`: while there is nothing
- * to check.
+ * Shows the changed records beside an editor, and the host access that they need. `empty` and `hint` appear while there
+ * is nothing to check.
  */
 export function Review({ dryRun, empty, hint }: { dryRun: DryRun | undefined; empty: string; hint: string }) {
   const summary = ({ changes, host_access: requests }: Preview) => (

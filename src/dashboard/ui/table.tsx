@@ -32,7 +32,7 @@ interface LoadedTableProps<Row> extends Omit<TableProps<Row>, 'rows'> {
   isShown?: (row: Row) => boolean;
 }
 
-/** A table of the rows that a query returns, with the states of `Loaded`. */
+/** Shows a table of the rows that a query returns, with the states of `Loaded`. */
 export function LoadedTable<Row>({ query, isShown, ...table }: LoadedTableProps<Row>) {
   return <Loaded query={query}>{(rows) => <Table rows={isShown ? rows.filter(isShown) : rows} {...table} />}</Loaded>;
 }

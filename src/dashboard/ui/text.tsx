@@ -14,7 +14,7 @@ export function count(number: number, noun: string): string {
   return `${number.toLocaleString('en')} ${noun}${number === 1 ? '' : 's'}`;
 }
 
-/** `rolled_back` as `Rolled back`. */
+/** Formats a code as words: `rolled_back` becomes `Rolled back`. */
 export function wordsOf(code: string): string {
   return code.replaceAll('_', ' ').replace(/^./, (first) => first.toUpperCase());
 }
@@ -38,7 +38,7 @@ function everyFewSeconds(notify: () => void): () => void {
   return () => clearInterval(timer);
 }
 
-/** A time in the past or the future: `5 min ago`, `in 89 d`. */
+/** Shows a time in the past or the future: `5 min ago`, `in 89 d`. */
 export function Time({ at }: { at: string | undefined }) {
   const text = useSyncExternalStore(everyFewSeconds, () => at && distanceOf(at));
   if (at === undefined) return <span className="muted">–</span>;
@@ -49,7 +49,7 @@ export function Time({ at }: { at: string | undefined }) {
   );
 }
 
-/** A command line with these arguments, quoted for a shell. */
+/** Returns a command line with these arguments, quoted for a shell. */
 export function ctl(...words: readonly (string | number)[]): string {
   const quoted = words
     .map(String)
@@ -57,19 +57,19 @@ export function ctl(...words: readonly (string | number)[]): string {
   return ['photoncloud-ctl', ...quoted].join(' ');
 }
 
-/** The flags for `ctl` of the values that are set. A list repeats its flag. */
+/** Returns the flags for `ctl` of the values that are set. A list repeats its flag. */
 export function flags(values: Record<string, string | boolean | readonly string[] | undefined>): string[] {
   return Object.entries(values).flatMap(([name, value]) =>
     [value].flat().flatMap((item) => (item === true ? `--${name}` : item ? [`--${name}`, item] : [])),
   );
 }
 
-/** A button that looks like text. */
+/** Shows a button that looks like text. */
 export function QuietButton(props: { onClick: () => void; children: ReactNode }) {
   return <button type="button" className="quiet" {...props} />;
 }
 
-/** Text to copy, such as a command or a token. */
+/** Shows text to copy, such as a command or a token. */
 export function Command({ text }: { text: string }) {
   const [copied, setCopied] = useState<string>();
   return (
@@ -93,7 +93,7 @@ interface SentenceProps {
   actsOn?: ActionScope | undefined;
 }
 
-/** A text of the API as a sentence. Commands and the words in backticks are code. */
+/** Shows a text of the API as a sentence. Commands and the words in backticks are code. */
 export function Sentence({ text, isAdvice, actsOn }: SentenceProps) {
   // Split first: without its escape sequences, a text could have a command that the controller has not seen in it.
   const parts = splitCode(text);
@@ -125,7 +125,7 @@ function keepDialog(event: MouseEvent<HTMLAnchorElement>): void {
   open(event.currentTarget.href, '_blank', 'noopener');
 }
 
-/** A `Sentence` as a paragraph of its own. */
+/** Shows a `Sentence` as a paragraph of its own. */
 export function Paragraph({ className, ...sentence }: SentenceProps & { className?: string }) {
   return (
     <p className={className}>
@@ -134,7 +134,7 @@ export function Paragraph({ className, ...sentence }: SentenceProps & { classNam
   );
 }
 
-/** Without the sequences that colour a terminal, and without characters that hide or reorder text. */
+/** Removes the sequences that colour a terminal, and replaces the characters that hide or reorder text. */
 export function printable(text: string): string {
   return (
     text
@@ -144,7 +144,7 @@ export function printable(text: string): string {
   );
 }
 
-/** What a program wrote. */
+/** Shows what a program wrote. */
 export function Output({ label, text }: { label: string; text: string }) {
   return (
     <pre className="output" role="group" aria-label={label} tabIndex={0}>

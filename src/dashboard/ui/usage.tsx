@@ -14,7 +14,7 @@ export function Amount({ of, value }: { of: keyof typeof units; value: number | 
   return value === undefined ? unknown : units[of](value);
 }
 
-/** `share`: 1 is all. */
+/** Shows a share, from 0 to 1, as a bar and a percentage. */
 export function Meter({ label, share }: { label: string; share: number | undefined }) {
   if (share === undefined) return unknown;
   const percent = Math.round(share * 100);

@@ -153,7 +153,10 @@ async function checkDead(
   refuseAlive(dead, { ...signs, ssh: await respondsOverSsh(context, node, sshUser) }, members);
 }
 
-/** A reinstalled machine does not count: it may have the same address and machine id, but has no agent. */
+/**
+ * Checks whether the machine of a node responds over SSH. A reinstalled machine does not count: it may have the same
+ * address and machine id, but has no agent.
+ */
 async function respondsOverSsh(context: Context, node: Node, sshUser: string | undefined): Promise<boolean> {
   const shell = await openNodeShell(context, node, sshUser).catch(() => undefined);
   context.signal.throwIfAborted();

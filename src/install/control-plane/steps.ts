@@ -177,7 +177,10 @@ async function untilPromoted({ connection, signal }: InstallContext, ip: string)
   if (!isPromoted) throw await failed('it keeps ending');
 }
 
-/** Exists while a program runs with outdated files, so that the next run restarts it after an interruption. */
+/**
+ * Returns the path of a file that exists while a program runs with outdated files, so that the next run restarts it
+ * after an interruption.
+ */
 const outdatedMark = (program: UnitProgram): string => `/run/${program}.outdated`;
 
 async function startCurrent(program: UnitProgram): Promise<void> {

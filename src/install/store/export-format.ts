@@ -43,7 +43,7 @@ export async function isDirectory(path: string): Promise<boolean> {
   return path.endsWith('/') || (await stat(path).catch(() => undefined))?.isDirectory() === true;
 }
 
-/** Users and roles in an export; undefined if it has none. Throws if they are invalid. */
+/** Returns the users and roles in an export; undefined if it has none. Throws if they are invalid. */
 export async function readAccess(path: string): Promise<SavedUsers | undefined> {
   let head: Partial<Head> | undefined;
   if (await isDirectory(path)) head = await readSummary(path);

@@ -101,8 +101,8 @@ export async function writeMemberCertificate(
 }
 
 /**
- * Flags for a member; `dir`: the directory of the files on its machine, if flags must name it. Does not add http at the
- * same address: etcd 3.4 accepts both, but then randomly serves only one of them.
+ * Returns the flags for a member; `dir`: the directory of the files on its machine, if flags must name it. Does not add
+ * http at the same address: etcd 3.4 accepts both, but then randomly serves only one of them.
  */
 export function flagsFor({ endpoint, host }: Member, dir: string | undefined): string[] {
   const { port } = new URL(endpoint);

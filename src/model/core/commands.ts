@@ -65,7 +65,7 @@ export function loginCommand(registry: string, stack?: string): string {
   return `photoncloud-ctl registry login ${registry} --user USER${stack === undefined ? '' : ` --stack ${stack}`}`;
 }
 
-/** `slot`: `SERVICE` or `SERVICE/SLOT`. */
+/** Returns the command that restores a database server to a time. `slot` is `SERVICE` or `SERVICE/SLOT`. */
 export function restoreToTimeCommand(slot: string, at: string): string {
   return `photoncloud-ctl db restore ${slot.split('/')[0]} --at ${at}`;
 }

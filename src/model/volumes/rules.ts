@@ -55,7 +55,10 @@ export function checkVolumes(run: Run, refuse: Refuse): void {
   }
 }
 
-/** A job may mount the volume as its service does. */
+/**
+ * Refuses a service with a replicated volume that lacks what replication needs. A job may mount the volume as its
+ * service does.
+ */
 export function checkReplicated({ kind, recover, run, subsets }: Service, refuse: Refuse): void {
   const volume = replicatedVolumeOf(run);
   if (!volume || kind === 'job') return;

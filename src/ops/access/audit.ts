@@ -56,8 +56,8 @@ export async function listAudit(context: OpContext, filter: AuditFilter): Promis
 }
 
 /**
- * Whether `requested` is a whole segment of the name: `node-1` matches `spiffe://photoncloud/demo/node/node-1`, but not
- * `node/node-10`.
+ * Checks whether `requested` is a whole segment of the name: `node-1` matches `spiffe://photoncloud/demo/node/node-1`,
+ * but not `node/node-10`.
  */
 function names(text: string, requested: string | undefined): boolean {
   return requested === undefined || `/${text}/`.includes(`/${requested}/`);

@@ -114,7 +114,8 @@ function rolesIn(role: UserRole, stacks: readonly string[] = []): RoleBinding[] 
 }
 
 /**
- * `actorOf`: returns the name in the audit log for the name of a token. No two tokens of one actor have the same name.
+ * Creates a token, and returns it with its secret. `actorOf` returns the name in the audit log for the name of a token.
+ * No two tokens of one actor have the same name.
  */
 async function createToken(
   context: CredentialsContext,

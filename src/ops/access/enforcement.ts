@@ -147,7 +147,10 @@ async function withAddressesOfServices(context: OpContext, keys: readonly string
   return enforced;
 }
 
-/** Until the controller has deleted such a peer, the nodes rightly confirm that they have it. */
+/**
+ * Checks whether one of these keys is the WireGuard peer of a deleted node. Until the controller has deleted it, the
+ * nodes rightly confirm that they have it.
+ */
 async function hasPeerOfDeletedNode(context: OpContext, keys: readonly string[]): Promise<boolean> {
   const peers = (await readRecords(context, 'peer')).filter(
     ({ address, type }) => type === 'node' && keys.includes(keyOf(context.clusterId, 'peer', address)),

@@ -89,7 +89,7 @@ async function cancelRebalance(context: OpContext, { name }: ActivityId): Promis
   );
 }
 
-/** Without a name, cancels the last run, whether it reboots or updates. */
+/** Cancels a rolling reboot. Without a name, it cancels the last run, whether that reboots or updates. */
 async function cancelReboot(context: OpContext, id: ActivityId): Promise<Cancellation> {
   if (!(await readOne(context, 'reboot', []))) return unchanged;
 

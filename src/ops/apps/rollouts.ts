@@ -188,7 +188,10 @@ function readRollout(context: OpContext, name: string): Promise<[ServiceRevision
 /** A shorter prefix could match a revision's id by accident. */
 const minPrefix = 6;
 
-/** Digits match a revision's number or its whole id; other text matches its id or a prefix of it. */
+/**
+ * Checks whether the user's text names this revision. Digits match a revision's number or its whole id; other text
+ * matches its id or a prefix of it.
+ */
 function isNamed({ number, revision }: ServiceRevision, requested: string): boolean {
   if (revision === requested) return true;
   if (/^[0-9]+$/.test(requested)) return number === Number(requested);

@@ -36,7 +36,7 @@ export async function readCertificateRecords(
 const fingerprintForm = /^(?:sha256:)?([0-9a-f]{8,64})$/i;
 
 /**
- * Certificates that match `service/web`, `node/node-1`, `web`, or the first digits of a fingerprint. Throws
+ * Returns the certificates that match `service/web`, `node/node-1`, `web`, or the first digits of a fingerprint. Throws
  * `not_found`.
  */
 function certificatesNamed(held: readonly InventoryEntry[], name: string, clusterId: string): InventoryEntry[] {

@@ -220,7 +220,10 @@ function byFingerprint(
   ];
 }
 
-/** Revocations that prevent a service from getting certificates. A node in this state must join again instead. */
+/**
+ * Returns the revocations that prevent a service from getting certificates. A node in this state must join again
+ * instead.
+ */
 function barredOf(
   { clusterId }: OpContext,
   { revoked }: CertificateRecords,

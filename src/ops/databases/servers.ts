@@ -74,7 +74,7 @@ export function createDatabaseServer(context: SecretsContext, input: ServerInput
   return writeServer(context, input, {});
 }
 
-/** As `createDatabaseServer`, with further fields of the service. */
+/** Writes the service of a database server as `createDatabaseServer` does, with the further fields in `more`. */
 export async function writeServer(
   context: SecretsContext,
   { image, replicas, resources, stack, volume, ...input }: ServerInput,

@@ -55,7 +55,10 @@ export class LogMerger {
     this.#wake();
   }
 
-  /** Lines of other instances wait for the first line of this one, until it is live or closed. */
+  /**
+   * Adds an instance to the merge, and returns the input for its lines. Lines of other instances wait for the first
+   * line of this one, until it is live or closed.
+   */
   open(instance: PlacedInstance, hasPositions = false): MergerInput {
     const source: Source = { next: undefined, nextMs: undefined, isLive: false };
     this.#sources.add(source);

@@ -41,8 +41,8 @@ export async function suggestMissingPolicies(context: OpContext): Promise<Sugges
 }
 
 /**
- * Policies for the calls of the last day. `written`: policies that are about to be written, which replace those in the
- * store.
+ * Returns the policies for the calls of the last day. `written`: policies that are about to be written, which replace
+ * those in the store.
  */
 export async function readSuggestions(
   context: OpContext,

@@ -111,7 +111,10 @@ function afterError({ deployment, type }: DeploymentStep, problem: string): Stat
   return { state: 'failed', failure: { message } };
 }
 
-/** A grant of the failed deployment reserves the service's volumes, and the controller adds no grant. */
+/**
+ * Returns the status of a deployment whose rollback would need a grant. A grant of the failed deployment reserves the
+ * service's volumes, and the controller adds no grant.
+ */
 function awaitsGrant({ stack, status }: KeptDeployment, { requests }: GrantNeeded): StatusChange {
   const services = listed(requests.map(({ service }) => service));
   return {

@@ -131,7 +131,10 @@ async function* findPlaces(
   return { placed, placement };
 }
 
-/** `known`: the deployed services, whose warnings are not repeated. */
+/**
+ * Returns a warning for each service whose updates cause downtime. Those of the deployed services, `known`, are not
+ * repeated.
+ */
 function warnAboutDowntime(services: readonly Service[], known: readonly Service[]): MessageEvent[] {
   const warned = new Set(known.map(downtimeWarning));
   const messages = services.flatMap((service) => downtimeWarning(service) ?? []);

@@ -226,7 +226,10 @@ async function ensureDeployKey(context: SecretsContext, stack: string, isNew: bo
   return key.public_key;
 }
 
-/** A route of the compose files has precedence over one of `--host`, so a deployed host may only redirect. */
+/**
+ * Describes the repository, the files and the hosts that a stack follows. A route of the compose files has precedence
+ * over one of `--host`, so a deployed host may only redirect.
+ */
 function describeSource(
   stack: string,
   { env_files = [], files = [], path, ref, routes = [], url }: GitSource,

@@ -85,7 +85,10 @@ async function askNodes(context: AgentsContext, candidates: readonly Candidate[]
   return { outdated, errors };
 }
 
-/** A job has no `restart`, and runs again only if its record changes. */
+/**
+ * Warns of each job that does not run again although its image was rebuilt: a job runs again only if its record
+ * changes.
+ */
 function* warnOfJobs(changes: readonly Change[], rebuilt: readonly Candidate[]): Generator<MessageEvent> {
   for (const { manifest, record, verdict } of changes) {
     const job = record as Service;

@@ -130,7 +130,10 @@ export async function stackRows(context: OpContext, { leaving, services, stack }
   return rowsOf(context, targets, runs, leaving);
 }
 
-/** `runIds`: the job and the id of each run. */
+/**
+ * Returns the rows to wait for: one for each run, and one for each other service. `runIds` has the job and the id of
+ * each run.
+ */
 function rowsOf(
   context: OpContext,
   all: readonly Target[],

@@ -12,7 +12,10 @@ export interface Difference {
   after?: unknown;
 }
 
-/** Differences in the order of the fields. Lists of equal length are compared entry by entry, others as a whole. */
+/**
+ * Returns the differences in the order of the fields. Lists of equal length are compared entry by entry, others as a
+ * whole.
+ */
 export function differences(before: unknown, after: unknown, path = '$'): Difference[] {
   if (sameJson(before, after)) return [];
   // The first secret has the variables of a stack's service, which a whole list would hide.
@@ -53,7 +56,7 @@ export function differenceLines(all: readonly Difference[]): string[] {
   return all.filter((difference) => !isExplained(difference)).map(describeDifference);
 }
 
-/** The names in `variables` of a part of `run.secrets`. */
+/** Returns the names in `variables` of a part of `run.secrets`. */
 function listedIn(part: unknown, isVariables: boolean): string[] {
   if (Array.isArray(part)) return part.flatMap((value) => listedIn(value, false));
   return isObject(part) ? (isVariables ? Object.keys(part) : listedIn(part['variables'], true)) : [];

@@ -70,7 +70,7 @@ export async function parseAll({ clusterId, giveWay }: Reader, kvs: readonly Key
   return withRunSpecs(clusterId, all);
 }
 
-/** Prefixes of the records of a kind that agents write. Controllers write events too. */
+/** Returns the prefixes of the records of a kind that agents write. Controllers write events too. */
 export function reportedPrefixes(clusterId: string, kind: ReportedKind, ids: readonly string[] = []): string[] {
   return [...(kind === 'event' ? [prefixOf(clusterId, kind, ...ids)] : []), reportsPrefix(clusterId)];
 }

@@ -7,13 +7,13 @@ function hasImage(value: unknown): boolean {
   return isObject(value) && ('image' in value || 'build' in value);
 }
 
-/** Version 1 of the format has the services at the top level. */
+/** Checks whether a document looks like a compose file. Version 1 of the format has the services at the top level. */
 function isComposeFile(fields: Fields): boolean {
   const services = Object.values(isObject(fields['services']) ? fields['services'] : fields);
   return !('kind' in fields) && services.length > 0 && services.every(hasImage);
 }
 
-/** The error message for a document of another tool; undefined if the document may be a record. */
+/** Returns the error message for a document of another tool; undefined if the document may be a record. */
 export function describeForeign(value: unknown): string | undefined {
   const explain = (what: string, part: string): string =>
     `this is ${what}, not a record. Write a document for each ${part}, such as ` +

@@ -500,7 +500,7 @@ async function warnAboutSharedVolumes(
 /** The advice after a list of `dataOf`. */
 export const toStartWithout = 'to start without it, an operator deletes its volumes: see photoncloud-ctl volume list';
 
-/** Locations of a service's data, such as `db/0 on node-1`; undefined if it has none. */
+/** Returns the locations of a service's data, such as `db/0 on node-1`; undefined if it has none. */
 export async function dataOf(context: OpContext, service: string): Promise<string | undefined> {
   const places = (await readRecords(context, 'volume', [service])).map(
     ({ node_id: node, slot }) => `${service}/${slot} on ${node}`,

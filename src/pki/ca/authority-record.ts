@@ -17,8 +17,8 @@ export interface GenerationFacts {
 }
 
 /**
- * The public facts of a generation's certificates. An external CA expires with the first certificate of its chain that
- * does.
+ * Returns the public facts of a generation's certificates. An external CA expires with the first certificate of its
+ * chain that does.
  */
 export function generationFacts({ root, issuing }: Authorities): GenerationFacts {
   const external = issuing.externalRootPem !== undefined && {
@@ -30,7 +30,10 @@ export function generationFacts({ root, issuing }: Authorities): GenerationFacts
   };
 }
 
-/** Root and issuing CA of a generation. Its root is to be trusted at once; `state` is that of the issuing CA. */
+/**
+ * Returns the root and issuing CA of a generation. Its root is to be trusted at once; `state` is that of the issuing
+ * CA.
+ */
 export function recordsOf(
   { root, issuing }: GenerationFacts,
   state: AuthorityRecord['state'],
@@ -43,7 +46,7 @@ export function recordsOf(
   ];
 }
 
-/** The record of a cluster that has none: all roots are trusted, and one of the generations signs. */
+/** Returns the record of a cluster that has none: all roots are trusted, and one of the generations signs. */
 export function firstRecord(
   generations: readonly Authorities[],
   signingId: string | undefined,

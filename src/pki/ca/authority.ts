@@ -105,7 +105,7 @@ export async function saveAuthorities(
   return dir;
 }
 
-/** If root creates files in another user's directory, they belong to that user. */
+/** Gives a directory and its files to the owner of `parent`, if this process is root. */
 async function matchOwner(dir: string, parent: string): Promise<void> {
   if (process.getuid?.() !== 0) return;
   const { uid, gid } = await stat(parent);
@@ -117,7 +117,7 @@ function notWritten(where: string, thrown: unknown): PhotonError {
   return refused(path, `could not be written: ${code ?? String(thrown)}`, 'Choose a directory that you can write to');
 }
 
-/** Ids of the issuing CAs in a CA directory. Throws `invalid_config` if it is unreadable. */
+/** Returns the ids of the issuing CAs in a CA directory. Throws `invalid_config` if it is unreadable. */
 export async function listGenerations(caDir: string): Promise<string[]> {
   const names = await readdir(caDir).catch((error: unknown) => {
     throw refused(caDir, `could not be read: ${(error as NodeJS.ErrnoException).code ?? String(error)}`, createAdvice);
@@ -150,7 +150,7 @@ export async function loadAuthorities(caDir: string, passphrase?: string): Promi
   return [first, ...others];
 }
 
-/** When the generation was created. */
+/** Returns when the generation was created. */
 export function createdAt({ issuing }: Authorities): number {
   return readCertificate(issuing.certificate.raw).notBefore;
 }
@@ -160,7 +160,7 @@ export function isUnexpired({ issuing }: Authorities, nowMs: number): boolean {
   return nowMs < issuing.certificate.validToDate.getTime();
 }
 
-/** The `invalid_config` error for a CA directory without a CA, with advice. */
+/** Returns the `invalid_config` error for a CA directory without a CA, with advice. */
 export function noGeneration(caDir: string): PhotonError {
   return new PhotonError('invalid_config', 'contains no CA', {
     where: caDir,
@@ -257,8 +257,8 @@ async function loadKey(path: string, certificate: X509Certificate, passphrase: s
 }
 
 /**
- * The cluster id, from an anchor or from the organization of the subject. It is a DNS label, so node's text needs no
- * unescaping.
+ * Returns the cluster id, from an anchor or from the organization of the subject. It is a DNS label, so node's text
+ * needs no unescaping.
  */
 export function clusterOf(certificate: X509Certificate): string | undefined {
   return anchoredCluster(certificate) ?? /^O=([a-z0-9-]+)$/m.exec(certificate.subject)?.[1];

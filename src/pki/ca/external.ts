@@ -92,7 +92,9 @@ function chainOf(certificates: readonly X509Certificate[], key: KeyObject): [X50
   return chain;
 }
 
-/** `below`: the number of CAs below this one; 0 for the cluster's. */
+/**
+ * Throws if a certificate is unfit as a CA of the cluster. `below` is the number of CAs below it: 0 for the cluster's.
+ */
 function checkAuthority(certificate: X509Certificate, below: number, { names, now }: ExternalRequest): void {
   const fail = (problem: string, ask: string): never => {
     const whose = below === 0 ? 'the signed certificate' : `the issuer ${oneLine(certificate.subject)}`;

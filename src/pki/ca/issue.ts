@@ -132,7 +132,7 @@ export function issueStoreCertificate(
   });
 }
 
-/** A certificate that no authority has issued: only its fingerprint identifies its owner. */
+/** Returns a certificate that no authority has issued: only its fingerprint identifies its owner. */
 export function selfSigned(
   name: string,
   { privateKey, now, lifetimeMs }: { privateKey: KeyObject; now: number; lifetimeMs: number },
@@ -173,7 +173,10 @@ export function issueAuthority(
   return { certPem, certificate: new X509Certificate(certPem), key: privateKey, caId };
 }
 
-/** The id makes the name unique, so that chains of two generations are never mixed up by name. */
+/**
+ * Returns the subject of a CA. Its id makes the name unique, so that chains of two generations are never mixed up by
+ * name.
+ */
 function authorityName(clusterId: string, name: string, caId: string): der.Asn1 {
   return ext.distinguishedName(
     [ext.oids.organization, clusterId],
@@ -285,7 +288,8 @@ interface IssuerFacts {
 const issuerFacts = oncePer(readIssuerFacts);
 
 /**
- * What a certificate copies from its issuer: the exact bytes of the name, the key id, and the limits of its validity.
+ * Returns what a certificate copies from its issuer: the exact bytes of the name, the key id, and the limits of its
+ * validity.
  */
 function readIssuerFacts(issuer: Authority): IssuerFacts {
   const facts = readCertificate(issuer.certificate.raw);
@@ -300,14 +304,20 @@ function subjectOf(authority: Uint8Array): der.Asn1 {
   return name;
 }
 
-/** 16 random bytes that begin with 0x40 to 0x7f: a positive number in its shortest DER form. */
+/**
+ * Returns a serial number of 16 random bytes. It begins with 0x40 to 0x7f, so it is positive and in its shortest DER
+ * form.
+ */
 function newSerial(): Buffer {
   const serial = randomBytes(16);
   serial[0] = ((serial[0] ?? 0) & 0x3f) | 0x40;
   return serial;
 }
 
-/** The common name is the etcd user, and only etcd reads it: the mesh identifies peers by URI. */
+/**
+ * Returns the subject of a client of the store. The common name is the etcd user, and only etcd reads it: the mesh
+ * identifies peers by URI.
+ */
 function clientName(clusterId: string, unit: string, client: StoreClient): der.Asn1 {
   return ext.distinguishedName(
     [ext.oids.organization, clusterId],

@@ -68,7 +68,7 @@ export class MasterKeyFiles {
     await lchown(this.#pathOf(key.id), uid, gid);
   }
 
-  /** Also removes the temporary file of an interrupted `save`. */
+  /** Deletes the file of a master key, and the temporary file of an interrupted `save`. */
   async remove(id: string): Promise<void> {
     for (const name of await readdir(this.#dir))
       if (name.startsWith(`master-${id}.`)) await diskFiles.remove(join(this.#dir, name));

@@ -7,8 +7,8 @@ import { readSecretFile } from './authority.ts';
 const credential = 'photoncloud-ca-passphrase';
 
 /**
- * Undefined if there is none: then the keys are not encrypted. Throws `invalid_config` if the file is unusable or
- * empty.
+ * Reads the passphrase of the CA's keys from a file, the environment or a systemd credential. Returns undefined if
+ * there is none: the keys are then not encrypted. Throws `invalid_config` if the file is unusable or empty.
  */
 export async function readPassphrase(
   env: Readonly<Record<string, string | undefined>>,
@@ -22,7 +22,9 @@ export async function readPassphrase(
   return line || undefined;
 }
 
-/** systemd controls access to credentials, so the file mode says nothing. */
+/**
+ * Reads the passphrase from a systemd credential. It does not check the file's mode, as systemd controls the access.
+ */
 async function readCredential(directory: string | undefined): Promise<string | undefined> {
   return directory === undefined ? undefined : readFile(join(directory, credential), 'utf8').catch(() => undefined);
 }

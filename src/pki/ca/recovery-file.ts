@@ -27,7 +27,7 @@ export function parseBackupKeys(text: string, where: string): BackupKeys {
 
 export const backupKeysText = ({ macKey, recipient }: BackupKeys): string => `${recipient} ${macKey}\n`;
 
-/** Undefined if the cluster has no recovery key. */
+/** Reads the keys for the cluster's backups. Returns undefined if the cluster has no recovery key. */
 export async function readBackupKeys(caDir: string): Promise<BackupKeys | undefined> {
   const text = await diskFiles.read(recoveryFileIn(caDir));
   return text === undefined ? undefined : parseBackupKeys(text, recoveryFileIn(caDir));

@@ -6,7 +6,7 @@ import { routeName } from '#pki/x509/extensions.ts';
 import { caIdOf, readPrivateKey, writePrivateKey } from '#pki/x509/keys.ts';
 import { type Authority, issueAuthority, issueServerCertificate } from './issue.ts';
 
-/** The value of its secret. */
+/** Creates the CA for routes, and returns its certificate and key as the value of a secret. */
 export function createRouteCa(clusterId: string, now: number): Buffer {
   const { certPem, key } = issueAuthority(undefined, { clusterId, name: 'routes', pathLength: 0, now });
   return Buffer.from(certPem + writePrivateKey(key));

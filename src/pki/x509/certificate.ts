@@ -38,21 +38,24 @@ export interface CertificateFacts {
   critical: Set<string>;
 }
 
-/** Lower-case hex of the SHA-256 of the certificate's DER. Accepts DER or PEM (of a chain: the first certificate). */
+/**
+ * Returns the lower-case hex of the SHA-256 of the certificate's DER. Accepts DER or PEM (of a chain: the first
+ * certificate).
+ */
 export function fingerprintSha256(certificate: Uint8Array | string): string {
   const bytes = typeof certificate === 'string' ? readPem(certificate, 'CERTIFICATE')[0] : certificate;
   if (!bytes) throw der.malformed('the PEM contains no certificate');
   return createHash('sha256').update(bytes).digest('hex');
 }
 
-/** DER of each certificate in a PEM chain or bundle, in order; at least one. */
+/** Returns the DER of each certificate in a PEM chain or bundle, in order; at least one. */
 export function readCertificates(pem: string): Buffer[] {
   const found = readPem(pem, 'CERTIFICATE');
   if (found.length === 0) throw der.malformed('the PEM contains no certificate');
   return found;
 }
 
-/** `bytes`: DER. Throws `certificate_invalid` if it is malformed, too large, or not X.509 version 3. */
+/** Parses a certificate in DER. Throws `certificate_invalid` if it is malformed, too large, or not X.509 version 3. */
 export function readCertificate(bytes: Uint8Array): CertificateFacts {
   if (bytes.length > maxCertificateBytes)
     throw der.malformed(`the certificate has ${bytes.length} bytes, more than ${maxCertificateBytes}`);

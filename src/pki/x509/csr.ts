@@ -20,8 +20,8 @@ export interface CertificateRequest {
 }
 
 /**
- * A PEM request for the key. By default it has an empty subject and no attributes: the cluster's signer decides every
- * field.
+ * Returns a PEM request for the key. By default it has an empty subject and no attributes: the cluster's signer decides
+ * every field.
  */
 export function createCsr(privateKey: KeyObject, asked?: { subject: der.Asn1; extensions: der.Asn1[] }): string {
   const info = der.sequence(

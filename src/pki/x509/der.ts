@@ -25,7 +25,7 @@ export const tags = {
   generalizedTime: 24,
 } as const;
 
-/** The error for all invalid input. */
+/** Returns the error for all invalid input. */
 export function malformed(message: string, cause?: unknown): PhotonError {
   return new PhotonError('certificate_invalid', message, cause === undefined ? {} : { cause });
 }
@@ -50,47 +50,47 @@ export function setOf(...elements: Asn1[]): Asn1 {
   return asn1.create(universal, tags.set, true, elements);
 }
 
-/** `[tag] EXPLICIT`, or the IMPLICIT tag of a constructed type. */
+/** Returns an element with `[tag] EXPLICIT`, or with the IMPLICIT tag of a constructed type. */
 export function explicit(tag: number, ...elements: Asn1[]): Asn1 {
   return asn1.create(contextSpecific, tag, true, elements);
 }
 
-/** `[tag] IMPLICIT` of a primitive type. */
+/** Returns a primitive element with `[tag] IMPLICIT`. */
 export function implicit(tag: number, bytes: Uint8Array): Asn1 {
   return asn1.create(contextSpecific, tag, false, text(bytes));
 }
 
-/** `id`: in dotted form, such as `2.5.29.17`. */
+/** Returns an OBJECT IDENTIFIER, from its dotted form such as `2.5.29.17`. */
 export function oid(id: string): Asn1 {
   return primitive(tags.oid, asn1.oidToDer(id).getBytes());
 }
 
-/** The boolean TRUE. FALSE is always a default in X.509, so DER omits it. */
+/** Returns the boolean TRUE. FALSE is always a default in X.509, so DER omits it. */
 export function isTrue(): Asn1 {
   return primitive(tags.boolean, '\xff');
 }
 
-/** Big-endian two's complement in its shortest form. */
+/** Returns an INTEGER. `bytes` must be big-endian two's complement in its shortest form. */
 export function integer(bytes: Uint8Array): Asn1 {
   return primitive(tags.integer, text(bytes));
 }
 
-/** An OCTET STRING with a copy of the bytes. */
+/** Returns an OCTET STRING with a copy of the bytes. */
 export function octetString(bytes: Uint8Array): Asn1 {
   return primitive(tags.octetString, text(bytes));
 }
 
-/** `unusedBits`: the number of padding bits at the end of the last byte, 0 to 7. */
+/** Returns a BIT STRING. `unusedBits` is the number of padding bits at the end of the last byte, 0 to 7. */
 export function bitString(bytes: Uint8Array, unusedBits = 0): Asn1 {
   return primitive(tags.bitString, String.fromCharCode(unusedBits) + text(bytes));
 }
 
-/** A UTF8String, as for the parts of a name. */
+/** Returns a UTF8String, as for the parts of a name. */
 export function utf8String(value: string): Asn1 {
   return primitive(tags.utf8String, text(Buffer.from(value, 'utf8')));
 }
 
-/** UTCTime up to 2049, GeneralizedTime from 2050 (RFC 5280 §4.1.2.5). Whole seconds. */
+/** Returns a time in whole seconds: UTCTime up to 2049, GeneralizedTime from 2050 (RFC 5280 §4.1.2.5). */
 export function time(ms: number): Asn1 {
   const date = new Date(ms);
   const year = date.getUTCFullYear();
@@ -99,7 +99,7 @@ export function time(ms: number): Asn1 {
   return year < 2050 ? primitive(tags.utcTime, digits.slice(2)) : primitive(tags.generalizedTime, digits);
 }
 
-/** The bytes of the element, with its tag and length. */
+/** Returns the bytes of the element, with its tag and length. */
 export function encodeDer(node: Asn1): Buffer {
   return Buffer.from(asn1.toDer(node).getBytes(), 'latin1');
 }
@@ -122,49 +122,54 @@ export function parseDer(bytes: Uint8Array): Asn1 {
   return node;
 }
 
-/** The codec misreads multi-byte tags as one byte, and would then find other element boundaries than OpenSSL. */
+/**
+ * Throws for a multi-byte tag. The codec misreads it as one byte, and would then find other element boundaries than
+ * OpenSSL.
+ */
 function refuseHighTags(node: Asn1): void {
   if (node.type === 0x1f) throw malformed('invalid DER: X.509 has no multi-byte tags');
   if (typeof node.value !== 'string') for (const element of node.value) refuseHighTags(element);
 }
 
-/** Whether the element exists and has this universal type, one of `tags`. */
+/** Checks whether the element exists and has this universal type, one of `tags`. */
 export function isTag(node: Asn1 | undefined, type: number): node is Asn1 {
   return node?.tagClass === universal && node.type === type;
 }
 
-/** Whether the element exists and has the context-specific tag `[tag]`. */
+/** Checks whether the element exists and has the context-specific tag `[tag]`. */
 export function isContext(node: Asn1 | undefined, tag: number): node is Asn1 {
   return node?.tagClass === contextSpecific && node.type === tag;
 }
 
-/** The elements of a constructed value with this universal type. */
+/** Returns the elements of a constructed value with this universal type. */
 export function elementsOf(node: Asn1 | undefined, type: number, what: string): Asn1[] {
   if (!isTag(node, type) || !node.constructed || typeof node.value === 'string')
     throw malformed(`${what} has the wrong ASN.1 type`);
   return node.value;
 }
 
-/** The elements of a constructed value with this context-specific tag. */
+/** Returns the elements of a constructed value with this context-specific tag. */
 export function contextElementsOf(node: Asn1 | undefined, tag: number, what: string): Asn1[] {
   if (!isContext(node, tag) || !node.constructed || typeof node.value === 'string')
     throw malformed(`${what} has the wrong ASN.1 type`);
   return node.value;
 }
 
-/** The content of a primitive value with this universal type. */
+/** Returns the content of a primitive value with this universal type. */
 export function bytesOf(node: Asn1 | undefined, type: number, what: string): Buffer {
   if (!isTag(node, type) || node.constructed) throw malformed(`${what} has the wrong ASN.1 type`);
   return contentOf(node, what);
 }
 
-/** The content of any primitive value. */
+/** Returns the content of any primitive value. */
 export function contentOf(node: Asn1, what: string): Buffer {
   if (typeof node.value !== 'string') throw malformed(`${what} is not a primitive value`);
   return Buffer.from(node.value, 'latin1');
 }
 
-/** In dotted form. Throws `certificate_invalid`, with `what` as the name of the element. */
+/**
+ * Returns an OBJECT IDENTIFIER in dotted form. Throws `certificate_invalid`, with `what` as the name of the element.
+ */
 export function oidOf(node: Asn1 | undefined, what: string): string {
   const bytes = bytesOf(node, tags.oid, what);
   // A padded part is a second form of the same id, and a part without an end is invalid (X.690 §8.19.2).
@@ -177,14 +182,14 @@ export function oidOf(node: Asn1 | undefined, what: string): string {
   }
 }
 
-/** Content of a BIT STRING of whole bytes. */
+/** Returns the content of a BIT STRING of whole bytes. */
 export function wholeBytesOf(node: Asn1 | undefined, what: string): Buffer {
   const bytes = bytesOf(node, tags.bitString, what);
   if (bytes[0] !== 0) throw malformed(`${what} does not consist of whole bytes`);
   return bytes.subarray(1);
 }
 
-/** Numbers of the set bits in a named BIT STRING. */
+/** Returns the numbers of the set bits in a named BIT STRING. */
 export function bitsOf(node: Asn1 | undefined, what: string): Set<number> {
   const bytes = bytesOf(node, tags.bitString, what);
   const unused = bytes[0];
@@ -200,14 +205,14 @@ export function bitsOf(node: Asn1 | undefined, what: string): Set<number> {
   return set;
 }
 
-/** A boolean that must be TRUE, as FALSE is the default. */
+/** Reads a boolean, and throws unless it is TRUE: DER omits FALSE, the default. */
 export function trueOf(node: Asn1 | undefined, what: string): true {
   const bytes = bytesOf(node, tags.boolean, what);
   if (bytes.length !== 1 || bytes[0] !== 0xff) throw malformed(`${what} must be TRUE or absent`);
   return true;
 }
 
-/** Small non-negative INTEGER. */
+/** Reads a small INTEGER that is not negative. */
 export function smallIntegerOf(node: Asn1 | undefined, what: string): number {
   const bytes = bytesOf(node, tags.integer, what);
   if (bytes.length < 1 || bytes.length > 4 || (bytes[0] ?? 0) >= 0x80)
@@ -215,7 +220,7 @@ export function smallIntegerOf(node: Asn1 | undefined, what: string): number {
   return bytes.readUIntBE(0, bytes.length);
 }
 
-/** Milliseconds since 1970 of an RFC 5280 time: in UTC, with seconds, without fractions. */
+/** Returns the milliseconds since 1970 of an RFC 5280 time: in UTC, with seconds, without fractions. */
 export function timeOf(node: Asn1 | undefined, what: string): number {
   const type = node?.type === tags.utcTime ? tags.utcTime : tags.generalizedTime;
   const found = bytesOf(node, type, what).toString('latin1');

@@ -50,7 +50,10 @@ export function extension(id: string, critical: boolean, value: Asn1): Asn1 {
   return der.sequence(der.oid(id), critical ? der.isTrue() : undefined, der.octetString(der.encodeDer(value)));
 }
 
-/** Critical. Undefined for a leaf; `pathLength`: the number of CAs allowed below this one. */
+/**
+ * Returns the critical extension basicConstraints. `authority` is undefined for a leaf; its `pathLength` is the number
+ * of CAs allowed below.
+ */
 export function basicConstraints(authority: { pathLength: number } | undefined): Asn1 {
   const value = authority
     ? der.sequence(der.isTrue(), der.integer(Buffer.from([authority.pathLength])))
@@ -58,29 +61,29 @@ export function basicConstraints(authority: { pathLength: number } | undefined):
   return extension(oids.basicConstraints, true, value);
 }
 
-/** Critical. Needs at least one name. */
+/** Returns the critical extension keyUsage. Needs at least one name. */
 export function keyUsage(...names: (keyof typeof keyUsageBits)[]): Asn1 {
   const bits = names.map((name) => keyUsageBits[name]);
   const byte = bits.reduce<number>((all, bit) => all | (0x80 >> bit), 0);
   return extension(oids.keyUsage, true, der.bitString(Buffer.from([byte]), 7 - Math.max(...bits)));
 }
 
-/** Not critical. */
+/** Returns the extension extendedKeyUsage, which is not critical. */
 export function extendedKeyUsage(...purposes: ('serverAuth' | 'clientAuth')[]): Asn1 {
   return extension(oids.extendedKeyUsage, false, der.sequence(...purposes.map((p) => der.oid(oids[p]))));
 }
 
-/** Not critical. `id` identifies the certificate's own key. */
+/** Returns the extension that identifies the certificate's own key. It is not critical. */
 export function subjectKeyId(id: Uint8Array): Asn1 {
   return extension(oids.subjectKeyId, false, der.octetString(id));
 }
 
-/** Not critical. `id`: the subject key id of the issuer. */
+/** Returns the extension with the subject key id of the issuer. It is not critical. */
 export function authorityKeyId(id: Uint8Array): Asn1 {
   return extension(oids.authorityKeyId, false, der.sequence(der.implicit(0, id)));
 }
 
-/** Not critical. URIs and DNS names must be ASCII. */
+/** Returns the extension subjectAltName, which is not critical. URIs and DNS names must be ASCII. */
 export function subjectAltName(names: {
   uris?: readonly string[];
   dns?: readonly string[];
@@ -94,7 +97,7 @@ export function subjectAltName(names: {
   return extension(oids.subjectAltName, false, der.sequence(...encoded));
 }
 
-/** A name, from the object identifiers of its attributes and their values. */
+/** Returns a name, from the object identifiers of its attributes and their values. */
 export function distinguishedName(...attributes: [id: string, value: string][]): Asn1 {
   return der.sequence(...attributes.map(([id, value]) => der.setOf(der.sequence(der.oid(id), der.utf8String(value)))));
 }
@@ -109,7 +112,7 @@ export const withoutRoutes = der.sequence(
 
 // ---------------------------------------------------------------- reading
 
-/** Extensions by object identifier. `node` is the SEQUENCE OF Extension. */
+/** Returns the extensions by object identifier. `node` is the SEQUENCE OF Extension. */
 export function readExtensions(node: Asn1 | undefined): Map<string, Extension> {
   const found = new Map<string, Extension>();
   for (const element of der.elementsOf(node, der.tags.sequence, 'the list of extensions')) {
@@ -127,7 +130,10 @@ export function readExtensions(node: Asn1 | undefined): Map<string, Extension> {
   return found;
 }
 
-/** `pathLength` is undefined if it is unlimited, and for a leaf. Throws `certificate_invalid`. */
+/**
+ * Parses the extension basicConstraints. `pathLength` is undefined if it is unlimited, and for a leaf. Throws
+ * `certificate_invalid`.
+ */
 export function readBasicConstraints(value: Uint8Array): { authority: boolean; pathLength: number | undefined } {
   const parts = der.elementsOf(der.parseDer(value), der.tags.sequence, 'basicConstraints');
   if (parts.length === 0) return { authority: false, pathLength: undefined };
@@ -139,12 +145,12 @@ export function readBasicConstraints(value: Uint8Array): { authority: boolean; p
   };
 }
 
-/** Numbers of the set bits. */
+/** Returns the numbers of the set bits. */
 export function readKeyUsage(value: Uint8Array): Set<number> {
   return der.bitsOf(der.parseDer(value), 'keyUsage');
 }
 
-/** The purposes as object identifiers. Throws `certificate_invalid`. */
+/** Returns the purposes as object identifiers. Throws `certificate_invalid`. */
 export function readExtendedKeyUsage(value: Uint8Array): Set<string> {
   const purposes = der.elementsOf(der.parseDer(value), der.tags.sequence, 'extendedKeyUsage');
   return new Set(purposes.map((purpose) => der.oidOf(purpose, 'a purpose of extendedKeyUsage')));
@@ -168,7 +174,10 @@ export function readSubjectKeyId(value: Uint8Array): Buffer {
   return der.bytesOf(der.parseDer(value), der.tags.octetString, 'subjectKeyIdentifier');
 }
 
-/** Undefined if the extension has no key id. Throws `certificate_invalid`. */
+/**
+ * Returns the key id in the extension authorityKeyIdentifier, or undefined if it has none. Throws
+ * `certificate_invalid`.
+ */
 export function readAuthorityKeyId(value: Uint8Array): Buffer | undefined {
   const first = der.elementsOf(der.parseDer(value), der.tags.sequence, 'authorityKeyIdentifier')[0];
   return der.isContext(first, 0) ? der.contentOf(first, 'the key id of authorityKeyIdentifier') : undefined;
@@ -203,7 +212,7 @@ export function matchesHost(name: string, host: string): boolean {
   return name === plain || name === plain.replace(/^[^.]+/, '*');
 }
 
-/** `network`: an address, then its mask. */
+/** Checks whether an address is in a network, whose bytes are an address and then its mask. */
 function isInNetwork(address: Buffer, network: Buffer): boolean {
   const { length } = address;
   return (
@@ -212,7 +221,7 @@ function isInNetwork(address: Buffer, network: Buffer): boolean {
   );
 }
 
-/** A leading dot leaves out the domain itself. */
+/** Checks whether a host is a domain, or is below it. A leading dot leaves out the domain itself. */
 function isInDomain(host: string, domain: string): boolean {
   const suffix = domain === '' || domain.startsWith('.') ? domain : `.${domain}`;
   return (domain.startsWith('.') ? host : `.${host}`).toLowerCase().endsWith(suffix.toLowerCase());

@@ -13,7 +13,7 @@ export interface KeyPair {
   privateKeyPem: string;
 }
 
-/** A new P-256 key, with an unencrypted PEM. */
+/** Returns a new P-256 key, with an unencrypted PEM. */
 export function generateKey(): KeyPair {
   const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'prime256v1' });
   return { privateKey, privateKeyPem: writePrivateKey(privateKey) };
@@ -33,12 +33,12 @@ export function readPrivateKey(pem: string, passphrase?: string): KeyObject {
   return key;
 }
 
-/** Whether reading the key needs a passphrase. Recognizes only PKCS #8. */
+/** Checks whether reading the key needs a passphrase. Recognizes only PKCS #8. */
 export function isEncrypted(pem: string): boolean {
   return pem.includes('BEGIN ENCRYPTED PRIVATE KEY');
 }
 
-/** PKCS #8 in PEM, encrypted if a passphrase is given. */
+/** Returns a private key as PKCS #8 in PEM, encrypted if a passphrase is given. */
 export function writePrivateKey(key: KeyObject, passphrase?: string): string {
   return String(
     key.export({
@@ -49,7 +49,7 @@ export function writePrivateKey(key: KeyObject, passphrase?: string): string {
   );
 }
 
-/** For a public or a private key. */
+/** Checks whether a public or a private key is on the curve P-256. */
 export function isP256(key: KeyObject): boolean {
   return key.asymmetricKeyType === 'ec' && key.asymmetricKeyDetails?.namedCurve === 'prime256v1';
 }
@@ -57,7 +57,7 @@ export function isP256(key: KeyObject): boolean {
 /** The DER that keys were read from: exporting it again costs more than a signature. */
 const originalDer = new WeakMap<KeyObject, Buffer>();
 
-/** DER of the key's SubjectPublicKeyInfo. */
+/** Returns the DER of the key's SubjectPublicKeyInfo. */
 export function publicKeyInfo(key: KeyObject): Buffer {
   const known = originalDer.get(key);
   if (known) return known;
@@ -65,7 +65,7 @@ export function publicKeyInfo(key: KeyObject): Buffer {
   return publicKey.export({ type: 'spki', format: 'der' });
 }
 
-/** The public key of a SubjectPublicKeyInfo with the OID of P-256 and an uncompressed point. */
+/** Returns the public key of a SubjectPublicKeyInfo with the OID of P-256 and an uncompressed point. */
 export function readPublicKeyInfo(node: der.Asn1 | undefined): KeyObject {
   const [algorithm, point] = der.elementsOf(node, der.tags.sequence, 'the public key');
   const [id, curve] = der.elementsOf(algorithm, der.tags.sequence, 'the algorithm of the public key');
@@ -87,13 +87,15 @@ export function readPublicKeyInfo(node: der.Asn1 | undefined): KeyObject {
   }
 }
 
-/** Key identifier: the first 160 bits of the SHA-256 of the public key's bits (RFC 7093 §2, method 1). */
+/**
+ * Returns the identifier of a key: the first 160 bits of the SHA-256 of the public key's bits (RFC 7093 §2, method 1).
+ */
 export function keyIdentifier(publicKeyInfoDer: Uint8Array): Buffer {
   const [, point] = der.elementsOf(der.parseDer(publicKeyInfoDer), der.tags.sequence, 'the public key');
   return createHash('sha256').update(der.wholeBytesOf(point, 'the point of the public key')).digest().subarray(0, 20);
 }
 
-/** Id of a CA: first 16 hex digits of the SHA-256 of its public key (SubjectPublicKeyInfo in DER). */
+/** Returns the id of a CA: first 16 hex digits of the SHA-256 of its public key (SubjectPublicKeyInfo in DER). */
 export function caIdOf(key: KeyObject): string {
   return sha256Hex(publicKeyInfo(key)).slice(0, 16);
 }

@@ -4,7 +4,7 @@ import { malformed } from './der.ts';
 
 const block = /^-----BEGIN ([A-Z0-9 ]+)-----\r?\n([A-Za-z0-9+/=\r\n]*?)\r?\n?-----END \1-----[ \t]*\r?\n?/;
 
-/** The DER of each block. All blocks must have this label. */
+/** Returns the DER of each block. All blocks must have this label. */
 export function readPem(pem: string, label: string): Buffer[] {
   const blocks: Buffer[] = [];
   let rest = pem.trimStart();
@@ -22,7 +22,7 @@ export function readPem(pem: string, label: string): Buffer[] {
   return blocks;
 }
 
-/** One block with a final newline, so that blocks can be concatenated. `label`: such as `CERTIFICATE`. */
+/** Returns one block with a final newline, so that blocks can be concatenated. `label`: such as `CERTIFICATE`. */
 export function writePem(der: Uint8Array, label: string): string {
   const base64 = Buffer.from(der).toString('base64');
   return `-----BEGIN ${label}-----\n${base64.match(/.{1,64}/g)?.join('\n') ?? ''}\n-----END ${label}-----\n`;

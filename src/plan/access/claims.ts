@@ -17,7 +17,10 @@ export interface Claim {
   isReadOnly?: boolean;
 }
 
-/** Paths and external volumes are no claims: they need a grant. */
+/**
+ * Returns the ports, volumes and networks that a service claims. Paths and external volumes are no claims: they need a
+ * grant.
+ */
 export function claimsOf(service: Service): Claim[] {
   return [...portClaims(service), ...volumeClaims(service), ...networkClaims(service)];
 }

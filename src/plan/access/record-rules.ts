@@ -237,7 +237,10 @@ function isAbout(scope: StackScope, subject: unknown): boolean {
   );
 }
 
-/** The controller writes the records of a deployment in the name and with the roles that it has. */
+/**
+ * Returns why a user must not store this deployment, or undefined. The controller writes its records in the name and
+ * with the roles that it has.
+ */
 function deploymentRefusal(principal: Principal, { created_by: author, roles }: t.Deployment): string | undefined {
   if (author !== principal.name) return 'it names another user as its author';
   if (roles.length === 0) return 'it has no role';

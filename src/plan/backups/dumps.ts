@@ -152,7 +152,7 @@ export function loadOf(
   return { script: withVariables([server, ownLoad, 'end_load'].join('\n'), input) };
 }
 
-/** With quotes around each word, the shell takes none for an assignment or a keyword. */
+/** Quotes a word for a shell, which then does not take it for an assignment or a keyword. */
 const quoted = (word: string): string => `'${word.replaceAll("'", "'\\''")}'`;
 
 /** What a load has left undone. */

@@ -111,7 +111,10 @@ export function whyNotLoaded(
   return `an earlier revision made the backup ${backup.id}, perhaps with a grant that this one does not use`;
 }
 
-/** `ignoresMoves`: the work may run while a move copies the data, as the app does. */
+/**
+ * Returns how to back up or verify the data of a slot now, or what prevents that. With `ignoresMoves`, the work may run
+ * while a move copies the data, as the app does.
+ */
 export function approachOf(
   context: PlanContext,
   subject: Subject,

@@ -361,7 +361,7 @@ function give(turn: Turn, approach: Approach, target: BackupTarget, fields: Fiel
   turn.orders.push(record);
 }
 
-/** `target`: undefined if the server needs no archive. */
+/** Starts the next work on an archive that is due. `target` is undefined if the server needs no archive. */
 function startWork(turn: Turn, target: BackupTarget | undefined): void {
   const { context, slot } = turn;
   const { backupTargets, meta } = context.snapshot.tables;

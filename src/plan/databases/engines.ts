@@ -60,7 +60,7 @@ const mariadb: Engine = {
 const redisStart = embed(import.meta, './scripts/redis-start.sh');
 const redisProvide = embed(import.meta, './scripts/redis-provide.sh');
 
-/** Valkey differs from Redis only in the names of its programs. */
+/** Returns the engine for Redis or Valkey, which differ only in the names of their programs. */
 function keyValueStore(name: 'redis' | 'valkey'): Engine {
   const asAdmin = 'export REDISCLI_AUTH="$REDIS_PASSWORD"';
   const start = redisStart.replace('redis-server', `${name}-server`);

@@ -6,7 +6,10 @@ interface Build {
   args: readonly string[];
 }
 
-/** The other flags have paths, which differ between machines with the same files. */
+/**
+ * Returns the `--build-arg` flags of a build as a comparable text. The other flags have paths, which differ between
+ * machines with the same files.
+ */
 function buildArgumentsOf({ args }: Build): string {
   return JSON.stringify(args.filter((flag) => flag.startsWith('--build-arg=')).sort());
 }

@@ -222,7 +222,7 @@ function settingsOf(service: Service): Setting[] {
   return all.flatMap(([name, value]) => visit(name, `x-photoncloud.${name}`, value));
 }
 
-/** Hooks have environment variables too. */
+/** Returns a setting to compare. Its text hides the values of environment variables, including those of hooks. */
 function settingOf(key: string, value: unknown): Setting {
   if (key.includes('.env.')) return { key, hidden: value };
   if (typeof value === 'string') return { key, text: value };
@@ -237,7 +237,10 @@ function without(prefix: string, name: string): string {
   return name.startsWith(prefix) ? name.slice(prefix.length) : name;
 }
 
-/** A note says that a tag names another image, so only the id of a built image is compared. */
+/**
+ * Returns the image of a service as a setting to compare. A note says that a tag names another image, so only the id of
+ * a built image is compared.
+ */
 function imageOf(service: Service): Setting[] {
   return [{ key: 'image', text: imageNameOf(service) ?? '', hidden: service.run?.image, words: 'was built again' }];
 }

@@ -65,10 +65,10 @@ function hasSharedSocket({ assignment }: Work, { socketDirectories = [] }: Found
   );
 }
 
-/** In most images, `/var/run` is a symlink to `/run`. */
+/** Replaces a leading `/var/run` by `/run`, to which it is a symlink in most images. */
 export const withoutVarRun = (path: string): string => path.replace(/^\/var\/run(?=\/|$)/, '/run');
 
-/** An app chooses the path, and users read it beside commands. */
+/** Shortens a path, and replaces its unusual characters: an app chooses it, and users read it beside commands. */
 const shownPath = (path: string): string => path.replaceAll(/[^\w./-]/g, '?').slice(-200);
 
 /** Returns those of the databases that last: on a disk, and in a volume. */

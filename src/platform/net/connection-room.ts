@@ -28,7 +28,7 @@ export class ConnectionRoom {
     return own.size;
   }
 
-  /** May run again. */
+  /** Forgets a connection. A second call does nothing. */
   leave(guest: Guest): void {
     const sender = this.#senders.get(guest) ?? '';
     const own = this.#guests.get(sender);

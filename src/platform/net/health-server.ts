@@ -48,7 +48,7 @@ class LazyRegistry extends Registry {
   }
 }
 
-/** A registry with the default process metrics, and the numbers of exceptions and of dropped log lines. */
+/** Returns a registry with the default process metrics, and the numbers of exceptions and of dropped log lines. */
 export function createRegistry(): Registry {
   const registry = new LazyRegistry();
   const exceptions: Counter<'what'> = new Counter({

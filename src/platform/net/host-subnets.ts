@@ -5,7 +5,7 @@ import { isIP } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { parseSubnet, type Subnet } from '#plan/core/subnet.ts';
 
-/** Subnets that the host has routes to or addresses in, except on one interface. */
+/** Returns the subnets that the host has routes to or addresses in, except on one interface. */
 export async function hostSubnets(except?: string): Promise<Subnet[]> {
   const found: Subnet[] = [];
   for (const [name, addresses] of Object.entries(networkInterfaces())) {
@@ -31,8 +31,8 @@ function littleEndian(hex: string): number {
 }
 
 /**
- * Whether this machine has the address, perhaps as one of a whole network: the kernel then also uses it as source.
- * Sends nothing.
+ * Checks whether this machine has the address, perhaps as one of a whole network: the kernel then also uses it as
+ * source. Sends nothing.
  */
 export function isOwnAddress(address: string): Promise<boolean> {
   return new Promise((resolve) => {
@@ -46,7 +46,7 @@ export function isOwnAddress(address: string): Promise<boolean> {
 /** An address for documentation (RFC 5737). The route to it is the default route. */
 export const anywhere = '192.0.2.1';
 
-/** This machine's own address on the route to another machine. */
+/** Returns this machine's own address on the route to another machine. */
 export function addressTowards(address: string): Promise<string | undefined> {
   return new Promise((resolve) => {
     const socket = createSocket(isIP(address) === 6 ? 'udp6' : 'udp4');

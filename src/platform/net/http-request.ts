@@ -65,7 +65,7 @@ export async function openResponse(options: HttpRequest, timeoutMs: number, body
   });
 }
 
-/** The body of a response from `openResponse`. Rejects as `exchange`. */
+/** Reads the body of a response from `openResponse`. Rejects as `exchange`. */
 export function readBody(response: IncomingMessage, { timeoutMs, maxAnswerBytes }: Bounds): Promise<string> {
   return within(timeoutMs, response, textOf(response, maxAnswerBytes));
 }

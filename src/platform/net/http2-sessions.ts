@@ -20,7 +20,10 @@ export interface Http2Options {
 export const maxStreams = 128;
 
 class Response extends Http2ServerResponse {
-  /** Without an error, Node.js would report to the client that nothing is missing. */
+  /**
+   * Destroys the response, by default with an error: without one, Node.js would report to the client that nothing is
+   * missing.
+   */
   override destroy(error = new Error('the response was cut short')): this {
     return super.destroy(error);
   }

@@ -179,7 +179,8 @@ interface Party {
 }
 
 /**
- * Also starts only a few handshakes at a time, as each takes about a millisecond and all clients may connect at once.
+ * Limits the connections of strangers and of known clients. It also starts only a few handshakes at a time, as each
+ * takes about a millisecond and all clients may connect at once.
  */
 function limitConnections(server: Server, { clientOf, most }: HttpsOptions) {
   const turns = new PQueue({ interval: 10, intervalCap: 4 });
@@ -252,7 +253,7 @@ function placeOf(socket: Socket): string {
   return `${remoteOf(socket)} ${socket.remotePort}`;
 }
 
-/** Address of the other side. */
+/** Returns the address of the other side. */
 export function remoteOf(socket: Duplex): string {
   return (socket instanceof Socket && socket.remoteAddress) || 'unknown';
 }

@@ -5,7 +5,10 @@ import { createSocket } from 'node:dgram';
 import { createServer, isIPv6, type ListenOptions, type Server } from 'node:net';
 import { type ErrorDetails, PhotonError } from '#model/core/errors.ts';
 
-/** `details`: what to add to the error for the operator: the address, and what to do. */
+/**
+ * Starts a server listening. Rejects with `port_taken` and these `details`: the address, and what the operator should
+ * do.
+ */
 export function startListening(server: Server, at: ListenOptions, details: ErrorDetails): Promise<void> {
   return new Promise((resolve, reject) => {
     const failed = (cause: NodeJS.ErrnoException): void => {

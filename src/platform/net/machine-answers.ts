@@ -3,7 +3,10 @@ import { connect } from 'node:net';
 
 const patienceMs = 3000;
 
-/** A refused connection is an answer too, and so is a fault of this machine, which says nothing about the other. */
+/**
+ * Checks by a TCP connection whether a machine is up. A refused connection is an answer too, and so is a fault of this
+ * machine, which says nothing about the other.
+ */
 export function machineAnswers(address: { host: string; port: number }): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect({ ...address, timeout: patienceMs });

@@ -3,7 +3,7 @@ import { type Command, CommanderError } from 'commander';
 import { PhotonError } from '#model/core/errors.ts';
 
 /**
- * `args`: without the program's name. False if only help or the version was requested. Throws PhotonError
+ * Parses the arguments after the program's name. Returns false if only help or the version was requested. Throws
  * `invalid_argument`.
  */
 export function parseCommandLine(

@@ -39,7 +39,7 @@ function openDirectory(dir: string): number {
   }
 }
 
-/** False if a socket exists at this path. */
+/** Starts to listen at a Unix socket. Returns false if a socket exists at this path. */
 function listensAt(server: Server, path: string): Promise<boolean> {
   return new Promise((resolve, reject) => {
     const onError = (thrown: NodeJS.ErrnoException): void =>
@@ -52,7 +52,10 @@ function listensAt(server: Server, path: string): Promise<boolean> {
   });
 }
 
-/** 'dead': the socket file of a killed process, which must be removed before another process can listen. */
+/**
+ * Finds out whether a process listens at a socket. `dead` is the file of a killed process, which must be removed before
+ * another can listen.
+ */
 function probe(path: string): Promise<'held' | 'dead' | 'none'> {
   return new Promise((resolve) => {
     const socket = connect(path, () => {
@@ -67,7 +70,10 @@ function probe(path: string): Promise<'held' | 'dead' | 'none'> {
 
 const maxRemovalMs = 10_000;
 
-/** One process at a time: otherwise a second one could remove the new socket of the first. */
+/**
+ * Removes the socket of a killed process. Only one process does so at a time: a second one could remove the new socket
+ * of the first.
+ */
 async function removeStale(path: string): Promise<void> {
   const mark = `${path}.removing`;
   try {

@@ -4,8 +4,8 @@ import { containerEngines } from '#model/nodes/container-engines.ts';
 import { hasTool } from './exec.ts';
 
 /**
- * Whether dockerd is installed, or answers from elsewhere, as from a snap. The socket that a removed Docker has left
- * does not count.
+ * Checks whether dockerd is installed, or answers from elsewhere, as from a snap. The socket that a removed Docker has
+ * left does not count.
  */
 export async function hasDocker(): Promise<boolean> {
   // A request to the socket would start an installed dockerd.

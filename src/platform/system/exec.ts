@@ -8,13 +8,16 @@ import { PhotonError } from '#model/core/errors.ts';
 import { LineSplitter } from '#plan/logs/lines.ts';
 import { succeeds } from '#platform/promises.ts';
 
-/** Path of a program: in this program's own directory, or else in PATH. */
+/** Returns the path of a program: in this program's own directory, or else in PATH. */
 export async function findBeside(name: string): Promise<string | undefined> {
   const own = dirname(await realpath(process.argv[1] ?? '.').catch(() => '.'));
   return (await findProgram(name, [own])) ?? (await findProgram(name));
 }
 
-/** The path of the first executable with this name; undefined if there is none. An empty entry of PATH is skipped. */
+/**
+ * Returns the path of the first executable with this name; undefined if there is none. An empty entry of PATH is
+ * skipped.
+ */
 export async function findProgram(
   name: string,
   directories = (process.env['PATH'] ?? '').split(delimiter),
@@ -38,7 +41,7 @@ const maxOutputBytes = 64 * 1024 * 1024;
 /** Not in the PATH of every service and user. */
 const systemDirectories = '/usr/sbin:/sbin';
 
-/** Whether this machine has a tool. */
+/** Checks whether this machine has a tool. */
 export async function hasTool(name: string): Promise<boolean> {
   return (await findProgram(name, toolEnvironment()['PATH']?.split(delimiter))) !== undefined;
 }

@@ -21,7 +21,7 @@ const codes: Readonly<Record<string, ErrorCode>> = {
   ENAMETOOLONG: 'invalid_config',
 };
 
-/** The error that operators see for an unusable file or directory. */
+/** Returns the error that operators see for an unusable file or directory. */
 export function fileError(path: string, thrown: unknown): PhotonError {
   const cause = thrown as NodeJS.ErrnoException;
   const code = codes[cause.code ?? ''] ?? 'internal';

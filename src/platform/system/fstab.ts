@@ -15,14 +15,15 @@ async function pointsOfUnits(directory: string): Promise<string[]> {
   return units.flatMap((unit) => mountPointOfUnit(unit) ?? []);
 }
 
-/** The kernel's table of mounts. */
+/** Returns the kernel's table of mounts. */
 export function readMounts(): Promise<string> {
   return readFile('/proc/self/mounts', 'utf8');
 }
 
 /**
- * The mount point of such a file system that has one of these paths. `before`: the table from before the caller opened
- * them, so that no mount counts that has covered them since. Throws if a table can't be read.
+ * Returns the mount point above one of these paths that /etc/fstab expects, but that is not mounted. `before` is the
+ * table of mounts from before the caller opened the paths, so that no mount counts that has covered them since. Throws
+ * if a table can't be read.
  */
 export async function unmountedDiskOf(
   paths: readonly string[],
@@ -41,22 +42,25 @@ export async function unmountedDiskOf(
   return unmountedAbove(paths, expected, mounted) ?? unmountedAbove(paths, expected, mountPointsIn(before ?? now));
 }
 
-/** The same for the agent. If it is not root, it may not read /etc/fstab, and must still run apps. */
+/**
+ * Returns the missing mount above one of these paths, as `unmountedDiskOf` does. It ignores an unreadable /etc/fstab:
+ * an agent that is not root must still run apps.
+ */
 export function missingMountAbove(paths: readonly string[], before?: string): Promise<string | undefined> {
   return unmountedDiskOf(paths, undefined, before).catch((error: NodeJS.ErrnoException) =>
     error.code === 'EACCES' ? undefined : Promise.reject(error),
   );
 }
 
-/** The same for one path, after a first access has started its mount on demand. */
+/** Returns the missing mount above a path, after a first access has started any mount on demand. */
 export async function missingMountOf(path: string): Promise<string | undefined> {
   await stat(`${path}/.`).catch(() => undefined);
   return missingMountAbove([normalizePath(path), await resolved(normalizePath(path))]);
 }
 
 /**
- * The missing mount of a branch, if /etc/fstab has a mergerfs union with this path: the union would show only a part of
- * its files.
+ * Returns the missing mount of a branch, if /etc/fstab has a mergerfs union with this path: the union would show only a
+ * part of its files.
  */
 export async function missingBranchOf(path: string): Promise<string | undefined> {
   const table = await readFile('/etc/fstab', 'utf8').catch(() => '');
@@ -72,7 +76,7 @@ async function expectedPoints(table: string): Promise<string[]> {
   return [...mountPointsIn(table), ...(await Promise.all(unitDirectories.map(pointsOfUnits))).flat()];
 }
 
-/** Without the links in the part that exists. */
+/** Resolves the symlinks in the part of a path that exists. */
 function resolved(path: string): Promise<string> {
   const parent = join(path, '..');
   return realpath(path).catch(async () =>

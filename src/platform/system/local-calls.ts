@@ -14,8 +14,8 @@ const chain = 'DOCKER-USER';
 const accept = `--mark ${localMark}/${localMark} -m comment --comment photoncloud -j ACCEPT`;
 const rule = `-m connmark ${accept}`;
 /**
- * Before Docker's rules that drop packets to the address of a container. A kernel may lack the table; then Docker has
- * no such rules.
+ * Runs iptables with this verb for our rule in the table raw, which comes before Docker's rules that drop packets to
+ * the address of a container. A kernel may lack the table; then Docker has no such rules.
  */
 const rawRule = (verb: string) => iptables('-t', 'raw', verb, 'PREROUTING', ...`-m mark ${accept}`.split(' '));
 /** Some distributions build their kernel without it. */
@@ -28,15 +28,15 @@ const probeS = 2;
 
 const iptables = (...args: string[]) => runTool('iptables', ['--wait', '2', ...args]);
 
-/** Whether this machine can forward calls between Docker's bridges, and list them. */
+/** Checks whether this machine can forward calls between Docker's bridges, and list them. */
 export async function canForward(): Promise<boolean> {
   if ((await readFile('/proc/sys/net/ipv4/ip_forward', 'utf8').catch(() => '')).trim() !== '1') return false;
   return (await succeeds(access(connectionsFile))) || succeeds(runTool('conntrack', ['--version']));
 }
 
 /**
- * Whether Docker's chain passes these calls; undefined if there is no such chain. `previous` stays while another
- * program locks iptables.
+ * Returns whether Docker's chain passes these calls; undefined if there is no such chain. `previous` stays while
+ * another program locks iptables.
  */
 export async function readDockerChain(previous: FirewallView['forwarding']): Promise<FirewallView['forwarding']> {
   if (await isChainBypassed()) return 'closed';
@@ -54,7 +54,7 @@ async function isChainBypassed(): Promise<boolean> {
   return (/^-A FORWARD -j DOCKER-(USER|ISOLATION-STAGE-1|FORWARD)$/m.exec(out)?.[1] ?? 'USER') !== 'USER';
 }
 
-/** Whether Docker has rules in iptables. */
+/** Checks whether Docker has rules in iptables. */
 export async function hasDockerRules(): Promise<boolean> {
   return (await iptables('-S', 'DOCKER').catch(() => undefined))?.status === 0;
 }
@@ -72,7 +72,7 @@ const dockerChains = [
   ]),
 ] as const;
 
-/** Without its chains, Docker can neither create a network nor publish a port. Existing ones stay as they are. */
+/** Creates Docker's missing chains in iptables, without which it can neither create a network nor publish a port. */
 export async function restoreDockerChains(): Promise<void> {
   for (const [table = '', name = ''] of dockerChains) {
     // The machine may have no IPv6.
@@ -85,7 +85,10 @@ export async function restoreDockerChains(): Promise<void> {
   }
 }
 
-/** Without its rules, Podman's published ports lead nowhere. Each container keeps its addresses. */
+/**
+ * Lets Podman write its firewall rules again, without which its published ports lead nowhere. Each container keeps its
+ * addresses.
+ */
 export async function restorePodmanRules(): Promise<void> {
   await runProgram('podman', ['network', 'reload', '--all'], { signal: AbortSignal.timeout(reloadMs) }).catch(
     (cause: Error) => {
@@ -96,8 +99,8 @@ export async function restorePodmanRules(): Promise<void> {
 }
 
 /**
- * An accept in the agent's own table does not override Docker's rules. Before Docker 28, a rule at the end of the chain
- * is never reached.
+ * Adds the rule that accepts local calls to Docker's chains in iptables. An accept in the agent's own table does not
+ * override Docker's rules. Before Docker 28, a rule at the end of the chain is never reached.
  */
 export async function addDockerRule(): Promise<void> {
   if (await isChainBypassed()) {
@@ -118,13 +121,13 @@ function checkAdded(where: string, { status, error }: { status: number; error: s
     });
 }
 
-/** A missing rule, chain or tool is no error. */
+/** Removes the rule for local calls from Docker's chains. A missing rule, chain or tool is no error. */
 export async function removeDockerRule(): Promise<void> {
   await succeeds(iptables('-D', chain, ...rule.split(' ')));
   await succeeds(rawRule('-D'));
 }
 
-/** Of all agents on this machine. Rejects if the machine cannot list them. */
+/** Lists the connections of local calls, of all agents on this machine. Rejects if the machine cannot list them. */
 export async function listLocalConnections(): Promise<LocalConnection[]> {
   // The tool lets the kernel choose the entries; the file has all connections of the machine.
   const listed = await runTool('conntrack', ['-L', '-f', 'ipv4', '--mark', `${localMark}/${localMark}`]).catch(

@@ -11,7 +11,7 @@ export async function readBootId(): Promise<string> {
   return (await firstLine('/proc/sys/kernel/random/boot_id')) ?? 'unknown';
 }
 
-/** As in the record of a node. Without /etc/machine-id, it changes with each boot. */
+/** Returns the machine's id, as in the record of a node. Without /etc/machine-id, it changes with each boot. */
 export async function readMachineId(): Promise<string> {
   const id =
     (await firstLine('/etc/machine-id')) ??

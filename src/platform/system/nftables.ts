@@ -121,7 +121,7 @@ export async function listNotedCalls(table: string): Promise<Record<keyof typeof
   return { passed, refused };
 }
 
-/** Whether the kernel has noted the answer to the test packet with this source port. */
+/** Checks whether the kernel has noted the answer to the test packet with this source port. */
 export async function isProbeAnswered(table: string, port: number): Promise<boolean> {
   return (await listNoted(table, answeredSet)).includes(port);
 }
@@ -157,7 +157,7 @@ export async function trustUser(table: string, uid: number): Promise<void> {
   await run('nft', ['add', 'element', 'inet', table, trustedUsers, `{ ${uid} }`]).catch(() => undefined);
 }
 
-/** A missing table is no error. Rejects with `filter_failed`. */
+/** Deletes a table of nftables. A missing table is no error. Rejects with `filter_failed`. */
 export async function removeTable(table: string): Promise<void> {
   const { error } = await run('nft', ['delete', 'table', 'inet', table]);
   if (error !== undefined && !noTable.test(error)) throw failure('nft', error);
@@ -169,7 +169,7 @@ export async function addLocalRange(range: string): Promise<void> {
   if (error !== undefined) throw failure('ip', error);
 }
 
-/** Whether another agent of this machine has a table. */
+/** Checks whether another agent of this machine has a table. */
 export async function hasOtherTables(table: string): Promise<boolean> {
   const { out, error } = await run('nft', ['-j', 'list', 'tables']);
   if (error !== undefined) throw failure('nft', error);

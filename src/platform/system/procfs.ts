@@ -36,7 +36,9 @@ export interface KernelProcess {
   childFaults: number;
 }
 
-/** /proc/PID/stat; `fields` begins with the third one of proc(5). */
+/**
+ * Reads /proc/PID/stat; `fields` begins with the third one of proc(5). Returns undefined if the process does not exist.
+ */
 function statOf(pid: number): { title: string; fields: string[] } | undefined {
   const stat = unlessThrown(() => readFileSync(`/proc/${pid}/stat`, 'utf8'));
   if (stat === undefined) return undefined;
@@ -45,7 +47,7 @@ function statOf(pid: number): { title: string; fields: string[] } | undefined {
   return { title: stat.slice(stat.indexOf('(') + 1, stat.lastIndexOf(')')), fields };
 }
 
-/** The process, or undefined if it does not exist. A zombie is returned with state Z. */
+/** Returns the process, or undefined if it does not exist. A zombie is returned with state Z. */
 export function kernelProcess(pid: number): KernelProcess | undefined {
   const stat = statOf(pid);
   if (!stat) return undefined;
@@ -78,7 +80,10 @@ export function activityOf(pid: number): Activity {
   };
 }
 
-/** The kernel hands out the lowest free number, so a sample that includes the highest ones is enough. */
+/**
+ * Checks whether a process has used up its file descriptors. The kernel hands out the lowest free number, so a sample
+ * with the highest ones is enough.
+ */
 function isOutOfDescriptors(pid: number): boolean {
   const table = unlessThrown(() => readWhole(`/proc/${pid}/limits`)) ?? '';
   const limit = Number(/^Max open files +(\d+)/m.exec(table)?.[1] ?? Number.NaN);
@@ -91,36 +96,39 @@ export function isStopped(pid: number): boolean {
   return kernelProcess(pid)?.state.toLowerCase() === 't';
 }
 
-/** False for a zombie, and for another process that has reused the pid. */
+/** Checks whether a process still runs. A zombie does not, nor another process that has reused the pid. */
 export function isAlive(pid: number, startTime: string): boolean {
   const found = kernelProcess(pid);
   return found?.startTime === startTime && found.state !== 'Z' && found.state !== 'X';
 }
 
-/** The kernel lists the children of a process in the order in which they became its children. */
+/** Returns the oldest child of a process, which the kernel lists first. */
 export function oldestChildOf(pid: number): number | undefined {
   return childrenOf(`/proc/${pid}/task/${pid}/children`)[0];
 }
 
 let boot: string | undefined;
 
-/** A UUID that changes with each boot of the machine. */
+/** Returns a UUID that changes with each boot of the machine. */
 export function bootId(): string {
   return (boot ??= readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim());
 }
 
-/** Wall-clock time of a start time, ms since 1970. */
+/** Returns the wall-clock time of a start time, ms since 1970. */
 export function startedAtMs(startTime: string): number {
   const boot = /^btime (\d+)$/m.exec(readFileSync('/proc/stat', 'utf8'));
   return Number(boot?.[1] ?? 0) * 1000 + (Number(startTime) * 1000) / ticksPerSecond;
 }
 
-/** Live processes started with `name=value` in their environment, and their descendants. */
+/** Returns the live processes started with `name=value` in their environment, and their descendants. */
 export function processesWith(name: string, value: string): KernelProcess[] {
   return processesNaming(name).flatMap((found) => (found.value === value ? [found.process] : []));
 }
 
-/** Live processes with one of the variables in their environment, and its value. May block for about `execWaitMs`. */
+/**
+ * Returns the live processes with one of the variables in their environment, and its value. May block for about
+ * `execWaitMs`.
+ */
 export function processesNaming(...names: string[]): { process: KernelProcess; value: string }[] {
   const found: { process: KernelProcess; value: string }[] = [];
   for (const [pid, environment] of environments()) {
@@ -135,7 +143,7 @@ export function processesNaming(...names: string[]): { process: KernelProcess; v
   return found;
 }
 
-/** The environments of all other processes. */
+/** Yields the environments of all other processes. */
 function* environments(): Generator<[pid: number, environment: string]> {
   const all = readdirSync('/proc').map(Number);
   const unread = new Set(all.filter((pid) => Number.isInteger(pid) && pid !== process.pid));
@@ -153,7 +161,10 @@ function* environments(): Generator<[pid: number, environment: string]> {
   }
 }
 
-/** Undefined during an exec, when the kernel shows an empty environment. */
+/**
+ * Returns the environment of a process; empty if it is unreadable, and undefined during an exec, when the kernel shows
+ * an empty one.
+ */
 function environmentOf(pid: number): string | undefined {
   try {
     const environment = readEnvironment(pid);
@@ -167,7 +178,7 @@ function environmentOf(pid: number): string | undefined {
   return memoryBytes === '0' || (codeEnd !== '0' && start === end) ? '' : undefined;
 }
 
-/** With a single read: after an exec, a second one would find nothing. */
+/** Reads the environment of a process with a single read: after an exec, a second one would find nothing. */
 function readEnvironment(pid: number): string {
   environmentBuffer ??= Buffer.allocUnsafeSlow(maxEnvironmentBytes);
   const descriptor = openSync(`/proc/${pid}/environ`, 'r');
@@ -195,7 +206,7 @@ const listensFlag = '00010000';
 
 const readWhole = (file: string): string => readFileSync(file, 'utf8');
 
-/** Sockets of all users in the network namespace of a process. */
+/** Returns the sockets of all users in the network namespace of a process. */
 function kernelSockets(
   pid: number | 'self' = 'self',
   read = readWhole,
@@ -218,7 +229,10 @@ interface KernelListener {
   inode: string;
 }
 
-/** The kernel lists listeners before connections, so the beginning of the file is enough. */
+/**
+ * Returns the TCP listeners in the network namespace of a process. The kernel lists them before connections, so the
+ * beginning of the file is enough.
+ */
 const listeners = (pid?: number): KernelListener[] =>
   kernelSockets(pid, readBeginning)
     .filter(({ state }) => state === states.listening)
@@ -229,26 +243,26 @@ function localEndOf({ inode, local }: KernelSocket): KernelListener {
   return { address: addressOf(address), port: Number.parseInt(port, 16), inode };
 }
 
-/** The TCP listeners, or all UDP sockets, in this network namespace. */
+/** Returns the TCP listeners, or all UDP sockets, in this network namespace. */
 export function boundPorts(protocol: 'tcp' | 'udp'): KernelListener[] {
   return protocol === 'tcp' ? listeners() : kernelSockets('self', readWhole, protocol).map(localEndOf);
 }
 
-/** A process that has this socket among its first open files, if this process may read them. */
+/** Returns a process that has this socket among its first open files, if this process may read them. */
 export function processWithSocket(inode: string): KernelProcess | undefined {
   const pids = readdirSync('/proc').map(Number).filter(Number.isInteger);
   const pid = pids.find((pid) => socketsOf(pid).includes(`socket:[${inode}]`));
   return pid === undefined ? undefined : kernelProcess(pid);
 }
 
-/** The TCP ports with a listener in this network namespace. A port may occur several times. */
+/** Returns the TCP ports with a listener in this network namespace. A port may occur several times. */
 export function listeningPorts(): number[] {
   return listeners().map(({ port }) => port);
 }
 
 /**
- * Listeners in the network namespace of a process. Empty if that lacks the address: then the pid belongs to another
- * machine or was reused.
+ * Returns the listeners in the network namespace of a process. Empty if that lacks the address: then the pid belongs to
+ * another machine or was reused.
  */
 export function listenersBeside(pid: number, address: string): KernelListener[] {
   return (
@@ -308,7 +322,7 @@ function hasListenerCount(pid: number, count: number): boolean {
   return ipv4 + ipv6 - Number(values[names.indexOf('CurrEstab')]) === count;
 }
 
-/** The user of the process at the other end of a local IPv4 connection, or undefined. */
+/** Returns the user of the process at the other end of a local IPv4 connection, or undefined. */
 export function peerUser({ remoteAddress, remotePort, localAddress, localPort }: Socket): number | undefined {
   const there = kernelAddress(remoteAddress, remotePort);
   const here = kernelAddress(localAddress, localPort);
@@ -320,7 +334,7 @@ export function peerUser({ remoteAddress, remotePort, localAddress, localPort }:
   return found?.uid;
 }
 
-/** The usual form of an address that the kernel wrote in words of this machine's byte order. */
+/** Returns the usual form of an address that the kernel wrote in words of this machine's byte order. */
 function addressOf(hex: string): string {
   const bytes = Buffer.from(hex, 'hex');
   if (endianness() === 'LE') bytes.swap32();
@@ -333,19 +347,22 @@ function addressOf(hex: string): string {
     .replace(/(^|:)0(:0)+(:|$)/, '::');
 }
 
-/** The kernel's form of an address; an IPv4-mapped IPv6 address ends the same way. */
+/** Returns the kernel's form of an address; an IPv4-mapped IPv6 address ends the same way. */
 function kernelAddress(address = '', port = 0): string {
   const bytes = address.split('.').map((part) => Number(part).toString(16).padStart(2, '0'));
   if (endianness() === 'LE') bytes.reverse();
   return `${bytes.join('')}:${port.toString(16).padStart(4, '0')}`.toUpperCase();
 }
 
-/** Whether this process itself listens on a port: a successful connection may have reached another one. */
+/** Checks whether this process itself listens on a port: a successful connection may have reached another one. */
 export function listensAt(pid: number, port: number): boolean {
   return listenersOfAll([pid]).some((listener) => listener.port === port);
 }
 
-/** Listeners of a process and its descendants, among their first open files, and only if this process may read them. */
+/**
+ * Returns the listeners of a process and its descendants, among their first open files, and only if this process may
+ * read them.
+ */
 export function listenersOf(pid: number): KernelListener[] {
   return listenersOfAll(withDescendants(pid));
 }
@@ -363,7 +380,7 @@ function listenersOfAll(pids: readonly number[]): KernelListener[] {
   return own.map((listener) => (isOnlyV6(listener) ? { ...listener, address: '::1' } : listener));
 }
 
-/** The paths at which a process listens with a Unix socket, as it has given them. */
+/** Returns the paths at which a process listens with a Unix socket, as it has given them. */
 export function unixListenersOf(pid: number): string[] {
   const sockets = new Set(socketsOf(pid));
   if (sockets.size === 0) return [];
@@ -379,7 +396,7 @@ function socketsOf(pid: number): string[] {
   return openFilesOf(pid).filter((link) => link.startsWith('socket:'));
 }
 
-/** The first open files of a process, by the paths that it sees. */
+/** Returns the first open files of a process, by the paths that it sees. */
 export function openFilesOf(pid: number): string[] {
   return descriptorPathsOf(pid).map(linkOf);
 }
@@ -389,12 +406,12 @@ function descriptorPathsOf(pid: number): string[] {
   return namesIn(directory).map((name) => `${directory}/${name}`);
 }
 
-/** The path that a process sees; undefined if it has ended, or this process may not read it. */
+/** Returns the working directory as a process sees it; undefined if it has ended, or this process may not read it. */
 export function workingDirectoryOf(pid: number): string | undefined {
   return linkOf(`/proc/${pid}/cwd`) || undefined;
 }
 
-/** A process and its descendants, the closest first. */
+/** Returns a process and its descendants, the closest first. */
 export function withDescendants(pid: number, limit: number = limits.processes): number[] {
   const family = [pid];
   let threads = 0;
@@ -407,7 +424,7 @@ export function withDescendants(pid: number, limit: number = limits.processes): 
   return family.slice(0, limit);
 }
 
-/** The descriptors of this process that its children would get. */
+/** Returns the descriptors of this process that its children would get. */
 export function inheritableDescriptors(): number[] {
   const closeOnExec = 0o2_000_000;
   const isInheritable = (descriptor: string): boolean => {
@@ -418,7 +435,7 @@ export function inheritableDescriptors(): number[] {
   return readdirSync('/proc/self/fd').filter(isInheritable).map(Number);
 }
 
-/** The terminal that a process or a descendant has open, such as /dev/pts/0; undefined if there is none. */
+/** Returns the terminal that a process or a descendant has open, such as /dev/pts/0; undefined if there is none. */
 export function terminalOf(pid: number): string | undefined {
   return withDescendants(pid)
     .flatMap(openFilesOf)
@@ -430,7 +447,7 @@ function childrenOf(file: string): number[] {
   return (unlessThrown(() => readWhole(file))?.match(/\d+/g) ?? []).map(Number);
 }
 
-/** The first names in a directory; for open files, the oldest. */
+/** Returns the first names in a directory; for open files, the oldest. */
 function namesIn(path: string): string[] {
   const names: string[] = [];
   try {

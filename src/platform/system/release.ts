@@ -25,7 +25,10 @@ export interface Release extends ReleaseInfo {
 
 type Link = Record<keyof typeof shortLink, string>;
 
-/** Undefined if the directory is no release. Throws `invalid_argument` if its description is damaged. */
+/**
+ * Reads the description of the release in a directory; undefined if it has none. Throws `invalid_argument` if it is
+ * damaged.
+ */
 export async function readRelease(dir: string): Promise<Release | undefined> {
   const file = join(dir, 'release.json');
   const text = await diskFiles.read(file);
@@ -42,12 +45,12 @@ export async function readRelease(dir: string): Promise<Release | undefined> {
   });
 }
 
-/** The release of the running program; undefined if it was built with `make build`. */
+/** Returns the release of the running program; undefined if it was built with `make build`. */
 export async function ownRelease(): Promise<Release | undefined> {
   return readRelease(dirname(await realpath(process.argv[1] ?? '.')));
 }
 
-/** The release that the units run; undefined before the first installation. */
+/** Returns the release that the units run; undefined before the first installation. */
 export const currentRelease = (): Promise<Release | undefined> => readRelease(installPaths.current);
 
 /** Only root can open it: any user could lock the directory, and so block an upgrade and its revert. */
@@ -103,7 +106,7 @@ export function removeShortLinkScript({ path, target }: Link = shortLink): strin
   return `[ "$(readlink ${path})" != ${target} ] || rm -f ${path}`;
 }
 
-/** The id of the kept release whose Node.js a process runs; undefined for any other process. */
+/** Returns the id of the kept release whose Node.js a process runs; undefined for any other process. */
 export async function releaseOfProcess(pid: number): Promise<string | undefined> {
   const dir = dirname(await readlink(`/proc/${pid}/exe`).catch(() => ''));
   return dirname(dir) === (await realpath(installPaths.releases)) ? basename(dir) : undefined;
@@ -129,7 +132,7 @@ export const scopeDropIns = [
   join(installPaths.units, 'libpod-.scope.d/photoncloud.conf'),
 ];
 
-/** The unit of a program in a release. */
+/** Returns the unit of a program in a release. */
 export const unitIn = (dir: string, program: Unit | 'photoncloud-revert'): Promise<string> =>
   readFile(join(dir, 'units', `${program}.service`), 'utf8');
 

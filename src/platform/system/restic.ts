@@ -189,8 +189,8 @@ export class Restic {
   }
 
   /**
-   * Call it first. `write` creates a missing repository, and removes the locks of programs that have ended. Else throws
-   * `not_found`.
+   * Opens the repository; call it first. For `write`, it creates a missing one, and removes the locks of programs that
+   * have ended. For `read`, a missing one throws `not_found`.
    */
   async open(purpose: 'read' | 'write'): Promise<void> {
     const { location, type } = this.#repository.storage;
@@ -289,7 +289,7 @@ export class Restic {
     return saved;
   }
 
-  /** The bytes that a restore of the snapshot writes. */
+  /** Returns the bytes that a restore of the snapshot writes. */
   async sizeOf(id: string): Promise<number> {
     const ended = await this.#run(['stats', '--mode=restore-size', '--json', '--no-lock', id], { hasOutput: true });
     // Version 0.18.0 crashes at a directory that it cannot read, also in `ls`. Only a check says why it cannot.
@@ -298,7 +298,7 @@ export class Restic {
     return (JSON.parse(String(ended.output)) as { total_size: number }).total_size;
   }
 
-  /** One file of a snapshot, of at most 256 MiB. */
+  /** Reads one file of a snapshot, of at most 256 MiB. */
   async read(id: string, path: string): Promise<Buffer> {
     return (await this.#must('read', ['dump', '--no-lock', id, path], { hasOutput: true })).output;
   }

@@ -13,7 +13,7 @@ function codeOf(thrown: unknown): string | undefined {
   return ((asPhotonError(thrown).cause ?? {}) as NodeJS.ErrnoException).code;
 }
 
-/** For `readAs`. */
+/** Parses JSON, as a parser for `readAs`. */
 export const asJson = (text: string): unknown => JSON.parse(text);
 
 /** `Files` that treats a damaged file as missing, and reports it through `takeBroken`. */
@@ -37,8 +37,8 @@ export class StateFiles implements Files {
   }
 
   /**
-   * `parse` throws or returns undefined if the text is damaged. `rebuild` returns the content that the file should have
-   * had.
+   * Reads and parses a state file, or returns undefined if it is missing. A damaged one is set aside. `parse` throws or
+   * returns undefined if the text is damaged. `rebuild` returns the content that the file should have had.
    */
   async readAs<T>(
     path: string,
@@ -109,7 +109,7 @@ export class StateFiles implements Files {
   }
 }
 
-/** The parsed content, or what is wrong with it. */
+/** Returns the parsed content, or what is wrong with it. */
 function parsedBy<T>(parse: (text: string) => T | undefined, text: string): { value: T } | { problem: string } {
   const problem = text === '' ? 'it is empty' : 'it is truncated, or was changed';
   const value = unlessThrown(() => parse(text));

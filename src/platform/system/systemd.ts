@@ -4,7 +4,7 @@ import type { Clock, Log } from '#platform/ports.ts';
 import { repeat } from '#platform/time/periodic.ts';
 import { runProgram } from './exec.ts';
 
-/** Whether systemd has booted this machine. */
+/** Checks whether systemd has booted this machine. */
 export const hasSystemd = (): boolean => existsSync('/run/systemd/system');
 
 /** Runs systemctl and returns its output. Throws `process_failed`. */
@@ -15,7 +15,7 @@ export interface UnitState {
   isActive: boolean;
 }
 
-/** A missing unit is neither enabled nor active. */
+/** Reads whether a systemd unit is enabled and active. A missing unit is neither enabled nor active. */
 export async function readUnitState(unit: string): Promise<UnitState> {
   const lines = (await systemctl('show', '--property=UnitFileState,ActiveState', unit)).split('\n');
   return { isEnabled: lines.includes('UnitFileState=enabled'), isActive: lines.includes('ActiveState=active') };

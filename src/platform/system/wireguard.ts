@@ -57,7 +57,7 @@ export function publicKeyOf(privateKey: string): string {
   return createPublicKey(key).export({ format: 'der', type: 'spki' }).subarray(-32).toString('base64');
 }
 
-/** The private key; undefined if this machine has no valid one. */
+/** Returns the private key; undefined if this machine has no valid one. */
 export async function readOwnKey(files: Files, paths: Paths): Promise<string | undefined> {
   const key = (await files.read(paths.wireguardKey))?.trim();
   return isWireguardKey(key) ? key : undefined;
@@ -67,8 +67,8 @@ export const writeOwnKey = (files: Files, paths: Paths, key: string): Promise<vo
   files.write(paths.wireguardKey, `${key}\n`, 0o600);
 
 /**
- * Undefined if this machine is in no mesh. Throws `invalid_config` if the file is damaged: without it, the node reaches
- * no store.
+ * Reads this machine's saved WireGuard mesh; undefined if it is in none. Throws `invalid_config` if the file is
+ * damaged: without it, the node reaches no store.
  */
 export async function readWireguardState(files: Files, paths: Paths): Promise<WireguardState | undefined> {
   const text = await files.read(paths.wireguard);
@@ -110,7 +110,7 @@ const run = (tool: string, ...args: string[]): Promise<string> =>
 const iptables = (verb: string) => runTool('iptables', ['--wait', '2', verb, ...forwardRule]);
 const exists = (): boolean => existsSync(`/proc/sys/net/ipv4/conf/${name}`);
 
-/** Undefined without the interface. */
+/** Reads the key, the port and the peers of the WireGuard interface; undefined if it does not exist. */
 async function observe(): Promise<{ publicKey: string; port: number; peers: ObservedPeers } | undefined> {
   if (!exists()) return undefined;
   // The error of `run` may quote the output, which has the private key.
@@ -128,8 +128,8 @@ async function observe(): Promise<{ publicKey: string; port: number; peers: Obse
 }
 
 /**
- * Why this machine reaches no other member of the store, if so. It sends packets, as a handshake looks recent for
- * minutes after a cut.
+ * Returns why this machine reaches no other member of the store, if so. It sends packets, as a handshake looks recent
+ * for minutes after a cut.
  */
 export async function findCutOff(
   state: WireguardState | undefined,
@@ -144,7 +144,7 @@ export async function findCutOff(
   return Promise.any(members.map(({ address }) => knock(address))).catch(() => cutOffFrom(members));
 }
 
-/** A refusal is an answer too: then only the store is down. */
+/** Resolves if a machine responds at the store's port. A refusal is a response too: then only the store is down. */
 function knock(host: string): Promise<undefined> {
   const socket = connect({ host, port: installPorts.store, signal: AbortSignal.timeout(knockMs) });
   return new Promise<undefined>((resolve, reject) => {

@@ -35,7 +35,10 @@ function systemAfter(delayMs: number, run: () => void): Timer {
   return { cancel: () => clearTimeout(handle) };
 }
 
-/** After a pause of the process, timers fire before waiting data is read: an immediate runs after that. */
+/**
+ * Calls `onLate` after a delay, and returns a function that cancels that. It waits for one more turn: after a pause of
+ * the process, timers fire before waiting data is read.
+ */
 function systemDeadline(delayMs: number, onLate: () => void): () => void {
   let immediate: NodeJS.Immediate | undefined;
   const timer = setTimeout(() => (immediate = setImmediate(onLate)), delayMs).unref();

@@ -26,7 +26,7 @@ export interface ScheduleProblem {
   message: string;
 }
 
-/** What is wrong with a schedule, without the field's path; undefined if it is valid. */
+/** Returns what is wrong with a schedule, without the field's path; undefined if it is valid. */
 export function scheduleProblem(schedule: Schedule): ScheduleProblem | undefined {
   const read = readSchedule(schedule);
   return read instanceof Cron ? undefined : read;

@@ -4,7 +4,10 @@ import { contain, noteException } from '#platform/exceptions.ts';
 import type { Clock, Random, Timer } from '#platform/ports.ts';
 import { jittered } from '#platform/random.ts';
 
-/** `what` names the work in the log (see src/platform/exceptions.ts). */
+/**
+ * Calls `work` at an interval until the timer is cancelled, even after an exception. `what` names the work in the log
+ * (see src/platform/exceptions.ts).
+ */
 export function repeat(clock: Clock, everyMs: number, what: string, work: () => unknown): Timer {
   const turn = contain(what, undefined, work);
   const arm = (): Timer =>

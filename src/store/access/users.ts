@@ -91,7 +91,10 @@ export class Users {
     });
   }
 
-  /** Only makes room: the user's record has ended these credentials already, so a failed deletion does no harm. */
+  /**
+   * Deletes the credentials of a user's login. That only makes room: the user's record has ended them already, so a
+   * failure does no harm.
+   */
   async #deleteCredentials({ login_id: login }: User): Promise<void> {
     const { clusterId, store } = this.#options;
     const { kvs } = await store.list(prefixOf(clusterId, 'credential'));

@@ -68,7 +68,7 @@ export class Transfer {
     this.#connection.close();
   }
 
-  /** All keys at `revision` (0: the newest), in order, page by page. */
+  /** Yields all keys at `revision` (0: the newest), in order, page by page. */
   async *read(revision = 0): AsyncGenerator<{ items: Item[]; leased: number; revision: number }> {
     const options = { what: 'read all keys', where: this.#where, firstKeys, ...(revision > 0 && { revision }) };
     for await (const page of readPages(this.#connection, { key: zero, range_end: zero }, options)) {

@@ -21,7 +21,7 @@ const interruptions = new Set<unknown>(['ECONNREFUSED', 'ECONNRESET', 'ETIMEDOUT
 
 export const readAlarms = { action: AlarmAction.Get, memberID: 0, alarm: AlarmType.None };
 
-/** `leader` is `0` without a quorum, and `header.member_id` on the leader. */
+/** Reads the status of a member of etcd. `leader` is `0` without a quorum, and `header.member_id` on the leader. */
 export const readStatus: Call<Status> = (client, limit, member) =>
   client.maintenance.status(limit).catch(async (thrown: unknown) => {
     // etcd 3.5.28 to 3.5.31, and 3.6 before 3.6.12, answer only the role root.
@@ -30,7 +30,9 @@ export const readStatus: Call<Status> = (client, limit, member) =>
     return found;
   });
 
-/** Undefined if the member lacks one of etcd's metrics, as the embedded store does. */
+/**
+ * Derives a member's status from its metrics. Returns undefined if it lacks one of etcd's, as the embedded store does.
+ */
 const readMetrics: Call<Status | undefined> = async (
   { maintenance },
   limit,

@@ -72,8 +72,9 @@ export class EtcdWatch {
   }
 
   /**
-   * The watches of one client share its connection, so they take turns to ask for progress: a sidecar has several for
-   * each service. After a missing response, each asks for itself.
+   * Advances the timer of each watch, and lets some ask for progress. The watches of one client share its connection,
+   * so they take turns to ask for progress: a sidecar has several for each service. After a missing response, each asks
+   * for itself.
    */
   static #tickAll(): void {
     for (const watches of Map.groupBy(EtcdWatch.#all, (watch) => watch.#source.client).values()) {
@@ -219,7 +220,10 @@ export class EtcdWatch {
     }
   }
 
-  /** A member that gets no more changes still responds to the requests for progress. */
+  /**
+   * Ends the watch if its member is left behind by the others: such a member still responds to the requests for
+   * progress.
+   */
   async #checkMember(): Promise<void> {
     const isLeftBehind = await this.#source.isLeftBehind(rangeRequest(this.#prefix).key);
     if (!isLeftBehind || this.#over) return;

@@ -37,7 +37,7 @@ export class LeaseThread {
     return () => void this.#leases.delete(lease);
   }
 
-  /** As `runWithin`, but the leases are renewed meanwhile. */
+  /** Runs work as `runWithin` does, and renews the leases meanwhile. */
   readonly runWithin: typeof runWithin = (maxMs, work, onTimeout) => {
     if (this.#leases.size === 0) return runWithin(maxMs, work, onTimeout);
     // On the wall clock, as the leases expire: on a busy machine, work may take long to get any processor time.

@@ -83,7 +83,7 @@ async function whenUnlocked<T>(write: () => Promise<T>, signal: AbortSignal, ret
   });
 }
 
-/** If `use` meets damage, has the repository repaired, and calls it once more. */
+/** Calls `use`. If that meets damage, repairs the repository, and calls it once more. */
 async function withRepair<T>(restic: Restic, use: () => Promise<T>): Promise<T> {
   try {
     return await use();

@@ -7,7 +7,10 @@ import { initialOomScore } from '#model/apps/oom-score.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { healthLimitMs } from './described.ts';
 
-/** Podman 5 adds a random suffix to the name of the unit. */
+/**
+ * Returns the drop-in directories for the systemd unit of a container's health check. Podman 5 adds a random suffix to
+ * its name.
+ */
 const directoriesOf = (id: string): string[] => [id, `${id}-`].map((name) => `/run/systemd/system/${name}.service.d`);
 
 export async function limitHealthUnit(found: Docker.ContainerInspectInfo): Promise<void> {

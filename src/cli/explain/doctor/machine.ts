@@ -101,7 +101,9 @@ export async function servesOneUser(endpoints: readonly string[]): Promise<boole
   });
 }
 
-/** Processes with an argument that ends with `word`, and their command lines. A space follows each argument. */
+/**
+ * Returns the processes with an argument that ends with `word`, and their command lines. A space follows each argument.
+ */
 async function processesGiven(word: string): Promise<{ pid: string; line: string }[]> {
   const found: { pid: string; line: string }[] = [];
   for (const pid of await readdir('/proc')) {

@@ -37,7 +37,7 @@ export function ConnectionString({ secret: name, stack }: Pick<Server['databases
   );
 }
 
-/** Neither a database server nor one of its jobs. */
+/** Checks whether a service is an app: neither a database server nor one of its jobs. */
 const isApp = ({ metadata, run }: Service): boolean =>
   run !== undefined && metadata?.['photoncloud.database'] === undefined;
 
@@ -119,7 +119,7 @@ export function CreateDatabase(given: { service?: Service; server?: string }) {
   );
 }
 
-/** A section of a service's page. */
+/** Shows the databases of a service, as a section of its page. */
 export function ServiceDatabases({ service }: { service: Service }) {
   const { databases = [], name, run, stack } = service;
   if (!isApp(service)) return null;

@@ -43,7 +43,10 @@ export function RestoreWindows(server: Server) {
   );
 }
 
-/** The records have only the last change of a server, and do not show which databases it has now. */
+/**
+ * Shows how to list, read and delete the databases that restores have kept. The records have only the last change of a
+ * server, and do not show which databases it has now.
+ */
 export function KeptDatabases({ members, restore, server, windows }: Server) {
   const kept = restore?.kept_as;
   if (kept === undefined && windows.length === 0) return null;

@@ -88,7 +88,7 @@ function Details(server: Server) {
   );
 }
 
-/** The upgrade, rotation or restore that is under way, or has ended within a day. */
+/** Shows the upgrade, rotation or restore that is under way, or has ended within a day. */
 function Change({ change, problem, server }: Server) {
   const activity = useActivities('database-change').data?.find(({ service }) => service === server);
   const text = problem ?? change;

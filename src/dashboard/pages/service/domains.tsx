@@ -88,7 +88,7 @@ function Dns({ host }: { host: string }) {
   );
 }
 
-/** `all`: one for each ingress node. */
+/** Shows the state of a host's certificate. `all` has one for each ingress node, and one that is not valid counts. */
 function Certificate({ all, isSecure }: { all: ResultOf<'listHostCertificates'>; isSecure: boolean }) {
   const certificate = all.find(({ state }) => state !== 'valid') ?? all[0];
   if (!certificate)
@@ -144,7 +144,10 @@ function Add({ service: { name, stack } }: OfService) {
   );
 }
 
-/** A domain that the source of a stack gives is changed there. */
+/**
+ * Shows the button that removes a domain. For a domain from the source or the files of a stack, it links to those
+ * instead.
+ */
 function Remove({
   service: { name, stack },
   record,

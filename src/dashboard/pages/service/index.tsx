@@ -15,7 +15,7 @@ const UsageHistory = lazy(() => import('#dashboard/pages/usage/history.tsx'));
 const Logs = lazy(async () => ({ default: (await import('#dashboard/pages/logs/index.tsx')).ServiceLogs }));
 const Terminal = lazy(async () => ({ default: (await import('./terminal.tsx')).Terminal }));
 
-/** An existing unit of systemd and a WebAssembly module have none. */
+/** Checks whether a service has a terminal. An existing unit of systemd and a WebAssembly module have none. */
 const hasShell: typeof rollsOut = ({ run }) => run !== undefined && run.unit === undefined && run.digest === undefined;
 
 const tabs: readonly { path: string; label: string; content: ComponentType<OfService>; isFor?: typeof rollsOut }[] = [

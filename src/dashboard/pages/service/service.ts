@@ -22,7 +22,7 @@ export function useStackOf({ stack }: OfService['service']): RecordOf<'stack'> |
   return useStackRecord(stack).data?.find(({ valid }) => valid)?.record as RecordOf<'stack'> | undefined;
 }
 
-/** What the state of a service depends on. */
+/** Returns the records on which the state of a service depends. */
 export function recordsOf(name: string): Watched[] {
   return [
     `service/${name}`,

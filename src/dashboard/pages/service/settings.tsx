@@ -8,7 +8,7 @@ import { Facts, Section } from '#dashboard/ui/layout.tsx';
 import { Output, printable } from '#dashboard/ui/text.tsx';
 import { type OfService, useStackOf } from './service.ts';
 
-/** One line for each value, without the punctuation of JSON. */
+/** Formats a value as one line for each field, without the punctuation of JSON. */
 function linesOf(value: unknown, path = ''): string[] {
   const isPlain = (value: unknown): boolean => typeof value !== 'object' || value === null;
   if (value === undefined) return [];

@@ -23,8 +23,8 @@ HTMLSpanElement.prototype.setAttribute = function (this: HTMLSpanElement, name, 
 };
 
 /**
- * xterm creates its style elements while it opens, some of them without its `documentOverride`. Returns the sheets that
- * replace them.
+ * Opens a terminal, and returns the style sheets that replace its style elements. xterm creates some of these without
+ * its `documentOverride`.
  */
 function openWithSheets(terminal: Terminal, parent: HTMLElement): CSSStyleSheet[] {
   const sheets: CSSStyleSheet[] = [];
@@ -45,7 +45,7 @@ function openWithSheets(terminal: Terminal, parent: HTMLElement): CSSStyleSheet[
   return sheets;
 }
 
-/** A browser hides why a websocket was refused. A plain request gets the same refusal. */
+/** Finds out why a websocket was refused, which a browser hides. A plain request gets the same refusal. */
 async function askWhyRefused(path: string): Promise<DebugEnd> {
   const answer = await requestApi(path).catch(() => undefined);
   const body = (await answer?.json().catch(() => undefined)) as

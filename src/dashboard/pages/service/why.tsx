@@ -11,7 +11,10 @@ import { type OfService, recordsOf } from './service.ts';
 
 type Obstacle = ResultOf<'explainSubject'>['blocked'][number];
 
-/** `previous`: the revision that an unfinished rollout replaces. */
+/**
+ * Reads why a service has a problem, with its last output. `previous` is the revision that an unfinished rollout
+ * replaces.
+ */
 function useFindings(name: string, problem: Problem | undefined) {
   const watch = [...recordsOf(name), 'policy', 'calls', 'grant'] as const;
   const enabled = problem !== undefined;
@@ -32,7 +35,9 @@ function useFindings(name: string, problem: Problem | undefined) {
   return { problem, error, why: statusOf(error) === 404 ? undefined : why, output, previous };
 }
 
-/** Nothing if nothing blocks it. One quiet line if that is no problem, as in a healthy rollout. */
+/**
+ * Shows what blocks a service, if anything. If that is no problem, as in a healthy rollout, it shows one quiet line.
+ */
 export function Why(props: { name: string; service: OfService['service'] | undefined; problem: Problem | undefined }) {
   const { name, service } = props;
   const live = useFindings(name, props.problem);

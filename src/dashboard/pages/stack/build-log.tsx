@@ -7,7 +7,10 @@ import { Output } from '#dashboard/ui/text.tsx';
 
 const maxLines = 5000;
 
-/** `isRunning`: the build has begun, or is about to. Until then, its builder has only the log of an earlier attempt. */
+/**
+ * Shows and follows the log of a commit's build. `isRunning` says that the build has begun, or is about to. Until then,
+ * its builder has only the log of an earlier attempt.
+ */
 export function BuildLog({ stack, commit, isRunning = false }: { stack: string; commit: string; isRunning?: boolean }) {
   const [lines, setLines] = useState<string[]>([]);
   const frame = useRef<HTMLDivElement>(null);

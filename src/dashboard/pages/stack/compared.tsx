@@ -5,7 +5,7 @@ import { printable } from '#dashboard/ui/text.tsx';
 
 const tones: Partial<Record<string, string>> = { '+': 'good', '-': 'bad', '@': 'idle' };
 
-/** `from`: by default the deployment before `to`. */
+/** Shows the changes between two deployments. `from` is by default the one before `to`. */
 export function Compared(input: { stack: string; from?: number; to: number }) {
   // Deployments do not change, and each read is audited.
   const compared = useOperation('compareDeployments', input, { watch: [], everyMs: Infinity });

@@ -8,7 +8,10 @@ import { saveFile } from '#dashboard/ui/values.ts';
 
 type Project = ResultOf<'exportStack'>;
 
-/** Git executes the settings of a repository, and on Windows a backslash can lead out of the directory. */
+/**
+ * Checks whether a path is unsafe in an archive: git executes the settings of a repository, and on Windows a backslash
+ * can lead out of the directory.
+ */
 const isUnsafe = ({ path }: { path: string }): boolean => /(^|\/)(\.git|HEAD)(\/|$)|\\/i.test(path);
 
 const entriesOf = ({ archives, files }: Project) => [

@@ -45,13 +45,13 @@ const tickOf = (ms: number): string =>
   new Date(ms).toLocaleString([], new Date(ms).setHours(0, 0, 0, 0) === ms ? day : clock);
 const height = 156;
 
-/** No line shows these. */
+/** Returns the indexes of the points that have no neighbour, and which no line shows. */
 function lonePoints({ data }: Plot, line: number): number[] {
   const has = (at: number): boolean => typeof data[line]?.[at] === 'number';
   return Array.from(data[0], (_, at) => at).filter((at) => has(at) && !has(at - 1) && !has(at + 1));
 }
 
-/** A canvas knows no variables, so the style sheet gives the colours to the element. */
+/** Returns the options of a chart. It takes the colours from the element, as a canvas knows no CSS variables. */
 function optionsFor(
   element: HTMLElement,
   { format, isCount, least, lines }: ChartKind,

@@ -194,7 +194,9 @@ function figure(title: string, of: keyof Row, format: (amount: number) => string
   return { title, kind: 'number', cell: (row) => (typeof row[of] === 'number' ? format(row[of]) : unknown) };
 }
 
-/** `kept`: the time range, as a part of an address. */
+/**
+ * Shows a table with the totals of each route or service. `kept` is the time range, as the query that its links keep.
+ */
 function Totals({
   kind,
   history: { rows, since, until },

@@ -27,7 +27,7 @@ const types = {
   token: { title: 'API tokens', name: 'Name', list: 'listApiTokens', verb: 'revoke', end: 'revokeApiToken' },
 } as const;
 
-/** A name in the audit log, with a link to its records there. */
+/** Shows a name in the audit log, with a link to its records there. */
 export function Actor({ name }: { name: string }) {
   return <Link href={`/audit?actor=${encodeURIComponent(name)}`}>{printable(name)}</Link>;
 }

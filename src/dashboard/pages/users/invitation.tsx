@@ -11,7 +11,7 @@ function onHashChange(notify: () => void): () => void {
   return () => removeEventListener('hashchange', notify);
 }
 
-/** Also removes the link from the browser's history. */
+/** Opens the dashboard, and removes the invitation's link from the browser's history. */
 const enter = (): void => location.replace('/');
 
 export function Invitation() {

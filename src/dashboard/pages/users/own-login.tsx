@@ -146,7 +146,7 @@ export function PasswordForm({ account, invitation, onDone }: ChangeProps & { ac
   );
 }
 
-/** Black on white in both themes: many scanners can't read the inverse. */
+/** Shows a QR code, black on white in both themes: many scanners can't read the inverse. */
 function QrCode({ text }: { text: string }) {
   const { data, size } = encode(text, { border: 4 });
   const squares = data.flatMap((row, y) => row.map((isDark, x) => (isDark ? `M${x} ${y}h1v1h-1z` : '')));

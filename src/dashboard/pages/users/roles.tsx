@@ -13,7 +13,7 @@ const hints: Record<Role, string> = {
   admin: 'Also users, if for the whole cluster',
 };
 
-/** The roles as arguments of a command. */
+/** Returns the roles as arguments of a command. */
 export function roleArguments(roles: Roles): string[] {
   return roles.map(({ role, stack }) => (stack ? `${role}:${stack}` : role));
 }

@@ -19,7 +19,7 @@ const contents: Record<NonNullable<Backups['backup_content']>, string> = {
   files: 'Changing files; for a consistent copy, set backup.stop: true',
 };
 
-/** Without `service`: those of all services. `warning`: what else a restore does. */
+/** Shows the backups of one service, or of all. `warning` says what else a restore does. */
 export function Backups({ service: only, warning }: { service?: string; warning?: string }) {
   const backups = useOperation('listBackups', {}, { watch: ['backup'] });
   return (

@@ -31,7 +31,7 @@ function databaseRestores(changes: readonly Activity[] = [], servers: ResultOf<'
   });
 }
 
-/** Without `service`: those of all services. */
+/** Shows the moves and restores of one service, or of all. */
 export function Moves({ service: only }: { service?: string }) {
   const moves = useActivities('move');
   const restores = databaseRestores(useActivities('database-change').data, useServers().data);
@@ -59,7 +59,7 @@ export function Moves({ service: only }: { service?: string }) {
   );
 }
 
-/** `name`: `SERVICE/SLOT`. */
+/** Shows the action that moves the data of a slot to another node. `name` is `SERVICE/SLOT`. */
 export function StartMove({ name, from }: { name: string; from: string }) {
   const [chosen, setChosen] = useState<string>();
   const active =

@@ -22,7 +22,10 @@ export function risksOf(managed: ManagedService): ReportedCondition[] {
   return [...secondPrimary(managed), ...warnings.map((warning) => ({ type: warning.reason, ...warning }))];
 }
 
-/** A subset of another name may have many members, as with Galera. */
+/**
+ * Returns a condition if several live members claim to be the primary. A subset of another name may have many members,
+ * as with Galera.
+ */
 function secondPrimary({ context, entry, parts, service }: ManagedService): ReportedCondition[] {
   const primaries = parts.instances.filter(
     (view) => isMember(view) && view.node.health === 'alive' && subsetOf(view.record) === 'primary',

@@ -117,7 +117,10 @@ function hasChangedData(input: RolloutInput): boolean {
   return input.isFollowed === true || hasReplacedImageOnData(input, input.revision);
 }
 
-/** Old instances that all still run beside the new ones have not been replaced, unless the slots have volumes. */
+/**
+ * Checks whether a rollout has already started another image on the data of a service. Old instances that all still run
+ * beside the new ones have not been replaced, unless the slots have volumes.
+ */
 function hasReplacedImageOnData(input: RolloutInput, revision: string): boolean {
   const { replicas, instancesBefore = replicas, revisions, running, status, usesData } = input;
   const rollout = status?.record.rollout;

@@ -100,7 +100,10 @@ export function upgradeWait(
   });
 }
 
-/** With `revision`, only its instances count. */
+/**
+ * Returns why a dependency is not ready or started yet, or undefined if it is. With `revision`, only its instances
+ * count.
+ */
 function waitFor(
   context: PlanContext,
   name: string,

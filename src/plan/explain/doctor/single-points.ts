@@ -149,7 +149,7 @@ function ingressPoints(
   ];
 }
 
-/** Each ingress node orders its own certificates. */
+/** Lists the host names whose certificate is on one machine only. Each ingress node orders its own certificates. */
 function certificatePoints(
   tables: ClusterTables,
   certificates: readonly HostCertificate[],
@@ -232,7 +232,10 @@ function replicaPoints(tables: ClusterTables, services: readonly Service[]): Sin
   );
 }
 
-/** A record of a volume stays after its service has stopped using it. */
+/**
+ * Returns the nodes that have data which a service uses. A record of a volume alone does not show that: it stays after
+ * its use.
+ */
 function nodesWithData({ volumes }: ClusterTables, service: Service): string[] {
   const { mode, name, replicas = 1, run } = service;
   if (!mayWrite(run) && shareableVolumes(run).length === 0) return [];
@@ -279,7 +282,10 @@ function memberPoints(tables: ClusterTables, services: readonly Service[]): Sing
   });
 }
 
-/** Other invalid records only add points, as they count as not working. */
+/**
+ * Says that the result is incomplete if a service, a volume or the cluster has an invalid record. Other invalid records
+ * only add points, as they count as not working.
+ */
 function recordPoints({ invalid }: ClusterTables): SinglePoint[] {
   const broken = [...invalid.values()].find(
     ({ kind }) => kind === 'service' || kind === 'volume' || kind === 'cluster',

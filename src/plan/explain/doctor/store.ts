@@ -88,7 +88,10 @@ function checkOperators(operators: StoreFacts['operators']): Finding[] {
   );
 }
 
-/** `versions`: of the other members too, as a client can choose the one with a flaw. */
+/**
+ * Returns the findings about a store's access control and its known limits. `versions` includes the other members, as a
+ * client can choose the one with a flaw.
+ */
 function checkAccess(name: string, access: StoreAccessFacts, isOwn: boolean, versions: readonly string[]): Finding[] {
   if (!access.isOn && isOwn)
     return checkFindings('store_access', [], 1, `${name} accepts only root and its own user on this machine`);

@@ -23,7 +23,7 @@ interface DeniedCall {
   reason: Explained;
 }
 
-/** A refused call is a finding of the caller, and affects the target. */
+/** Returns a finding for each refused call. It belongs to the caller, and affects the target. */
 export function callFindings({ all, nowMs }: IndexedFacts): ClusterFinding[] {
   return deniedCalls(all, nowMs).map(({ reason, source, target }) =>
     findingOf(serviceSubject(source), reason, { service: source, affects: [serviceSubject(target)] }),

@@ -8,7 +8,10 @@ import { isOneOff } from '#plan/jobs/one-off.ts';
 import type { IndexedFacts } from './facts.ts';
 import { type ClusterFinding, findingOf, quiet, serviceSubject } from './finding.ts';
 
-/** A failure is quiet once a later run has completed, and for a one-off run, whose operator sees the result. */
+/**
+ * Returns a finding for each failed run of a job. A failure is quiet once a later run has completed, and for a one-off
+ * run, whose operator sees the result.
+ */
 export function jobFindings({ tables }: IndexedFacts): ClusterFinding[] {
   const runs = entriesOf(tables.jobRuns).map(({ record }) => record);
   const lastFailed = lastFailedRuns(runs);

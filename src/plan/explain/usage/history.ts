@@ -246,8 +246,8 @@ export interface Figures extends Load {
 }
 
 /**
- * `minutes`: the time in which any node has measured. It limits `running_minutes`, in which replicas on several nodes
- * count twice.
+ * Converts sums to the figures that users see: counts, percentiles and averages. `minutes`: the time in which any node
+ * has measured. It limits `running_minutes`, in which replicas on several nodes count twice.
  */
 function figuresOf(sums: Sums, minutes: number): Figures {
   const { errors = 0, requests, restarts } = sums;

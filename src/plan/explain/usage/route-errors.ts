@@ -71,7 +71,7 @@ export function advanceHistories(
   return after;
 }
 
-/** Each worker of a sidecar has its own counts. */
+/** Adds up two counts of the same minute, as each worker of a sidecar has its own. */
 function addMinutes(a: Minute, b: Minute): Minute {
   return { requests: a.requests + b.requests, errors: a.errors + b.errors, paths: mergePaths(a.paths, b.paths) };
 }

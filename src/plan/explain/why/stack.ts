@@ -63,7 +63,7 @@ export function explainStack(input: WhyInput, stack: string): Explanation | unde
   return { kind: 'stack', id: stack, desired: [desired], actual, blocked, next, history: [] };
 }
 
-/** The cause of a failure is listed among the obstacles. */
+/** Describes the status of a deployment without the cause of its failure, which is listed among the obstacles. */
 function withoutCause(status: DeploymentStatus | undefined): string {
   return status?.failure ? [describeState(status), status.message].filter(Boolean).join('; ') : describeStatus(status);
 }

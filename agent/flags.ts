@@ -76,7 +76,8 @@ async function readJoin(args: readonly string[]): Promise<Flags | undefined> {
     .option('--data-dir <dir>', 'state directory (default: /var/lib/photoncloud)')
     .option('--no-start', 'join without starting the agent');
   if (!parseCommandLine(join, args, next)) return undefined;
-  const { config, logLevel, logFormat, start, nodeId, ip, dataDir, caFingerprint, ...given } = join.opts<JoinFlags>();
+  const { config, logLevel, logFormat, start, nodeId, ip, dataDir, caFingerprint, ...tokenFlags } =
+    join.opts<JoinFlags>();
   if (ip !== undefined && !isIp(ip)) throw new PhotonError('invalid_argument', `--ip ${ip} is not an IP address`);
   return {
     config,
@@ -84,7 +85,7 @@ async function readJoin(args: readonly string[]): Promise<Flags | undefined> {
     ...(logFormat && { logFormat }),
     join: {
       apis: join.args.map(readUrl),
-      token: await readToken(given),
+      token: await readToken(tokenFlags),
       fingerprint: readFingerprint(caFingerprint),
       configFile: config,
       nodeId,

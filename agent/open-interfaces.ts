@@ -281,7 +281,10 @@ function createHandlerParts(config: AgentConfig, shared: SharedParts, opened: Op
 }
 
 /** Creates the part that watches the machine's memory. */
-function watchMemory({ drivers, isSystemdUnit, log }: { drivers: readonly Driver[]; isSystemdUnit: boolean; log: Log }, onChange: () => void): MemoryWatch {
+function watchMemory(
+  { drivers, isSystemdUnit, log }: { drivers: readonly Driver[]; isSystemdUnit: boolean; log: Log },
+  onChange: () => void,
+): MemoryWatch {
   // An agent that a user has started by hand is not in charge of the machine's memory.
   const guard = isSystemdUnit ? startThrashGuard(log) : undefined;
   return new MemoryWatch({ clock: systemClock, kernel: createKernelMemory(drivers), guard, onChange });

@@ -310,10 +310,10 @@ export class ClusterView {
   #forgetPorts(): void {
     const nowMs = this.#clock.monotonic();
     for (const [machine, ports] of this.#avoidedPorts) {
-      const left = [...ports].filter(([, untilMs]) => untilMs > nowMs);
-      if (left.length === ports.size) continue;
-      if (left.length === 0) this.#avoidedPorts.delete(machine);
-      else this.#avoidedPorts.set(machine, new Map(left));
+      const stillReserved = [...ports].filter(([, untilMs]) => untilMs > nowMs);
+      if (stillReserved.length === ports.size) continue;
+      if (stillReserved.length === 0) this.#avoidedPorts.delete(machine);
+      else this.#avoidedPorts.set(machine, new Map(stillReserved));
     }
   }
 }

@@ -469,11 +469,11 @@ export class Controller {
   /** Examines the records of nodes first: the trials of stacks need the nodes. */
   async #examine(): Promise<void> {
     const inputs = this.#inputs();
-    const ofNodes = inputs.filter(isOfNode);
-    const ofStacks = inputs.filter((input) => !isOfNode(input));
-    await this.#guard.examine(ofNodes, () => this.#newTrial(inputs));
-    const frozen = ofNodes.filter((input) => this.#guard.whyFrozen(input) !== undefined);
-    await this.#guard.examine(ofStacks, () => this.#newTrial([...ofStacks, ...frozen]));
+    const nodeInputs = inputs.filter(isOfNode);
+    const stackInputs = inputs.filter((input) => !isOfNode(input));
+    await this.#guard.examine(nodeInputs, () => this.#newTrial(inputs));
+    const frozen = nodeInputs.filter((input) => this.#guard.whyFrozen(input) !== undefined);
+    await this.#guard.examine(stackInputs, () => this.#newTrial([...stackInputs, ...frozen]));
   }
 
   #newTrial(withheld: readonly RecordInput[]): Trial<RecordInput> {

@@ -23,7 +23,7 @@ export interface RecordInput extends Input {
  * What deployers and nodes write besides services, and the records that repeat it. An invalid record of these kinds
  * deletes no data and opens no access, and the controller does not write it again at once, as it does a status.
  */
-const ofStacks: ReadonlySet<Kind> = new Set([
+const stackKinds: ReadonlySet<Kind> = new Set([
   'stack',
   'policy',
   'job-run',
@@ -40,10 +40,10 @@ const ofStacks: ReadonlySet<Kind> = new Set([
   'volume-order',
   'order-report',
 ]);
-const ofNodes: ReadonlySet<Kind> = new Set(['node', 'node-report', 'calls', 'tls-report']);
+const nodeKinds: ReadonlySet<Kind> = new Set(['node', 'node-report', 'calls', 'tls-report']);
 
-export const isFreezable = (kind: Kind): boolean => ofStacks.has(kind) || ofNodes.has(kind);
-export const isOfNode = ({ parsed }: RecordInput): boolean => ofNodes.has(parsed.kind);
+export const isFreezable = (kind: Kind): boolean => stackKinds.has(kind) || nodeKinds.has(kind);
+export const isOfNode = ({ parsed }: RecordInput): boolean => nodeKinds.has(parsed.kind);
 
 const idOf = ({ ids }: ValidEntry): string => Object.values(ids).join('/');
 
@@ -63,7 +63,7 @@ export function otherInputs(records: readonly ValidEntry[], services: readonly V
   const byName = new Map(services.map((service) => [service.entry.record.name, serviceInput(service)]));
   const orders = new Map(records.filter(({ kind }) => kind === 'volume-order').map((order) => [idOf(order), order]));
   return records.map((parsed) => {
-    if (ofNodes.has(parsed.kind)) return inputOf(parsed, `node/${parsed.ids['node_id']}`, undefined);
+    if (nodeKinds.has(parsed.kind)) return inputOf(parsed, `node/${parsed.ids['node_id']}`, undefined);
     const stack = parsed.kind === 'stack' || parsed.kind === 'policy' ? parsed.entry.record.stack : undefined;
     if (stack !== undefined) return inputOf(parsed, stack, stack);
 

@@ -413,8 +413,8 @@ export class MeshService {
     this.#outbound.leave(withinMs);
     // Closes idle connections that were kept for further calls.
     this.#calls.close();
-    const left = [...this.#listeners.values()].map(({ leave }) => leave(withinMs));
-    await Promise.all([this.#byName.closed(), this.#streams.leave(withinMs), ...left]);
+    const leaving = [...this.#listeners.values()].map(({ leave }) => leave(withinMs));
+    await Promise.all([this.#byName.closed(), this.#streams.leave(withinMs), ...leaving]);
   }
 
   /** Opens no further connections to the apps of other instances than these. Also for a service that closes. */

@@ -248,11 +248,11 @@ function servedByAll(all: readonly ServedService[][]): ServedService[] {
     .sort((a, b) => (a < b ? -1 : 1))
     .map((service) => {
       const each = all.map((services) => services.find((candidate) => candidate.service === service));
-      const common = (of: 'instances' | 'trusts'): string[] =>
-        (each[0]?.[of] ?? []).filter((value) => each.every((service) => service?.[of].includes(value)));
-      const same = (of: 'config_digest' | 'fingerprint_sha256'): string => {
-        const value = each[0]?.[of] ?? '';
-        return each.every((service) => service?.[of] === value) ? value : '';
+      const common = (field: 'instances' | 'trusts'): string[] =>
+        (each[0]?.[field] ?? []).filter((value) => each.every((service) => service?.[field].includes(value)));
+      const same = (field: 'config_digest' | 'fingerprint_sha256'): string => {
+        const value = each[0]?.[field] ?? '';
+        return each.every((service) => service?.[field] === value) ? value : '';
       };
       const unreached = each.flatMap((service) => service?.unreached ?? []);
       return {

@@ -107,8 +107,8 @@ export async function createRoutes(
   route('GET', '/v1/tunnel/:service/:instance', parseTunnelPath, (client, asked, ...both) =>
     tunnels.answer(asked, client, ...both),
   );
-  route('GET', '/v1/debug/:service/:instance', parseDebugPath, (...given) => options.debug.answer(...given));
-  route('GET', '/v1/images/:id', parseImagePath, (...given) => answerImages(options, ...given));
+  route('GET', '/v1/debug/:service/:instance', parseDebugPath, (...args) => options.debug.answer(...args));
+  route('GET', '/v1/images/:id', parseImagePath, (...args) => answerImages(options, ...args));
   route('GET', '/v1/outdated/:service', parseOutdatedPath, (_client, service, _, response) =>
     answerOutdated(options, service, response),
   );
@@ -129,9 +129,7 @@ export async function createRoutes(
     answerEnforcement(options, keys, response),
   );
   route('GET', volumesPath, exactly(volumesPath), (_client, _path, _, response) => answerVolumes(options, response));
-  route('GET', `${volumesPath}/:name/:sha256`, parseArchivePath, (_client, ...given) =>
-    answerArchive(options, ...given),
-  );
+  route('GET', `${volumesPath}/:name/:sha256`, parseArchivePath, (_client, ...args) => answerArchive(options, ...args));
   route('GET', '/v1/data', parseDataPath, (_client, query, _, response) =>
     query.containers
       ? answerFound(options, (foreign) => foreign?.containers(query) ?? [], response, 'takeover')

@@ -40,7 +40,7 @@ export interface AgentApi {
 }
 
 const timeoutMs = 10_000;
-const most = 256;
+const maxConnections = 256;
 const renewEveryMs = 60_000;
 
 /**
@@ -68,7 +68,7 @@ export async function openAgentApi(options: AgentApiOptions): Promise<AgentApi> 
   const settings = {
     context: await contextOf().catch(() => ({})),
     timeoutMs,
-    most,
+    most: maxConnections,
     onRequest: async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
       const { url = '' } = request;
       const forNodes = url.startsWith(copiesPath) ? receiver : url.startsWith(peerImagesPath) && options.transfers;
@@ -97,8 +97,8 @@ export async function openAgentApi(options: AgentApiOptions): Promise<AgentApi> 
   return {
     port,
     tunnels: { follow: ({ work }) => tunnels.follow(work) },
-    useOrders: (tools, given) => {
-      receiver = given;
+    useOrders: (tools, orderReceiver) => {
+      receiver = orderReceiver;
       options.onOrders?.(tools);
     },
     useEnforcement: (part) => void (enforcement = part),

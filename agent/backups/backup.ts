@@ -399,7 +399,7 @@ async function finish(at: Attempt): Promise<Progress> {
   const { volumes } = at.run.order;
   const earlier = all.filter((snapshot) => snapshot !== own && isFinished(snapshot));
   const forget = sparingLastDumps(at.run.order.forget ?? [], [own, ...earlier].map(toSaved));
-  const old = (at.session.isAppendOnly ? [] : all)
+  const obsolete = (at.session.isAppendOnly ? [] : all)
     .filter((snapshot) => snapshot !== own && (forget.includes(snapshot.id) || !isFinished(snapshot)))
     .map(({ id }) => id);
   const directories = await directoriesAmong(volumes);
@@ -408,10 +408,10 @@ async function finish(at: Attempt): Promise<Progress> {
     ...at.warnings,
     ...files.map(({ source }) => `${source} is a single file, and was not saved: mount its directory, or exclude it`),
   ];
-  await at.session.restic.forget(old).catch((error: PhotonError) => problems.push(error.explain()));
+  await at.session.restic.forget(obsolete).catch((error: PhotonError) => problems.push(error.explain()));
   at.run.signal.throwIfAborted();
   return {
-    ...(old.length > 0 ? (await resultOf(at)).progress : progress),
+    ...(obsolete.length > 0 ? (await resultOf(at)).progress : progress),
     ...(problems.length > 0 && { problem: problems.join('. ') }),
   };
 }

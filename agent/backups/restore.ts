@@ -66,7 +66,7 @@ function pathsIn({ paths, tags: own }: Snapshot, volumes: readonly OrderVolume[]
 }
 
 /** Failures of the node, which any backup would meet. */
-const ofNode: readonly ErrorCode[] = [
+const nodeErrorCodes: readonly ErrorCode[] = [
   'api_denied',
   'disk_full',
   'engine_failed',
@@ -89,7 +89,7 @@ export async function reportingCause(run: OrderRun, check: () => Promise<Progres
 }
 
 const isInconclusive = (thrown: unknown): boolean =>
-  thrown instanceof ResticUnfinished || ofNode.includes(asPhotonError(thrown).code);
+  thrown instanceof ResticUnfinished || nodeErrorCodes.includes(asPhotonError(thrown).code);
 
 async function checkBackup(context: BackupContext, run: OrderRun): Promise<Progress> {
   const session = await Session.open(context, run, 'read');

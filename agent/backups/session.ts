@@ -84,9 +84,9 @@ export const tags = {
 
 /** Converts a snapshot for the report. Its content is what a restore uses, so a dump without a load does not count. */
 export function toSaved({ atMs, id, tags: own }: Snapshot): SavedSnapshot {
-  const ofFiles = [tags.stopped, tags.sqlite].find((tag) => own.includes(tag)) ?? 'files';
+  const fileContent = [tags.stopped, tags.sqlite].find((tag) => own.includes(tag)) ?? 'files';
   const lacks = own.find((tag) => /^lacks=[0-9a-f]{16}$/.test(tag))?.slice(lacksPrefix.length);
-  return { id, at: timestamp(atMs), content: own.includes(tags.load) ? 'dump' : ofFiles, ...(lacks && { lacks }) };
+  return { id, at: timestamp(atMs), content: own.includes(tags.load) ? 'dump' : fileContent, ...(lacks && { lacks }) };
 }
 
 /** The limit of a report. */

@@ -66,18 +66,18 @@ export class Certificates {
     if (!this.#current) return undefined;
     const { fingerprint, notBefore, notAfter, issuer } = this.#current;
     // The fingerprint spreads renewals over time, with the same result after a restart.
-    const chance = jitterOf(fingerprint);
+    const jitter = jitterOf(fingerprint);
     const atMs = issuedAtOf({ notBefore, notAfter });
     const directory = `${this.#place.directory}/${fingerprint}`;
     return {
       fingerprint,
       notAfter,
-      state: certificateState({ notBefore, notAfter }, chance, this.#place.clock.now()),
-      renewAt: renewalAt({ notBefore, notAfter }, chance),
+      state: certificateState({ notBefore, notAfter }, jitter, this.#place.clock.now()),
+      renewAt: renewalAt({ notBefore, notAfter }, jitter),
       certFile: `${directory}/cert.pem`,
       keyFile: `${directory}/key.pem`,
       ...(issuer !== undefined && {
-        issuer: { caId: issuer, atMs, turnMs: replacementDelayMs({ notBefore, notAfter }, atMs, chance) },
+        issuer: { caId: issuer, atMs, turnMs: replacementDelayMs({ notBefore, notAfter }, atMs, jitter) },
       }),
     };
   }
@@ -94,9 +94,9 @@ export class Certificates {
     let current: StoredCertificate | undefined;
     const known = new Map<string, ReadCertificate>();
     for (const name of names) {
-      const read = await this.#read(name);
-      known.set(name, read);
-      if (read.found && (!current || isNewer(read.found, current))) current = read.found;
+      const certificate = await this.#read(name);
+      known.set(name, certificate);
+      if (certificate.found && (!current || isNewer(certificate.found, current))) current = certificate.found;
     }
     this.#known = known;
     this.#names = names;

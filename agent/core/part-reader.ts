@@ -12,15 +12,15 @@ export class PartReader {
   }
 
   async *chunks(size: number): AsyncGenerator<Buffer> {
-    for (let left = size; left > 0; ) {
+    for (let remainingBytes = size; remainingBytes > 0; ) {
       if (this.#rest.length === 0) {
         const next = await this.#source.next();
         if (next.done) throw this.#endsEarly();
         this.#rest = next.value;
       }
-      const chunk = this.#rest.subarray(0, left);
+      const chunk = this.#rest.subarray(0, remainingBytes);
       this.#rest = this.#rest.subarray(chunk.length);
-      left -= chunk.length;
+      remainingBytes -= chunk.length;
       yield chunk;
     }
   }

@@ -117,8 +117,8 @@ export class PushedImages {
       ...present.map((image) => this.#follower?.cleaner.ownerOf(image)),
       ...[...this.#arriving].map((request) => request.stack),
     ];
-    const ofStack = stack === undefined ? undefined : owners.filter((owner) => owner === stack).length;
-    const facts = { sizes, present: present.length, ofStack, disk: space };
+    const stackImageCount = stack === undefined ? undefined : owners.filter((owner) => owner === stack).length;
+    const facts = { sizes, present: present.length, ofStack: stackImageCount, disk: space };
     const problem = pushProblem({ ...facts, arriving: [...this.#arriving].map((request) => sumOf(request.sizes)) });
     if (problem) throw problem;
     this.#arriving.add(request);

@@ -78,11 +78,11 @@ const minHiddenLength = 8;
  */
 export async function findBuildLogin(
   registry: string,
-  ofCluster: ClusterLogin,
+  clusterLogin: ClusterLogin,
   signal: AbortSignal,
 ): Promise<RegistryLogin | undefined> {
-  if (ofCluster.login && (await new RegistryClient().exposes(registry, ofCluster.login))) return undefined;
-  return (await findLogin(registry, ofCluster, dockerConfigDirectory(), signal)).login;
+  if (clusterLogin.login && (await new RegistryClient().exposes(registry, clusterLogin.login))) return undefined;
+  return (await findLogin(registry, clusterLogin, dockerConfigDirectory(), signal)).login;
 }
 
 const keyOf = ({ builds, commit, remote, variables }: BuildRequest): string =>
@@ -165,10 +165,10 @@ export class StackBuilds {
   }
 
   /**
-   * Builds the images of a commit. `left` fires if the caller no longer waits. Throws `process_failed`,
+   * Builds the images of a commit. `callerSignal` fires if the caller no longer waits. Throws `process_failed`,
    * `invalid_argument` or `too_large` if the commit can't be built. Any other error is one of this node.
    */
-  build(stack: string, request: BuildRequest, left?: AbortSignal): Promise<BuiltImages> {
+  build(stack: string, request: BuildRequest, callerSignal?: AbortSignal): Promise<BuiltImages> {
     const before = this.#running.get(stack);
     const isSame = before && keyOf(before.request) === keyOf(request) && !before.stop.signal.aborted;
     const job = isSame
@@ -183,8 +183,8 @@ export class StackBuilds {
       if (--job.callers === 0 && !job.isOver)
         job.abandoned = this.#options.clock.after(abandonedMs, () => job.stop.abort());
     };
-    if (left?.aborted) leave();
-    else left?.addEventListener('abort', leave);
+    if (callerSignal?.aborted) leave();
+    else callerSignal?.addEventListener('abort', leave);
     return job.ended;
   }
 

@@ -86,8 +86,8 @@ export async function checkedCertificate(
   secret: Buffer,
   rootsPem: string,
 ): Promise<Buffer> {
-  const read = readRouteCertificate(secret.toString(), rootsPem);
-  const pems = [{ certificate: read.certificate, key: read.key }];
+  const parsed = readRouteCertificate(secret.toString(), rootsPem);
+  const pems = [{ certificate: parsed.certificate, key: parsed.key }];
   const input = JSON.stringify({ apps: { tls: { certificates: { load_pem: pems }, disable_ocsp_stapling: true } } });
   const options = {
     input,
@@ -97,7 +97,7 @@ export async function checkedCertificate(
   await runProgram(program, [...first, 'validate', '--config', '-'], options).catch((thrown: Error) => {
     throw refused(`Caddy cannot load it: ${thrown.message.split(': ').at(-1)}`);
   });
-  return encode(read);
+  return encode(parsed);
 }
 
 /** Gets a certificate of the internal CA for a new key, and returns the value to cache. */

@@ -229,9 +229,9 @@ function refuseFlags(config: AgentConfig, { configFile, nodeId, dataDir }: JoinO
     ['--node-id', nodeId, '$.node.node_id', config.node.node_id],
     ['--data-dir', dataDir, '$.data_dir', config.data_dir],
   ] as const;
-  for (const [flag, given, path, current] of pairs) {
-    if (given === undefined || given === current) continue;
-    throw new PhotonError('invalid_argument', `${flag} is ${given}, but ${path} is ${current}`, {
+  for (const [flag, flagValue, path, current] of pairs) {
+    if (flagValue === undefined || flagValue === current) continue;
+    throw new PhotonError('invalid_argument', `${flag} is ${flagValue}, but ${path} is ${current}`, {
       where: configFile,
       next: `Omit ${flag}, or edit the file`,
     });
@@ -304,7 +304,7 @@ async function ask(
   const { clock, facts, say } = interfaces;
   const { machineId, hostname, cpuMillicores, memoryBytes } = facts;
   const ip = options.ip ?? (await interfaces.outwardAddress(root.localAddress));
-  const who = {
+  const applicant = {
     ...(options.token !== undefined && { token: options.token }),
     ...(nodeId !== undefined && { node_id: nodeId }),
     machine_id: machineId,
@@ -314,16 +314,20 @@ async function ask(
   };
   const next = options.token === undefined ? adviceForWaiting : adviceForToken;
   let isAnnounced = false;
-  let ofMesh: { wireguard_key?: string } = {};
+  let meshFields: { wireguard_key?: string } = {};
   for (;;) {
     // After a lost answer, the same request with the same key is accepted again.
     const outcome = await insist(interfaces, options.apis, signal, (api) =>
-      askToJoin(api, { ...who, ...ofMesh, csr_pem: createCsr(key.privateKey) }, { rootPem: root.rootPem, clock, next }),
+      askToJoin(
+        api,
+        { ...applicant, ...meshFields, csr_pem: createCsr(key.privateKey) },
+        { rootPem: root.rootPem, clock, next },
+      ),
     );
     if (outcome.joined) return outcome;
     if ('wireguardRange' in outcome) {
       await interfaces.checkWireguard(outcome.wireguardRange);
-      ofMesh = { wireguard_key: publicKeyOf(meshKey) };
+      meshFields = { wireguard_key: publicKeyOf(meshKey) };
       continue;
     }
     if (!isAnnounced) say(waitingText(machineId, outcome.keySha256));

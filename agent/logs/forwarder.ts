@@ -224,9 +224,9 @@ class Forwarder {
     this.#noteGone(new Set(programs), true);
   }
 
-  #noteGone(present: ReadonlySet<Source>, ofPrograms: boolean): void {
+  #noteGone(present: ReadonlySet<Source>, isOwnPrograms: boolean): void {
     for (const source of this.#sources.values()) {
-      if ((source.service === ownPrograms) !== ofPrograms) continue;
+      if ((source.service === ownPrograms) !== isOwnPrograms) continue;
       source.isGone = !present.has(source);
       if (source.isGone) this.#note(source, 'removed');
     }
@@ -384,8 +384,8 @@ class Forwarder {
     logsErrors: boolean,
   ): Promise<Delivery & { step: ReturnType<typeof stepAfter> }> {
     const { clock, log, send } = this.#options;
-    const push = (some: readonly LogStream[]): Promise<Delivery> =>
-      send(some).catch((err: unknown) => {
+    const push = (batch: readonly LogStream[]): Promise<Delivery> =>
+      send(batch).catch((err: unknown) => {
         if (logsErrors) log.warn({ err }, 'could not send logs to a controller');
         // The message differs in each attempt.
         return { problem: `no controller accepted them (${asPhotonError(err).code})` };

@@ -51,7 +51,7 @@ export class LogArchive {
   }
 
   /** Archives the output of an instance. Never rejects. Without space or time, the output is lost. */
-  async keep({ instanceId, service, stack = '' }: Archived, read: Reader): Promise<void> {
+  async keep({ instanceId, service, stack = '' }: Archived, reader: Reader): Promise<void> {
     const { clock, dir, keepBytes, log } = this.#options;
     if (keepBytes === 0) return;
     const late = new AbortController();
@@ -60,7 +60,7 @@ export class LogArchive {
     const pathOf = (startedMs: number): string =>
       join(dir, `${service}~${instanceId}~${stack}~${startedMs}~${endedMs}.gz`);
     try {
-      await this.#turns.add(() => this.#write(pathOf, endedMs, read, late.signal), { signal: late.signal });
+      await this.#turns.add(() => this.#write(pathOf, endedMs, reader, late.signal), { signal: late.signal });
     } catch (thrown) {
       log.warn({ err: thrown, instance: instanceId }, 'could not keep the output of a removed instance');
       await rm(`${pathOf(endedMs)}.tmp`, { force: true }).catch(() => undefined);

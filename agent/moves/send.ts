@@ -299,7 +299,7 @@ class Transfer {
     };
     this.#progress.total_bytes = Math.max(this.#progress.total_bytes, this.#progress.bytes + sumOf(changed));
     for (const [isSparse, files] of Map.groupBy(changed, (file) => file.isSparse)) {
-      const largest = files.reduce((most, { bytes }) => Math.max(most, bytes), 1);
+      const largest = files.reduce((max, { bytes }) => Math.max(max, bytes), 1);
       await withProgress(
         [...writeFlags(isSparse, mayOverwrite), '--ignore-times', `--block-size=${blockBytes(largest)}`],
         listOf(files),
@@ -341,15 +341,15 @@ class Transfer {
     if (code === 0) return;
     const lines = errors.split('\n').filter(Boolean);
     const said = `${volume.source}: ${plainText(lines[0] ?? 'rsync was killed')}`;
-    const ofReceiver = lines.find((line) => /^rsync: \[(receiver|generator)\]/.test(line));
+    const receiverError = lines.find((line) => /^rsync: \[(receiver|generator)\]/.test(line));
     const isPartial = code === codes.partial || code === codes.vanished;
-    if (isPartial && this.#isLive && ofReceiver === undefined) return;
+    if (isPartial && this.#isLive && receiverError === undefined) return;
     if (/No space left|quota exceeded/.test(errors) || (await this.#peer.state(signal)).free_bytes < fullBelowBytes)
       throw new PhotonError('disk_full', `the disk of ${this.#peer.name} is full`, {
         next: 'Free space there, or choose another node',
       });
-    if (isPartial && this.#isLive) this.#unwritten = `${volume.source}: ${plainText(ofReceiver ?? '')}`;
-    else if (ofReceiver === undefined && (code === undefined || codes.cut.includes(code)))
+    if (isPartial && this.#isLive) this.#unwritten = `${volume.source}: ${plainText(receiverError ?? '')}`;
+    else if (receiverError === undefined && (code === undefined || codes.cut.includes(code)))
       throw new PhotonError('api_unreachable', `the connection to ${this.#peer.name} has ended: ${said}`, {
         next: 'The agent retries',
       });

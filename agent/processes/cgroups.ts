@@ -284,13 +284,13 @@ function layoutOf(root: string): Layout | undefined {
   if (!existsSync(root)) return undefined;
   // `cpu` may be a link to `cpu,cpuacct`, or only the latter exists.
   const names = readdirSync(root);
-  const of = (controller: string): string | undefined => {
+  const groupOf = (controller: string): string | undefined => {
     const name =
       names.find((entry) => entry === controller) ?? names.find((entry) => entry.split(',').includes(controller));
     const directory = name === undefined ? undefined : join(root, name);
     return directory !== undefined && existsSync(join(directory, 'cgroup.procs')) ? directory : undefined;
   };
-  const cpu = of('cpu');
-  const memory = of('memory');
+  const cpu = groupOf('cpu');
+  const memory = groupOf('memory');
   return cpu === undefined && memory === undefined ? undefined : { version: 1, cpu, memory };
 }

@@ -159,15 +159,15 @@ export class LogFiles {
       ? { at: before[0] - 1, skips: true }
       : { at: extent.previousSize, skips: extent.previousSize > 0 };
     if (tail === undefined) return first;
-    let left = tail + 1;
+    let remainingLines = tail + 1;
     for (let at = now; at > first.at; ) {
       const start = Math.max(first.at, at - chunkBytes, at > extent.from ? extent.from : 0);
       const part = (await this.#chunk(source, start)).bytes.subarray(0, at - start);
       // The last line has no newline yet.
-      if (at === now && part.at(-1) !== newline) left = Math.max(1, tail);
+      if (at === now && part.at(-1) !== newline) remainingLines = Math.max(1, tail);
       for (let to = part.length; to > 0; ) {
         to = part.lastIndexOf(newline, to - 1);
-        if (to >= 0 && --left === 0) return { at: start + to, skips: true };
+        if (to >= 0 && --remainingLines === 0) return { at: start + to, skips: true };
       }
       at = start;
     }
@@ -178,9 +178,9 @@ export class LogFiles {
   #chunk({ extent, file, name }: Source, position: number): Promise<Chunk> {
     return this.#turns.take(name, async () => {
       const { previousSize, from } = extent;
-      const read = async (file: FileHandle, start: number, at: number, most = chunkBytes): Promise<Chunk> => {
+      const read = async (file: FileHandle, start: number, at: number, maxLength = chunkBytes): Promise<Chunk> => {
         const { buffer, bytesRead } = await file.read({
-          buffer: Buffer.allocUnsafe(Math.min(most, chunkBytes)),
+          buffer: Buffer.allocUnsafe(Math.min(maxLength, chunkBytes)),
           position: at - start,
         });
         return { bytes: buffer.subarray(0, bytesRead), at };

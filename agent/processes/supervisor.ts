@@ -301,8 +301,8 @@ export class LocalStarter implements ProcessStarter {
     const { env, marks } = variablesOf(spec, secretEnv, state.token);
     const launch = (mark: Variables['marks']): Launch =>
       launchOf({ ...spec, command, args }, { env, marks: { ...marks, ...mark } });
-    const ofUnit = this.#units.groups(spec).map((group) => join(group, 'cgroup.procs'));
-    return runCheck(launch, [...this.#cgroups.entrances(this.#group(spec.name)), ...ofUnit], timeoutMs);
+    const unitProcs = this.#units.groups(spec).map((group) => join(group, 'cgroup.procs'));
+    return runCheck(launch, [...this.#cgroups.entrances(this.#group(spec.name)), ...unitProcs], timeoutMs);
   }
 
   async stop(name: string, signal: string, timeoutS: number): Promise<void> {
@@ -494,12 +494,12 @@ export class LocalStarter implements ProcessStarter {
     const lives = this.#running(state);
     // First the cgroup: systemd removes it after the end is saved.
     const hasUnit = !lives && state.boot === bootId() && this.#units.groups(state.spec).length > 0;
-    const ofUnit = lives ? undefined : this.#units.endOf(state.name, state.token);
-    const running = lives || (hasUnit && !ofUnit);
+    const unitEnd = lives ? undefined : this.#units.endOf(state.name, state.token);
+    const running = lives || (hasUnit && !unitEnd);
     const end = this.#ends.get(state.name);
     const seen = {
       ...state,
-      ...ofUnit,
+      ...unitEnd,
       ...(running ? {} : this.#writtenEnd(state)),
       ...(end?.token === state.token ? end : {}),
     };
@@ -655,9 +655,9 @@ export class LocalStarter implements ProcessStarter {
       ];
       const unit = state.spec ?? state;
       const members = [...this.#cgroups.members(this.#group(state.name)), ...this.#units.members(unit, state.pid)];
-      const left = [...seen.map(({ pid }) => pid), ...members];
-      for (const pid of left) if (kernelProcess(pid)?.state !== 'Z') kill(pid, 'SIGKILL');
-      const hasEnded = left.length === 0 && !this.#running(state) && this.#units.groups(unit).length === 0;
+      const survivors = [...seen.map(({ pid }) => pid), ...members];
+      for (const pid of survivors) if (kernelProcess(pid)?.state !== 'Z') kill(pid, 'SIGKILL');
+      const hasEnded = survivors.length === 0 && !this.#running(state) && this.#units.groups(unit).length === 0;
       if (hasEnded) return state.previous && this.#endFamily(state.previous);
       if (this.#clock.monotonic() >= until)
         throw new PhotonError(

@@ -34,7 +34,7 @@ const signalled = 128;
 /** Of all credentials of a unit. */
 const maxCredentialBytes = 2 ** 20;
 
-const ofEveryUnit = [
+const commonProperties = [
   'Type=exec',
   'CollectMode=inactive-or-failed',
   // At a shutdown, the agent drains and stops its apps first: see docker-scope.conf.
@@ -57,9 +57,11 @@ const ofEveryUnit = [
   'RestrictRealtime=yes',
 ];
 /** As in the agent's own unit. */
-const ofOthers = ['CapabilityBoundingSet=~CAP_SYS_MODULE CAP_SYS_BOOT CAP_SYS_TIME CAP_SYS_RAWIO CAP_WAKE_ALARM'];
+const unsandboxedProperties = [
+  'CapabilityBoundingSet=~CAP_SYS_MODULE CAP_SYS_BOOT CAP_SYS_TIME CAP_SYS_RAWIO CAP_WAKE_ALARM',
+];
 /** The capabilities are those that the script needs before it changes the user. */
-const ofSandboxed = [
+const sandboxedProperties = [
   'CapabilityBoundingSet=CAP_DAC_OVERRIDE CAP_CHOWN CAP_SETUID CAP_SETGID',
   'RestrictNamespaces=yes',
   'SystemCallFilter=~@clock @cpu-emulation @module @obsolete @raw-io @reboot @swap bpf userfaultfd',
@@ -235,8 +237,8 @@ export class TransientUnits {
       `LoadCredential=start:${this.#file(name, 'start')}`,
       `ExecStopPost=-/bin/sh ${this.#file(name, 'stop')}`,
       `LimitNOFILE=${openFiles}`,
-      ...ofEveryUnit,
-      ...(isSandboxed ? ofSandboxed : ofOthers),
+      ...commonProperties,
+      ...(isSandboxed ? sandboxedProperties : unsandboxedProperties),
       ...(cpuMillicores === undefined ? [] : [`CPUQuota=${cpuMillicores / 10}%`]),
       ...(memoryBytes === undefined ? [] : [`MemoryMax=${memoryBytes}`, 'MemorySwapMax=0']),
     ];

@@ -89,12 +89,12 @@ export async function installApt(options: AptOptions): Promise<StepResult> {
   // apt refuses to run after an interruption. A package that still fails here may have a fixed version.
   await run('dpkg', ['--configure', '--pending', ...keepChangedFiles], options).catch(() => undefined);
   const output = await run('apt-get', upgrade, options).catch(asPhotonError);
-  const left = await unfinishedPackages();
+  const unfinished = await unfinishedPackages();
   const problems = [
-    ...(left.length > 0 ? [`not fully installed: ${left.join(', ')} (see /var/log/apt/term.log)`] : []),
+    ...(unfinished.length > 0 ? [`not fully installed: ${unfinished.join(', ')} (see /var/log/apt/term.log)`] : []),
     ...(typeof output === 'string' ? [] : [output.message]),
   ];
-  if (typeof output !== 'string' || left.length > 0) throw new Error(problems.join('; '));
+  if (typeof output !== 'string' || unfinished.length > 0) throw new Error(problems.join('; '));
   const { keptBack, packages } = summaryOf(output);
   const message = `installed ${count(Math.max(packages, before.length), 'package')}${keptBack}`;
   return (await needsReboot())

@@ -161,8 +161,8 @@ export class DesiredStateReader {
     const { files, paths, bootId } = this.#options;
     this.#isInEffect ||= await this.#mayUseSaved();
     if (!this.#desired || !this.#isInEffect) return;
-    const left = withInterrupted(withoutGone(this.#desired, work, snapshot), work, monotonicMs);
-    this.#desired = withResting(withEnded(withBegun(left, work), work), work, isShuttingDown);
+    const remaining = withInterrupted(withoutGone(this.#desired, work, snapshot), work, monotonicMs);
+    this.#desired = withResting(withEnded(withBegun(remaining, work), work), work, isShuttingDown);
     const text = desiredStateText(bootId, this.#desired);
     if (text !== this.#keptText) {
       await files.write(paths.desired, text, 0o600);

@@ -78,13 +78,13 @@ export class Archives {
 async function receive(path: string, { bytes, sha256 }: VolumeArchive, chunks: AsyncIterable<Buffer>): Promise<void> {
   const hash = createHash('sha256');
   await using file = await open(path, 'wx+', 0o600);
-  let left = bytes;
+  let remainingBytes = bytes;
   for await (const chunk of chunks) {
     hash.update(chunk);
     await file.appendFile(chunk);
-    if ((left -= chunk.length) <= 0 || chunk.length === 0) break;
+    if ((remainingBytes -= chunk.length) <= 0 || chunk.length === 0) break;
   }
-  if (left !== 0 || hash.digest('hex') !== sha256)
+  if (remainingBytes !== 0 || hash.digest('hex') !== sha256)
     throw new PhotonError('invalid_argument', 'the files changed while they were sent');
   // For a compressed archive, Docker would run a program to unpack it.
   const first = Buffer.from(`${archiveRoot}/`);

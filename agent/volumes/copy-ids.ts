@@ -86,34 +86,34 @@ export class StartedCopies {
   }
 
   #followCopy(
-    read: Map<string, string>,
+    copyIds: Map<string, string>,
     source: string,
     assigned: string | undefined,
     when: { isDue: boolean; isRunning: boolean },
   ): void {
-    if (isIdentified(assigned) && !refines(read.get(source) ?? '', assigned)) read.set(source, assigned);
-    const id = read.get(source);
-    if (id === undefined) void this.#identify(read, source, when.isRunning);
+    if (isIdentified(assigned) && !refines(copyIds.get(source) ?? '', assigned)) copyIds.set(source, assigned);
+    const id = copyIds.get(source);
+    if (id === undefined) void this.#identify(copyIds, source, when.isRunning);
     else if (when.isDue && isIdentified(id) && id !== uncheckedCopy && !id.endsWith(databaseSuffix))
-      void this.#findDatabase(read, source, id);
+      void this.#findDatabase(copyIds, source, id);
   }
 
-  async #findDatabase(read: Map<string, string>, source: string, id: string): Promise<void> {
+  async #findDatabase(copyIds: Map<string, string>, source: string, id: string): Promise<void> {
     const found = await this.#options.find(source, true).catch(() => undefined);
     if (!found?.id.endsWith(databaseSuffix)) return;
-    read.set(source, id + databaseSuffix);
+    copyIds.set(source, id + databaseSuffix);
     this.#options.onFound();
   }
 
-  async #identify(read: Map<string, string>, source: string, isRunning: boolean): Promise<void> {
+  async #identify(copyIds: Map<string, string>, source: string, isRunning: boolean): Promise<void> {
     const { find, log, onFound } = this.#options;
-    read.set(source, anyCopy);
+    copyIds.set(source, anyCopy);
     try {
       // An agent in a container does not see the paths that the engine mounts.
-      read.set(source, (await find(source, true))?.id ?? (isRunning ? uncheckedCopy : anyCopy));
+      copyIds.set(source, (await find(source, true))?.id ?? (isRunning ? uncheckedCopy : anyCopy));
       onFound();
     } catch (err) {
-      read.delete(source);
+      copyIds.delete(source);
       log.warn({ err, volume: source }, 'could not identify the copy of a volume; the agent retries');
     }
   }

@@ -126,8 +126,8 @@ export class DatabaseWatch implements Part {
     // A database that ran before this agent keeps its calls.
     const watched: Watched = { work, run, view: before && notStarted };
     this.#watched.set(name, watched);
-    const read = this.#read(watched, unit.value);
-    return before ? undefined : read;
+    const reading = this.#read(watched, unit.value);
+    return before ? undefined : reading;
   }
 
   async #read(watched: Watched, unit: Unit): Promise<void> {

@@ -32,7 +32,7 @@ export function startSweeping(options: ClusterPorts): { cancel(): void } {
 export async function sweep({ store, clock, clusterId }: ClusterPorts): Promise<number> {
   const kinds = ['join-token', 'waiting-machine', 'client-certificate', 'credential'] as const;
   const lists = await Promise.all(kinds.map((kind) => store.list(prefixOf(clusterId, kind))));
-  const old = lists
+  const expired = lists
     .flatMap(({ kvs }) => kvs)
     .filter((kv) => {
       const parsed = parseEntry(clusterId, kv);
@@ -44,7 +44,7 @@ export async function sweep({ store, clock, clusterId }: ClusterPorts): Promise<
     });
   const outcomes = await commit(
     store,
-    old.map(({ key, modRevision }): WriteGroup => ({ writes: [{ key, expect: modRevision }] })),
+    expired.map(({ key, modRevision }): WriteGroup => ({ writes: [{ key, expect: modRevision }] })),
   );
   return outcomes.filter(({ status }) => status === 'done').length;
 }

@@ -23,7 +23,7 @@ import { Rclones } from './rclone.ts';
 import { Repository } from './repository.ts';
 
 /** For each order. restic opens five connections. */
-const most = { running: 5, waiting: 64 };
+const requestLimits = { running: 5, waiting: 64 };
 const keepAliveMs = 30_000;
 
 interface RepositoriesOptions {
@@ -161,8 +161,8 @@ export class Repositories {
 
   /** Returns false if too many requests wait. */
   #enqueue(order: string, serve: () => Promise<void>): boolean {
-    const queue = this.#requests.get(order) ?? new PQueue({ concurrency: most.running });
-    if (queue.size >= most.waiting) return false;
+    const queue = this.#requests.get(order) ?? new PQueue({ concurrency: requestLimits.running });
+    if (queue.size >= requestLimits.waiting) return false;
     void queue.add(serve);
     if (!this.#requests.has(order)) void queue.onIdle().then(() => this.#requests.delete(order));
     this.#requests.set(order, queue);

@@ -185,10 +185,10 @@ export class EventCopier {
       (kv) => this.#record('audit-head', kv) ?? [],
     );
     for (const { seq: newest, writer } of heads) {
-      const read = eventLog.position(writer) ?? 0;
+      const copiedPosition = eventLog.position(writer) ?? 0;
       // A restored store has an earlier end.
-      if (read !== Number(newest)) positions[writer] = Number(newest);
-      for (let seq = Math.max(read, Number(newest) - maxActs) + 1; seq <= Number(newest); seq++) {
+      if (copiedPosition !== Number(newest)) positions[writer] = Number(newest);
+      for (let seq = Math.max(copiedPosition, Number(newest) - maxActs) + 1; seq <= Number(newest); seq++) {
         const { kv } = await store.get(keyOf(clusterId, 'audit-record', writer, String(seq).padStart(10, '0')));
         const act = this.#record('audit-record', kv);
         if (!kv || !act) continue;

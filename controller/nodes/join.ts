@@ -362,16 +362,16 @@ function nodeWrites(
   place: Place | undefined,
   remote: string,
 ): Write[] {
-  const ofPeer = place ? [place.write] : [];
+  const peerWrites = place ? [place.write] : [];
   const declared = parseRecord(clusterId, 'node', kv);
   const isPending = (declared?.state ?? 'pending') === 'pending';
-  if (kv && (!declared || (!isPending && !place))) return ofPeer;
+  if (kv && (!declared || (!isPending && !place))) return peerWrites;
   const record: Node = { ...(declared ?? node), ...(isPending && { state: 'provisioning' }) };
   const { joined_from: _caller, ...verified } = record;
   const value = encodeRecord(
     place ? nodeAtAddress(verified, place.answer.address) : (withSource(record, remote) ?? record),
   );
-  return [...ofPeer, { key: keyOf(clusterId, 'node', node.node_id), value, expect: kv?.modRevision ?? 0 }];
+  return [...peerWrites, { key: keyOf(clusterId, 'node', node.node_id), value, expect: kv?.modRevision ?? 0 }];
 }
 
 /**

@@ -189,11 +189,11 @@ export class KeyApi {
       const { data, keyId } = share;
       if (keyring.get(keyId)) continue;
       await this.#commit([], { actor, action: 'master_key_share_given', subject: keyTitle(keyId) });
-      const given = (this.#shares.get(keyId) ?? new Map<string, Share>()).set(data.slice(-2), share);
-      this.#shares.set(keyId, given);
-      if (given.size < sharesNeeded) continue;
+      const collected = (this.#shares.get(keyId) ?? new Map<string, Share>()).set(data.slice(-2), share);
+      this.#shares.set(keyId, collected);
+      if (collected.size < sharesNeeded) continue;
       this.#shares.delete(keyId);
-      keyring.add(await keyIn([...given.values()]));
+      keyring.add(await keyIn([...collected.values()]));
     }
     for (const id of this.#shares.keys()) if (keyring.get(id) || !sealed.includes(id)) this.#shares.delete(id);
     const needed = sealed.map((id) => (keyring.get(id) ? 0 : sharesNeeded - (this.#shares.get(id)?.size ?? 0)));

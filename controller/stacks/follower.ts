@@ -85,7 +85,7 @@ export class Follower {
     if (!lead?.fence) return;
     for (const [stack, kv] of stacks) {
       const record = this.#stackIn(kv);
-      const ofStatus = statuses.get(stack);
+      const statusEntry = statuses.get(stack);
       const git = record?.source?.git;
       // An invalid record may have a source.
       if (git || !record) statuses.delete(stack);
@@ -93,7 +93,7 @@ export class Follower {
       const following =
         this.#stacks.get(stack) ?? new Following(this.#options, { stack, git, term: lead.term, fence: lead.fence });
       this.#stacks.set(stack, following);
-      const followed = { record, revision: kv.modRevision, status: ofStatus && this.#statusIn(ofStatus) };
+      const followed = { record, revision: kv.modRevision, status: statusEntry && this.#statusIn(statusEntry) };
       following.advance(followed, mirroredHistory(clusterId, lead, stack));
     }
     for (const { key, modRevision } of statuses.values())

@@ -25,9 +25,9 @@ export function startCompaction(options: CompactionOptions): { stop(): void } {
   let nextMs = clock.monotonic() + jittered(random, everyMs, 0.1);
   let compacted = 0;
   const compact = async (): Promise<void> => {
-    const old = samples.filter((sample) => clock.monotonic() - sample.atMs >= keepMs);
-    samples = samples.filter((sample) => !old.includes(sample) || sample === old.at(-1));
-    const upTo = old.at(-1)?.revision ?? 0;
+    const aged = samples.filter((sample) => clock.monotonic() - sample.atMs >= keepMs);
+    samples = samples.filter((sample) => !aged.includes(sample) || sample === aged.at(-1));
+    const upTo = aged.at(-1)?.revision ?? 0;
     if (clock.monotonic() < nextMs || !leads() || upTo <= compacted) return;
     nextMs = clock.monotonic() + jittered(random, everyMs, 0.1);
     try {

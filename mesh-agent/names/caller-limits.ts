@@ -50,11 +50,11 @@ export class Budget {
   }
 
   /** Counts `run` as open until it settles. Undefined if the caller is at its limit. */
-  during<T>(caller: string, of: keyof Open, run: () => Promise<T>): Promise<T> | undefined {
+  during<T>(caller: string, resource: keyof Open, run: () => Promise<T>): Promise<T> | undefined {
     const usage = this.#of(caller);
-    if (usage[of] >= this.#allowance[of]) return undefined;
-    usage[of]++;
-    return run().finally(() => usage[of]--);
+    if (usage[resource] >= this.#allowance[resource]) return undefined;
+    usage[resource]++;
+    return run().finally(() => usage[resource]--);
   }
 
   #of(caller: string): Usage {

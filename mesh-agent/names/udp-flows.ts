@@ -34,11 +34,11 @@ export class UdpFlows {
   readonly #all = new Set<Flow>();
   #isClosed = false;
 
-  constructor(socket: Socket, target: string, clock: Clock, most = maxOfServices) {
+  constructor(socket: Socket, target: string, clock: Clock, maxFlows = maxOfServices) {
     this.#socket = socket;
     this.#target = target;
     this.#clock = clock;
-    this.#most = most;
+    this.#most = maxFlows;
   }
 
   pass(datagram: Buffer, caller: Sender, from: { address: string; port: number }): void {

@@ -65,16 +65,16 @@ export function answerComposeName(
   { service, slot }: ComposeName,
   { asker, table, target }: { table: Known; asker: Asker | undefined; target: Target | undefined },
 ): Local | undefined {
-  const ofService = asker?.service === service ? asker.address : table.addressOf(service);
+  const serviceAddress = asker?.service === service ? asker.address : table.addressOf(service);
   const answer = (address: string | undefined): Local | undefined =>
     address === undefined ? undefined : { result: 'service', answer: found(query, address) };
-  if (slot === undefined) return answer(ofService);
-  const ofSlot = table.addressOf(calledName({ service, part: String(slot) }));
-  if (ofSlot !== undefined) return answer(ofSlot);
+  if (slot === undefined) return answer(serviceAddress);
+  const slotAddress = table.addressOf(calledName({ service, part: String(slot) }));
+  if (slotAddress !== undefined) return answer(slotAddress);
   if (!target?.known) return { result: 'unknown', answer: answerTo(query, rcodes.failed) };
   const { containers } = target;
   const isOnly = slot === 0 && containers.size === (containers.has(0) ? 1 : 0);
-  return answer(isOnly ? ofService : containers.get(slot));
+  return answer(isOnly ? serviceAddress : containers.get(slot));
 }
 
 /**

@@ -226,16 +226,16 @@ export class Connections {
     for (const target of new Set([...this.#kept.values()].map((kept) => kept.target)))
       for (const route of this.#routing.table(target)?.routes ?? []) current.add(this.#keyOf(target, route));
     // Several ports of an app may share a mesh port.
-    const left = new Map<string, Pick<Kept, 'route' | 'target'>>();
+    const unrouted = new Map<string, Pick<Kept, 'route' | 'target'>>();
     for (const [key, { pool, route, sessions, target }] of this.#kept) {
       if (current.has(key)) continue;
       this.#kept.delete(key);
       pool.retire();
       sessions.retire();
       const isRouted = this.#routing.table(target)?.routes.some((candidate) => candidate.key === route.key);
-      if (!isRouted && route.transport === 'mtls') left.set(route.key, { route, target });
+      if (!isRouted && route.transport === 'mtls') unrouted.set(route.key, { route, target });
     }
-    for (const { route, target } of left.values()) this.#confirmLeaving(target, route).catch(() => undefined);
+    for (const { route, target } of unrouted.values()) this.#confirmLeaving(target, route).catch(() => undefined);
     for (const [stream, live] of this.#live) this.#recheck(stream, live);
   }
 

@@ -61,8 +61,8 @@ export class Holds {
         await waiting.wait(name, Math.min(leftMs, checkMs));
       }
     } finally {
-      const left = (this.#counts.get(stack) ?? 1) - 1;
-      if (left > 0) this.#counts.set(stack, left);
+      const remaining = (this.#counts.get(stack) ?? 1) - 1;
+      if (remaining > 0) this.#counts.set(stack, remaining);
       else this.#counts.delete(stack);
     }
     throw new CallFailure('no_endpoint', `the client left before an instance of ${name} was ready`);

@@ -471,8 +471,8 @@ export class Calls {
     try {
       return await run();
     } finally {
-      const left = (this.#underWay.get(target) ?? 1) - 1;
-      if (left > 0) this.#underWay.set(target, left);
+      const remaining = (this.#underWay.get(target) ?? 1) - 1;
+      if (remaining > 0) this.#underWay.set(target, remaining);
       else this.#underWay.delete(target);
     }
   }

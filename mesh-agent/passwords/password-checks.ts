@@ -93,8 +93,8 @@ export class PasswordChecks {
     const same = queue.waiting.get(key);
     if (same) return same.result.promise;
 
-    const ofSender = [...queue.waiting.values()].filter((other) => other.login.sender === sender);
-    if (ofSender.length >= maxWaitingPerSender) return 'limited';
+    const fromSender = [...queue.waiting.values()].filter((other) => other.login.sender === sender);
+    if (fromSender.length >= maxWaitingPerSender) return 'limited';
 
     const result = Promise.withResolvers<PasswordResult>();
     queue.waiting.set(key, { key, login, result });

@@ -16,9 +16,9 @@ class Share {
   #left: number;
   #at: number;
 
-  constructor(most: number, now: number) {
-    this.#most = most;
-    this.#left = most;
+  constructor(maxConnections: number, now: number) {
+    this.#most = maxConnections;
+    this.#left = maxConnections;
     this.#at = now;
   }
 
@@ -52,9 +52,9 @@ export class Admission {
 
   /** Returns the check for one route: whether a client may open a connection; if so, it counts until it closes. */
   forRoute(): (connection: Duplex, remote: string) => boolean {
-    const { clientConnections: most } = this.#limits;
+    const { clientConnections } = this.#limits;
     let sweptAt = this.#clock.monotonic();
-    const route = new Share(most / 4, sweptAt);
+    const route = new Share(clientConnections / 4, sweptAt);
     const senders = new Map<string, Share>();
     return (connection, remote) => {
       const now = this.#clock.monotonic();
@@ -63,7 +63,7 @@ export class Admission {
         for (const [sender, share] of senders) if (share.isUnused(now)) senders.delete(sender);
       }
       const sender = senderOf(remote);
-      const own = senders.get(sender) ?? new Share(most / 16, now);
+      const own = senders.get(sender) ?? new Share(clientConnections / 16, now);
       const shares = [own, route, this.#all];
       if (!shares.every((share) => share.hasRoom(now))) return false;
       senders.set(sender, own);

@@ -305,19 +305,19 @@ export function parseLogsPath(
   const [path = '', search] = text.split('?', 2);
   const [, service, instanceId] = pathPattern.exec(path) ?? [];
   if (service === undefined || instanceId === undefined) return undefined;
-  const given = new URLSearchParams(search);
+  const params = new URLSearchParams(search);
   const [after, since, until, tail, grep, stack] = ['after', 'since', 'until', 'tail', 'grep', 'stack'].map(
-    (name) => given.get(name) ?? undefined,
+    (name) => params.get(name) ?? undefined,
   );
   const query: LogQuery = {
-    follow: given.get('follow') === 'true',
+    follow: params.get('follow') === 'true',
     ...(after !== undefined && { after }),
     ...(since !== undefined && { sinceMs: Number(since) }),
     ...(until !== undefined && { untilMs: Number(until) }),
     ...(tail !== undefined && { tail: Number(tail) }),
     ...(grep !== undefined && { grep }),
     ...(stack !== undefined && { stack }),
-    ...(given.get('archived') === 'true' && { archived: true }),
+    ...(params.get('archived') === 'true' && { archived: true }),
   };
   return { service, instanceId, query, problem: invalidParameterOf(query) };
 }

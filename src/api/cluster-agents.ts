@@ -123,8 +123,8 @@ export class ClusterAgents {
 
   async goneInstances(nodeId: string, name: string, signal: AbortSignal): Promise<GoneInstance[]> {
     const found: GoneInstance[] = [];
-    for await (const some of this.#ask(nodeId, gonePath(name), signal, readGone))
-      if (found.push(...some) > maxGone)
+    for await (const batch of this.#ask(nodeId, gonePath(name), signal, readGone))
+      if (found.push(...batch) > maxGone)
         throw new PhotonError('api_unreachable', `the agent of ${nodeId} listed more than ${maxGone} instances`);
     return found;
   }
@@ -140,12 +140,12 @@ export class ClusterAgents {
   async history(nodeId: string, query: HistoryQuery, signal: AbortSignal): Promise<NodeHistory> {
     const lines: Record<string, unknown>[] = [];
     let length = 0;
-    for await (const some of this.#ask(nodeId, historyPath(query), signal, (request) =>
+    for await (const batch of this.#ask(nodeId, historyPath(query), signal, (request) =>
       readLines({ ...request, answerMs: usageAnswerMs }),
     )) {
-      length += JSON.stringify(some).length;
+      length += JSON.stringify(batch).length;
       // A hostile node could send lines without end.
-      if (lines.push(...some) > maxPoints + maxSeries + 2 || length > maxHistoryLength)
+      if (lines.push(...batch) > maxPoints + maxSeries + 2 || length > maxHistoryLength)
         throw new PhotonError('unsupported', 'its agent sent too much history');
     }
     const history = parseHistory(lines);
@@ -192,7 +192,7 @@ export class ClusterAgents {
   async volumes(nodeId: string, signal: AbortSignal): Promise<NodeVolume[]> {
     const found: NodeVolume[] = [];
     const ask = (request: AgentRequest) => readVolumes({ ...request, answerMs: usageAnswerMs });
-    for await (const some of this.#ask(nodeId, volumesPath, signal, ask)) found.push(...some);
+    for await (const batch of this.#ask(nodeId, volumesPath, signal, ask)) found.push(...batch);
     return found;
   }
 
@@ -272,10 +272,10 @@ export class ClusterAgents {
   async sendArchive(
     nodeId: string,
     archive: VolumeArchive,
-    read: () => AsyncIterable<Uint8Array>,
+    openArchive: () => AsyncIterable<Uint8Array>,
     signal: AbortSignal,
   ): Promise<void> {
-    return sendArchive(await this.#channel(nodeId, archivePath(archive), signal), read);
+    return sendArchive(await this.#channel(nodeId, archivePath(archive), signal), openArchive);
   }
 
   async *git(

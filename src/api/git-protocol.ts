@@ -48,8 +48,8 @@ export function parseGitPath(url: string): { stack: string | undefined } | undef
 }
 
 const isText = (value: unknown): value is string => typeof value === 'string';
-const isTexts = (value: unknown, most: number): boolean =>
-  Array.isArray(value) && value.length <= most && value.every(isText);
+const isTexts = (value: unknown, maxLength: number): boolean =>
+  Array.isArray(value) && value.length <= maxLength && value.every(isText);
 
 export function isGitRemote(value: unknown): value is GitRemote {
   const { host_key: hostKey, private_key: key = '', token = '', url } = isObject(value) ? value : {};

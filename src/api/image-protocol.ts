@@ -58,9 +58,9 @@ export function parseImagePath(url: string): ImageOfStack | PushRequest | undefi
   if (!isImageId(id)) return undefined;
   const image = { id, ...(stack !== undefined && { stack }) };
   if (search === undefined) return image;
-  const given = new URLSearchParams(search);
-  const name = given.get('name') ?? '';
-  const sizes = parseSizes(given.get('sizes') ?? '');
+  const params = new URLSearchParams(search);
+  const name = params.get('name') ?? '';
+  const sizes = parseSizes(params.get('sizes') ?? '');
   return sizes && name.length <= 256 && imageReference.test(name) ? { ...image, name, sizes } : undefined;
 }
 

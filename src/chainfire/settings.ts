@@ -89,13 +89,13 @@ export function readSettings(args: readonly string[]): Settings | undefined {
 }
 
 function settingsOf(flags: Flags): Settings {
-  const given = listed(flags.listenClientUrls ?? flags.listenClientUrl);
-  const urls = given.map(readUrl);
+  const listenUrls = listed(flags.listenClientUrls ?? flags.listenClientUrl);
+  const urls = listenUrls.map(readUrl);
   const isSecure = urls.every((url) => url.isSecure);
   if (!isSecure && urls.some((url) => url.isSecure))
     throw wrong('--listen-client-url', flags.listenClientUrl, 'http for all URLs, or https for all');
   const keep = readKeep(flags.autoCompaction);
-  const exposed = flags.sameUser ? undefined : exposedEndpoint(given);
+  const exposed = flags.sameUser ? undefined : exposedEndpoint(listenUrls);
   if (exposed !== undefined && !flags.insecure) refuseExposed(exposed);
   const tls = readTls(isSecure ? withOwnFiles(flags) : flags, isSecure);
   return {
@@ -153,8 +153,8 @@ function readTls(
   isSecure: boolean,
 ): TlsFiles | undefined {
   const clientCa = clientCaFile ?? trustedCaFile;
-  const given = [cert, key, clientCa].filter((file) => file !== undefined).length;
-  if (isSecure ? cert === undefined || key === undefined : given > 0) {
+  const tlsFileCount = [cert, key, clientCa].filter((file) => file !== undefined).length;
+  if (isSecure ? cert === undefined || key === undefined : tlsFileCount > 0) {
     throw new PhotonError(
       'invalid_argument',
       isSecure ? 'https needs a certificate' : 'certificates cannot be used with http',

@@ -230,21 +230,21 @@ async function openChosenApi(flags: GlobalFlags, host: Host) {
 }
 
 /** Throws if, after a login, a command that needs the store would act on the other cluster of a configuration file. */
-async function checkDirect(given: unknown[], { env, isDirect }: Host): Promise<void> {
-  const command = given.at(-1) as Command;
+async function checkDirect(args: unknown[], { env, isDirect }: Host): Promise<void> {
+  const command = args.at(-1) as Command;
   if (!isDirect)
     await refuseOtherCluster(`${command.parent?.name()} ${command.name()}`, command.optsWithGlobals(), env);
 }
 
 /** Returns wrappers that open the store for a command, run it and close the store; `ran` gets the exit code. */
 function runners(host: Host, open: Open, ran: (code: number) => void): Runners {
-  const flagsOf = (given: unknown[]): GlobalFlags => (given.at(-1) as Command).optsWithGlobals();
+  const flagsOf = (args: unknown[]): GlobalFlags => (args.at(-1) as Command).optsWithGlobals();
   const onCluster: Runner<DirectContext> =
     (run, storeOf) =>
-    async (...given) => {
-      const context = await open(flagsOf(given), host, await storeOf?.(...given));
+    async (...args) => {
+      const context = await open(flagsOf(args), host, await storeOf?.(...args));
       try {
-        ran((await run(context, ...given)) ?? exitCodes.done);
+        ran((await run(context, ...args)) ?? exitCodes.done);
       } catch (thrown) {
         throw await explainRefusal(thrown, context.connection, context.clusterId);
       } finally {
@@ -254,11 +254,11 @@ function runners(host: Host, open: Open, ran: (code: number) => void): Runners {
     };
   const onStore: Runner<StoreContext> =
     (run) =>
-    async (...given) => {
-      await checkDirect(given, host);
-      const context = await openStore(flagsOf(given), host);
+    async (...args) => {
+      await checkDirect(args, host);
+      const context = await openStore(flagsOf(args), host);
       try {
-        ran((await run(context, ...given)) ?? exitCodes.done);
+        ran((await run(context, ...args)) ?? exitCodes.done);
       } catch (thrown) {
         throw explainDenied(await explainRefusal(thrown, context.connection));
       } finally {
@@ -267,17 +267,17 @@ function runners(host: Host, open: Open, ran: (code: number) => void): Runners {
     };
   const direct: Runner<DirectContext> =
     (run, storeOf) =>
-    async (...given) => {
-      await checkDirect(given, host);
-      return onCluster(run, storeOf)(...given);
+    async (...args) => {
+      await checkDirect(args, host);
+      return onCluster(run, storeOf)(...args);
     };
   const anywhere: Runner<Context> =
     (run, storeOf) =>
-    async (...given) => {
-      const context = await openChosenApi(flagsOf(given), host);
-      if (!context) return onCluster(run, storeOf)(...given);
+    async (...args) => {
+      const context = await openChosenApi(flagsOf(args), host);
+      if (!context) return onCluster(run, storeOf)(...args);
       try {
-        ran((await run(context, ...given)) ?? exitCodes.done);
+        ran((await run(context, ...args)) ?? exitCodes.done);
       } finally {
         await context.close();
       }
@@ -290,7 +290,7 @@ function installHostOf(host: Host, open: Open): InstallHost {
     ...host,
     open: (flags, other) => open(flags, { ...host, ...other }),
     execute: (other) => execute({ ...host, ...other, isDirect: true }, open),
-    readTargetKeys: (given, input) => readKeys(host, given, input),
+    readTargetKeys: (newStorage, input) => readKeys(host, newStorage, input),
     showWait: (endpoints, ...wait) =>
       showWait({ clock: systemClock, endpoints, output: 'table', terminal: host.terminal }, ...wait),
   };

@@ -56,8 +56,8 @@ const when =
 const named =
   (flag: string, valueOf: (part: Part, scope: Scope, name: string) => string | undefined): Flags =>
   (part, scope) =>
-    [...fieldsOf(part)].flatMap(([name, given]) => {
-      const value = valueOf(given, scope, name);
+    [...fieldsOf(part)].flatMap(([name, argument]) => {
+      const value = valueOf(argument, scope, name);
       return value === undefined ? [] : [`${flag}=${name}=${value}`];
     });
 
@@ -88,7 +88,9 @@ const flags: Readonly<Record<string, Flags>> = {
   pull: when('--pull'),
   shm_size: (part, scope) => [`--shm-size=${bytesOf(part, 'build.shm_size', scope)}`],
   extra_hosts: (part) =>
-    [...fieldsOf(part)].flatMap(([name, given]) => itemsOf(given).map((item) => `--add-host=${name}:${textOf(item)}`)),
+    [...fieldsOf(part)].flatMap(([name, addresses]) =>
+      itemsOf(addresses).map((item) => `--add-host=${name}:${textOf(item)}`),
+    ),
   ulimits: named('--ulimit', (part) =>
     ['soft', 'hard'].map((key) => textOf(fieldsOf(part).get(key) ?? part)).join(':'),
   ),
@@ -105,8 +107,8 @@ const flags: Readonly<Record<string, Flags>> = {
 function buildOf(part: Part, scope: Scope): ImageBuild {
   const keys = fieldsOf(part);
   const image = imageOf(scope.service, scope);
-  const given = keys.get('context');
-  const context = pathOf(given ?? part, scope, textOf(given) || '.');
+  const contextPart = keys.get('context');
+  const context = pathOf(contextPart ?? part, scope, textOf(contextPart) || '.');
   const name = textOf(keys.get('dockerfile'));
   const dockerfile = textOf(keys.get('dockerfile_inline'));
   const file = dockerfile ? '-' : name && (isRemote(context) ? name : scope.project.files.resolve(context, name));

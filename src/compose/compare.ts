@@ -33,14 +33,14 @@ export function compareBundles(stack: string, before: Side | undefined, after: S
   const had = before ? itemsOf(stack, before, isDeployed) : new Map<string, Item>();
   const has = itemsOf(stack, after, isDeployed);
   return [...new Set([...had.keys(), ...has.keys()])].sort().flatMap((name): FileChange[] => {
-    const old = had.get(name);
+    const previous = had.get(name);
     const next = has.get(name);
-    if (old?.value === next?.value) return [];
+    if (previous?.value === next?.value) return [];
     const options = { context: 3, maxEditLength, headerOptions: FILE_HEADERS_ONLY };
     const patch =
-      [old, next].every((item) => !item || item.isShown) &&
-      createTwoFilesPatch(name, name, old?.value ?? '', next?.value ?? '', undefined, undefined, options);
-    return [{ name, action: !old ? 'added' : next ? 'changed' : 'removed', ...(patch && { patch }) }];
+      [previous, next].every((item) => !item || item.isShown) &&
+      createTwoFilesPatch(name, name, previous?.value ?? '', next?.value ?? '', undefined, undefined, options);
+    return [{ name, action: !previous ? 'added' : next ? 'changed' : 'removed', ...(patch && { patch }) }];
   });
 }
 

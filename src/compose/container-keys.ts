@@ -89,10 +89,11 @@ function nvidiaGpus(part: Part, { keys, project, report }: Scope): Piece {
   if (keys.has('gpus') || reserved.has('devices')) return {};
   const name = 'NVIDIA_VISIBLE_DEVICES';
   const variable = fieldsOf(keys.get('environment')).get(name);
-  const given = variable && variable.value !== null ? textOf(variable) : variable && project.variables.get(name);
-  if (given === undefined)
+  const variableValue =
+    variable && variable.value !== null ? textOf(variable) : variable && project.variables.get(name);
+  if (variableValue === undefined)
     report('note', part, 'runtime', `the app gets all GPUs; to choose some, set ${name} in environment`);
-  return { run: { gpus: (given ?? 'all').split(/, */).filter((gpu) => !['', 'none', 'void'].includes(gpu)) } };
+  return { run: { gpus: (variableValue ?? 'all').split(/, */).filter((gpu) => !['', 'none', 'void'].includes(gpu)) } };
 }
 
 /** Converts `runtime`. The machine's default runtime stays: an operator may have chosen one that isolates better. */
@@ -174,8 +175,8 @@ const logging: Rule = (part, scope) => {
   });
   return join(pieces);
 
-  function within(least: number, most: number, value: number, option: Part): number {
-    const kept = Math.max(least, Math.min(most, value));
+  function within(least: number, max: number, value: number, option: Part): number {
+    const kept = Math.max(least, Math.min(max, value));
     if (kept !== value)
       scope.report('ignored', option, `logging: ${textOf(option)}`, `the nearest allowed value is used: ${kept}`);
     return kept;

@@ -154,9 +154,11 @@ function loadProject(
 ): Project | undefined {
   const { envFiles, files, from, names, profiles } = input;
   const directory = files.resolve(files.resolve(from, names[0] ?? ''), '..');
-  const given = overlay(cluster, input.variables);
+  const baseVariables = overlay(cluster, input.variables);
   const known =
-    envFiles.length > 0 ? loader.variables(envFiles, from, given) : loader.variables(['.env'], directory, given, false);
+    envFiles.length > 0
+      ? loader.variables(envFiles, from, baseVariables)
+      : loader.variables(['.env'], directory, baseVariables, false);
   const application = { files: names, from, directory, variables: known };
   const own =
     known.get('COMPOSE_PROJECT_NAME') || loader.projectName(application) || (directory.split('/').at(-1) ?? '');
@@ -258,8 +260,8 @@ function draftsOf(project: Project, input: ComposeInput, backup: Service['backup
     const whole = withConstraints({ ...record, run: withImpliedVolumes(draft, drafts, imageVolumes) }, project);
     const name = project.names.get(scope.service) ?? { record: '', aliases: [] };
     // A hook has the anonymous volumes that its service has taken from Docker Compose.
-    const ofOwner = taken?.get(ownerRecordOf(scope) ?? '');
-    const own = finish(withExisting(withExisting(whole, taken?.get(name.record)), ofOwner), name, scope);
+    const ownerData = taken?.get(ownerRecordOf(scope) ?? '');
+    const own = finish(withExisting(withExisting(whole, taken?.get(name.record)), ownerData), name, scope);
     return { ...draft, record: backup && own.kind !== 'job' ? { ...own, backup: { ...backup, ...own.backup } } : own };
   });
   const records = finished.map(({ record }) => record);

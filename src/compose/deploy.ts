@@ -67,11 +67,14 @@ const reservations: ReadonlyMap<string, Rule> = new Map([
 ]);
 
 function resourcesOf(part: Part, scope: Scope): Piece {
-  const given = [...fieldsOf(fieldsOf(part).get('limits'))].map(
+  const limitPieces = [...fieldsOf(fieldsOf(part).get('limits'))].map(
     ([name, limit]) => limits.get(name)?.(limit, scope) ?? {},
   );
   const reserved = fieldsOf(fieldsOf(part).get('reservations'));
-  return join([...given, ...[...reserved].map(([name, amount]) => reservations.get(name)?.(amount, scope) ?? {})]);
+  return join([
+    ...limitPieces,
+    ...[...reserved].map(([name, amount]) => reservations.get(name)?.(amount, scope) ?? {}),
+  ]);
 }
 
 export function join(pieces: readonly Piece[]): Piece {
@@ -117,12 +120,12 @@ function placementOf(part: Part, scope: Scope): Piece {
   const spread = textOf(fieldsOf(first).get('spread')).replace('node.labels.', '');
   for (const other of others)
     scope.report('ignored', other, 'deploy.placement.preferences', 'only the first preference counts');
-  const most = keys.get('max_replicas_per_node');
+  const maxPerNode = keys.get('max_replicas_per_node');
   return {
     placement: {
       ...(constraints.length > 0 && { constraints }),
       ...(spread !== '' && { spread }),
-      ...(most && { max_per_node: numberOf(most, 'deploy.placement.max_replicas_per_node', scope) }),
+      ...(maxPerNode && { max_per_node: numberOf(maxPerNode, 'deploy.placement.max_replicas_per_node', scope) }),
     },
   };
 }

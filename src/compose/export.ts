@@ -34,14 +34,18 @@ export function exportBundle(stack: string, { bundle: whole, variables }: Deploy
     clusterVariables: variables,
   });
   const { directory } = project;
-  const { files: given, variables: ofShell } = composeInputOf(whole);
-  const read = packBundle(whole, { home: whole.home ?? '/', variables: ofShell, read: given.read }, stack, variables)
-    .bundle.files;
+  const { files: inputFiles, variables: shellVariables } = composeInputOf(whole);
+  const usedFiles = packBundle(
+    whole,
+    { home: whole.home ?? '/', variables: shellVariables, read: inputFiles.read },
+    stack,
+    variables,
+  ).bundle.files;
   const isMounted = (path: string): boolean =>
     relative.some((relative) => isWithin(normalizePath(path), relative.path));
   const { used = [], unused = [] } = Object.groupBy(
     Object.entries(whole.files).filter(([, file]) => bytesOfFile(file)),
-    ([path]) => (bytesOfFile(read[path] ?? { kind: 'other' }) || isMounted(path) ? 'used' : 'unused'),
+    ([path]) => (bytesOfFile(usedFiles[path] ?? { kind: 'other' }) || isMounted(path) ? 'used' : 'unused'),
   );
   const bundle = { ...whole, files: Object.fromEntries(used) };
   const files = new Map(
@@ -101,12 +105,12 @@ function envFileOf({ bundle, variables }: DeployedBundle, directory: string, isM
   const textOf = (from: string, name: string): string => files.read(files.resolve(from, name))?.text ?? '';
   const parse = (text: string, known: ReadonlyMap<string, string>) =>
     parseEnvFile(text, { variables: known, refuse: ignore, missing: ignore });
-  const given = new Map(
+  const setVariables = new Map(
     Object.entries({ ...bundle.variables, ...variables }).filter(([name]) => !isServiceVariable(name)),
   );
   const own = textOf(directory, '.env');
   const texts = bundle.env_files.length > 0 ? bundle.env_files.map((name) => textOf(bundle.directory, name)) : [own];
-  const values = new Map([...texts.flatMap((text) => [...parse(text, given)]), ...given]);
+  const values = new Map([...texts.flatMap((text) => [...parse(text, setVariables)]), ...setVariables]);
   const names = bundle.names.map((name) => relativePath(directory, files.resolve(bundle.directory, name))).join(':');
   // A mounted directory may have other compose files.
   const usual = isMounted ? undefined : usualFiles((name) => textOf(directory, name) !== '')?.join(':');

@@ -10,7 +10,7 @@ import type { Piece, Project, Rule, Scope } from './scope.ts';
 type Key = 'network_mode' | 'pid';
 
 /** Docker refuses them in a container that joins the network of another. */
-const ofOwnNetwork = ['dns', 'expose', 'extra_hosts', 'hostname', 'links', 'mac_address', 'networks', 'ports'];
+const ownNetworkKeys = ['dns', 'expose', 'extra_hosts', 'hostname', 'links', 'mac_address', 'networks', 'ports'];
 
 const servicesOf = ({ model }: Project): Fields => fieldsOf(fieldsOf(model).get('services'));
 
@@ -83,12 +83,12 @@ export const networkMode: Rule = (part, scope) => {
       'network_mode',
       "to call other services, exclude the cluster's service_range from a VPN; see docs/guides/docker-networks.md",
     );
-  for (const key of piece.run ? ofOwnNetwork : []) {
-    const given = scope.keys.get(key);
-    if (given && itemsOf(given).some((item) => textOf(item) !== '' || fieldsOf(item).size > 0))
+  for (const key of piece.run ? ownNetworkKeys : []) {
+    const keyPart = scope.keys.get(key);
+    if (keyPart && itemsOf(keyPart).some((item) => textOf(item) !== '' || fieldsOf(item).size > 0))
       scope.report(
         'refused',
-        given,
+        keyPart,
         key,
         `as with Docker, it conflicts with network_mode ${textOf(part)}; set it in that service`,
       );

@@ -138,10 +138,10 @@ function namedVolume(name: string, item: Part, scope: Scope): Omit<Volume, 'targ
 
 /** Returns the pool and size in `x-photoncloud` of a top-level volume, or of a mount in the long syntax. */
 function diskOf(part: Part | undefined, scope: Scope): Pick<Volume, 'pool' | 'size_bytes'> {
-  const given = fieldsOf(part).get('x-photoncloud');
-  const keys = fieldsOf(given);
-  if (given && (keys.size === 0 || [...keys.keys()].some((key) => key !== 'pool' && key !== 'size_bytes')))
-    scope.report('refused', given, 'x-photoncloud of a volume', 'it may have pool and size_bytes');
+  const extension = fieldsOf(part).get('x-photoncloud');
+  const keys = fieldsOf(extension);
+  if (extension && (keys.size === 0 || [...keys.keys()].some((key) => key !== 'pool' && key !== 'size_bytes')))
+    scope.report('refused', extension, 'x-photoncloud of a volume', 'it may have pool and size_bytes');
   const pool = keys.get('pool');
   const size = keys.get('size_bytes');
   return {

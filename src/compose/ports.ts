@@ -49,11 +49,11 @@ export function withPorts(record: Service, scope: Scope): Service {
     const { port: target = usual, ...fields } = route;
     return isHttpRoute(route) ? { ...fields, ...(target !== undefined && target !== port && { port: target }) } : route;
   });
-  const { extra_ports: given = [], name, ports: _ports, protocol: _protocol, ...rest } = record;
+  const { extra_ports: declaredPorts = [], name, ports: _ports, protocol: _protocol, ...rest } = record;
   const found = others.map((port): ExtraPort => ({ port, protocol: protocolOf(port) }));
   const extra = [
-    ...found.map((port) => ({ ...port, ...given.find((other) => other.port === port.port) })),
-    ...given.filter((port) => !others.includes(port.port)),
+    ...found.map((port) => ({ ...port, ...declaredPorts.find((other) => other.port === port.port) })),
+    ...declaredPorts.filter((port) => !others.includes(port.port)),
   ];
   return {
     name,

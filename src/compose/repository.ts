@@ -19,7 +19,7 @@ export interface RepositoryProject extends Pick<ComposeBundle, 'directory' | 'en
  * Throws `invalid_argument` if there is no compose file, or the files use a submodule.
  */
 export function packRepository(
-  { names: given, stack, variables, ...request }: RepositoryProject,
+  { names: requestedNames, stack, variables, ...request }: RepositoryProject,
   known: ReadonlyMap<string, RepositoryFile | undefined>,
 ): ReturnType<typeof packBundle> | { missing: string[] } {
   const missing = new Set<string>();
@@ -32,7 +32,7 @@ export function packRepository(
     const content = found.base64 !== undefined && contentOf(Buffer.from(found.base64, 'base64'));
     return { kind: 'file', mode: found.is_executable ? '0755' : '0644', owner: '0:0', ...content };
   };
-  const names = given ?? usualFiles((name) => read(`${request.directory}/${name}`) !== undefined);
+  const names = requestedNames ?? usualFiles((name) => read(`${request.directory}/${name}`) !== undefined);
   const packed =
     names && packBundle({ ...request, names }, { home: '/root', variables: new Map(), read }, stack, variables);
   if (missing.size > 0) return { missing: [...missing] };

@@ -111,22 +111,24 @@ function configOf(item: Part, scope: Scope): Run {
   const value = found
     ? isPrivate(found) && bytesOfFile(found)
     : hasPassword && content !== undefined && Buffer.from(content);
-  const given = givenPermissions(item, 'configs', scope);
+  const permissions = givenPermissions(item, 'configs', scope);
   if (value) {
     const own = found && permissionsOf(found);
     return {
-      secrets: [{ name: add('config', name, value, path, scope), target: target || `/${name}`, ...own, ...given }],
+      secrets: [
+        { name: add('config', name, value, path, scope), target: target || `/${name}`, ...own, ...permissions },
+      ],
     };
   }
   if (content === undefined) return refuse('it needs a text file, content, or a variable that is set');
   ignore(item, 'configs', ['uid', 'gid'], 'the owner of the file is the user of the agent', scope);
-  const { mode = found?.mode } = given;
+  const { mode = found?.mode } = permissions;
   return { files: [{ path: target || `/${name}`, content, ...(mode !== undefined && { mode }) }] };
 }
 
 function secretOf(item: Part, scope: Scope): Run {
-  const { found, keys, name, path, refuse, target: given, text } = definitionOf(item, 'secrets', scope);
-  const target = given.startsWith('/') ? given : `/run/secrets/${given || name}`;
+  const { found, keys, name, path, refuse, target: targetText, text } = definitionOf(item, 'secrets', scope);
+  const target = targetText.startsWith('/') ? targetText : `/run/secrets/${targetText || name}`;
   if (path !== undefined) {
     const value = found && bytesOfFile(found);
     if (!found) return refuse(`${path} does not exist`);
@@ -155,15 +157,15 @@ export const secrets: Rule = (part, scope) => joinRuns(itemsOf(part).map((item) 
 /**
  * Returns the variables in a value that are set in the cluster, or whose names suggest a password, each with its place.
  */
-function secretVariablesIn(part: Part | undefined, ofCluster: ReadonlySet<string>): [name: string, at: Part][] {
+function secretVariablesIn(part: Part | undefined, clusterNames: ReadonlySet<string>): [name: string, at: Part][] {
   if (!part) return [];
   const names = (part.variables ?? []).filter(
-    (name) => ofCluster.has(name) || /PASS|SECRET|TOKEN|CREDENTIAL|_PWD|KEY(_|$)/i.test(name),
+    (name) => clusterNames.has(name) || /PASS|SECRET|TOKEN|CREDENTIAL|_PWD|KEY(_|$)/i.test(name),
   );
   const own = names.filter((name) => !/_(FILE|DIR|PATH)$/i.test(name)).map((name): [string, Part] => [name, part]);
   return typeof part.value === 'object'
     ? [...fieldsOf(part).values(), ...itemsOf(part).filter((item) => item !== part)].flatMap((part) =>
-        secretVariablesIn(part, ofCluster),
+        secretVariablesIn(part, clusterNames),
       )
     : own;
 }

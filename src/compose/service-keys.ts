@@ -33,9 +33,9 @@ function fileVariables(part: Part, key: string, { project, report }: Scope): [st
     const path = textOf(keys.get('path') ?? item);
     const whole = project.files.resolve(item.source.directory, path);
     // A repository has no .env, so the variables of the cluster are also enough without it.
-    const ofCluster =
+    const clusterVariables =
       key === 'env_file' && whole === project.files.resolve(project.directory, '.env') ? project.cluster.all() : [];
-    const text = project.files.read(whole)?.text ?? (ofCluster.length > 0 ? '' : undefined);
+    const text = project.files.read(whole)?.text ?? (clusterVariables.length > 0 ? '' : undefined);
     if (text === undefined) {
       if (!keys.has('required') || isOn(keys.get('required')))
         report('refused', item, key, `there is no text file ${path}`);
@@ -47,7 +47,7 @@ function fileVariables(part: Part, key: string, { project, report }: Scope): [st
       missing: (name: string) =>
         report('note', item, path, `the variable ${name} is not set, so an empty text is used`),
     };
-    return [...parseEnvFile(text, context, textOf(keys.get('format')) === 'raw'), ...ofCluster];
+    return [...parseEnvFile(text, context, textOf(keys.get('format')) === 'raw'), ...clusterVariables];
   });
 }
 
@@ -108,10 +108,10 @@ const containerName: Rule = (part, { project, report, service }) => {
 };
 
 const extraHosts: Rule = (part, { report }) => {
-  const hosts = [...fieldsOf(part)].map(([name, given]) => {
-    const [first = '', ...others] = texts(given);
+  const hosts = [...fieldsOf(part)].map(([name, addresses]) => {
+    const [first = '', ...others] = texts(addresses);
     if (others.length > 0)
-      report('ignored', given, `extra_hosts.${name}: ${others.join(', ')}`, 'a name has one address');
+      report('ignored', addresses, `extra_hosts.${name}: ${others.join(', ')}`, 'a name has one address');
     return [name, first.replace(/^\[(.*)\]$/, '$1')];
   });
   return { run: { extra_hosts: Object.fromEntries(hosts) as Record<string, string> } };

@@ -55,13 +55,13 @@ export class Backlog {
   }
 
   #endWorst(latest: Holder): void {
-    const most = Math.max(latest.keptBytes, ...[...this.#holders].map(({ keptBytes }) => keptBytes));
+    const maxKeptBytes = Math.max(latest.keptBytes, ...[...this.#holders].map(({ keptBytes }) => keptBytes));
     const now = this.#clock.monotonic();
     const burden = ({ keptBytes, movedAt }: Holder): number => keptBytes * (now - movedAt);
     let worst: Holder | undefined;
     for (const holder of this.#holders) {
       // A holder with few bytes is not the cause, however long it has been idle.
-      if (holder.keptBytes < most * minShareToBlame) continue;
+      if (holder.keptBytes < maxKeptBytes * minShareToBlame) continue;
       if (!worst || burden(holder) > burden(worst)) worst = holder;
     }
     worst?.tooSlow();

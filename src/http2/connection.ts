@@ -345,10 +345,10 @@ export class Connection implements Carrier {
     if (stream.isReceived || stream.isOver) return;
     const { firstWindowBytes, windowBytes, unconsumedBytes, backlog } = this.limits;
     if (backlog.isHigh && stream.held > 0) return;
-    const most = this.#held > unconsumedBytes ? firstWindowBytes : windowBytes;
-    const more = most - stream.held - stream.receiveWindow;
+    const targetWindow = this.#held > unconsumedBytes ? firstWindowBytes : windowBytes;
+    const more = targetWindow - stream.held - stream.receiveWindow;
     // Extend the window before the peer has used it up, but never for a few bytes.
-    if (more < Math.max(minGrant, Math.min(stream.receiveWindow, most / 2))) return;
+    if (more < Math.max(minGrant, Math.min(stream.receiveWindow, targetWindow / 2))) return;
     this.#sender.send(numberFrame(frameTypes.window, stream.id, more));
     stream.receiveWindow += more;
   }

@@ -49,7 +49,7 @@ function faultOf(spelled: string, value: string): string | undefined {
 /** Returns the total size of the fields, as limits count it. */
 export const sizeOf = (fields: readonly Field[]): number => fields.reduce((sum, { size }) => sum + size, 0);
 
-/** The first value of a field, by its lower-case name. */
+/** Returns the first value of a field, by its lower-case name. */
 export function valueOf(fields: readonly Field[], name: string): string | undefined {
   for (const field of fields) if (field.name === name) return field.value;
   return undefined;

@@ -259,8 +259,8 @@ export class PlanGuard {
     /** Inputs of which at least one does not fit. */
     let tooMany: I[] = [];
     for (;;) {
-      const left = sorted.filter((input) => this.#isNew(input));
-      const [next] = left;
+      const unexamined = sorted.filter((input) => this.#isNew(input));
+      const [next] = unexamined;
       if (!next) return;
 
       if (tooMany.length === 1) {
@@ -268,7 +268,7 @@ export class PlanGuard {
         tooMany = [];
         continue;
       }
-      const added = tooMany.length === 0 ? left : tooMany.slice(0, Math.ceil(tooMany.length / 2));
+      const added = tooMany.length === 0 ? unexamined : tooMany.slice(0, Math.ceil(tooMany.length / 2));
       tooMany = (await tryToAccept(added, next.owner)) ? tooMany.slice(added.length) : added;
     }
   }

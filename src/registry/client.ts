@@ -85,9 +85,9 @@ export class RegistryClient implements Registries {
     this.#timeoutMs = options.timeoutMs ?? 5000;
   }
 
-  async digestOf(image: string, ofCluster: ClusterLogin = {}): Promise<string> {
+  async digestOf(image: string, clusterLogin: ClusterLogin = {}): Promise<string> {
     const { name, tag: named, digest: tag = named } = referenceOf(image);
-    const repository = await this.#open(image, ofCluster);
+    const repository = await this.#open(image, clusterLogin);
     const head = await repository.read('HEAD', `manifests/${tag}`);
     const digest = head.headers['docker-content-digest'];
     if (isDigest(digest)) return `${name}@${digest}`;
@@ -98,29 +98,33 @@ export class RegistryClient implements Registries {
     return `${name}@sha256:${createHash('sha256').update(text).digest('hex')}`;
   }
 
-  async architecturesOf(image: string, ofCluster: ClusterLogin = {}): Promise<string[] | undefined> {
+  async architecturesOf(image: string, clusterLogin: ClusterLogin = {}): Promise<string[] | undefined> {
     const { digest, tag } = referenceOf(image);
-    const repository = await this.#open(image, ofCluster);
+    const repository = await this.#open(image, clusterLogin);
     const { text } = await repository.read('GET', `manifests/${digest ?? tag}`);
     const next = nextDigest(text);
     return architecturesIn(next?.kind === 'blobs' ? (await repository.read('GET', `blobs/${next.digest}`)).text : text);
   }
 
   /** Returns the configuration of an image, as JSON. */
-  async configurationOf(image: string, ofCluster: ClusterLogin = {}): Promise<string> {
+  async configurationOf(image: string, clusterLogin: ClusterLogin = {}): Promise<string> {
     const { digest, tag } = referenceOf(image);
-    const repository = await this.#open(image, ofCluster);
+    const repository = await this.#open(image, clusterLogin);
     let { text } = await repository.read('GET', `manifests/${digest ?? tag}`);
     // A list of manifests, a manifest, and the configuration.
-    for (let next = nextDigest(text), left = 2; next && left > 0; next = nextDigest(text), left--)
+    for (
+      let next = nextDigest(text), remainingSteps = 2;
+      next && remainingSteps > 0;
+      next = nextDigest(text), remainingSteps--
+    )
       ({ text } = await repository.read('GET', `${next.kind}/${next.digest}`));
     return text;
   }
 
   /** Yields the signatures of an image that is named by its digest. Downloads each one when the caller asks for it. */
-  async *signaturesOf(image: string, ofCluster: ClusterLogin = {}): AsyncGenerator<ImageSignature> {
+  async *signaturesOf(image: string, clusterLogin: ClusterLogin = {}): AsyncGenerator<ImageSignature> {
     const { digest = '' } = referenceOf(image);
-    const repository = await this.#open(image, ofCluster);
+    const repository = await this.#open(image, clusterLogin);
     const payloads = await repository.find(`manifests/${signatureTagOf(digest)}`);
     for (const { payloadDigest, signature } of listedSignatures(payloads?.text ?? ''))
       yield { form: 'payload', payload: (await repository.read('GET', `blobs/${payloadDigest}`)).text, signature };
@@ -150,14 +154,14 @@ export class RegistryClient implements Registries {
       .catch(() => false);
   }
 
-  async #open(image: string, ofCluster: ClusterLogin): Promise<Repository> {
+  async #open(image: string, clusterLogin: ClusterLogin): Promise<Repository> {
     const reference = referenceOf(image);
     if (!isValidReference(reference))
       throw new PhotonError('image_missing', `${image} is not a valid name of an image`);
-    return this.#connect(registryHostOf(image), reference.path, ofCluster);
+    return this.#connect(registryHostOf(image), reference.path, clusterLogin);
   }
 
-  async #connect(host: string, path: string | undefined, ofCluster: ClusterLogin): Promise<Repository> {
+  async #connect(host: string, path: string | undefined, clusterLogin: ClusterLogin): Promise<Repository> {
     const own = await this.#ownCas(host);
     const address = addressOf(host, own !== '');
     if (!address) throw new PhotonError('image_missing', `${host} is not a valid name of a registry`);
@@ -169,8 +173,8 @@ export class RegistryClient implements Registries {
     const untilMs = performance.now() + this.#timeoutMs;
     const abort = new AbortController();
     const cancel = systemClock.deadline(this.#timeoutMs, () => abort.abort());
-    const found = await findLogin(host, ofCluster, this.#configDirectory, abort.signal).finally(cancel);
-    const logins = { login: found.login, advice: loginAdvice(host, ofCluster, found, this.#configDirectory) };
+    const found = await findLogin(host, clusterLogin, this.#configDirectory, abort.signal).finally(cancel);
+    const logins = { login: found.login, advice: loginAdvice(host, clusterLogin, found, this.#configDirectory) };
     const options = {
       host,
       address,

@@ -27,12 +27,12 @@ export function dockerConfigDirectory(): string {
  */
 export async function findLogin(
   host: string,
-  ofCluster: ClusterLogin,
+  clusterLogin: ClusterLogin,
   directory: string,
   signal: AbortSignal,
 ): Promise<FoundLogin> {
   const registry = serverAddressOf(host);
-  if (ofCluster.login) return { login: { ...ofCluster.login, serveraddress: registry } };
+  if (clusterLogin.login) return { login: { ...clusterLogin.login, serveraddress: registry } };
   const file = join(directory, 'config.json');
   let text: string;
   try {

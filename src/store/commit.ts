@@ -90,11 +90,11 @@ export function bytesOf(group: WriteGroup): number {
 /** Returns why a group can never be written. */
 export function refuse(group: WriteGroup, fence: readonly Guard[]): PhotonError | undefined {
   const where = group.writes[0]?.key ?? '';
-  const most = limits.guards - fence.length - (group.guards?.length ?? 0);
-  if (group.writes.length > most) {
+  const maxWrites = limits.guards - fence.length - (group.guards?.length ?? 0);
+  if (group.writes.length > maxWrites) {
     return new PhotonError('too_large', `${group.writes.length} writes in one group exceed the store's limit`, {
       where,
-      expected: `at most ${most}`,
+      expected: `at most ${maxWrites}`,
     });
   }
   const bytes = bytesOf(group);

@@ -153,20 +153,20 @@ export class EventRecorder {
     if (this.#pending.size === 0) return;
     const fence = this.#options.fence();
     if (!fence) return this.#wait();
-    const left = this.#take(all);
+    const unwritten = this.#take(all);
     const forgotten = this.#forgotten;
     try {
       const lease = await this.#leaseNow();
-      const error = await this.#write(left, lease, fence);
+      const error = await this.#write(unwritten, lease, fence);
       if (error) throw error;
     } catch (thrown) {
       const error = asPhotonError(thrown);
       if (error.code === 'lease_lost') this.#lease = undefined;
       this.#options.log.debug({ err: error }, 'could not write events; they will be retried');
     }
-    if (left.size === 0) return;
-    if (forgotten === this.#forgotten) this.#requeue(left);
-    else for (const { count } of left.values()) this.#drop(count, 'this program may no longer report them');
+    if (unwritten.size === 0) return;
+    if (forgotten === this.#forgotten) this.#requeue(unwritten);
+    else for (const { count } of unwritten.values()) this.#drop(count, 'this program may no longer report them');
     this.#wait();
   }
 
@@ -187,9 +187,9 @@ export class EventRecorder {
   }
 
   /** Queues events again. Newer ones of the same key replace the message and add to the count. */
-  #requeue(left: ReadonlyMap<string, Pending>): void {
+  #requeue(unwritten: ReadonlyMap<string, Pending>): void {
     const newer = this.#pending;
-    this.#pending = new Map(left);
+    this.#pending = new Map(unwritten);
     for (const [key, pending] of newer) {
       const before = this.#pending.get(key);
       if (before) this.#pending.set(key, { ...pending, count: pending.count + before.count, firstMs: before.firstMs });
@@ -198,11 +198,11 @@ export class EventRecorder {
     }
   }
 
-  /** Removes settled keys from `left`; returns what prevented the others. */
-  async #write(left: Map<string, Pending>, lease: string, fence: Guard): Promise<PhotonError | undefined> {
+  /** Removes settled keys from `unwritten`; returns what prevented the others. */
+  async #write(unwritten: Map<string, Pending>, lease: string, fence: Guard): Promise<PhotonError | undefined> {
     const { store } = this.#options;
-    for (let attempt = 0; attempt < attempts && left.size > 0; attempt++) {
-      const batch = [...left].map(([key, pending]) => ({ key, pending, event: this.#eventOf(key, pending) }));
+    for (let attempt = 0; attempt < attempts && unwritten.size > 0; attempt++) {
+      const batch = [...unwritten].map(([key, pending]) => ({ key, pending, event: this.#eventOf(key, pending) }));
       const groups = batch.map(({ key, event }): WriteGroup => {
         return { writes: [{ key, value: encodeRecord(event), expect: this.#known.get(key)?.modRevision ?? 0, lease }] };
       });
@@ -210,16 +210,16 @@ export class EventRecorder {
       let error: PhotonError | undefined;
       for (const [at, { key, pending, event }] of batch.entries()) {
         const outcome = outcomes[at];
-        if (outcome && this.#isSettled(key, pending, event, outcome)) left.delete(key);
+        if (outcome && this.#isSettled(key, pending, event, outcome)) unwritten.delete(key);
         if (outcome?.status === 'fenced')
           error ??= new PhotonError('fenced', 'the writer is no longer the leader, or lost its session');
         else if (outcome?.status === 'failed') error ??= outcome.error;
       }
-      if (error && left.size > 0) return error;
+      if (error && unwritten.size > 0) return error;
     }
     // Other writers keep reporting the same event, so this one adds nothing.
-    for (const { count } of left.values()) this.#drop(count, 'other writers kept changing them');
-    left.clear();
+    for (const { count } of unwritten.values()) this.#drop(count, 'other writers kept changing them');
+    unwritten.clear();
     return undefined;
   }
 
@@ -309,8 +309,8 @@ export class EventRecorder {
     const { clock, kept, store } = this.#options;
     const id = (await kept?.files.read(kept.path).catch(() => undefined))?.trim();
     if (id === undefined || !/^[1-9]\d{0,19}$/.test(id)) return undefined;
-    const left = await store.leaseTimeToLive(id);
-    return left && left.ttlS > 0 ? { id, untilMs: clock.monotonic() + left.ttlS * 1000 } : undefined;
+    const lifetime = await store.leaseTimeToLive(id);
+    return lifetime && lifetime.ttlS > 0 ? { id, untilMs: clock.monotonic() + lifetime.ttlS * 1000 } : undefined;
   }
 
   #drop(count: number, why: string): void {
@@ -330,6 +330,6 @@ function knownOf(clusterId: string, kv: KeyValue | undefined): Known {
   return { event, modRevision: kv?.modRevision ?? 0, writtenMs: Number.NEGATIVE_INFINITY, windowMs: windowMs.first };
 }
 
-function short(text: string, most: number): string {
-  return text.length > most ? `${text.slice(0, most - 1)}…` : text;
+function short(text: string, maxLength: number): string {
+  return text.length > maxLength ? `${text.slice(0, maxLength - 1)}…` : text;
 }

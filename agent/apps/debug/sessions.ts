@@ -33,7 +33,7 @@ export interface DebugOptions {
 }
 
 /** Terminals at the same time: of one user, and of all. */
-const most = { ofUser: 4, ofAll: 8 };
+const maxSessions = { ofUser: 4, ofAll: 8 };
 const maxLineLength = 400;
 /** Messages that may wait in memory. */
 const maxWaiting = 2;
@@ -58,7 +58,7 @@ export class DebugSessions {
     if (refusal !== undefined) return refuse(response, 403, 'policy_refused', refusal);
     const { user } = client;
     const own = [...this.#open].filter((session) => session.user === user).length;
-    if (own >= most.ofUser || this.#open.size >= most.ofAll)
+    if (own >= maxSessions.ofUser || this.#open.size >= maxSessions.ofAll)
       return refuse(
         response,
         429,

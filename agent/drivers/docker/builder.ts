@@ -41,7 +41,7 @@ const emptyImage = { repo: `${ownRepositories}builder`, tag: 'empty' };
 const settings = ['alternatives', 'docker/certs.d', 'group', 'ld.so.cache', 'passwd', 'pki', 'ssl/certs'].map(
   (name) => `/etc/${name}`,
 );
-const ofMachine = ['/usr', '/bin', '/sbin', '/lib', '/lib64', ...settings];
+const systemPaths = ['/usr', '/bin', '/sbin', '/lib', '/lib64', ...settings];
 const inMemory = ['/run', '/tmp', '/var', '/opt', '/etc/docker'];
 const exits = { failed: 3, noProgram: 4, killed: 137 };
 /**
@@ -194,7 +194,7 @@ export class DockerBuilder implements ImageBuilder {
   #specOf({ cache, limits, network, stack, work }: BuilderTask, hosts: Record<string, string>): UnitSpec {
     const { clusterId, nodeId } = this.#options;
     const name = buildNameOf(nodeId);
-    const shown = ofMachine.filter(existsSync).map((path) => ({ source: path, target: path, readOnly: true }));
+    const shown = systemPaths.filter(existsSync).map((path) => ({ source: path, target: path, readOnly: true }));
     const options = ['exec', 'mode=755', `uid=${builderUid}`, `gid=${builderUid}`];
     return {
       order: name,

@@ -94,9 +94,9 @@ function plainClient({ socketPath, timeout }: ClientOptions, version?: string): 
   const dial = modem.dial.bind(modem);
   modem.dial = (request, done) => {
     const { method, path } = request;
-    const read = imageReaderOf(request);
-    dial(read ? { ...request, isStream: true } : request, (error, answer) => {
-      if (read && !error) callbackify(read)(answer as AsyncIterable<Buffer>, done);
+    const imageReader = imageReaderOf(request);
+    dial(imageReader ? { ...request, isStream: true } : request, (error, answer) => {
+      if (imageReader && !error) callbackify(imageReader)(answer as AsyncIterable<Buffer>, done);
       else done(error && Object.assign(error, { request: { method, path } satisfies EngineRequest }), answer);
     });
   };

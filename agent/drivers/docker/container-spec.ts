@@ -59,13 +59,13 @@ export function networkName(cluster: string, node: string, service: string): str
 }
 
 export function labelsOf(labels: Record<string, string> | undefined): UnitLabels {
-  const of = (name: keyof UnitLabels): string => labels?.[labelNames[name]] ?? '';
+  const labelOf = (name: keyof UnitLabels): string => labels?.[labelNames[name]] ?? '';
   return {
-    cluster: of('cluster'),
-    node: of('node'),
-    service: of('service'),
-    instance: of('instance'),
-    revision: of('revision'),
+    cluster: labelOf('cluster'),
+    node: labelOf('node'),
+    service: labelOf('service'),
+    instance: labelOf('instance'),
+    revision: labelOf('revision'),
   };
 }
 
@@ -323,17 +323,17 @@ const nanosPerMs = 1_000_000;
  */
 export function healthcheckOf(
   check: UnitCheck | undefined,
-  ofImage: HealthConfig | undefined,
+  imageCheck: HealthConfig | undefined,
   hasStartInterval: boolean,
 ): HealthConfig | undefined {
   // Docker would run the check of the image, although nothing reads its result.
-  if (!check) return ofImage?.Test?.length ? { Test: ['NONE'] } : undefined;
+  if (!check) return imageCheck?.Test?.length ? { Test: ['NONE'] } : undefined;
 
   const { command, retries } = check;
   const nanos = (ms: number): number => Math.round(ms * nanosPerMs);
   const start = {
-    StartPeriod: ofImage?.StartPeriod || nanos(check.startPeriodMs),
-    ...(hasStartInterval && { StartInterval: ofImage?.StartInterval || nanos(check.startIntervalMs) }),
+    StartPeriod: imageCheck?.StartPeriod || nanos(check.startPeriodMs),
+    ...(hasStartInterval && { StartInterval: imageCheck?.StartInterval || nanos(check.startIntervalMs) }),
   };
   if (command)
     return {
@@ -344,7 +344,7 @@ export function healthcheckOf(
       ...start,
     };
   // The engine takes all other fields from the image.
-  return ofImage?.Test?.length ? start : undefined;
+  return imageCheck?.Test?.length ? start : undefined;
 }
 
 interface Circumstances {

@@ -714,12 +714,12 @@ export class DockerEngine implements ContainerEngine {
   async #waitForExit(id: string, timeoutMs: number): Promise<boolean> {
     const until = this.#clock.monotonic() + timeoutMs;
     for (;;) {
-      const left = until - this.#clock.monotonic();
+      const remainingMs = until - this.#clock.monotonic();
       const found = await this.#inspect(id);
       if (!found || !found.State.Running) return true;
-      if (left <= 0) return false;
+      if (remainingMs <= 0) return false;
       const abort = new AbortController();
-      const timer = this.#clock.after(left, () => abort.abort());
+      const timer = this.#clock.after(remainingMs, () => abort.abort());
       try {
         await this.#stream
           .getContainer(id)

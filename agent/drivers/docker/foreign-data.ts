@@ -88,7 +88,7 @@ export class ForeignDataFinder {
         .catch(failedTo(`inspect the image of container ${name}`));
       // Docker keeps a binding that it ignores, as on the host network.
       const bindings = Object.entries<{ HostPort?: string }[] | null>(HostConfig.PortBindings ?? {}).flatMap(
-        ([port, some]) => (NetworkSettings.Ports?.[port]?.length ? (some ?? []) : []),
+        ([port, bindings]) => (NetworkSettings.Ports?.[port]?.length ? (bindings ?? []) : []),
       );
       // The default bridge gets a new id at each boot, and is found by its name. Podman reports names as ids.
       const [lost] =

@@ -123,11 +123,11 @@ export class DockerImages implements ImageStore, PushStore {
         },
       );
     }
-    const ofCluster = askLogin ? await untilAborted(askLogin(registry), signal) : {};
+    const clusterLogin = askLogin ? await untilAborted(askLogin(registry), signal) : {};
     if ((local !== undefined || isBeingPulled) && !isTagged(image))
-      await untilAborted(this.#checkAccess(image, ofCluster), signal);
-    const key = JSON.stringify([image, ofCluster]);
-    const running = this.#pulls.get(key) ?? this.#begin(key, image, ofCluster);
+      await untilAborted(this.#checkAccess(image, clusterLogin), signal);
+    const key = JSON.stringify([image, clusterLogin]);
+    const running = this.#pulls.get(key) ?? this.#begin(key, image, clusterLogin);
     running.waiting++;
     if (onProgress) running.listeners.add(onProgress);
     try {
@@ -143,8 +143,8 @@ export class DockerImages implements ImageStore, PushStore {
    * Asks the registry for access. Docker does not ask it for a digest that it has pulled before, so such a pull proves
    * nothing.
    */
-  async #checkAccess(image: string, ofCluster: ClusterLogin): Promise<void> {
-    await this.#registries.digestOf(image, ofCluster).catch((thrown: unknown) => {
+  async #checkAccess(image: string, clusterLogin: ClusterLogin): Promise<void> {
+    await this.#registries.digestOf(image, clusterLogin).catch((thrown: unknown) => {
       const { facts, message, next = 'Check the registry; the agent retries the pull' } = asPhotonError(thrown);
       throw new PhotonError('image_missing', `could not pull ${image}: ${message}`, {
         cause: thrown,
@@ -154,13 +154,13 @@ export class DockerImages implements ImageStore, PushStore {
     });
   }
 
-  #begin(key: string, image: string, ofCluster: ClusterLogin): Pull {
+  #begin(key: string, image: string, clusterLogin: ClusterLogin): Pull {
     const abort = new AbortController();
     const listeners = new Set<OnProgress>();
     const report: OnProgress = (progress) => {
       for (const listener of listeners) listener(progress);
     };
-    const done = this.#pull(image, ofCluster, abort, report).finally(() => this.#pulls.delete(key));
+    const done = this.#pull(image, clusterLogin, abort, report).finally(() => this.#pulls.delete(key));
     // If all callers have left, no caller handles this error.
     done.catch(() => undefined);
     const pull = {
@@ -168,7 +168,7 @@ export class DockerImages implements ImageStore, PushStore {
       abort,
       waiting: 0,
       listeners,
-      privateRepository: ofCluster.login && ofCluster.stack ? repositoryOf(image) : undefined,
+      privateRepository: clusterLogin.login && clusterLogin.stack ? repositoryOf(image) : undefined,
     };
     this.#pulls.set(key, pull);
     return pull;

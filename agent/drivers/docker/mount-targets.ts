@@ -192,13 +192,13 @@ export class MountTargets {
     const copy = etcCopyOf(found);
     return this.#options.mounts.withLayers(found.Id, layers, async (root) => {
       const linkInRoot = (path: string): Promise<string | undefined> => linkAt(`${root}/${path}`);
-      const ofCopy = copy && (await etcCopyProblem(mounts, linkInRoot));
-      if (ofCopy !== undefined)
-        return new PhotonError('process_failed', `could not mount a copy of /etc in the container: ${ofCopy}`, {
+      const copyProblem = copy && (await etcCopyProblem(mounts, linkInRoot));
+      if (copyProblem !== undefined)
+        return new PhotonError('process_failed', `could not mount a copy of /etc in the container: ${copyProblem}`, {
           next: 'Name the real path as the target of the mount, or correct the image',
         });
-      const ofUsers = await userFilesProblem(root, copy?.Source);
-      if (ofUsers !== undefined) return unsafe(`its ${ofUsers}`, undefined);
+      const usersProblem = await userFilesProblem(root, copy?.Source);
+      if (usersProblem !== undefined) return unsafe(`its ${usersProblem}`, undefined);
       const [upper] = layers;
       if (upper && !this.#options.isPodman) await replaceLinkedUserFiles(found, { root, upper }, linkInRoot);
       if (oldRunc === undefined) return undefined;
@@ -218,8 +218,8 @@ export class MountTargets {
           (volume !== undefined && volume !== copy?.Name && existsSync(join(sharedDirectory, volume))),
       };
       const paths = [found.Config.WorkingDir, ...(this.#options.isPodman ? podmanFiles : [])];
-      const ofTargets = await targetProblem(mounts, files, paths);
-      return ofTargets === undefined ? undefined : unsafe(ofTargets, oldRunc);
+      const mountProblem = await targetProblem(mounts, files, paths);
+      return mountProblem === undefined ? undefined : unsafe(mountProblem, oldRunc);
     });
   }
 

@@ -151,15 +151,15 @@ export class ContainerMounts {
       }),
       ...devices.map(({ source }): Source => ({ kind: 'device', path: source, field: 'devices' })),
     ];
-    return this.#hold(spec.labels.instance, sources, async (given) => {
+    return this.#hold(spec.labels.instance, sources, async (checkedPaths) => {
       const scratch = await scratchAmong(sources);
-      const rest = [...given];
+      const rest = [...checkedPaths];
       const replaced = <Mount>(mounts: Mount[]): Mount[] => mounts.map((mount) => ({ ...mount, source: rest.shift() }));
       const isUnconfined = spec.sandbox.unconfined?.includes('mounts');
       // Also an empty list: otherwise the container would have the label of its image.
       const labels = {
         ...container.labels,
-        [mountsLabel]: JSON.stringify({ sources, given, isUnconfined, scratch } satisfies Mounted),
+        [mountsLabel]: JSON.stringify({ sources, given: checkedPaths, isUnconfined, scratch } satisfies Mounted),
       };
       return create({
         ...spec,
@@ -208,8 +208,8 @@ export class ContainerMounts {
       ...source,
       creates: source.kind !== 'volume' && deleted.includes(source.path),
     }));
-    return this.#hold(instance, existing, (given) => {
-      if (given.every((source, at) => source === before[at])) return start();
+    return this.#hold(instance, existing, (checkedPaths) => {
+      if (checkedPaths.every((source, at) => source === before[at])) return start();
       throw new PhotonError(
         'unit_broken',
         `could not start ${instance}: a path that it mounts has moved since its creation`,
@@ -225,11 +225,13 @@ export class ContainerMounts {
   async #hold<T>(instance: string, sources: readonly Source[], use: (given: string[]) => Promise<T>): Promise<T> {
     await this.clean();
     const pins = new Pins(this.#prefix + instance);
-    const given: string[] = [];
+    const checkedPaths: string[] = [];
     try {
-      for (const [at, source] of sources.entries()) given.push(await this.#check(source, pins, String(at)));
+      for (const [at, source] of sources.entries()) checkedPaths.push(await this.#check(source, pins, String(at)));
       await pins.publish();
-      return await use(given).catch((error: unknown) => Promise.reject(withoutPins(error, sources, given)));
+      return await use(checkedPaths).catch((error: unknown) =>
+        Promise.reject(withoutPins(error, sources, checkedPaths)),
+      );
     } finally {
       await pins.remove().catch((error: unknown) => this.#warn(error));
     }
@@ -299,8 +301,8 @@ async function pinFile(
     isPrivate
       ? pinPrivate(pins, name, volume, found.held)
       : pin(pins, name, found, { field: 'volumes', path: volume }).then(() => pins.pathOf(name));
-  const given = directory === undefined ? undefined : await withRegularFile(join(directory, singleFile), use);
-  if (given !== undefined) return given;
+  const fileResult = directory === undefined ? undefined : await withRegularFile(join(directory, singleFile), use);
+  if (fileResult !== undefined) return fileResult;
   throw new PhotonError('process_failed', `volumes: the agent finds no regular file in the volume ${volume}`, {
     next: 'Run the agent as root on the machine of Docker, or mount the directory of the file',
   });
@@ -366,10 +368,10 @@ function noDevice({ path }: PathUse): PhotonError {
 }
 
 /** Replaces the pins in an error with the paths that the service names. */
-function withoutPins(error: unknown, sources: readonly Source[], given: readonly string[]): unknown {
+function withoutPins(error: unknown, sources: readonly Source[], checkedPaths: readonly string[]): unknown {
   if (!(error instanceof PhotonError) || !error.message.includes(pinsDirectory)) return error;
   const message = error.message.replaceAll(new RegExp(`${pinsDirectory}/[^/]+/ready/\\d+`, 'g'), (found) => {
-    const source = sources[given.indexOf(found)];
+    const source = sources[checkedPaths.indexOf(found)];
     return source && source.kind !== 'volume' ? source.path : found;
   });
   if (!/bind source path does not exist|error gathering device information/.test(message))

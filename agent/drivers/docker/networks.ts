@@ -160,9 +160,9 @@ export class DockerNetworks implements NetworkStore {
       throw engineError(error, 'list the networks');
     }
     let tried = 0;
-    const ofOthers = [...this.#freed].flatMap(([subnet, last]) => (last === service ? [] : subnet));
+    const freedByOthers = [...this.#freed].flatMap(([subnet, last]) => (last === service ? [] : subnet));
     for (const subnet of subnetsForBridge(
-      { range, pool: this.#pool, prefix: networkPrefix, last: ofOthers },
+      { range, pool: this.#pool, prefix: networkPrefix, last: freedByOthers },
       used,
       name,
     )) {

@@ -103,14 +103,14 @@ export class DockerOldContainers implements OldContainers {
       await clock.sleep(againMs, signal);
   }
 
-  async #change(old: OldContainer, restart: string, name: string): Promise<void> {
-    const found = await this.#inspect(old);
-    const container = this.#docker.getContainer(old.id);
+  async #change(oldContainer: OldContainer, restart: string, name: string): Promise<void> {
+    const found = await this.#inspect(oldContainer);
+    const container = this.#docker.getContainer(oldContainer.id);
     const [policy, retries = 0] = restart.split(':');
     if (restartOf(found.HostConfig) !== restart)
       await container
         .update({ RestartPolicy: { Name: policy, MaximumRetryCount: Number(retries) } })
-        .catch(failedTo(`change the restart policy of container ${old.name}`));
+        .catch(failedTo(`change the restart policy of container ${oldContainer.name}`));
     if (found.Name !== `/${name}`) await container.rename({ name }).catch(failedTo(`rename a container to ${name}`));
   }
 

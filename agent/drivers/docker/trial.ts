@@ -117,23 +117,23 @@ class NetworkTrial {
     for (const remove of this.#removals.toReversed()) await remove().catch(() => undefined);
   }
 
-  async #send(ofApp: UnitNetwork, ofCaller: UnitNetwork, range: string | undefined): Promise<Trial> {
+  async #send(appNetwork: UnitNetwork, callerNetwork: UnitNetwork, range: string | undefined): Promise<Trial> {
     const { data_dir: dataDir, mesh } = this.#config;
     const [image, outside] = await Promise.all([this.#emptyImage(), reachableHosts(this.#config)]);
     // Its labels make the agent look at the networks now.
-    const server = await this.#create(image, ofApp, [appScript]);
+    const server = await this.#create(image, appNetwork, [appScript]);
     // So does its removal, which therefore follows that of the networks if the engine allows that.
-    for (const { name } of [ofApp, ofCaller]) this.#removals.push(() => this.#networks.remove(name));
+    for (const { name } of [appNetwork, callerNetwork]) this.#removals.push(() => this.#networks.remove(name));
     this.#removals.push(() => server.stop());
-    await this.#awaitRules([ofApp, ofCaller]);
+    await this.#awaitRules([appNetwork, callerNetwork]);
     await server.start();
-    const host = (await server.inspect()).NetworkSettings.Networks[ofApp.name]?.IPAddress ?? '';
+    const host = (await server.inspect()).NetworkSettings.Networks[appNetwork.name]?.IPAddress ?? '';
     const app = { host, port: appPort };
     const byRoot = await this.#until(async () => (await connects(app)) || !(await server.inspect()).State.Running);
     const byUser = await asOtherUser(() => connects(app));
     const hasSidecar = mesh.isolation === 'node' || (await diskFiles.list(pathsOf(dataDir).meshConfig)).length > 0;
     const input = { app, outside, hasSidecar, trialHost, connectMs, resultBase };
-    const caller = await this.#create(image, ofCaller, [callerScript, JSON.stringify(input)]);
+    const caller = await this.#create(image, callerNetwork, [callerScript, JSON.stringify(input)]);
     await caller.start();
     const { StatusCode: code } = (await caller.wait({ abortSignal: this.#signal })) as { StatusCode: number };
     if (code >> 4 !== resultBase >> 4 || !(await server.inspect()).State.Running)
@@ -143,9 +143,9 @@ class NetworkTrial {
       );
     const bit = (at: number): boolean => (code & (1 << at)) !== 0;
     return {
-      hasBridge: ofApp.bridge !== undefined,
+      hasBridge: appNetwork.bridge !== undefined,
       pool:
-        range !== undefined && isInRange(range, ofCaller.gateway)
+        range !== undefined && isInRange(range, callerNetwork.gateway)
           ? range
           : (this.#config.docker.network_pool ?? defaultNetworkPool),
       app: { byRoot, byUser, byService: bit(0) },

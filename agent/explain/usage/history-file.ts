@@ -83,8 +83,10 @@ export class HistoryFile {
     const totals = new Map<string, SeriesSums>();
     for (let fromMs = floorTo(query.sinceMs, stepMs); fromMs < query.untilMs; fromMs += stepsAtOnce * stepMs) {
       const untilMs = Math.min(fromMs + stepsAtOnce * stepMs, query.untilMs);
-      const select = (sql: string, given: string[]) =>
-        this.#file.read((database) => database.prepare(sql).all(stepMs, fromMs, untilMs, ...given) as unknown as Row[]);
+      const select = (sql: string, parameters: string[]) =>
+        this.#file.read(
+          (database) => database.prepare(sql).all(stepMs, fromMs, untilMs, ...parameters) as unknown as Row[],
+        );
       for (const row of [...select(selectMeasured, []), ...(hasSums ? select(selectSteps, values) : [])])
         points.set(row.at, { ...points.get(row.at), ...amountsIn(row, sumNames) });
       for (const { stack, service, route, first_ms, last_ms, ...sums } of select(selectSeries, values))

@@ -37,7 +37,7 @@ export function createMeasure(dataDir: string, drivers: readonly Driver[]): Meas
       return units.map((unit) => usages.get(unit) ?? {});
     },
     machine: async () => {
-      const [usage, disks] = await Promise.all([ofMachine(), spaceOf([dataDir, ...storageOf(drivers)])]);
+      const [usage, disks] = await Promise.all([measureMachine(), spaceOf([dataDir, ...storageOf(drivers)])]);
       return { usage, disks };
     },
   };
@@ -78,7 +78,7 @@ function storageOf(drivers: readonly Driver[]): string[] {
   return [...new Set(all.flatMap(({ images, volumes }) => [volumes, images]))].filter((path) => path !== undefined);
 }
 
-async function ofMachine(): Promise<Usage> {
+async function measureMachine(): Promise<Usage> {
   const [stat, meminfo, net, diskstats] = await Promise.all(
     ['stat', 'meminfo', 'net/dev', 'diskstats'].map((name) => read(`/proc/${name}`)),
   );

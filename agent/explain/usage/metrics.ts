@@ -34,56 +34,64 @@ function metric(
 
 export function createUsageMetrics(registry: Registry, sample: () => Promise<Sample>): void {
   // Not `instance`: Prometheus sets this label to the address of the agent.
-  const ofInstances = (name: string, help: string, valueOf: (instance: InstanceReading) => number | undefined) =>
+  const instanceMetric = (name: string, help: string, valueOf: (instance: InstanceReading) => number | undefined) =>
     metric(sample, [`photoncloud_instance_${name}`, help], ['service', 'instance_id'], ({ instances }) =>
       [...instances.values()].map((instance) => [
         { service: instance.service, instance_id: instance.instanceId },
         valueOf(instance),
       ]),
     );
-  const ofDisks = (name: string, help: string, valueOf: (disk: DiskSpace) => number) =>
+  const diskMetric = (name: string, help: string, valueOf: (disk: DiskSpace) => number) =>
     metric(sample, [`photoncloud_node_disk_${name}`, help], ['path'], ({ disks }) =>
       disks.map((disk) => [{ path: disk.path }, valueOf(disk)]),
     );
   const counters = [
-    ofInstances('cpu_seconds_total', 'Seconds of processor time that an instance has used.', ({ usage }) => usage.cpuS),
-    ofInstances(
+    instanceMetric(
+      'cpu_seconds_total',
+      'Seconds of processor time that an instance has used.',
+      ({ usage }) => usage.cpuS,
+    ),
+    instanceMetric(
       'network_received_bytes_total',
       'Number of bytes that a container has received.',
       ({ usage }) => usage.receivedBytes,
     ),
-    ofInstances(
+    instanceMetric(
       'network_sent_bytes_total',
       'Number of bytes that a container has sent.',
       ({ usage }) => usage.sentBytes,
     ),
-    ofInstances(
+    instanceMetric(
       'disk_read_bytes_total',
       'Number of bytes that an instance has read from disks.',
       ({ usage }) => usage.readBytes,
     ),
-    ofInstances(
+    instanceMetric(
       'disk_written_bytes_total',
       'Number of bytes that an instance has written to disks.',
       ({ usage }) => usage.writtenBytes,
     ),
   ];
   const gauges = [
-    ofInstances('cpu_limit_cores', 'Number of processor cores that an instance may use.', ({ resources }) =>
+    instanceMetric('cpu_limit_cores', 'Number of processor cores that an instance may use.', ({ resources }) =>
       resources.cpu_millicores === undefined ? undefined : resources.cpu_millicores / 1000,
     ),
-    ofInstances(
+    instanceMetric(
       'memory_bytes',
       'Memory of an instance, in bytes, without cache that the kernel can drop.',
       ({ usage }) => usage.memoryBytes,
     ),
-    ofInstances(
+    instanceMetric(
       'memory_limit_bytes',
       'Memory that an instance may use, in bytes.',
       ({ resources }) => resources.memory_bytes,
     ),
-    ofDisks('used_bytes', 'Space in use, in bytes, where the agent or Docker keeps data.', (disk) => disk.used_bytes),
-    ofDisks('free_bytes', 'Free space, in bytes, where the agent or Docker keeps data.', (disk) => disk.free_bytes),
+    diskMetric(
+      'used_bytes',
+      'Space in use, in bytes, where the agent or Docker keeps data.',
+      (disk) => disk.used_bytes,
+    ),
+    diskMetric('free_bytes', 'Free space, in bytes, where the agent or Docker keeps data.', (disk) => disk.free_bytes),
   ];
   for (const counter of counters) registry.registerMetric(new Counter(counter));
   for (const gauge of gauges) registry.registerMetric(new Gauge(gauge));

@@ -43,14 +43,14 @@ async function withMount(pids: readonly string[], real: string): Promise<string 
   if (!home) return undefined;
   const root = join(home.root, relative(home.point, real));
   const isOfDirectory = (mount: Mount): boolean => mount.device === home.device && isWithin(mount.root, root);
-  const ofMachine = own.filter(isOfDirectory);
+  const hostMounts = own.filter(isOfDirectory);
   const spaces = await Promise.all(
     pids.map(async (pid) => [await readlink(`/proc/${pid}/ns/mnt`).catch(() => ''), pid] as const),
   );
   for (const pid of new Map(spaces).values()) {
     const found = (await mountsOf(pid)).filter(isOfDirectory);
     // Services of systemd have a copy of each mount of the machine, and monitors have them below another root.
-    if (found.some(({ point }) => !ofMachine.some((mount) => point.endsWith(mount.point)))) return pid;
+    if (found.some(({ point }) => !hostMounts.some((mount) => point.endsWith(mount.point)))) return pid;
   }
   return undefined;
 }

@@ -11,8 +11,8 @@ import type { Log } from '#platform/ports.ts';
 export class HttpError extends PhotonError {
   readonly status: number;
 
-  constructor(status: number, ...given: ConstructorParameters<typeof PhotonError>) {
-    super(...given);
+  constructor(status: number, ...args: ConstructorParameters<typeof PhotonError>) {
+    super(...args);
     this.status = status;
   }
 }

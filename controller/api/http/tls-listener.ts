@@ -17,7 +17,7 @@ import { generateKey } from '#pki/x509/keys.ts';
 import { renewalAt } from '#plan/certificates/lifetime.ts';
 
 /** Open connections of callers that have not proved to be nodes, and of nodes. */
-const most = 2048;
+const maxConnections = 2048;
 const renewalRetryMs = 60_000;
 /** Node.js cannot listen at an address before the machine has it. */
 const floatingRetryMs = 500;
@@ -53,7 +53,7 @@ export async function openListener(options: ListenerOptions): Promise<Listener> 
     listen,
     context,
     timeoutMs,
-    most,
+    most: maxConnections,
     offersHttp2: true,
     onRequest,
     clientOf,
@@ -176,7 +176,7 @@ function ownNames(host: string): string[] {
 
 /** Returns the addresses of this machine, without link-local ones of IPv6. */
 export function addressesOf(): string[] {
-  const all = Object.values(networkInterfaces()).flatMap((of) => of ?? []);
+  const all = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
   return all.filter(({ scopeid }) => !scopeid).map(({ address }) => address);
 }
 

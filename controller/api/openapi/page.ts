@@ -66,7 +66,7 @@ function routeOf(line: string, route: Route, resolve: (schema: ApiSchema) => Api
   const { description, operationId: id, parameters = [], requestBody, responses, security } = route;
   const content = (types: Record<string, { schema: ApiSchema }> = {}): string =>
     list(Object.entries(types), ([type, { schema }]) => `<code>${type}</code>: ${typeOf(resolve(schema))}`);
-  const given = list(parameters, (parameter) =>
+  const parameterList = list(parameters, (parameter) =>
     fieldOf(
       parameter.name,
       parameter.schema,
@@ -81,7 +81,7 @@ function routeOf(line: string, route: Route, resolve: (schema: ApiSchema) => Api
   );
   return `<section id="${id}"><h3><a href="#${id}">${id}</a></h3><code>${line}</code>
 ${paragraphs(security ? `${description}\n\nNeeds no login.` : description)}<details><summary>Request and response</summary>
-${given && `<h4>Parameters</h4>${given}`}${requestBody ? `<h4>Body</h4>${content(requestBody.content)}` : ''}${answers}</details></section>\n`;
+${parameterList && `<h4>Parameters</h4>${parameterList}`}${requestBody ? `<h4>Body</h4>${content(requestBody.content)}` : ''}${answers}</details></section>\n`;
 }
 
 export function renderPage({ components: { schemas, securitySchemes }, info, paths, tags }: OpenApi): string {

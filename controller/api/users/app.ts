@@ -53,10 +53,10 @@ export interface UserApi {
   close(): void;
 }
 
-export async function createUserApi(given: AppOptions): Promise<UserApi> {
-  const { clock, log, random } = given;
-  const limits = { computations: new Computations(given), acts: limitOfActs(clock) };
-  const options = { ...given, ...limits, callers: new Callers(given), owners: new OwnerCache(given) };
+export async function createUserApi(appOptions: AppOptions): Promise<UserApi> {
+  const { clock, log, random } = appOptions;
+  const limits = { computations: new Computations(appOptions), acts: limitOfActs(clock) };
+  const options = { ...appOptions, ...limits, callers: new Callers(appOptions), owners: new OwnerCache(appOptions) };
   const refuse = (thrown: unknown, request: FastifyRequest, reply: FastifyReply): void => {
     const error = apiErrorOf(thrown, request, log);
     if (error.status === 401) reply.header('www-authenticate', 'Bearer');
@@ -81,7 +81,7 @@ export async function createUserApi(given: AppOptions): Promise<UserApi> {
   });
   app.addHook(
     'onRequest',
-    recognizeCaddy(() => given.secrets.proxyKey()),
+    recognizeCaddy(() => appOptions.secrets.proxyKey()),
   );
   app.addHook('onSend', ({ raw }, reply, _payload, done) => {
     // fastify sets it after an invalid body, and HTTP/2 forbids it.
@@ -110,7 +110,7 @@ export async function createUserApi(given: AppOptions): Promise<UserApi> {
   addDashboardRoute(app);
   addSecretRoutes(app, options);
   await app.register(webhookRoute(options));
-  await app.register(given.machineRoutes);
+  await app.register(appOptions.machineRoutes);
   await app.ready();
   const endedLogins = deleteEndedLogins(options);
   const close = (): void => {

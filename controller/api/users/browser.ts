@@ -14,14 +14,14 @@ const throughCaddy = new WeakSet<FastifyRequest>();
  */
 export function recognizeCaddy(readKey: () => Promise<Buffer>): (request: FastifyRequest) => Promise<void> {
   let key: Buffer | undefined;
-  const isKey = (given: Buffer): boolean => given.length === key?.length && timingSafeEqual(given, key);
+  const isKey = (candidate: Buffer): boolean => candidate.length === key?.length && timingSafeEqual(candidate, key);
   return async (request) => {
     const { socket } = request.raw;
-    const given = Buffer.from(request.headers[proxyKeyHeader.toLowerCase()]?.toString() ?? '');
-    if (given.length === 0 || !(isLoopback(remoteOf(socket)) || socket.remoteAddress === socket.localAddress)) return;
+    const sentKey = Buffer.from(request.headers[proxyKeyHeader.toLowerCase()]?.toString() ?? '');
+    if (sentKey.length === 0 || !(isLoopback(remoteOf(socket)) || socket.remoteAddress === socket.localAddress)) return;
     // A sealed cluster has no key, and must still accept tokens and links.
-    if (!isKey(given)) key = await readKey().catch(() => key);
-    if (isKey(given)) throughCaddy.add(request);
+    if (!isKey(sentKey)) key = await readKey().catch(() => key);
+    if (isKey(sentKey)) throughCaddy.add(request);
   };
 }
 

@@ -37,17 +37,17 @@ export async function runOnlyOnce(
   request: KeyedRequest,
   run: () => Promise<unknown>,
 ): Promise<unknown> {
-  const { account, input, isSecret, key: given, operation, roles } = request;
-  if (typeof given !== 'string' || !/^[!-~]{16,200}$/.test(given))
+  const { account, input, isSecret, key: sentKey, operation, roles } = request;
+  if (typeof sentKey !== 'string' || !/^[!-~]{16,200}$/.test(sentKey))
     throw new PhotonError('invalid_argument', 'is not valid', {
       where,
       expected: '16 to 200 random characters, such as a UUID',
     });
   const record: ApiRequest = {
     person_sha256: sha256Hex(account),
-    key_sha256: sha256Hex(given),
+    key_sha256: sha256Hex(sentKey),
     // With the roles, so that a result is never shown to a user with fewer.
-    request_sha256: sha256Hex(canonicalJson([given, roles, operation, isSecret ? {} : input])),
+    request_sha256: sha256Hex(canonicalJson([sentKey, roles, operation, isSecret ? {} : input])),
     state: 'running',
   };
   const key = keyOf(clusterId, 'api-request', record.person_sha256, record.key_sha256);

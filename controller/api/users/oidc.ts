@@ -190,10 +190,10 @@ class OidcLogins {
     // A public client has none.
     const secret =
       version === undefined ? undefined : (await vault.value({ ...oidcSecret, version })).toString().trim();
-    const of = JSON.stringify([settings.record, settings.createRevision, version]);
-    if (this.#known?.of === of && clock.monotonic() < this.#known.untilMs) return this.#known.provider;
+    const cacheKey = JSON.stringify([settings.record, settings.createRevision, version]);
+    if (this.#known?.of === cacheKey && clock.monotonic() < this.#known.untilMs) return this.#known.provider;
     const provider = discover(settings, secret);
-    this.#known = { of, untilMs: clock.monotonic() + freshMs, provider };
+    this.#known = { of: cacheKey, untilMs: clock.monotonic() + freshMs, provider };
     provider.catch(() => (this.#known = undefined));
     return provider;
   }

@@ -48,7 +48,7 @@ const maxBodyBytes = 8 * 1024 * 1024;
 
 export function addOperationRoutes(app: FastifyInstance, options: OperationsOptions): void {
   const { callers } = options;
-  const ofRoutes = { ...options, questions: new Questions(app, options), reads: new ReadBudget() };
+  const routeOptions = { ...options, questions: new Questions(app, options), reads: new ReadBudget() };
   const preParsing = limitBodies(callers);
   for (const name of Object.keys(operations) as OperationName[]) {
     const authorize = async (request: FastifyRequest, reply: FastifyReply): Promise<void> => {
@@ -65,8 +65,8 @@ export function addOperationRoutes(app: FastifyInstance, options: OperationsOpti
       { onRequest: authorize, preParsing, preHandler, bodyLimit: maxBodyBytes },
       (request, reply) =>
         request.headers.accept?.includes(mediaTypes.lines)
-          ? sendLines(name, request, reply, ofRoutes)
-          : sendResult(name, request, reply, ofRoutes),
+          ? sendLines(name, request, reply, routeOptions)
+          : sendResult(name, request, reply, routeOptions),
     );
   }
 }

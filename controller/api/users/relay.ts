@@ -111,8 +111,10 @@ export class AgentRelay {
  */
 function upgradeOf(headers: IncomingHttpHeaders): OutgoingHttpHeaders {
   if (headers.upgrade === undefined) return {};
-  const ofWebSocket = Object.entries(headers).filter(([name]) => name.startsWith('sec-websocket-'));
-  const { 'sec-websocket-protocol': offered = '', ...others } = Object.fromEntries(ofWebSocket) as IncomingHttpHeaders;
+  const webSocketHeaders = Object.entries(headers).filter(([name]) => name.startsWith('sec-websocket-'));
+  const { 'sec-websocket-protocol': offered = '', ...others } = Object.fromEntries(
+    webSocketHeaders,
+  ) as IncomingHttpHeaders;
   const protocols = offered
     .split(/, */)
     .filter((protocol) => protocol !== '' && !protocol.startsWith(sessionKeyProtocol));

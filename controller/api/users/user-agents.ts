@@ -162,16 +162,16 @@ export function agentsOf(access: AgentAccess, asker: Asker): Agents<WebSocket> {
       all.filter((item) => whyForbidden(principal, { type: 'agent', ...about(item) }, facts) === undefined),
     );
   return {
-    goneInstances: async (...given) =>
-      shown(await agents.goneInstances(...given), ({ stack }) => ({ function: 'logs', stack })),
-    volumes: async (...given) =>
-      shown(await agents.volumes(...given), ({ source }) => ({ function: 'usage', volume: source })),
-    usage: async (...given) => {
-      const load = await agents.usage(...given);
+    goneInstances: async (...args) =>
+      shown(await agents.goneInstances(...args), ({ stack }) => ({ function: 'logs', stack })),
+    volumes: async (...args) =>
+      shown(await agents.volumes(...args), ({ source }) => ({ function: 'usage', volume: source })),
+    usage: async (...args) => {
+      const load = await agents.usage(...args);
       return { ...load, instances: await shown(load.instances, ({ service }) => ({ function: 'usage', service })) };
     },
-    history: async (...given) => {
-      const history = await agents.history(...given);
+    history: async (...args) => {
+      const history = await agents.history(...args);
       const series = await shown(history.series, ({ service, stack }) => ({
         function: 'usage',
         stack: stack || undefined,
@@ -179,31 +179,31 @@ export function agentsOf(access: AgentAccess, asker: Asker): Agents<WebSocket> {
       }));
       return { ...history, series };
     },
-    findData: (...given) => agents.findData(...given),
-    findContainers: (...given) => agents.findContainers(...given),
-    hasProject: (...given) => agents.hasProject(...given),
-    externalNetworks: (...given) => agents.externalNetworks(...given),
-    traefikNetworks: (...given) => agents.traefikNetworks(...given),
-    outdatedInstances: (...given) => agents.outdatedInstances(...given),
-    calls: (...given) => agents.calls(...given),
-    system: (...given) => agents.system(...given),
-    tryPaths: (...given) => agents.tryPaths(...given),
-    lagging: (...given) => agents.lagging(...given),
+    findData: (...args) => agents.findData(...args),
+    findContainers: (...args) => agents.findContainers(...args),
+    hasProject: (...args) => agents.hasProject(...args),
+    externalNetworks: (...args) => agents.externalNetworks(...args),
+    traefikNetworks: (...args) => agents.traefikNetworks(...args),
+    outdatedInstances: (...args) => agents.outdatedInstances(...args),
+    calls: (...args) => agents.calls(...args),
+    system: (...args) => agents.system(...args),
+    tryPaths: (...args) => agents.tryPaths(...args),
+    lagging: (...args) => agents.lagging(...args),
     async *logs(instance, query, signal) {
       const stack =
         query.stack ??
         (await access.owners.decide(principal, (facts) => limitingStackOf(principal, instance.service, facts)));
       yield* agents.logs(instance, { ...query, ...(stack !== undefined && { stack }) }, signal);
     },
-    deleteVolume: (...given) => agents.deleteVolume(...given),
-    keepImage: (...given) => agents.keepImage(...given),
-    pushImage: (...given) => agents.pushImage(...given),
-    sendArchive: (...given) => agents.sendArchive(...given),
-    git: (...given) => agents.git(...given),
-    builds: (...given) => agents.builds(...given),
-    checkTunnel: (...given) => agents.checkTunnel(...given),
-    openTunnel: (...given) => agents.openTunnel(...given),
-    openDebug: (...given) => agents.openDebug(...given),
+    deleteVolume: (...args) => agents.deleteVolume(...args),
+    keepImage: (...args) => agents.keepImage(...args),
+    pushImage: (...args) => agents.pushImage(...args),
+    sendArchive: (...args) => agents.sendArchive(...args),
+    git: (...args) => agents.git(...args),
+    builds: (...args) => agents.builds(...args),
+    checkTunnel: (...args) => agents.checkTunnel(...args),
+    openTunnel: (...args) => agents.openTunnel(...args),
+    openDebug: (...args) => agents.openDebug(...args),
     close: () => agents.close(),
   };
 }

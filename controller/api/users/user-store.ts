@@ -313,29 +313,29 @@ class UserStore implements StackView {
     let revision = 0;
     const denied = (verb: string, key: string, why: string): PhotonError =>
       new PhotonError('store_denied', `you may not ${verb} ${this.#nameOf(key)}: ${why}`, { next: seeRoles });
-    const firstRefusal = (who: Principal, facts: AccessFacts): PhotonError | undefined => {
+    const firstRefusal = (actor: Principal, facts: AccessFacts): PhotonError | undefined => {
       for (const operation of operations) {
         const { key } = operation;
         const after = operation.type === 'put' ? operation.value : undefined;
         const why =
           operation.type === 'delete' && operation.end !== undefined
-            ? whyForbidden(who, { type: 'delete-range', key, end: operation.end }, facts)
-            : whyForbidden(who, { type: 'write', key, before: current.get(key)?.value, after }, facts);
+            ? whyForbidden(actor, { type: 'delete-range', key, end: operation.end }, facts)
+            : whyForbidden(actor, { type: 'write', key, before: current.get(key)?.value, after }, facts);
         if (why !== undefined) return denied('write', key, why);
       }
       for (const { key, ...condition } of guards) {
-        if ('value' in condition && redactionOf(who, key, facts))
+        if ('value' in condition && redactionOf(actor, key, facts))
           return denied('compare', key, 'you see only a part of it');
         const isWritten = operations.some((operation) => operation.key === key);
         const why = isWritten
           ? undefined
-          : whyForbidden(who, { type: 'read', key, value: current.get(key)?.value }, facts);
+          : whyForbidden(actor, { type: 'read', key, value: current.get(key)?.value }, facts);
         if (why !== undefined) return denied('compare', key, why);
       }
       return undefined;
     };
-    const ofCluster = { ...principal, roles: principal.roles.filter(({ stack }) => stack === undefined) };
-    let refusal = firstRefusal(ofCluster, owners.facts);
+    const withClusterRoles = { ...principal, roles: principal.roles.filter(({ stack }) => stack === undefined) };
+    let refusal = firstRefusal(withClusterRoles, owners.facts);
     // The stored records can allow more: by their stack, or because a restricted field stays as it is.
     if (refusal) {
       for (const key of new Set([...guards, ...operations].map((operation) => operation.key))) {

@@ -146,7 +146,7 @@ export class Users {
     // The password may have changed in the meantime.
     if (passwordOf()?.hash !== stored.hash) throw refused('auth_failed');
     const token = randomBytes(24).toString('base64url');
-    for (const [old, { until }] of this.#tokens) if (until < this.#now()) this.#tokens.delete(old);
+    for (const [issued, { until }] of this.#tokens) if (until < this.#now()) this.#tokens.delete(issued);
     this.#tokens.set(token, { user: name, until: this.#now() + tokenMs });
     return token;
   }

@@ -318,7 +318,7 @@ export class History {
   compactSome(revision: number, done: Place, limit: number): Place | undefined {
     const { history, gone } = this.#trees;
     let last: Place | undefined;
-    let left = limit;
+    let remaining = limit;
     const bounds = {
       start: placeKey({ ...done, sub: done.sub + 1 }),
       end: placeKey({ revision: revision + 1, sub: 0 }),
@@ -326,7 +326,7 @@ export class History {
     for (const { key, value } of history.getRange({ ...bounds, limit })) {
       const { isDelete, before, kv } = readEntry(value);
       last = readPlace(key);
-      left--;
+      remaining--;
       if (before.revision > 0) this.#remove(placeKey(before));
       if (!isDelete || last.revision === revision) continue;
       this.#remove(key);
@@ -334,7 +334,7 @@ export class History {
       const newest = gone.get(deleted);
       if (newest && placeOfHead(newest).equals(key)) void gone.remove(deleted);
     }
-    return left === 0 ? last : undefined;
+    return remaining === 0 ? last : undefined;
   }
 }
 

@@ -101,9 +101,9 @@ export class Answers {
 
   async #nextChunk(
     stream: number,
-    read: () => Promise<AsyncIterable<Uint8Array> | undefined>,
+    openStream: () => Promise<AsyncIterable<Uint8Array> | undefined>,
   ): Promise<string | undefined> {
-    const chunks = this.#streams.get(stream) ?? inChunks(read);
+    const chunks = this.#streams.get(stream) ?? inChunks(openStream);
     this.#streams.set(stream, chunks);
     const next = await chunks.next();
     return next.done ? undefined : next.value.toString('base64');

@@ -80,8 +80,8 @@ export class Connection {
     this.#urls = login.urls.join();
     this.learn(login);
     const create = this.#agent.createConnection.bind(this.#agent);
-    this.#agent.createConnection = (...given) => {
-      const socket = create(...given);
+    this.#agent.createConnection = (...args) => {
+      const socket = create(...args);
       const inTime = systemClock.deadline(timeoutMs, () => socket?.destroy(timeoutError(timeoutMs)));
       return socket?.once('secureConnect', inTime).once('close', inTime);
     };

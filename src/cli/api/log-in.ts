@@ -40,12 +40,12 @@ export async function logIn(address: string, flags: LoginFlags, host: LoginHost)
     (await askForCa(urls, (url) => confirmedCa(url, timeoutOf(flags, env), host)));
   const entered = link ? parseToken(address) : await credentialOf(server, flags, host);
   const invitation = 'token' in entered ? invitationIn(entered.token) : undefined;
-  const given = {
+  const newLogin = {
     ...server,
     credential: invitation ? await acceptInvitation(server, invitation, flags, host) : entered,
   };
-  const connection = new Connection(given, timeoutOf(flags, env));
-  const login = await completeLogin(connection, given, signal).finally(() => connection.close());
+  const connection = new Connection(newLogin, timeoutOf(flags, env));
+  const login = await completeLogin(connection, newLogin, signal).finally(() => connection.close());
   const url = login.answered;
   const name = flags.context ?? login.cluster_id;
   const before = await findLogin(env, name);

@@ -136,10 +136,10 @@ async function list(context: Context, name: string | undefined): Promise<void> {
     err(changingFilesNote(found));
     if (found.some(({ snapshots }) => snapshots.some(({ repository }) => repository !== undefined)))
       err('note: inherited backups do not expire. To delete them: photoncloud-ctl backup delete --inherited\n');
-    for (const [why, some] of Map.groupBy(found, (backups) => backups.incomplete))
+    for (const [why, slots] of Map.groupBy(found, (backups) => backups.incomplete))
       if (why !== undefined)
         err(
-          `${paint(`${some.map((backups) => `${backups.service}/${backups.slot}`).join(', ')}: ${why}`, 'warn', colour)}\n`,
+          `${paint(`${slots.map((backups) => `${backups.service}/${backups.slot}`).join(', ')}: ${why}`, 'warn', colour)}\n`,
         );
     for (const problem of found.flatMap((backups) => backups.problems))
       err(`${paint(visible(problem), 'warn', colour)}\n`);

@@ -37,16 +37,16 @@ export function addTargetCommands(parent: Command, stdin: () => Promise<Uint8Arr
     .option('--keep-keys', 'change the options of a target, and read no keys', false)
     .option('--skip-test', 'save an S3 or SFTP target even if a controller cannot write there now', false)
     .run(async (context, name, location, { force, hostKey, keepKeys, minRetention, region, skipTest }) => {
-      const given = { location, hostKey, region };
+      const newStorage = { location, hostKey, region };
       const keys = keepKeys
         ? { keepKeys }
-        : await readKeys(context, given, async () => new TextDecoder().decode(await stdin()));
+        : await readKeys(context, newStorage, async () => new TextDecoder().decode(await stdin()));
       const added = await context.ops.addBackupTarget({
         name,
         force,
         skipTest,
         minRetentionDays: minRetention,
-        ...given,
+        ...newStorage,
         ...keys,
       });
       const note = locationOf(location).type === 'directory' ? staysOnNode : forRecovery;
@@ -79,10 +79,10 @@ export function addTargetCommands(parent: Command, stdin: () => Promise<Uint8Arr
 /** Asks for the keys of a target, or takes them from `input`. Throws `invalid_argument` for a wrong location. */
 export async function readKeys(
   { terminal: { ask } }: Pick<Context, 'terminal'>,
-  given: NewStorage,
+  newStorage: NewStorage,
   input: () => Promise<string>,
 ): Promise<Partial<NewStorage>> {
-  const { type } = locationOf(given.location);
+  const { type } = locationOf(newStorage.location);
   if (type === 'directory') return {};
   // A terminal would show the lines of a key.
   if (type === 'sftp') return { privateKey: ask ? undefined : await input() };

@@ -47,10 +47,10 @@ export function addAppCommands(program: Command): void {
   withOptions(group.command('install <name>'))
     .option('--as <stack>', 'name of the stack (default: that of the app)')
     .run(async (context, name, { as: stack = labelOf(name.replace(/^.*\//, '')), ...flags }) => {
-      const given = await inputOf(flags);
+      const flagInput = await inputOf(flags);
       const shown = await context.ops.showApp({ template: name, stack });
       const template = `${shown.app.catalog}/${shown.app.name}`;
-      return run(context, { ...given, stack, template, ...(await ask(context.terminal, shown, given)) }, flags);
+      return run(context, { ...flagInput, stack, template, ...(await ask(context.terminal, shown, flagInput)) }, flags);
     });
   withOptions(group.command('update <stack>'))
     .addOption(
@@ -110,9 +110,9 @@ async function inputOf({
 async function ask(
   terminal: Terminal,
   { missing, routes }: ShownApp,
-  { hosts, variables: given }: Answers,
+  { hosts, variables: presets }: Answers,
 ): Promise<Answers> {
-  const variables = { ...given };
+  const variables = { ...presets };
   if (!terminal.ask) return {};
   const needsHost = hosts === undefined && routes.length > 0;
   const named = needsHost
@@ -127,9 +127,9 @@ async function ask(
   return { hosts: named, variables };
 }
 
-async function run(context: Context, given: AppInput, { dryRun, ...flags }: Flags): Promise<number> {
+async function run(context: Context, appInput: AppInput, { dryRun, ...flags }: Flags): Promise<number> {
   const { ops, terminal } = progressContext(context);
-  const input = { ...given, seed: context.random.hex(32) };
+  const input = { ...appInput, seed: context.random.hex(32) };
   if (dryRun) return preview(context, ops.diffApp(input));
   const { stack } = input;
   const options = { ...flags, isOwn: true, timeoutMs: timeoutOf(flags) };

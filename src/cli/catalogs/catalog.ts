@@ -46,9 +46,9 @@ function describe(catalog: Catalog, done: string): string {
 }
 
 /** Updates each catalog, even after one has failed. Returns the exit code. */
-async function update(context: Context, given: string | undefined): Promise<number> {
+async function update(context: Context, catalogName: string | undefined): Promise<number> {
   const { ops, signal, terminal } = progressContext(context);
-  const all = given === undefined ? await ops.listCatalogs() : [{ name: given }];
+  const all = catalogName === undefined ? await ops.listCatalogs() : [{ name: catalogName }];
   const results: { changed: boolean; catalog: Catalog }[] = [];
   for (const { name } of all)
     try {
@@ -57,7 +57,7 @@ async function update(context: Context, given: string | undefined): Promise<numb
       terminal.out(describe(result.catalog, result.changed ? 'updated' : 'is up to date'));
       results.push(result);
     } catch (thrown) {
-      if (given !== undefined || signal.aborted) throw thrown;
+      if (catalogName !== undefined || signal.aborted) throw thrown;
       terminal.err(`could not update catalog/${name}: ${visible(asPhotonError(thrown).explain())}\n`);
     }
   printText(context, results, () => (all.length === 0 ? 'the cluster has no catalog\n' : ''));

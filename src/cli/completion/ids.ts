@@ -93,9 +93,9 @@ async function read(store: StoreContext['store'], clusterId: string, records: Re
  */
 async function cached(file: string, load: () => Promise<string[]>): Promise<string[]> {
   const written = statSync(file, { throwIfNoEntry: false })?.mtimeMs;
-  const old = written === undefined ? [] : readFileSync(file, 'utf8').split('\n').filter(Boolean);
-  if (written !== undefined && Math.abs(systemClock.now() - written) < freshMs) return old;
-  const lines = await load().catch(() => old);
+  const cached = written === undefined ? [] : readFileSync(file, 'utf8').split('\n').filter(Boolean);
+  if (written !== undefined && Math.abs(systemClock.now() - written) < freshMs) return cached;
+  const lines = await load().catch(() => cached);
   try {
     makeDirectory(dirname(file));
     writeFileSync(`${file}.${process.pid}`, lines.join('\n'), { mode: 0o600 });

@@ -80,7 +80,7 @@ export function continuationOf(program: Command, line: readonly string[]): Conti
   if (command.commands.length > 0) return { start: '', words: operands.length === 0 ? commandsOf(command) : [] };
   const argument = argumentAt(command, operands.length);
   if (!argument) return { start: '', words: [] };
-  if (/^ids?$/.test(argument.name())) return referenceTo(ofKind(operands[0]), word);
+  if (/^ids?$/.test(argument.name())) return referenceTo(referenceToKind(operands[0]), word);
   return valueOf(argument.name(), argument.argChoices, word);
 }
 
@@ -140,7 +140,7 @@ function valueOf(name: string, choices: readonly string[] | undefined, word: str
   return found ? { start: '', words: [], paths: found } : referenceTo(references[name], word);
 }
 
-const ofKind = (name = ''): Reference | undefined => {
+const referenceToKind = (name = ''): Reference | undefined => {
   const kind = findKind(name);
   return kind && only(isJobName(name) ? 'job' : kind, kind);
 };

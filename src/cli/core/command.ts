@@ -49,13 +49,13 @@ export function createCommand(name: string | undefined, runners: Runners): Comma
   command.runOnService = (run) => command.run(withFullName(run as Run<Context, unknown[]>));
   command.runDirect = (run, storeOf) => command.action(runners.direct(run, storeOf));
   command.runOnStore = (run) => command.action(runners.onStore(run));
-  command.runAlone = (run) => command.action(async (...given) => runners.ran(await run(...given)));
+  command.runAlone = (run) => command.action(async (...args) => runners.ran(await run(...args)));
   return command;
 }
 
 function withFullName(run: Run<Context, unknown[]>): Run<Context, unknown[]> {
-  return async (context, name, ...given) =>
-    run(context, await context.ops.completeName({ name: name as string }), ...given);
+  return async (context, name, ...args) =>
+    run(context, await context.ops.completeName({ name: name as string }), ...args);
 }
 
 /** Returns an argument with the id of one record, such as `web` or `service/web`. */

@@ -56,7 +56,7 @@ export async function resolveSettings(flags: GlobalFlags, env: Environment, own?
       ? {}
       : inDirectory(dirname(file), ((await readConfig(file, validate)) as { cluster: FileSettings }).cluster);
   const endpoints = flags.endpoints ?? env['PHOTONCLOUD_ENDPOINTS'];
-  const given = {
+  const fromFlags = {
     endpoints: endpoints?.split(',').map((part) => part.trim().replace(/\/$/, '')),
     cluster_id: flags.cluster ?? env['PHOTONCLOUD_CLUSTER'],
     ca_file: flags.caFile ?? env['PHOTONCLOUD_CA_FILE'],
@@ -65,7 +65,7 @@ export async function resolveSettings(flags: GlobalFlags, env: Environment, own?
     username: flags.username ?? env['PHOTONCLOUD_USERNAME'],
     password_file: flags.passwordFile ?? env['PHOTONCLOUD_PASSWORD_FILE'],
   };
-  const overlaid = Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined));
+  const overlaid = Object.fromEntries(Object.entries(fromFlags).filter(([, value]) => value !== undefined));
   const named: FileSettings = { ...fromFile, ...overlaid };
   if (file === undefined && own === undefined && named.endpoints === undefined && named.cluster_id === undefined)
     checkReadable(env);

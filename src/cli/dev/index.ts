@@ -34,8 +34,8 @@ export async function dev({ dir: named, flags, terminal, signal }: DevOptions): 
   const machine = new Machine(dir, signal);
   let release: (() => void) | undefined;
   try {
-    const left = await takeOver(dir, machine);
-    if (left > 0) terminal.out(`stopped ${left} processes of an earlier run\n`);
+    const stoppedCount = await takeOver(dir, machine);
+    if (stoppedCount > 0) terminal.out(`stopped ${stoppedCount} processes of an earlier run\n`);
     const reserved = await reservePorts(dir);
     ({ release } = reserved);
     const { ports } = reserved;
@@ -110,9 +110,9 @@ function unsetOthers(): string {
 
 /** Throws for global flags: they name another store or an output format, and neither applies to dev. */
 function refuseFlags(flags: GlobalFlags): void {
-  const [given] = Object.keys(flags);
-  if (given === undefined) return;
-  const flag = `--${given.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`;
+  const [firstFlag] = Object.keys(flags);
+  if (firstFlag === undefined) return;
+  const flag = `--${firstFlag.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`;
   throw new PhotonError('invalid_argument', `dev does not accept ${flag}: it starts its own store`, {
     expected: 'only --dir',
     next: 'To use another store, start photoncloud-controller and photoncloud-agent yourself',

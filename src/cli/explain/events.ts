@@ -57,10 +57,10 @@ async function printListed(context: Context, selection: EventSelection): Promise
   const listed = await context.ops.listEvents(isPast ? { ...selection, limit: maxListed } : selection);
   if (isPast) warnIfCut(context, listed);
   await printResult(context, listed, async (events) => {
-    const of = selection.subject === undefined ? '' : ` of ${selection.subject}`;
+    const subjectText = selection.subject === undefined ? '' : ` of ${selection.subject}`;
     if (events.length === 0)
       context.terminal.err(
-        `no events${of} ${isPast ? 'in this time' : 'in the last hours; for older ones, add --since 30d'}\n`,
+        `no events${subjectText} ${isPast ? 'in this time' : 'in the last hours; for older ones, add --since 30d'}\n`,
       );
     else if (isPast) growingTable(context.terminal)(...timedTable(context, events));
     else await printRecords(context, 'event', events.map(tableRecord));

@@ -59,9 +59,9 @@ async function renderTables(context: Context, status: ClusterStatus): Promise<st
   const shown = records.filter(({ id, kind }) => wide || kind !== 'service' || names.has(id));
 
   return kinds.flatMap((kind) => {
-    const ofKind = shown.filter((record) => record.kind === kind);
-    if (ofKind.length === 0) return [];
-    const { header, rows } = recordTable(kind, ofKind, view, wide);
+    const sameKind = shown.filter((record) => record.kind === kind);
+    if (sameKind.length === 0) return [];
+    const { header, rows } = recordTable(kind, sameKind, view, wide);
     return `\n${renderTable(header, rows, terminal.colour)}`;
   });
 }

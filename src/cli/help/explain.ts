@@ -40,9 +40,9 @@ export function explain(subject: string): string {
   const [first = '', ...fields] = name.replaceAll('[]', '').split('.');
   const kind = findKind(first);
   if (kind) return fieldText(kind, schemaOf(kind), fields);
-  const ofService = pathsIn(schemaOf('service'), 'service').find((path) => path.endsWith(`.${name}`));
+  const serviceField = pathsIn(schemaOf('service'), 'service').find((path) => path.endsWith(`.${name}`));
   const near =
-    ofService ??
+    serviceField ??
     nearest(first, [...Object.entries(topics).flatMap(([own, { aliases = [] }]) => [own, ...aliases]), ...allKinds]);
   throw new PhotonError(
     'invalid_argument',

@@ -10,8 +10,8 @@ import { printEvent, printResult } from '#cli/output/result.ts';
 import { printStoreEvent } from '#cli/output/wait.ts';
 
 /** Prints the output of a run, or of the newest run of a job, which may have its short name. */
-export async function printRunOutput(context: Context, given: OutputQuery, isFollowed: boolean): Promise<void> {
-  const query = { ...given, run: await context.ops.completeName({ name: given.run }) };
+export async function printRunOutput(context: Context, requested: OutputQuery, isFollowed: boolean): Promise<void> {
+  const query = { ...requested, run: await context.ops.completeName({ name: requested.run }) };
   return isFollowed ? followLogs(context, query) : printLogs(context, query);
 }
 

@@ -124,8 +124,8 @@ async function leave(context: Context, node: string, timeoutMs: number): Promise
       } else yield next.value;
     }
   }
-  const { code, ...left } = await followWait(context, wait(), timeoutMs);
-  if (left.outcome === 'done') return finishDeletion(context, left);
+  const { code, ...waited } = await followWait(context, wait(), timeoutMs);
+  if (waited.outcome === 'done') return finishDeletion(context, waited);
   context.terminal.err(`node/${node} was not deleted; to continue: photoncloud-ctl node leave ${node}\n`);
   return code;
 }

@@ -35,7 +35,7 @@ export function renderTable(
   return [line(header.map((text) => ({ text }))), ...shown.map(line)].map((text) => `${text.trimEnd()}\n`).join('');
 }
 
-function shownCell(given: Cell | string): Cell {
-  const cell = typeof given === 'string' ? { text: given } : given;
+function shownCell(content: Cell | string): Cell {
+  const cell = typeof content === 'string' ? { text: content } : content;
   return { ...cell, text: visible(cell.text) || '-' };
 }

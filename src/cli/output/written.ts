@@ -54,9 +54,9 @@ export function printWriteErrors(terminal: Terminal, records: readonly Written[]
   for (const record of records) if (record.action === 'conflict') terminal.err(`${visible(describeWritten(record))}\n`);
   // An unreachable store fails all records with the same error: print it once.
   const failed = records.filter(({ action }) => action === 'failed');
-  for (const [message, some] of Map.groupBy(failed, ({ error }) => error?.message ?? '')) {
-    const more = some.length > 3 ? ` and ${some.length - 3} more` : '';
-    terminal.err(`not written: ${some.slice(0, 3).map(recordName).join(', ')}${more}: ${visible(message)}\n`);
+  for (const [message, records] of Map.groupBy(failed, ({ error }) => error?.message ?? '')) {
+    const more = records.length > 3 ? ` and ${records.length - 3} more` : '';
+    terminal.err(`not written: ${records.slice(0, 3).map(recordName).join(', ')}${more}: ${visible(message)}\n`);
   }
 }
 

@@ -74,8 +74,8 @@ function describeUndone({
   target,
 }: Undone & { notes: string[] }): string {
   const about = `revision ${target.number ?? ''} (${target.revision}), ${programOf(target.spec.run)}`;
-  const remarks = notes.map((note) => `    ${visible(note)}`);
-  if (!changed) return [`is at ${about} already`, ...remarks].join('\n');
+  const noteLines = notes.map((note) => `    ${visible(note)}`);
+  if (!changed) return [`is at ${about} already`, ...noteLines].join('\n');
   const failed = target.failed ? '; its last rollout failed, and is tried again' : '';
   return [
     `rolls back to ${about}${failed}${resumed ? '; the paused rollout continues' : ''}`,
@@ -87,7 +87,7 @@ function describeUndone({
         (secret) =>
           `    uses version ${secret.version} of the secret ${secret.name}${secret.is_current ? '' : ', not the current one'}`,
       ),
-    ...remarks,
+    ...noteLines,
     ...(grant ? [`grant/${id} ${grant}`] : []),
   ].join('\n');
 }

@@ -32,8 +32,8 @@ export function addDomainCommands(domain: Command): void {
       'the port of the app (default: that of its other domains, or its only one)',
       positiveNumber,
     )
-    .run(async (context, service, given, { port, ...flags }) => {
-      const host = given.toLowerCase();
+    .run(async (context, service, hostArgument, { port, ...flags }) => {
+      const host = hostArgument.toLowerCase();
       const code = await changeServiceFrom(context, { service, domains: { [host]: { port } } }, flags);
       if (code === exitCodes.done) context.terminal.err(`${(await context.ops.checkDomain({ host })).message}\n`);
       return code;

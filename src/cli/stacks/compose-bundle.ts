@@ -58,10 +58,10 @@ const ignore = (): void => undefined;
 
 function composeFiles(variables: Variables, envFiles: readonly string[]): string[] {
   const texts = (envFiles.length > 0 ? envFiles : ['.env']).map((name) => readLocal(name)?.text ?? '');
-  const ofFiles = new Map(
+  const fileVariables = new Map(
     texts.flatMap((text) => [...parseEnvFile(text, { variables, refuse: ignore, missing: ignore })]),
   );
-  const named = variables.get('COMPOSE_FILE') ?? ofFiles.get('COMPOSE_FILE');
+  const named = variables.get('COMPOSE_FILE') ?? fileVariables.get('COMPOSE_FILE');
   const names = named ? named.split(':') : usualFiles((name) => readLocal(name) !== undefined);
   if (!names)
     throw new PhotonError('invalid_argument', 'there is no compose file in this directory', {

@@ -27,30 +27,30 @@ export function addEnvCommands(program: Command, stdin: StackHost['stdin']): voi
   const command = (name: string) => env.command(name).addArgument(serviceOrStackArgument());
   command('list')
     .argument('[service...]')
-    .run(async (context, given, services) =>
-      printVariables(context, await findServiceOrStack(context, given), services),
+    .run(async (context, subject, services) =>
+      printVariables(context, await findServiceOrStack(context, subject), services),
     );
   deploymentFlags(command('set').addOption(allowFlag()))
     .argument('<name>')
     // Commander would print them.
     .allowExcessArguments()
-    .run(async (context, given, name, flags, { args }) => {
+    .run(async (context, subject, name, flags, { args }) => {
       if (args.length > 2 || name.includes('='))
-        throw refusal(given, 'the value must not be an argument, which other users can see');
-      const owner = await findServiceOrStack(context, given);
+        throw refusal(subject, 'the value must not be an argument, which other users can see');
+      const owner = await findServiceOrStack(context, subject);
       if (owner.stack !== undefined && !isVariableName(name))
-        throw refusal(given, 'the name of a variable has only letters, digits and underscores');
+        throw refusal(subject, 'the name of a variable has only letters, digits and underscores');
 
       const value = await readValue(context, name, stdin);
       // The usual cause is a failed command before a pipe.
-      if (value === '') throw refusal(given, 'the value is empty');
+      if (value === '') throw refusal(subject, 'the value is empty');
       return changeVariables(context, owner, { [name]: value }, flags);
     });
   deploymentFlags(command('unset').addOption(allowFlag()))
     .argument('<name...>')
-    .run(async (context, given, names, flags) => {
+    .run(async (context, subject, names, flags) => {
       const variables = Object.fromEntries(names.map((name) => [name, null]));
-      return changeVariables(context, await findServiceOrStack(context, given), variables, flags);
+      return changeVariables(context, await findServiceOrStack(context, subject), variables, flags);
     });
 }
 

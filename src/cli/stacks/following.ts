@@ -95,8 +95,8 @@ export async function deployFrom(
   };
   const input: ConnectInput = { stack, url, ref, path, ...lists, token, fingerprint, newKey, prune };
   if (flags.dryRun) return preview(context, context.ops.diffRepository(input));
-  const connect = (given: ConnectInput) =>
-    follow(context.ops.connectStack(given), (event) => printStackEvent(terminal, event));
+  const connect = (connectInput: ConnectInput) =>
+    follow(context.ops.connectStack(connectInput), (event) => printStackEvent(terminal, event));
   const request = await connect(input).catch(async (thrown: unknown) => {
     const error = asPhotonError(thrown);
     const { scheme } = parseGitUrl(url);

@@ -34,10 +34,10 @@ export function addStackHistory(stacks: Command, env: Environment): void {
   stacks
     .command('export <stack> [dir]')
     .option('--deployment <number>', 'export this deployment instead of the current one', positiveNumber)
-    .run(async (context, stack, given, { deployment }) => {
+    .run(async (context, stack, directory, { deployment }) => {
       const { writeProject } = await import('./write-project.ts');
       const { number, ...project } = await context.ops.exportStack({ stack, number: deployment });
-      const result = { number, ...(await writeProject(given ?? stack, project)) };
+      const result = { number, ...(await writeProject(directory ?? stack, project)) };
       printWarnings(context, result);
       printText(context, result, ({ directory }) =>
         [

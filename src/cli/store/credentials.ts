@@ -151,12 +151,14 @@ async function revokeCertificates(context: DirectContext, user: string, lastMs: 
   });
 
   const fingerprint = userFingerprint(user);
-  const ofName = {
+  const revocationWrite = {
     key: keyOf(clusterId, 'revoked-certificate', fingerprint),
     value: encodeRecord(revocationOf(fingerprint, timestamp(lastMs))),
     expect: modRevisionOf(await readOne(context, 'revoked-certificate', [fingerprint])),
   };
-  await commitAudited(context, { writes: [ofName] }, [{ action: 'access_revoked', subject: `person/${user}` }]);
+  await commitAudited(context, { writes: [revocationWrite] }, [
+    { action: 'access_revoked', subject: `person/${user}` },
+  ]);
 
   await retryOnConflict(async () => {
     for (const { key, modRevision, record } of await certificatesOf(context, user)) {

@@ -13,15 +13,16 @@ const escapes: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', '
  */
 export function parseEnvFile(text: string, context: Interpolation, isRaw = false): Map<string, string> {
   const found = new Map<string, string>();
-  for (const [, name = '', given] of text.replace(/^\uFEFF/, '').matchAll(isRaw ? rawEntry : entry)) {
-    const value = given === undefined ? context.variables.get(name) : isRaw ? given : valueOf(given, found, context);
+  for (const [, name = '', rawValue] of text.replace(/^\uFEFF/, '').matchAll(isRaw ? rawEntry : entry)) {
+    const value =
+      rawValue === undefined ? context.variables.get(name) : isRaw ? rawValue : valueOf(rawValue, found, context);
     if (value !== undefined) found.set(name, value);
   }
   return found;
 }
 
-function valueOf(given: string, earlier: ReadonlyMap<string, string>, context: Interpolation): string {
-  const text = given.trim();
+function valueOf(rawValue: string, earlier: ReadonlyMap<string, string>, context: Interpolation): string {
+  const text = rawValue.trim();
   const quote = /^(['"])([^]*)\1$/.exec(text);
   if (quote?.[1] === "'") return (quote[2] ?? '').replaceAll("\\'", "'");
   const plain = quote?.[2]?.replaceAll(/\\([^])/g, (all, letter: string) => escapes[letter] ?? all);

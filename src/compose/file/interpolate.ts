@@ -50,14 +50,14 @@ export interface Interpolation {
 
 const maxNested = 20;
 /** Variables that contain others can grow fast. */
-const longest = 1_000_000;
+const maxLength = 1_000_000;
 
 export function interpolate(text: string, context: Interpolation, depth = 0): string {
   const simple = /\$|[A-Za-z_]\w*/y;
   let result = '';
   let at = 0;
   for (let found = text.indexOf('$'); found >= 0; found = text.indexOf('$', at)) {
-    if (result.length > longest) {
+    if (result.length > maxLength) {
       context.refuse('it is too long with the values of its variables');
       return '';
     }

@@ -17,14 +17,17 @@ export class Hosts {
   /** Returns the scheme that a host name gets by default. */
   readonly schemeOf: (host: string) => string;
 
-  /** `given`: one without a service is the host name of the app. The others are those of single ports. */
-  constructor(template: Template, given: readonly AddedRoute[], acme: ClusterMeta['acme']) {
-    if (given.filter(({ service }) => service === undefined).length > 1 || !given.every(({ host }) => isHostName(host)))
+  /** `addedRoutes`: one without a service is the host name of the app. The others are those of single ports. */
+  constructor(template: Template, addedRoutes: readonly AddedRoute[], acme: ClusterMeta['acme']) {
+    if (
+      addedRoutes.filter(({ service }) => service === undefined).length > 1 ||
+      !addedRoutes.every(({ host }) => isHostName(host))
+    )
       throw new PhotonError('invalid_argument', 'the host names are invalid', {
         expected: 'one HOST, and others as HOST=SERVICE:PORT',
       });
     this.#template = template;
-    this.#given = given;
+    this.#given = addedRoutes;
     this.schemeOf = (host) => (defaultTls(host, acme) === 'off' ? 'http' : 'https');
     const names = [...template.variables].flatMap(([name, text]) => (text === '${domain}' ? name : []));
     const routed = template.domains.flatMap(({ host }) => names.filter((name) => host.includes(`\${${name}}`)));

@@ -17,8 +17,10 @@ const maxPlaces = 4;
 
 /** Returns the passwords of the variables, `.env` and `environment`. */
 function passwordsOf({ env, variables }: Template, compose: string): (readonly [name: string, value: string])[] {
-  const ofCompose = [...compose.matchAll(environmentLine)].map(([, name = '', value = '']) => [name, value] as const);
-  return [...variables, ...env, ...ofCompose].filter(
+  const composeVariables = [...compose.matchAll(environmentLine)].map(
+    ([, name = '', value = '']) => [name, value] as const,
+  );
+  return [...variables, ...env, ...composeVariables].filter(
     ([name, value]) => passwordName.test(name) && !/^(true|false|yes|no|\d?)$|\$/i.test(value),
   );
 }
@@ -56,7 +58,7 @@ export function replacePasswords(
   known: Readonly<Record<string, string>>,
   previous: string,
 ): { template: Template; compose: string; fixed: string[] } {
-  const given = parseTemplate(toml);
+  const original = parseTemplate(toml);
   const lines = `${compose}\n${toml}`
     .split('\n')
     .filter((line) => /^\s*[^\s#]/.test(line) && mayHavePassword.test(line));
@@ -64,14 +66,14 @@ export function replacePasswords(
   const hasDerived = /\$(argon2|2[aby]\$)|eyJhbGci/.test(compose + toml);
   const isKnown = (name: string): boolean => Object.hasOwn(known, `generated_${name}`);
   // The first name of a password gives its variable the name.
-  const passwords = passwordsOf(given, compose).sort(([a], [b]) => Number(isKnown(b)) - Number(isKnown(a)));
+  const passwords = passwordsOf(original, compose).sort(([a], [b]) => Number(isKnown(b)) - Number(isKnown(a)));
   const helpers = new Map<string, string>();
   const partial: string[] = [];
   for (const [name, value] of passwords.slice(0, 200)) {
-    if (helpers.has(name) || (given.variables.get(name) ?? value) !== value || value.length > 200) continue;
+    if (helpers.has(name) || (original.variables.get(name) ?? value) !== value || value.length > 200) continue;
     const { isSafe, isWhole, place } = placesOf(name, value, lines);
     // The previous files have the value of a variable without its name.
-    const isInUse = given.variables.has(name) ? previous.includes(value) : previous.search(place) >= 0;
+    const isInUse = original.variables.has(name) ? previous.includes(value) : previous.search(place) >= 0;
     const isComplete = isWhole && !hasDerived;
     if (!(isKnown(name) || (isComplete && isSafe && !isInUse)) || `${compose}\n${toml}`.search(place) < 0) continue;
     if (!isComplete) partial.push(name);

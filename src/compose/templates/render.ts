@@ -90,7 +90,7 @@ export function renderTemplate(input: RenderInput): Rendered {
   // Otherwise Docker Compose would name the exports of all apps after their directory.
   const variables = { COMPOSE_PROJECT_NAME: stack };
   const routed = withRoutes({ names, directory, env_files: [], profiles: [], variables, files: {} }, routes);
-  const given = {
+  const templateFiles = {
     [`${directory}/${composeFile}`]: compose,
     [`${directory}/.env`]: env,
     ...(isolation !== undefined && { [`${directory}/${isolationFile}`]: isolation }),
@@ -99,14 +99,14 @@ export function renderTemplate(input: RenderInput): Rendered {
   };
   const values = { ...known, ...expander.values };
   const base = filled(previous?.bundle.template_files ?? {}, values);
-  const unedited = filled(given, values);
+  const unedited = filled(templateFiles, values);
   const texts = mergeFiles(
     { base, own: previous ? textsOf(previous.bundle) : {}, template: unedited },
     previous?.prefer,
   );
-  const bundle = { ...routed, files: filesOf(texts), template_files: given };
+  const bundle = { ...routed, files: filesOf(texts), template_files: templateFiles };
   const conversion = convertPacked(bundle, { stack, clusterVariables: values });
-  refuseCopies(given, texts, conversion);
+  refuseCopies(templateFiles, texts, conversion);
   const isOfMachine = (access: string): boolean => !isWithin(parseAccess(access).value, root);
   const access = conversion.services.map(({ name, run = {} }) => ({
     service: name,
@@ -127,7 +127,7 @@ export function renderTemplate(input: RenderInput): Rendered {
     unedited: filesOf(unedited),
     variables: Object.fromEntries(Object.entries(expander.values).filter(([name]) => !Object.hasOwn(known, name))),
     diverging,
-    changes: previous ? diffFiles(previous.bundle.template_files ?? {}, given) : [],
+    changes: previous ? diffFiles(previous.bundle.template_files ?? {}, templateFiles) : [],
     refused: conversion.findings.filter(({ effect }) => effect === 'refused'),
   };
 }
@@ -216,7 +216,7 @@ function sharedValuesOf({ env, variables }: Template, { known, template }: Rende
 
 /** Throws if a record would get a file with generated values, or a container `.env`, which has only their names. */
 function refuseCopies(
-  given: Record<string, string>,
+  templateFiles: Record<string, string>,
   texts: Record<string, string>,
   { relative, services }: Conversion,
 ): void {
@@ -224,15 +224,15 @@ function refuseCopies(
   const isMounted = (path: string): boolean =>
     !isWithin(path, filesDirectory) && relative.some((relative) => relative.path === path);
   for (const [path, text] of Object.entries(texts))
-    if (given[path]?.includes('${generated_') && (copies.has(text) || isMounted(path)))
+    if (templateFiles[path]?.includes('${generated_') && (copies.has(text) || isMounted(path)))
       throw invalidTemplate(
         `${nameOf(path)} has generated values, which only volumes from ../files and env_file can pass on`,
       );
 }
 
 function missingIn(bundle: ComposeBundle): AppSummary['missing'] {
-  const { files, variables: given } = composeInputOf(bundle);
-  const variables = new Loader(files, () => undefined).variables(['.env'], directory, given);
+  const { files, variables: shellVariables } = composeInputOf(bundle);
+  const variables = new Loader(files, () => undefined).variables(['.env'], directory, shellVariables);
   const found = new Map<string, boolean>();
   const missing = (name: string): void => void found.set(name, found.get(name) ?? false);
   const expand = (text: string): string => {

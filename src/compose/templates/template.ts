@@ -106,10 +106,10 @@ function linesOf(entry: unknown): [string, string][] {
       ? [entry]
       : Object.entries(tableOf(entry)).map(([name, value]) => `${name}=${textOf(value)}`);
   return lines.flatMap((line) => {
-    const [, name, given] = /^([A-Za-z_][\w.-]*) *=([^]*)$/.exec(line.trim()) ?? [];
-    if (name === undefined || given === undefined) return [];
-    const [, , quoted] = /^(['"])([^]*)\1$/.exec(given.trim()) ?? [];
-    return [[name, quoted ?? (given.includes('\n') ? given : (given.split(' #')[0] ?? '').trim())]];
+    const [, name, rawValue] = /^([A-Za-z_][\w.-]*) *=([^]*)$/.exec(line.trim()) ?? [];
+    if (name === undefined || rawValue === undefined) return [];
+    const [, , quoted] = /^(['"])([^]*)\1$/.exec(rawValue.trim()) ?? [];
+    return [[name, quoted ?? (rawValue.includes('\n') ? rawValue : (rawValue.split(' #')[0] ?? '').trim())]];
   });
 }
 

@@ -183,7 +183,7 @@ function Edit({ command, names: [kind = '', id] }: Found) {
   const record = useOperation('readForEdit', target, { watch: [] });
   return (
     <Loaded query={record}>
-      {(read) => record.isFetchedAfterMount && <Editor read={read} target={target} command={command} />}
+      {(loaded) => record.isFetchedAfterMount && <Editor read={loaded} target={target} command={command} />}
     </Loaded>
   );
 }
@@ -191,8 +191,10 @@ function Edit({ command, names: [kind = '', id] }: Found) {
 function differencesOf(before: unknown, after: unknown, path = '$'): Difference[] {
   if (JSON.stringify(before) === JSON.stringify(after)) return [];
   if (![before, after].every((value) => typeof value === 'object' && value !== null)) return [{ path, before, after }];
-  const [old, next] = [before, after] as [Record<string, unknown>, Record<string, unknown>];
-  return Object.keys({ ...old, ...next }).flatMap((name) => differencesOf(old[name], next[name], `${path}.${name}`));
+  const [previous, next] = [before, after] as [Record<string, unknown>, Record<string, unknown>];
+  return Object.keys({ ...previous, ...next }).flatMap((name) =>
+    differencesOf(previous[name], next[name], `${path}.${name}`),
+  );
 }
 
 function parse(text: string): { document?: unknown; problem?: string } {

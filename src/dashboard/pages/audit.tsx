@@ -43,8 +43,8 @@ export function Audit() {
         className="fields filter"
         onSubmit={(event) => {
           event.preventDefault();
-          const given = [...new FormData(event.currentTarget)] as [string, string][];
-          setSearch(given.filter(([, value]) => value !== ''));
+          const fields = [...new FormData(event.currentTarget)] as [string, string][];
+          setSearch(fields.filter(([, value]) => value !== ''));
         }}
       >
         {Object.entries(examples).map(([name, example]) => (

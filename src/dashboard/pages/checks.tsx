@@ -16,14 +16,14 @@ const topics = [
 const tones = { fail: 'bad', warn: 'warn', pass: 'good' } as const;
 const order = Object.keys(tones);
 
-const longest = 400;
+const maxLength = 400;
 
 /** Shows the text of a finding. A long one is folded, as a finding can name every service. */
 function Message({ text }: { text: string }) {
-  if (text.length <= longest) return <Paragraph text={text} />;
+  if (text.length <= maxLength) return <Paragraph text={text} />;
   return (
     <>
-      <Paragraph text={`${text.slice(0, longest)}…`} />
+      <Paragraph text={`${text.slice(0, maxLength)}…`} />
       <details>
         <summary>Show all</summary>
         <Output label="The whole finding" text={text} />

@@ -32,8 +32,8 @@ function NodeList() {
   const nodes = useRecords('node');
   const usage = useOperation('listUsage', { subject: 'nodes' }, measured);
   const usages = new Map(usage.data?.map((row) => [row.node_id, row]));
-  const share = (label: string, of: keyof Usage['shares']) => (node: NodeRecord) => (
-    <Meter label={`${label} of ${node.node_id}`} share={usages.get(node.node_id)?.shares[of]} />
+  const share = (label: string, resource: keyof Usage['shares']) => (node: NodeRecord) => (
+    <Meter label={`${label} of ${node.node_id}`} share={usages.get(node.node_id)?.shares[resource]} />
   );
   return (
     <Page
@@ -229,8 +229,8 @@ function Instances({ node }: { node: string }) {
   const { data: usage } = useOperation('listUsage', { subject: 'instances', node }, measured);
   const usages = new Map(usage?.map((row) => [`${row.service}/${row.instance_id}`, row]));
   const keyOf = ({ service, instance_id: id }: RecordOf<'instance'>): string => `${service}/${id}`;
-  const amount = (of: keyof Usage['shares']) => (instance: RecordOf<'instance'>) => (
-    <Amount of={of} value={usages.get(keyOf(instance))?.[of]} />
+  const amount = (resource: keyof Usage['shares']) => (instance: RecordOf<'instance'>) => (
+    <Amount of={resource} value={usages.get(keyOf(instance))?.[resource]} />
   );
   return (
     <Section title="Instances" note={own.length || undefined}>

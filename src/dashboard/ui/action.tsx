@@ -116,7 +116,7 @@ function useConfirmation<N extends OperationName>({
   const mayGrant = useMay('addGrant') && needed?.may_grant !== false;
   // Other operations, such as a restart, take no confirmation: their error says how to grant.
   const isAsked = mayGrant && requests.length > 0 && (dryRun !== undefined || granting.has(operation));
-  const isOwn = (request: AccessRequest): boolean => !request.is_stored && ofOwnFiles.has(operation);
+  const isOwn = (request: AccessRequest): boolean => !request.is_stored && operationsWithOwnFiles.has(operation);
   const values = useValues(isAsked ? requests.filter((request) => !isOwn(request)) : [], needed !== undefined);
   return { dryRun, change, requests, values, isAsked, isExplained: isAsked && needed !== undefined };
 }
@@ -151,7 +151,7 @@ function useValues(requests: readonly AccessRequest[], isRefused: boolean) {
   return uses.length > 0 ? query : undefined;
 }
 
-const ofOwnFiles = new Set<OperationName>(['applyDocuments', 'deployApp', 'deployStack']);
+const operationsWithOwnFiles = new Set<OperationName>(['applyDocuments', 'deployApp', 'deployStack']);
 const granting = new Set<OperationName>([
   'addGrant',
   'approveCommit',

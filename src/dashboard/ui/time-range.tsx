@@ -58,8 +58,8 @@ export function TimeRangePicker({ fallback, unlimited = 'Any time' }: { fallback
       className="row"
       onSubmit={(event) => {
         event.preventDefault();
-        const given = [...new FormData(event.currentTarget)].filter(([, value]) => value !== '') as [string, string][];
-        setRange(Object.fromEntries(given.map(([name, value]) => [name, new Date(value).toISOString()])));
+        const fields = [...new FormData(event.currentTarget)].filter(([, value]) => value !== '') as [string, string][];
+        setRange(Object.fromEntries(fields.map(([name, value]) => [name, new Date(value).toISOString()])));
         setChoosing(false);
       }}
     >

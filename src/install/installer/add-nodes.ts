@@ -73,12 +73,12 @@ export async function addNodes(
   const own = await ownRelease();
   const shells: RootShell[] = [];
   try {
-    return await withReleases(options.release ?? [], async (given) => {
+    return await withReleases(options.release ?? [], async (releases) => {
       const targets: Target[] = [];
       for (const host of new Set(hosts)) {
         const shell = await openShell(context, host);
         shells.push(shell);
-        targets.push(await examine(context, shell, { ...options, given, own, others: targets }));
+        targets.push(await examine(context, shell, { ...options, given: releases, own, others: targets }));
       }
       await confirmPackages(context, targets, options.yes);
       await afterChecks?.();

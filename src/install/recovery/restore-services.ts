@@ -212,8 +212,8 @@ async function restoreWithImages(host: InstallHost, context: InstallContext, nod
 
   const stacks = [...new Set(unbuilt.flatMap(({ stack }) => stack ?? []))];
   context.terminal.out(`building the images of ${count(stacks.length, 'stack')}\n`);
-  const left = await awaitAll(host, context, rebuildRows(context, stacks), buildsMs);
-  const failed = left.map(([{ name }, { text }]) => ({
+  const unfinished = await awaitAll(host, context, rebuildRows(context, stacks), buildsMs);
+  const failed = unfinished.map(([{ name }, { text }]) => ({
     name: `stack ${name}`,
     services: unbuilt.filter(({ stack }) => stack === name).map((service) => service.name),
     problem: `its images are lost: ${text}`,

@@ -112,12 +112,12 @@ export async function openBackup(host: InstallHost, options: RestoreOptions): Pr
     return { ...opened, source: `${opened.head.cluster_id} ${opened.head.created_at}` };
   }
   const place = { location, region, hostKey };
-  const given = {
+  const newStorage = {
     ...place,
     ...(await host.readTargetKeys(place, async () => (await input()).replaceAll(/^#.*|AGE-SECRET-KEY-1\w+/gim, ''))),
   };
-  const storage = storageOf(given);
-  const keys = parseTargetKeys(storage.type, given);
+  const storage = storageOf(newStorage);
+  const keys = parseTargetKeys(storage.type, newStorage);
   const recoveryKey = await readKey();
   host.terminal.err(`reading the backup of the cluster from ${storage.location}\n`);
   const refusals: PhotonError[] = [];
@@ -128,7 +128,7 @@ export async function openBackup(host: InstallHost, options: RestoreOptions): Pr
       (thrown: unknown) => void refusals.push(asPhotonError(thrown)),
     );
     if (!opened) continue;
-    const found = { ...opened, source: origin, target: { ...given, name } };
+    const found = { ...opened, source: origin, target: { ...newStorage, name } };
     // A later run of a restore keeps the store of the first one.
     if (rivals.length > 0 && !(await readUnfinished(found)))
       warn(

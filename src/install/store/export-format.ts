@@ -135,8 +135,8 @@ export async function writeWhole(
 /** Splits at line feeds only: readline also splits at U+2028, which JSON does not escape. */
 async function* linesOf(path: string): AsyncGenerator<string> {
   let begun: Buffer[] = [];
-  for await (const read of createReadStream(path)) {
-    const chunk = read as Buffer;
+  for await (const data of createReadStream(path)) {
+    const chunk = data as Buffer;
     let from = 0;
     for (let end = chunk.indexOf('\n'); end >= 0; end = chunk.indexOf('\n', from)) {
       yield Buffer.concat([...begun, chunk.subarray(from, end)]).toString();
@@ -196,7 +196,7 @@ const summaryName = '%export';
 const longDir = '%long';
 const keySuffix = '.key';
 /** Longest file name, and longest path below the directory, in bytes. Linux allows 255 and 4,095. */
-const longest = { name: 250, path: 2000 };
+const maxLengths = { name: 250, path: 2000 };
 
 interface Summary extends Head {
   /** Create revisions of records whose age matters, by key. */
@@ -217,7 +217,7 @@ function encodePart(part: string): string {
 function pathOf(key: Buffer): string {
   const names = key.toString('latin1').split('/').map(encodePart);
   const path = names.join('/');
-  const fits = path.length <= longest.path && names.every((name) => name.length <= longest.name);
+  const fits = path.length <= maxLengths.path && names.every((name) => name.length <= maxLengths.name);
   return fits ? path : join(longDir, sha256Hex(key));
 }
 

@@ -156,8 +156,8 @@ export class Machine {
 async function endAll(find: () => KernelProcess[]): Promise<number> {
   const until = performance.now() + endWithinMs;
   const ended = new Set<number>();
-  for (let left = find(); left.length > 0; left = find()) {
-    for (const { pid } of left) {
+  for (let running = find(); running.length > 0; running = find()) {
+    for (const { pid } of running) {
       ended.add(pid);
       try {
         process.kill(pid, performance.now() > until ? 'SIGKILL' : 'SIGTERM');

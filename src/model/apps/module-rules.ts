@@ -31,13 +31,13 @@ export function checkModule(run: Run, service: Service, refuse: Refuse): void {
       'pattern',
       `must be the absolute path of the module on the node; found ${show(module)}`,
     );
-  const ofNetwork = {
+  const networkFields = {
     ports: Object.keys(service.ports).length > 0 ? service.ports : undefined,
     mesh_mode: service.mesh_mode === 'agent' ? service.mesh_mode : undefined,
     upstreams: service.upstreams,
     'run.host_port': run.host_port,
   };
-  for (const [path, value] of Object.entries(ofNetwork))
+  for (const [path, value] of Object.entries(networkFields))
     if (value !== undefined)
       refuse(`$.${path}`, value, 'network', 'needs a network, and a module has none; leave it out');
   for (const [at, { on_change: onChange }] of secrets.entries())

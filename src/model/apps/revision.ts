@@ -39,8 +39,8 @@ export const revisionOfStored = oncePer((service: Service) => revisionOf(service
 export const specIdOf = oncePer((run: Run) => sha256Hex(canonicalJson(run)).slice(0, 32));
 
 /** Normalizes a run spec, so that equivalent specs are equal: it fills in defaults and sorts lists. */
-export function canonicalRun(given: Run): Run {
-  const { by_deployer: _author, ...run } = resolveRun(given);
+export function canonicalRun(spec: Run): Run {
+  const { by_deployer: _author, ...run } = resolveRun(spec);
   return {
     ...run,
     volumes: byTarget(run.volumes),

@@ -49,7 +49,7 @@ function checkJoin(run: Run, { mesh_mode: mode, name, ports, stack }: Service, r
       'network',
       `leaves all calls to ${service}; set mesh_mode to none, and leave out ports and protocol`,
     );
-  const ofNetwork = [
+  const networkFields = [
     'network',
     'publish',
     'hostname',
@@ -60,7 +60,7 @@ function checkJoin(run: Run, { mesh_mode: mode, name, ports, stack }: Service, r
     'cloud_metadata',
     'external_networks',
   ] as const;
-  for (const field of [...(network ? ofNetwork : []), ...(pid ? (['pid'] as const) : [])])
+  for (const field of [...(network ? networkFields : []), ...(pid ? (['pid'] as const) : [])])
     if (field in containerOptionsOf(run) || (field === 'publish' && run.publish?.length))
       refuse(`$.run.${field}`, run[field], 'network', `conflicts with run.join; set it in ${service}`);
 }

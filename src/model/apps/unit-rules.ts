@@ -5,7 +5,7 @@ import { abilitiesOf, driversThat } from '#model/core/drivers.ts';
 import type { Run, Service } from '#model/core/generated.ts';
 import type { Refuse } from '#model/core/problem.ts';
 
-const ofUnitFile = [
+const unitFileFields = [
   'command',
   'args',
   'env',
@@ -28,7 +28,7 @@ export function checkUnit(run: Run, service: Service, refuse: Refuse): void {
   if (unit.startsWith('photoncloud-'))
     refuse('$.run.unit', unit, 'reserved', 'is a unit of the cluster itself; name another one');
   if (service.kind === 'job') refuse('$.run.unit', unit, 'unit', 'is for services; give the job a command');
-  for (const field of ofUnitFile)
+  for (const field of unitFileFields)
     if (run[field] !== undefined)
       refuse(`$.run.${field}`, run[field], 'unit', 'has no effect with run.unit; set it in the file of the unit');
   if (service.health?.type === 'command')

@@ -50,32 +50,32 @@ export type MaintenanceResult = Maintained | { problem: string };
 /** The tag of a snapshot that only uploads data before a stop. */
 export const unfinishedTag = 'unfinished';
 
-const ofTarget = 'backup-target:';
-const ofRepository = 'backup-password:';
+const targetPrefix = 'backup-target:';
+const repositoryPrefix = 'backup-password:';
 
 /** Returns the id of the secret that holds a backup target's `TargetKeys`, as JSON. */
 export function targetSecret(target: string): SecretId {
-  return { scope: clusterScope, name: `${ofTarget}${target}` };
+  return { scope: clusterScope, name: `${targetPrefix}${target}` };
 }
 
 /** Returns the target whose keys a secret has; undefined for any other secret. */
 export function targetIn(id: SecretId): string | undefined {
-  return isTargetSecret(id) ? id.name.slice(ofTarget.length) : undefined;
+  return isTargetSecret(id) ? id.name.slice(targetPrefix.length) : undefined;
 }
 
 export function isTargetSecret({ name, scope }: SecretId): boolean {
-  return scope === clusterScope && name.startsWith(ofTarget);
+  return scope === clusterScope && name.startsWith(targetPrefix);
 }
 
 /** Returns the id of a repository's password. That secret has no record: controllers derive it. */
 export function passwordSecret(path: string): SecretId {
-  return { scope: clusterScope, name: `${ofRepository}${path.replaceAll('/', ':')}` };
+  return { scope: clusterScope, name: `${repositoryPrefix}${path.replaceAll('/', ':')}` };
 }
 
 /** Returns the repository path in an id from `passwordSecret`; undefined for any other secret. */
 export function repositoryPathIn({ name, scope }: SecretId): string | undefined {
-  return scope === clusterScope && name.startsWith(ofRepository)
-    ? name.slice(ofRepository.length).replaceAll(':', '/')
+  return scope === clusterScope && name.startsWith(repositoryPrefix)
+    ? name.slice(repositoryPrefix.length).replaceAll(':', '/')
     : undefined;
 }
 

@@ -186,12 +186,13 @@ export const backupReasons = {
   restoring: row(
     { ...restore, phase: 'text', bytes: 'number?', copied_bytes: 'number?', problem: 'text?', revision: 'text?' },
     ({ bytes, copied_bytes: copied, phase, problem, revision, to, volume, volumes }) => {
-      const read =
+      const readProgress =
         copied === undefined
           ? 'reading the backup'
           : `read ${bytesText(copied)} of ${bytesText(bytes) || 'the backup'}`;
       const doing = volumes && phase === 'starting' ? 'creating the volume' : phaseTexts[phase];
-      const state = revision === undefined ? (doing ?? read) : `waiting for the rollback to revision ${revision}`;
+      const state =
+        revision === undefined ? (doing ?? readProgress) : `waiting for the rollback to revision ${revision}`;
       return `restoring ${volume} on ${to}: ${state}${problem === undefined ? '' : `; ${problem}`}`;
     },
     (_, { volume }) => `nothing: it continues by itself. To cancel it: photoncloud-ctl volume move ${volume} --cancel`,

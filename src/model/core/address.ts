@@ -68,9 +68,9 @@ export function normalizedIp(text: string): string | undefined {
   const [high = 0, low = 0] = groups.slice(6);
   if (hexOf(groups.slice(0, 6)) === '0:0:0:0:0:ffff') return addressOfNumber(high * 65_536 + low);
   const zerosFrom = groups.map((_, at) => [...groups.slice(at), 1].findIndex((group) => group !== 0));
-  const longest = Math.max(...zerosFrom);
-  const at = zerosFrom.indexOf(longest);
-  return longest < 2 ? hexOf(groups) : `${hexOf(groups.slice(0, at))}::${hexOf(groups.slice(at + longest))}`;
+  const longestRun = Math.max(...zerosFrom);
+  const at = zerosFrom.indexOf(longestRun);
+  return longestRun < 2 ? hexOf(groups) : `${hexOf(groups.slice(0, at))}::${hexOf(groups.slice(at + longestRun))}`;
 }
 
 /**

@@ -27,9 +27,9 @@ export function signerAdvice({ node, signers }: About): string {
 
 /** Joins names for a sentence: the first few, and how many more there are. */
 export function listed(names: readonly string[]): string {
-  const most = 4;
-  const more = names.length - most;
-  return names.slice(0, most).join(', ') + (more > 0 ? ` and ${more} more` : '');
+  const maxNames = 4;
+  const more = names.length - maxNames;
+  return names.slice(0, maxNames).join(', ') + (more > 0 ? ` and ${more} more` : '');
 }
 
 export function because(problem: string | undefined): string {

@@ -66,24 +66,24 @@ type Given<C extends ReasonCode> = [Needed<DetailsOf<C>>] extends [never]
   : [details: DetailsOf<C>];
 type Needed<D> = { [N in keyof D]-?: undefined extends D[N] ? never : N }[keyof D];
 
-const longest = { text: 1000, list: 64 };
+const maxLengths = { text: 1000, list: 64 };
 
 export function reasonOf<C extends ReasonCode>(code: C, ...[details]: Given<C>): Reason<C> {
   return { code, details: fittingDetails(details ?? {}) };
 }
 
 function fittingDetails(details: object): Record<string, unknown> {
-  const given = Object.entries(details).filter(([, value]) => value !== undefined);
-  return Object.fromEntries(given.map(([name, value]) => [name, fitting(value)]));
+  const defined = Object.entries(details).filter(([, value]) => value !== undefined);
+  return Object.fromEntries(defined.map(([name, value]) => [name, fitting(value)]));
 }
 
 function fitting(value: unknown): unknown {
-  if (Array.isArray(value)) return value.slice(0, longest.list).map(fitting);
+  if (Array.isArray(value)) return value.slice(0, maxLengths.list).map(fitting);
   return typeof value === 'string' ? cut(value) : value;
 }
 
 function cut(text: string): string {
-  return text.length > longest.text ? `${text.slice(0, longest.text - 1)}…` : text;
+  return text.length > maxLengths.text ? `${text.slice(0, maxLengths.text - 1)}…` : text;
 }
 
 /** Converts a failure to a reason, from its error's code, message and facts. */
@@ -136,8 +136,8 @@ export interface Explained<C extends ReasonCode = ReasonCode> {
   message: string;
 }
 
-export function explain<C extends ReasonCode>(code: C, ...given: Given<C>): Explained<C> {
-  return explainReason(reasonOf(code, ...given) as Reason) as Explained<C>;
+export function explain<C extends ReasonCode>(code: C, ...args: Given<C>): Explained<C> {
+  return explainReason(reasonOf(code, ...args) as Reason) as Explained<C>;
 }
 
 export function explainReason(reason: Reason): Explained {
@@ -165,7 +165,7 @@ export function explainedFields({
   message,
 }: Pick<Condition, 'reason' | 'details' | 'message'>): ReasonFields {
   return {
-    reason: `${reason}: ${message}`.slice(0, longest.text),
+    reason: `${reason}: ${message}`.slice(0, maxLengths.text),
     reason_code: reason,
     ...(details && { reason_details: details }),
   };

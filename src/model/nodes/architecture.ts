@@ -5,10 +5,13 @@ import type { Node } from '#model/core/generated.ts';
 const predecessors: ReadonlyMap<string, string> = new Map(Object.entries({ amd64: '386', arm64: 'arm' }));
 
 /** Checks whether an image is known to have no architecture that a node runs. */
-export function lacksArchitecture({ arch }: Pick<Node, 'arch'>, ofImage: readonly string[] | undefined): boolean {
+export function lacksArchitecture(
+  { arch }: Pick<Node, 'arch'>,
+  imageArchitectures: readonly string[] | undefined,
+): boolean {
   return (
     arch !== undefined &&
-    ofImage !== undefined &&
-    !ofImage.some((architecture) => architecture === arch || architecture === predecessors.get(arch))
+    imageArchitectures !== undefined &&
+    !imageArchitectures.some((architecture) => architecture === arch || architecture === predecessors.get(arch))
   );
 }

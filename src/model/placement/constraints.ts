@@ -17,16 +17,16 @@ const among = /^(.+)\sin\s*\(([^()]*)\)$/s;
 const beside = /^(not )?beside ([a-z0-9][a-z0-9-]{0,62})$/;
 
 /** Parses a constraint; undefined if the text is not one. Spaces around the label and the values are removed. */
-export function parseConstraint(given: string): Constraint | undefined {
-  const text = given.trim();
-  const [, name, operator, value = ''] = compared.exec(given) ?? [];
+export function parseConstraint(expression: string): Constraint | undefined {
+  const text = expression.trim();
+  const [, name, operator, value = ''] = compared.exec(expression) ?? [];
   const [, label = name, list] = name === undefined ? (among.exec(text) ?? []) : [];
   if (label !== undefined) {
     const values = (list?.split(',') ?? [value]).map((part) => part.trim());
     if ([label.trim(), ...values].includes('') || value.trim().startsWith('=')) return undefined;
     return { form: 'label', label: label.trim(), values, isNegated: operator === '!=' };
   }
-  if (given.startsWith('=')) return { form: 'expression', source: given.replace('=', ' ') };
+  if (expression.startsWith('=')) return { form: 'expression', source: expression.replace('=', ' ') };
   const [, not, service] = beside.exec(text) ?? [];
   return service === undefined ? undefined : { form: 'affinity', service, isNegated: not !== undefined };
 }

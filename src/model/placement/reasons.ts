@@ -171,6 +171,7 @@ export const placementReasons = {
   ),
   node_full: fact(
     { node: 'text', instances: 'number', max_per_node: 'number' },
-    ({ node, instances, max_per_node: most }) => `${node} has ${instances} of it already; max_per_node is ${most}`,
+    ({ node, instances, max_per_node: maxPerNode }) =>
+      `${node} has ${instances} of it already; max_per_node is ${maxPerNode}`,
   ),
 } as const;

@@ -21,12 +21,12 @@ export function checkGlobal({ mode, placement = {}, recover, replicas, run }: Se
   if (mode !== 'global') return;
   if (!run)
     refuse('$.mode', mode, 'run', 'has no effect without run, because the agent does not start this app; leave it out');
-  const { max_per_node: most, preferences, spread } = placement;
+  const { max_per_node: maxPerNode, preferences, spread } = placement;
   const counts = {
     replicas,
     recover,
     'placement.spread': spread,
-    'placement.max_per_node': most,
+    'placement.max_per_node': maxPerNode,
     'placement.preferences': preferences,
   };
   for (const [path, value] of Object.entries(counts))

@@ -154,18 +154,18 @@ export function withVersionsOf<R extends Run>(run: R, requested: Run | undefined
   return secrets?.some((use, at) => use !== run.secrets?.[at]) ? { ...run, secrets } : run;
 }
 
-const ofDeployment = 'compose.';
+const deploymentPrefix = 'compose.';
 
 /**
  * Returns the name of a secret that `stack deploy` writes and deletes. `secret create` and `secret set` refuse such a
  * name.
  */
 export function deploymentSecretName(kind: 'env' | 'secret' | 'config' | 'file', name: string): string {
-  return `${ofDeployment}${kind}.${name}`;
+  return `${deploymentPrefix}${kind}.${name}`;
 }
 
 export function isOfDeployment(name: string): boolean {
-  return name.startsWith(ofDeployment);
+  return name.startsWith(deploymentPrefix);
 }
 
 /** Returns the secret with the variables that are set in the cluster for a stack. No service can use it. */
@@ -216,15 +216,15 @@ export function isOidcSecret(id: SecretId): boolean {
   return secretKey(id) === secretKey(oidcSecret);
 }
 
-const ofAlert = 'alert:';
+const alertPrefix = 'alert:';
 
 /** Returns the secret with the URL of an alert channel. */
 export function alertSecret(channel: string): SecretId {
-  return { scope: clusterScope, name: `${ofAlert}${channel}` };
+  return { scope: clusterScope, name: `${alertPrefix}${channel}` };
 }
 
 export function isAlertSecret({ name, scope }: SecretId): boolean {
-  return scope === clusterScope && name.startsWith(ofAlert);
+  return scope === clusterScope && name.startsWith(alertPrefix);
 }
 
 /** The URL of the receiver of logs, with its login. */

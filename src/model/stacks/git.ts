@@ -52,10 +52,10 @@ export function parseGitUrl(text: string): GitUrl {
       next: 'Remove it from the URL, and give it as the token',
     });
   const parts = text.length <= maxUrlLength ? (withScheme.exec(text) ?? likeScp.exec(text))?.groups : undefined;
-  const { host: given = '', path = '', port: named, scheme: written, user } = parts ?? {};
+  const { host: hostText = '', path = '', port: named, scheme: written, user } = parts ?? {};
   const scheme = (written?.toLowerCase() ?? 'ssh') as GitUrl['scheme'];
   // It has one spelling for `127.1`, `0x7f000001` and the like.
-  const name = URL.parse(`http://${given}`)?.hostname.replace(/\.$/, '');
+  const name = URL.parse(`http://${hostText}`)?.hostname.replace(/\.$/, '');
   const port = Number(named ?? defaultPorts[scheme]);
   // Git decodes an SSH URL before it looks for the host.
   if (!name || port < 1 || port > 65_535 || (scheme === 'ssh' && path.includes('%')))

@@ -15,8 +15,8 @@ const deployment = {
 } as const;
 
 function deploymentText({ commit, number, origin, outcome, to, user }: Details<typeof deployment>): string {
-  const given = { type: origin, commit, to } as DeploymentOrigin;
-  return `deployment ${number} by ${user} (${describeOrigin(given)})${outcome === undefined ? '' : ` ${outcome}`}`;
+  const deploymentOrigin = { type: origin, commit, to } as DeploymentOrigin;
+  return `deployment ${number} by ${user} (${describeOrigin(deploymentOrigin)})${outcome === undefined ? '' : ` ${outcome}`}`;
 }
 
 export const stackReasons = {

@@ -23,5 +23,5 @@ export function returning(takeover: Takeover, now: string, problem?: string): Ta
 
 /** Groups containers by their stage, in the order in which they start. */
 export function stagesOf(containers: readonly OldContainer[]): OldContainer[][] {
-  return [...Map.groupBy(containers, ({ stage }) => stage)].sort(([a], [b]) => a - b).map(([, some]) => some);
+  return [...Map.groupBy(containers, ({ stage }) => stage)].sort(([a], [b]) => a - b).map(([, group]) => group);
 }

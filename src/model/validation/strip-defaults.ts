@@ -12,8 +12,8 @@ export function withoutDefaults(kind: Kind, record: AnyRecord): unknown {
   return strip(schemaOf(kind), record);
 }
 
-function strip(given: Schema, value: unknown): unknown {
-  const schema = resolveSchema(given);
+function strip(reference: Schema, value: unknown): unknown {
+  const schema = resolveSchema(reference);
   if (Array.isArray(value)) return value.map((item) => strip(schema.items ?? {}, item));
   if (value === null || typeof value !== 'object') return value;
   const kept: [string, unknown][] = [];

@@ -59,8 +59,8 @@ function checkSize(value: unknown, known: number | undefined): Problem | undefin
   const bytes = known ?? sizeOf(value);
   if (bytes === undefined) return tooDeep;
   if (bytes <= maxRecordBytes) return undefined;
-  const most = sizeOf(value) === undefined ? '$' : maxPartBytes(value);
-  const where = most === '$' ? '' : `; most of it is ${most}`;
+  const largestPart = sizeOf(value) === undefined ? '$' : maxPartBytes(value);
+  const where = largestPart === '$' ? '' : `; most of it is ${largestPart}`;
   const message = `is too large for the store: ${bytes} bytes as JSON; at most ${maxRecordBytes} bytes (1.4 MiB) are allowed${where}`;
   return { path: '$', found: `${bytes} bytes`, rule: 'too_large', message };
 }

@@ -95,9 +95,9 @@ export async function loginCommand(context: OpContext): Promise<WithLoginCommand
 }
 
 /** Throws `invalid_argument` unless a user or a token may have this name. */
-export function checkName(name: string, of: 'user' | 'token'): void {
+export function checkName(name: string, kind: 'user' | 'token'): void {
   if (isValidName(name)) return;
-  throw new PhotonError('invalid_argument', `${JSON.stringify(name)} can't be the name of a ${of}`, {
+  throw new PhotonError('invalid_argument', `${JSON.stringify(name)} can't be the name of a ${kind}`, {
     expected: 'up to 32 lower-case letters, digits, dots, hyphens and underscores, but not anonymous or controller',
   });
 }

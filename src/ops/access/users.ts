@@ -94,7 +94,7 @@ export async function inviteUser(
     const { created_at = timestamp(context.clock.now()), roles: kept = [] } = reset ? existing(name, before) : {};
     return { name, roles: checkedRoles(roles ?? kept), login_id: context.random.hex(8), created_at, ...inviter };
   });
-  const left = reset && { remaining: await remainingAccess(context, { user: name, kept: [] }) };
+  const remainder = reset && { remaining: await remainingAccess(context, { user: name, kept: [] }) };
   const { record, secret } = await credentials.create({
     type: 'invitation',
     id: user.login_id,
@@ -109,7 +109,7 @@ export async function inviteUser(
     controllers,
     expires_at: record.expires_at ?? '',
     ...login,
-    ...left,
+    ...remainder,
   };
 }
 

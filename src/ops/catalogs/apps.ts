@@ -157,12 +157,14 @@ type Prepared = [deployment: DeployInput, basis: Basis, warnings: string[]];
 
 /** Renders the template, and returns the arguments of `deployBundle`. */
 async function* prepare(context: StackContext, input: AppInput): AsyncGenerator<StackEvent, Prepared> {
-  const { hosts: _hosts, prefer, seed, template, variables: given = {}, ...options } = input;
+  const { hosts: _hosts, prefer, seed, template, variables: requested = {}, ...options } = input;
   const { stack } = options;
   const { found, hosts, previous, record } = await readStart(context, input);
   const { app, catalog } = found;
   const stored = await readVariables(context, record);
-  const replaced = Object.keys(given).filter((name) => Object.hasOwn(stored, name) && stored[name] !== given[name]);
+  const replaced = Object.keys(requested).filter(
+    (name) => Object.hasOwn(stored, name) && stored[name] !== requested[name],
+  );
   if (replaced.length > 0)
     throw new PhotonError(
       'invalid_argument',
@@ -172,7 +174,7 @@ async function* prepare(context: StackContext, input: AppInput): AsyncGenerator<
         next: `Leave them out of --env-file. To replace one anyway, first run: photoncloud-ctl stack set-env ${stack} ${replaced[0]}`,
       },
     );
-  const known = { ...stored, ...given };
+  const known = { ...stored, ...requested };
   const rendered = await render(context, found, { stack, hosts, known, seed, ...(previous && { previous }) });
   const { bundle, changes, summary, unedited, variables } = rendered;
   const required = summary.missing.flatMap(({ is_required: isRequired, name }) => (isRequired ? name : []));
@@ -199,7 +201,7 @@ async function* prepare(context: StackContext, input: AppInput): AsyncGenerator<
   const deployment: DeployInput = {
     ...options,
     bundle: { ...bundle, image_volumes: await found.repository.imageVolumes(summary.images) },
-    setVariables: { ...given, ...variables },
+    setVariables: { ...requested, ...variables },
     basedOn: currentNumber(record),
     origin: { type: 'template', template: `${catalog.name}/${app.name}`, commit: catalog.commit },
     source: { template: { catalog: catalog.name, name: app.name, commit: catalog.commit, hosts } },
@@ -216,10 +218,10 @@ async function* prepare(context: StackContext, input: AppInput): AsyncGenerator<
 /** Returns what the user must check after a deployment. */
 function warningsOf(input: AppInput, rendered: Rendered, lineage: readonly Deployment[]): string[] {
   const { diverging, summary, variables } = rendered;
-  const { hosts = [], stack, template, variables: given = {} } = input;
+  const { hosts = [], stack, template, variables: requested = {} } = input;
   const warning = (names: string[], text: string): string[] =>
     names.length > 0 ? [`${text}: ${names.join(', ')}`] : [];
-  const partial = diverging.filter((name) => Object.hasOwn(given, name));
+  const partial = diverging.filter((name) => Object.hasOwn(requested, name));
   const unrouted = summary.routes.length === 0 ? hosts.map(({ host }) => `--host ${host}=SERVICE:PORT`) : [];
   const isEdited = template !== undefined && lineage.some(({ origin }) => origin.type === 'edit');
   const rollback = isEdited ? [`photoncloud-ctl stack rollback ${stack} --to ${lineage[0]?.number}`] : [];

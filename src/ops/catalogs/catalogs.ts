@@ -41,8 +41,8 @@ export interface FoundTemplate {
 const pathOf = (name: string, file: string): string => `blueprints/${name}/${file}`;
 const listing = pathOf('*', 'meta.json');
 const isTemplateName = (name: string): boolean => /^\w[\w.-]{0,99}$/.test(name);
-const lineOf = (value: unknown, most = 200): string =>
-  typeof value === 'string' ? plainText(value.slice(0, most)).toWellFormed().trim() : '';
+const lineOf = (value: unknown, maxLength = 200): string =>
+  typeof value === 'string' ? plainText(value.slice(0, maxLength)).toWellFormed().trim() : '';
 const open = (context: AgentsContext, url: string): Promise<Repository> => openRepository(context, { remote: { url } });
 
 function appOf(name: string, catalog: string, meta: string | undefined): ListedApp {
@@ -148,12 +148,12 @@ export async function listCatalogs(context: OpContext): Promise<Catalog[]> {
  * Reads files of one catalog, or of all. Throws `not_found` without a catalog, and as `Repository` if none can be read.
  */
 async function readEach(context: AgentsContext, only: string | undefined, patterns: readonly string[]) {
-  const read: { catalog: Catalog; repository: Repository; texts: Record<string, string> }[] = [];
+  const loaded: { catalog: Catalog; repository: Repository; texts: Record<string, string> }[] = [];
   const failures: PhotonError[] = [];
   for (const catalog of (await listCatalogs(context)).filter(({ name }) => name === (only ?? name)))
     try {
       const repository = await open(context, catalog.url);
-      read.push({ catalog, repository, texts: await repository.readTexts(catalog.commit, patterns) });
+      loaded.push({ catalog, repository, texts: await repository.readTexts(catalog.commit, patterns) });
     } catch (thrown) {
       if (context.signal.aborted) throw thrown;
       const { code, message, next } = asPhotonError(thrown);
@@ -161,7 +161,7 @@ async function readEach(context: AgentsContext, only: string | undefined, patter
         new PhotonError(code, `could not search the catalog ${catalog.name}: ${message}`, { next, cause: thrown }),
       );
     }
-  if (read.length > 0) return { read, failures };
+  if (loaded.length > 0) return { read: loaded, failures };
   const none = only === undefined ? 'the cluster has no catalog' : `there is no catalog ${only}`;
   throw (
     failures[0] ??
@@ -191,8 +191,8 @@ export async function* searchApps(
  * Reads the template `[CATALOG/]NAME`. Throws `not_found`, `invalid_argument` if several catalogs have it, and as
  * `Repository`.
  */
-export async function findTemplate(context: AgentsContext, given: string): Promise<FoundTemplate> {
-  const [, only, name = ''] = /^(?:([^/]*)\/)?(.*)$/.exec(given) ?? [];
+export async function findTemplate(context: AgentsContext, reference: string): Promise<FoundTemplate> {
+  const [, only, name = ''] = /^(?:([^/]*)\/)?(.*)$/.exec(reference) ?? [];
   const paths = ['docker-compose.yml', 'template.toml', 'meta.json'].map((file) => pathOf(name, file));
   const { failures = [], read = [] } = isTemplateName(name) ? await readEach(context, only, paths) : {};
   const found = read.flatMap(({ catalog, repository, texts }) => {
@@ -208,7 +208,7 @@ export async function findTemplate(context: AgentsContext, given: string): Promi
   if (failures[0]) throw failures[0];
   const names = (await readEach(context, only, [listing])).read.flatMap(appsIn).map((app) => app.name);
   const similar = nearest(name, names);
-  throw new PhotonError('not_found', `no catalog has the app ${given}`, {
+  throw new PhotonError('not_found', `no catalog has the app ${reference}`, {
     next:
       similar === undefined || similar === name ? 'See: photoncloud-ctl app search WORD' : `Did you mean ${similar}?`,
   });

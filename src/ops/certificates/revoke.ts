@@ -71,7 +71,7 @@ export function revokeCertificates(
       const records = await readCertificateRecords(context, emit);
       const found =
         whose.fingerprint === undefined
-          ? ofHolder(context, records, whose, how)
+          ? certificatesOfHolder(context, records, whose, how)
           : byFingerprint(context, records, whose.fingerprint, how);
       const writes = await revocationWrites(
         context,
@@ -134,7 +134,7 @@ export function renewCertificates(
     return retryOnConflict(async () => {
       const records = await readCertificateRecords(context, emit);
       const barred = barredOf(context, records, whose);
-      const found = ofHolder(context, records, whose, how, barred.length > 0);
+      const found = certificatesOfHolder(context, records, whose, how, barred.length > 0);
       const freed = await Promise.all(barred.map((record) => freedWrite(context, record)));
       const writes = [...freed, ...(await revocationWrites(context, found))];
       await write(context, selectorName(whose), how.reason, [
@@ -172,7 +172,7 @@ function heldBy({ nodes, issued }: IssuanceRecords, { holder, node }: Certificat
   };
 }
 
-function ofHolder(
+function certificatesOfHolder(
   { clusterId }: OpContext,
   records: CertificateRecords,
   whose: CertificateSelector,
@@ -189,10 +189,10 @@ function ofHolder(
 function byFingerprint(
   { clock, clusterId }: OpContext,
   records: CertificateRecords,
-  given: string,
+  fingerprintText: string,
   how: Revocation,
 ): RevokedCertificate[] {
-  const digits = given.replace(/^sha256:/, '').toLowerCase();
+  const digits = fingerprintText.replace(/^sha256:/, '').toLowerCase();
   const found = revocationsOf(records, how).filter(({ fingerprint_sha256 }) => fingerprint_sha256.startsWith(digits));
   if (found.length === 1) return found;
   if (found.length > 1 || digits.length < 64) {
@@ -247,9 +247,9 @@ async function freedWrite(context: OpContext, record: RevokedCertificate): Promi
 
 async function write(context: OpContext, subject: string, reason: string, writes: readonly Write[]): Promise<void> {
   for (let at = 0; at < writes.length; at += maxAtOnce) {
-    const some = writes.slice(at, at + maxAtOnce);
-    await commitAudited(context, { writes: some }, [
-      { action: 'certificate_revoked', subject, reason, count: some.length },
+    const batch = writes.slice(at, at + maxAtOnce);
+    await commitAudited(context, { writes: batch }, [
+      { action: 'certificate_revoked', subject, reason, count: batch.length },
     ]);
   }
 }

@@ -75,9 +75,9 @@ interface Part {
   contents: Map<string, SecretContent>;
 }
 
-async function openPart(context: SecretsContext, given: readonly Service[]): Promise<Part> {
+async function openPart(context: SecretsContext, desired: readonly Service[]): Promise<Part> {
   const services = new Map(
-    [...(await readRecords(context, 'service')), ...given].map((service) => [service.name, service]),
+    [...(await readRecords(context, 'service')), ...desired].map((service) => [service.name, service]),
   );
   return { context, services, jobs: new Map(), policies: new Map(), contents: new Map() };
 }
@@ -91,8 +91,8 @@ const recordsOf = ({ contents, jobs, policies }: Part) => ({
 /**
  * Plans the records for the databases of these services. Throws `invalid_argument`, `invalid_record`, and as `Secrets`.
  */
-export async function planDatabases(context: SecretsContext, given: readonly Service[]): Promise<Provision> {
-  const apps = given.map(withDatabases);
+export async function planDatabases(context: SecretsContext, desired: readonly Service[]): Promise<Provision> {
+  const apps = desired.map(withDatabases);
   const asking = apps.filter((app) => requestedDatabasesOf(app).length > 0);
   /** By the name of their server. */
   const shared = new Map<string, Part>();
@@ -101,7 +101,7 @@ export async function planDatabases(context: SecretsContext, given: readonly Ser
   };
   if (asking.length === 0) return { apps, jobs: [], policies: [], contents: [], writeShared };
   const { environment } = (await readValid(context, 'cluster', [])).record;
-  const own = await openPart(context, given);
+  const own = await openPart(context, desired);
   const allow = ({ policies }: Part, { name, stack }: Service, server: string): void => {
     const names = { policy_id: policyIdOf(name, server), source_service: name, target_service: server };
     policies.set(names.policy_id, { ...names, environment, access: 'allow', ...(stack !== undefined && { stack }) });

@@ -63,8 +63,8 @@ export async function readFailedOutput(context: AgentsContext, { service }: { se
     if (failed.length > 0) return readOutputs(agents, failed, signal);
     const { gone, unanswered } = await findGone(context, agents, [service]);
     const last = gone.sort((a, b) => (a.ended_at > b.ended_at ? -1 : 1)).slice(0, 1);
-    const read = await readOutputs(agents, last, signal);
-    return { ...read, unanswered: [...unanswered, ...read.unanswered] };
+    const result = await readOutputs(agents, last, signal);
+    return { ...result, unanswered: [...unanswered, ...result.unanswered] };
   });
 }
 
@@ -81,8 +81,8 @@ export async function readLastOutput(
     if (parseLogsPath(logsPath(service, id, query))?.instanceId !== id)
       throw new PhotonError('invalid_argument', `${JSON.stringify(`${service}/${id}`)} is not a valid instance id`);
   if (instances.length === 0) return [];
-  const read = askAgents(context, patienceMs, (agents, signal) => readOutputs(agents, instances, signal));
-  return (await read.catch(() => undefined))?.outputs ?? [];
+  const reading = askAgents(context, patienceMs, (agents, signal) => readOutputs(agents, instances, signal));
+  return (await reading.catch(() => undefined))?.outputs ?? [];
 }
 
 async function readTaskOutputs(context: AgentsContext, run: JobRun): Promise<LastOutput[]> {

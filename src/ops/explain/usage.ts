@@ -135,10 +135,10 @@ function rangeOf({ since = '1h', until }: UsageHistoryQuery, nowMs: number): His
 }
 
 async function seriesOf(context: OpContext, { route, service, stack }: UsageHistoryQuery): Promise<Partial<Series>> {
-  const ofRoute = route === undefined ? {} : { route };
-  if (service === undefined) return { ...ofRoute, ...(stack !== undefined && { stack }) };
+  const routeField = route === undefined ? {} : { route };
+  if (service === undefined) return { ...routeField, ...(stack !== undefined && { stack }) };
   const { record } = await readValid(context, 'service', [idOf('service', service)]);
-  return { ...ofRoute, stack: record.stack ?? '', service: record.name };
+  return { ...routeField, stack: record.stack ?? '', service: record.name };
 }
 
 /** Asks the nodes at the same time. `answers`: by node. */

@@ -21,12 +21,12 @@ import { readFacts } from './facts.ts';
  * @role viewer for stacks
  */
 export async function explainSubject(context: OpContext, input: { subject: string }): Promise<Explanation> {
-  const read = await readFacts(context);
-  const facts = await compute(context, () => indexFacts(read));
-  const snapshot = snapshotOf(context, { ...facts, revision: read.revision });
+  const rawFacts = await readFacts(context);
+  const facts = await compute(context, () => indexFacts(rawFacts));
+  const snapshot = snapshotOf(context, { ...facts, revision: rawFacts.revision });
   const stack = stackIn(snapshot.tables, input.subject);
-  const ofStack = stack && (await compute(context, () => explainStack(whyInputOf(facts, snapshot), stack)));
-  if (ofStack) return ofStack;
+  const stackExplanation = stack && (await compute(context, () => explainStack(whyInputOf(facts, snapshot), stack)));
+  if (stackExplanation) return stackExplanation;
 
   const subject = subjectOf(snapshot.tables, input.subject);
   const explanation = await compute(context, () => explain(whyInputOf(facts, snapshot), subject));

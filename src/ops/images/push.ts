@@ -79,7 +79,7 @@ export async function* pushImage(
   const accepts = (node: Node): boolean =>
     canRun(node, image) && takesPushes(node) && mayPushImages(context.principal, node.policy?.deployers);
   const chosen = all.filter((node) => (named.length > 0 ? named.includes(node.node_id) : accepts(node)));
-  if (chosen.length === 0) throw noNode(image, `no node${ofArch(image)} accepts pushed images`);
+  if (chosen.length === 0) throw noNode(image, `no node${architectureText(image)} accepts pushed images`);
   return yield* transfer(
     context,
     chosen.map((node) => ({ image, node, isAlive: liveness.has(node.node_id) })),
@@ -96,7 +96,7 @@ function canRun(node: Node, { arch }: LocalImage): boolean {
   return arch === undefined || !lacksArchitecture(node, [arch]);
 }
 
-function ofArch({ arch }: LocalImage): string {
+function architectureText({ arch }: LocalImage): string {
   return arch === undefined ? '' : ` of the architecture ${arch}`;
 }
 
@@ -173,7 +173,7 @@ export async function* sendBuiltImages(
       throw new PhotonError('conflict', `another build has replaced ${name}`, { next: 'Run the command again' });
     const able = all.filter((node) => canRun(node, image));
     const homeless = users.find((service) => !able.some((node) => mayRun(node, service)));
-    if (homeless) throw noNode(image, `no node${ofArch(image)} may run ${homeless.name} with a pushed image`);
+    if (homeless) throw noNode(image, `no node${architectureText(image)} may run ${homeless.name} with a pushed image`);
     const chosen = able.filter((node) => users.some((service) => mayRun(node, service)));
     const maySpare = (node: Node): boolean => takesPushes(node) && allowsDeployers(node.policy?.deployers, stack);
     const others = running.filter(

@@ -114,10 +114,10 @@ export class LogReader {
     const below = (...ids: string[]): ServiceInstance[] =>
       mirroredEntries(context.clusterId, mirror, 'instance', ...ids).map(({ record }) => record);
     // This runs for each change in the cluster, so a stack parses only its own instances.
-    const ofStacks = [...this.#servicesByStack().values()].flat().flatMap((name) => below(name));
-    if (subjects.every(({ kind }) => kind === 'stack')) return ofStacks;
+    const stackPrefixes = [...this.#servicesByStack().values()].flat().flatMap((name) => below(name));
+    if (subjects.every(({ kind }) => kind === 'stack')) return stackPrefixes;
     return [
-      ...ofStacks,
+      ...stackPrefixes,
       ...below().filter((instance) => subjectKeysOf(instance).some((key) => this.#subjectKeys.has(key))),
     ];
   }

@@ -44,8 +44,8 @@ export async function applyDocuments(context: SecretsContext, { sources, ...cons
 }
 
 /** Writes parsed documents, as `applyDocuments` does. */
-export async function applyRecords(context: SecretsContext, given: Records, consent: Consent): Promise<Written[]> {
-  const { jobs, writeShared, ...records } = await withProvision(context, given);
+export async function applyRecords(context: SecretsContext, desired: Records, consent: Consent): Promise<Written[]> {
+  const { jobs, writeShared, ...records } = await withProvision(context, desired);
   const written = await write(context, records, { ...consent, hasDocuments: true });
   if (!isComplete(written)) return written;
   await writeShared();
@@ -69,14 +69,14 @@ async function withProvision(
     services.map(({ record }) => completed('service', { ...record }, 0) as unknown as Service),
   );
   const apps = new Map(services.map((service, at) => [service, provision.apps[at]]));
-  const given = manifests.map((manifest) => ({ ...manifest, record: apps.get(manifest) ?? manifest.record }));
+  const withApps = manifests.map((manifest) => ({ ...manifest, record: apps.get(manifest) ?? manifest.record }));
   const added = [...provision.jobs, ...provision.policies].map((record) => ({
     ...manifestOf(context, record, 'databases'),
     isInternal: true,
   }));
   return {
     contents: [...contents, ...provision.contents],
-    manifests: [...given, ...added.filter(({ key }) => !given.some((entry) => entry.key === key))],
+    manifests: [...withApps, ...added.filter(({ key }) => !withApps.some((entry) => entry.key === key))],
     jobs: provision.jobs.map(({ name }) => name),
     writeShared: provision.writeShared,
   };
@@ -98,13 +98,13 @@ async function write(
  * Returns what `applyDocuments` would change, and the controller's next actions. Writes nothing.
  * @role viewer for stacks
  */
-export async function diffDocuments(context: SecretsContext, { sources, ...given }: Documents): Promise<Preview> {
-  return diffRecords(context, await parse(context, 'documents', sources, { clusterId: context.clusterId }), given);
+export async function diffDocuments(context: SecretsContext, { sources, ...options }: Documents): Promise<Preview> {
+  return diffRecords(context, await parse(context, 'documents', sources, { clusterId: context.clusterId }), options);
 }
 
 /** Returns what `applyRecords` would change. */
-export async function diffRecords(context: SecretsContext, records: Records, given: Consent): Promise<Preview> {
-  const consent: GrantOptions = { ...given, hasDocuments: true };
+export async function diffRecords(context: SecretsContext, records: Records, options: Consent): Promise<Preview> {
+  const consent: GrantOptions = { ...options, hasDocuments: true };
   const { contents, manifests } = await withProvision(context, records);
   if (contents.length === 0) return previewChanges(context, await plan(context, manifests), consent);
   await checkExists(context);

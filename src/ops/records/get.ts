@@ -54,7 +54,7 @@ export function listed(found: Found): ListedRecord {
 export async function listRecords(context: OpContext, { kind: name, ids = [] }: Selection): Promise<ListedRecord[]> {
   const kind = kindOf(name);
   const selected = ids.length === 0 ? [[]] : [...new Set(ids)].map((id) => parseIds(kind, id));
-  const found = (await Promise.all(selected.map((some) => listKind(context, kind, some)))).flat();
+  const found = (await Promise.all(selected.map((idParts) => listKind(context, kind, idParts)))).flat();
   return (isJobName(name) ? found.filter(isJob) : found).map(listed);
 }
 

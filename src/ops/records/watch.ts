@@ -68,12 +68,14 @@ export async function* watchRecords(
   const kind = kindOf(name);
   const statusKind = withStatus ? statusKinds[kind] : undefined;
   const selected = ids.length === 0 ? [[]] : ids.map((id) => parseIds(kind, id));
-  const below = (of: Kind): string[] => [
+  const below = (watchedKind: Kind): string[] => [
     ...new Set(
-      selected.map((some) => (some.length === idFields(of).length ? keyOf : prefixOf)(clusterId, of, ...some)),
+      selected.map((idParts) =>
+        (idParts.length === idFields(watchedKind).length ? keyOf : prefixOf)(clusterId, watchedKind, ...idParts),
+      ),
     ),
   ];
-  const selectedIds = new Set(selected.map((some) => some.join('/')));
+  const selectedIds = new Set(selected.map((idParts) => idParts.join('/')));
   const isSelected = (own: readonly string[]): boolean =>
     ids.length === 0 || own.some((_id, at) => selectedIds.has(own.slice(0, at + 1).join('/')));
   const read = (mirror: Mirror, key: string): ListedRecord | undefined => {

@@ -70,9 +70,9 @@ export async function planSecrets(
       return [{ ...manifestOf(context, updated, nameOf('service', [service.name])), readAt, isUnreviewed: true }];
     },
   );
-  const given = await planChanges(context, manifests, { supplied });
+  const documentChanges = await planChanges(context, manifests, { supplied });
   const others = await planChanges(context, users, { supplied, whole: true });
-  return { values, changes: [...given, ...others] };
+  return { values, changes: [...documentChanges, ...others] };
 }
 
 async function currentVersion(context: OpContext, { name, scope }: SecretId): Promise<string | undefined> {

@@ -121,17 +121,17 @@ export async function* setBuildVariables(
 
 async function findOutdated(
   context: SecretsContext,
-  read: Stack,
+  stackRecord: Stack,
   content: Content,
   variables: Record<string, string>,
   isFollowing: boolean,
 ): Promise<string[]> {
   const { bundle } = content;
-  const after = await buildsOf(context, read.stack, { bundle, variables });
-  const outdated = imagesWithOtherArguments(await buildsOf(context, read.stack, content), after);
+  const after = await buildsOf(context, stackRecord.stack, { bundle, variables });
+  const outdated = imagesWithOtherArguments(await buildsOf(context, stackRecord.stack, content), after);
   if (outdated.length > 0 || !isFollowing) return outdated;
 
   // A build with the current variables may be under way. The removal of damaged ones must not fail.
-  const current = await readVariables(context, read).catch(() => variables);
-  return imagesWithOtherArguments(await buildsOf(context, read.stack, { bundle, variables: current }), after);
+  const current = await readVariables(context, stackRecord).catch(() => variables);
+  return imagesWithOtherArguments(await buildsOf(context, stackRecord.stack, { bundle, variables: current }), after);
 }

@@ -162,11 +162,13 @@ async function forWrites({ context, deployment, guards }: Step, more: readonly G
 // ---------------------------------------------------------------- forward
 
 /** Notes what the deployment will change. If nodes must pull images first, `prepareDeployments` continues. */
-async function begin(deployment: KeptDeployment, given: StackRecords, input: StepInput) {
+async function begin(deployment: KeptDeployment, requested: StackRecords, input: StepInput) {
   const { context, history } = input;
   // A deployer may have written the deployment by hand, and the nodes pull before any write is checked.
   const isChecked = !isDeployer(context.principal) || deployment.is_written;
-  const desired = isChecked ? given : { ...given, services: await checkServices(context, deployment, given.services) };
+  const desired = isChecked
+    ? requested
+    : { ...requested, services: await checkServices(context, deployment, requested.services) };
 
   const [services, policies, grants, instances, nodes] = await Promise.all([
     readServices(context),

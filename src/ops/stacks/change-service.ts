@@ -49,8 +49,10 @@ type Changing = AsyncGenerator<ChangeEvent, Written[]>;
 export async function* changeService(context: ChangeContext, input: ChangeInput): Changing {
   const { databases = {}, domains = {}, service: name, variables = {}, ...options } = input;
   const changes = { databases, domains, variables };
-  const left = (await readOne(context, 'service', [name])) ? undefined : await findLeftOverrides(context, name);
-  if (left) return yield* removeLeft(context, left, name, changes, options);
+  const orphanedOverrides = (await readOne(context, 'service', [name]))
+    ? undefined
+    : await findLeftOverrides(context, name);
+  if (orphanedOverrides) return yield* removeLeft(context, orphanedOverrides, name, changes, options);
   const { modRevision, record: service } = await readValid(context, 'service', [name]);
   for (const host of Object.keys(domains)) checkHostName(host);
   checkChanges(service, changes);
@@ -103,21 +105,25 @@ async function findLeftOverrides(context: ChangeContext, service: string): Promi
 /** Removes domains and databases that the record of a stack keeps for a deleted service. */
 async function* removeLeft(
   context: ChangeContext,
-  read: Stack,
+  stackRecord: Stack,
   name: string,
   changes: AllChanges,
   { dryRun }: DryRun,
 ): Changing {
-  const before = read.overrides?.[name] ?? {};
+  const before = stackRecord.overrides?.[name] ?? {};
   const isAdded = Object.values({ ...changes.variables, ...changes.domains, ...changes.databases }).some(
     (change) => change !== null,
   );
   if (isAdded || firstMissing(before, [], changes) !== undefined)
     throw refusal({ name }, 'it does not exist, so only the domains and databases that it had can be removed');
-  const overrides = overridesWith(read.overrides, name, changedLists(undefined, before, changes) as ServiceOverrides);
+  const overrides = overridesWith(
+    stackRecord.overrides,
+    name,
+    changedLists(undefined, before, changes) as ServiceOverrides,
+  );
   if (!dryRun)
-    await changeStackRecord(context, read.stack, (record) => {
-      refuseChanged(record, read);
+    await changeStackRecord(context, stackRecord.stack, (record) => {
+      refuseChanged(record, stackRecord);
       return { ...record, overrides: Object.keys(overrides).length > 0 ? overrides : undefined };
     });
   yield {

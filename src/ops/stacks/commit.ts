@@ -30,11 +30,11 @@ export async function putText(context: SecretsContext, id: SecretId, text: strin
   return (await withSecrets(context, (secrets) => secrets.put({ ...id, value: Buffer.from(text) }))).version;
 }
 
-const most = { notes: 30, characters: 1000 };
+const noteLimits = { notes: 30, characters: 1000 };
 
 /** Stores the findings, warnings and errors of a commit, and returns the version for its status. */
 export function putCommitNotes(context: SecretsContext, stack: string, notes: readonly string[]): Promise<string> {
-  const lines = notes.slice(0, most.notes).map((note) => plainText(note, most.characters));
+  const lines = notes.slice(0, noteLimits.notes).map((note) => plainText(note, noteLimits.characters));
   return putText(context, gitSecret(stack, 'notes'), lines.join('\n'));
 }
 

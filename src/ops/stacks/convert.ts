@@ -110,11 +110,11 @@ function volumesByImage(
   running: readonly Service[],
 ): Map<string, ImageVolumes> {
   const keptBy = running.filter(({ run }) => run?.image_volumes !== undefined).map(({ name }) => name);
-  const of = (image: string): ImageVolumes => ({
+  const volumesOfImage = (image: string): ImageVolumes => ({
     paths: ownField(bundle.image_volumes ?? {}, image) as string[] | undefined,
     keptBy,
   });
-  return new Map(images.map((image) => [image, of(image)]));
+  return new Map(images.map((image) => [image, volumesOfImage(image)]));
 }
 
 /**

@@ -218,11 +218,11 @@ async function describeDatabases(context: SecretsContext, stack: string): Promis
     const command = secretCommand('delete', { scope: stack, name });
     return `It may have a database on ${server}, which is deleted or hidden from your role. If that database no longer exists: ${command}`;
   });
-  const ofSeen = seen.map(
+  const visibleTexts = seen.map(
     (database) =>
       `For the database ${sqlNameOf(database)}: drop it in photoncloud-ctl db shell ${database.server}; photoncloud-ctl delete service ${jobNameOf(database)}`,
   );
-  return [...ofSeen, ...hidden];
+  return [...visibleTexts, ...hidden];
 }
 
 /** Deletes the deployments and the record of a stack, and then its secrets. Returns the failure, if there is one. */

@@ -70,11 +70,11 @@ async function archiveOf(files: ComposeBundle['files'], root: string): Promise<B
 /** Returns the directories of a bundle, and for all others those of `local`. */
 export function withArchives(
   local: LocalDirectories,
-  { archives = {}, files, template_files: ofTemplate }: ComposeBundle,
+  { archives = {}, files, template_files: templateFiles }: ComposeBundle,
 ): LocalDirectories {
   // From its texts, so that an edit of one counts. The depth limits how many archives have the same text.
   const isOfTexts = (path: string): boolean =>
-    ofTemplate !== undefined && Object.hasOwn(files, path) && path.split('/').length < 16;
+    templateFiles !== undefined && Object.hasOwn(files, path) && path.split('/').length < 16;
   const bytesOf = async (path: string) =>
     isOfTexts(path)
       ? archiveOf(files, path)
@@ -127,9 +127,9 @@ export async function readArchives(
   maxBytes: number,
 ): Promise<Record<string, string>> {
   const archives: Record<string, string> = {};
-  let left = maxBytes;
+  let remainingBytes = maxBytes;
   for (const { archive, path } of transfers.toSorted((a, b) => a.archive.bytes - b.archive.bytes)) {
-    if (archive.bytes === 0 || (left -= archive.bytes) < 0) continue;
+    if (archive.bytes === 0 || (remainingBytes -= archive.bytes) < 0) continue;
     const read = async (): Promise<Buffer> => {
       const bytes = Buffer.alloc(archive.bytes);
       let at = 0;

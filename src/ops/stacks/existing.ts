@@ -34,10 +34,10 @@ export function checkNamedNodes({ dataOn = [], ignoreDataOn = [], nodes }: Exist
  */
 export async function findExisting(
   context: AgentsContext,
-  given: ExistingFacts,
+  baseFacts: ExistingFacts,
   isCommit = false,
 ): Promise<Existing & { warnings: string[] }> {
-  const facts = { ...given, mayGrant: given.mayGrant && !isCommit };
+  const facts = { ...baseFacts, mayGrant: baseFacts.mayGrant && !isCommit };
   const { dataOn = [], desired, ignoreDataOn = [], mayGrant, project, stack } = facts;
   const search = await compute(context, () => searchFor(facts));
   const { services, sources } = search;

@@ -184,7 +184,7 @@ async function* compareWithStore(
   const supplied = secrets.map(({ value: _value, ...id }) => id);
   const backup = backupAfter(state.record, state.lineage[0], conversion.backup);
   const record: Stack = backup ? { stack, backup } : { stack };
-  const compare = (some: readonly Manifest[]) => planChanges(context, some, { supplied, stack: record });
+  const compare = (subset: readonly Manifest[]) => planChanges(context, subset, { supplied, stack: record });
 
   const restoredDigestOf = ({ name, run }: Service): string | undefined => {
     const pin = basis.type === 'rollback' ? basis.images.get(name) : undefined;

@@ -163,8 +163,8 @@ async function* openSource(context: StackContext, input: ConnectInput, isDryRun:
       next: 'To replace them with those of the repository, add --prune. Set the values of your local .env first, with stack set-env',
     });
   const { host_key: _pinned, paused: _paused, ...kept } = before ?? {};
-  const given = Object.fromEntries(Object.entries(settings).filter(([, value]) => value !== undefined));
-  const git: GitSource = { ref: 'HEAD', ...kept, ...given, url, request: context.random.hex(8) };
+  const setFields = Object.fromEntries(Object.entries(settings).filter(([, value]) => value !== undefined));
+  const git: GitSource = { ref: 'HEAD', ...kept, ...setFields, url, request: context.random.hex(8) };
   validated('stack', { stack, source: { git } });
   if (isSsh) git.host_key = yield* pinHostKey(context, input, before);
   if (isSsh && isDryRun && (newKey || !(await readDeployKey(context, stack))))
@@ -397,12 +397,12 @@ export async function* waitCommit(
     const [obstacle = deployment?.message] = awaited.flatMap((name) => describeObstacle(clusterId, mirror, name) ?? []);
     return obstacle === undefined ? progress : { ...progress, text: `${progress.text}; ${obstacle}` };
   };
-  const ofServices = [
+  const servicePrefixes = [
     prefixOf(clusterId, 'deployment-status', stack),
     prefixOf(clusterId, 'instance'),
     ...routePrefixes(clusterId),
   ];
-  const watched = [keyOf(clusterId, 'stack', stack), keyOf(clusterId, 'stack-status', stack), ...ofServices];
+  const watched = [keyOf(clusterId, 'stack', stack), keyOf(clusterId, 'stack-status', stack), ...servicePrefixes];
   let result = yield* waitRows(context, { rows: [{ name: stack, evaluate }], watched }, timeoutMs);
   // The controller waits only for the changed services: the others are no reason to roll back.
   if (result.outcome === 'done' && !(untilBuild === true && attempt?.has_build_log))

@@ -28,11 +28,11 @@ export async function checkLeftData(context: OpContext, services: readonly Chang
     // The same revision keeps its image, whatever its tag names now.
     if (!declared.has(after.name) || (before && revisionOf(before) === revisionOf(after))) continue;
     const change = { before, after, declared: declared.get(after.name) };
-    const left = [
+    const orphans = [
       ...leftByUpdate(change, volumes, before ? await readInstances(context, after.name) : []),
       ...leftByRename(change, volumes, { names: [...declared.keys(), ...inactive], present }),
     ].filter((data) => !isHandedOver(data, change, desired));
-    for (const { isDatabase, record: volume, source, undo } of [...left, ...leftByPath(change, volumes)]) {
+    for (const { isDatabase, record: volume, source, undo } of [...orphans, ...leftByPath(change, volumes)]) {
       const { node_id: id, service, slot } = volume;
       const node = nodes.find((node) => node.node_id === id);
       const keep =

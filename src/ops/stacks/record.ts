@@ -92,11 +92,11 @@ export function refuseOtherBase({ lineage: [current], record }: StackState, base
   throw conflictError(record.stack, `${current.created_by} has made deployment ${current.number} meanwhile`);
 }
 
-/** Throws `conflict` if the current deployment, the variables or the domains have changed since `read`. */
-export function refuseChanged(record: Stack, read: Stack): void {
-  if (currentNumber(record) !== currentNumber(read) || record.cancelled !== read.cancelled)
+/** Throws `conflict` if the current deployment, the variables or the domains have changed since `asRead`. */
+export function refuseChanged(record: Stack, asRead: Stack): void {
+  if (currentNumber(record) !== currentNumber(asRead) || record.cancelled !== asRead.cancelled)
     throw conflictError(record.stack, 'it was deployed, rolled back or deleted meanwhile');
-  if (!sameJson(record.variables, read.variables) || !sameJson(record.overrides, read.overrides))
+  if (!sameJson(record.variables, asRead.variables) || !sameJson(record.overrides, asRead.overrides))
     throw conflictError(record.stack, 'its variables or domains were changed meanwhile');
 }
 

@@ -50,9 +50,9 @@ export async function* readStack(context: OpContext, name: string): AsyncGenerat
         message: `service/${id} is left out, because its record is invalid; to fix it: photoncloud-ctl edit service ${id}`,
       };
   }
-  const ofStack = (found: Found<'service' | 'policy'>): boolean => stackOf(found) === name;
-  const otherServices = services.filter((found) => !ofStack(found));
-  return { services: services.filter(ofStack), policies: policies.filter(ofStack), otherServices };
+  const isInStack = (found: Found<'service' | 'policy'>): boolean => stackOf(found) === name;
+  const otherServices = services.filter((found) => !isInStack(found));
+  return { services: services.filter(isInStack), policies: policies.filter(isInStack), otherServices };
 }
 
 /** Reads a stack as `readStack` does, but throws `not_found` if there is none. */

@@ -43,12 +43,12 @@ type Redeployed = AsyncGenerator<ChangeEvent, Written[]>;
  * another.
  */
 export async function* redeploy(
-  given: RedeployContext,
+  baseContext: RedeployContext,
   content: Content,
   { dryRun, ...rest }: DeployInput & DryRun,
   basis: Basis,
 ): Redeployed {
-  const context = { ...given, directories: keptDirectories(content.directories) };
+  const context = { ...baseContext, directories: keptDirectories(content.directories) };
   const input = { keepImages: true, ...rest };
   if (dryRun !== true) return yield* deployBundle(context, input, basis);
   yield { type: 'preview', preview: yield* diffBundle(context, input, basis) };
@@ -178,8 +178,8 @@ export async function* setStackVariables(
     const { content, deployment } = await readContent(context, read);
     if (yield* setBuildVariables(context, read, content, input)) return [];
     const origin = { type: 'variables', subject: subjectOf(names) } as const;
-    const given = { ...input, bundle: content.bundle, basedOn: deployment.number, origin };
-    return yield* redeploy(context, content, given, { type: 'edit', seen: {}, changed: [] });
+    const deployInput = { ...input, bundle: content.bundle, basedOn: deployment.number, origin };
+    return yield* redeploy(context, content, deployInput, { type: 'edit', seen: {}, changed: [] });
   }
   if (input.dryRun) await planVariables(context, read, setVariables, true);
   else await storeVariables(context, read, setVariables);
@@ -197,12 +197,12 @@ export async function* setStackVariables(
 /** Stores variables without a deployment. Throws as `planVariables` and `refuseChanged`. */
 export async function storeVariables(
   context: SecretsContext,
-  read: Stack,
+  stackRecord: Stack,
   changes: Record<string, string | null>,
 ): Promise<void> {
-  const variables = await putVariables(context, read, await planVariables(context, read, changes, true));
-  await changeStackRecord(context, read.stack, (record) => {
-    refuseChanged(record, read);
+  const variables = await putVariables(context, stackRecord, await planVariables(context, stackRecord, changes, true));
+  await changeStackRecord(context, stackRecord.stack, (record) => {
+    refuseChanged(record, stackRecord);
     return { ...record, variables };
   });
 }

@@ -35,11 +35,11 @@ const hasVariables = ({ run }: Service): boolean => Object.keys(run?.env ?? {}).
 export async function protectValues(
   context: SecretsContext,
   stack: string,
-  { secrets: given, services }: Conversion,
+  { secrets: converted, services }: Conversion,
 ): Promise<{ services: Service[]; secrets: PlannedSecret[] }> {
-  if (given.length === 0 && !services.some(hasVariables)) return { services, secrets: [] };
+  if (converted.length === 0 && !services.some(hasVariables)) return { services, secrets: [] };
   return withController(context, stack, async (port) => {
-    const contents = given.map(({ name, value }) => ({ scope: stack, name, value }));
+    const contents = converted.map(({ name, value }) => ({ scope: stack, name, value }));
     const versions = await port.versionsOf(contents);
     const secrets = contents.map((content, at) => ({ ...content, version: versions[at] ?? '' }));
     const protect = async (service: Service): Promise<Service> => {

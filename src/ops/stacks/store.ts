@@ -151,7 +151,7 @@ async function writesOf(context: OpContext, deployment: Deployment, { history }:
   // Its services get their own entries in the audit log.
   const act = changeOf(context, { ...write, value: JSON.stringify({ number, origin, changed }) }, undefined);
 
-  const expired = expiredDeployments(deployment, history).map((old) => String(old.number));
+  const expired = expiredDeployments(deployment, history).map((expiredOne) => String(expiredOne.number));
   const stored = expired.length === 0 ? [] : await listKind(context, 'deployment', [stack]);
   const deletions = stored
     .filter((found) => expired.includes(keyIdsOf(found)[1] ?? ''))

@@ -133,13 +133,13 @@ export async function* findOldProject(
 export async function withOldImages(
   context: SecretsContext,
   { bundle, stack }: { bundle: ComposeBundle; stack: string },
-  old: OldProject,
+  composeProject: OldProject,
   { builds, services }: Conversion,
 ): Promise<Service[]> {
-  checkMounts(old, services);
-  checkSources(old, services, Object.keys(bundle.files));
+  checkMounts(composeProject, services);
+  checkSources(composeProject, services, Object.keys(bundle.files));
   const files = { services, built: builds.map(({ image }) => image) };
-  const pulled = services.filter((service) => oldDigestOf(old, service, files) !== undefined);
+  const pulled = services.filter((service) => oldDigestOf(composeProject, service, files) !== undefined);
   const answers = await askRegistries(
     context,
     stack,
@@ -148,12 +148,14 @@ export async function withOldImages(
   return services.map((service) => {
     // With containerd's image store, an image that no registry has gets a digest too.
     const isRefused = 'refusal' in (answers.get(service.name) ?? {});
-    const withData = old.containers.filter(({ record, written }) => record === service.name && written.length > 0);
+    const withData = composeProject.containers.filter(
+      ({ record, written }) => record === service.name && written.length > 0,
+    );
     return withOldImage(
-      old,
+      composeProject,
       withOldHostname(service, withData),
       files,
-      isRefused ? undefined : oldDigestOf(old, service, files),
+      isRefused ? undefined : oldDigestOf(composeProject, service, files),
     );
   });
 }

@@ -21,8 +21,8 @@ export async function planVariables(
   changes: Readonly<Record<string, string | null>>,
   isChosen: boolean,
 ): Promise<PlannedVariables> {
-  const given = Object.entries(changes);
-  const isOperator = given.length > 0 && (await new GrantRecords(context).mayGrant());
+  const requested = Object.entries(changes);
+  const isOperator = requested.length > 0 && (await new GrantRecords(context).mayGrant());
   const { names = [] } = record.variables ?? {};
   // The removal of all does not read them, so it also ends damaged ones.
   const unread = names.every((name) => changes[name] === null) && Object.fromEntries(names.map((name) => [name, '']));
@@ -36,7 +36,7 @@ export async function planVariables(
   );
   const isName = (name: string): boolean => isVariableName(name) || isServiceVariable(name);
   if (
-    given.some(([name, value]) => !isName(name) || value?.includes('\0')) ||
+    requested.some(([name, value]) => !isName(name) || value?.includes('\0')) ||
     Object.keys(planned.values).length > maxVariables
   )
     throw new PhotonError('invalid_argument', 'the name or the value of a variable is invalid; nothing was written', {
@@ -51,15 +51,15 @@ export async function planVariables(
 export async function putVariables(
   context: SecretsContext,
   { stack, variables: stored }: Stack,
-  { changed, of_operators: ofOperators, values }: PlannedVariables,
+  { changed, of_operators: operatorNames, values }: PlannedVariables,
 ): Promise<Stack['variables']> {
   const names = Object.keys(values).sort();
   if (names.length === 0) return undefined;
-  if (stored && changed.length === 0 && sameJson(ofOperators, stored.of_operators ?? [])) return stored;
+  if (stored && changed.length === 0 && sameJson(operatorNames, stored.of_operators ?? [])) return stored;
   const { version } = await withSecrets(context, (secrets) =>
     secrets.put({ ...variablesSecret(stack), value: encodeVariables(values) }),
   );
-  return { version, names, ...(ofOperators.length > 0 && { of_operators: ofOperators }) };
+  return { version, names, ...(operatorNames.length > 0 && { of_operators: operatorNames }) };
 }
 
 /**

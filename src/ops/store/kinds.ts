@@ -108,11 +108,11 @@ export function writableKind(name: string, force: boolean | undefined, verb: 'wr
  */
 export function parseIds(kind: Kind, argument: string): string[] {
   // Events name a run `SERVICE.RUN`.
-  const given = argument.split(kind === 'job-run' ? /[./]/ : '/');
+  const parts = argument.split(kind === 'job-run' ? /[./]/ : '/');
   const fields = idFields(kind);
-  const [first = '', ...rest] = given;
-  const named = first === kind || (given.length > fields.length && findKind(first) === kind);
-  const ids = named && rest.length > 0 ? rest : given;
+  const [first = '', ...rest] = parts;
+  const named = first === kind || (parts.length > fields.length && findKind(first) === kind);
+  const ids = named && rest.length > 0 ? rest : parts;
   if (ids.length > fields.length || ids.includes('')) {
     throw new PhotonError('invalid_argument', `${JSON.stringify(argument)} is not a valid ${kind} id`, {
       expected: idsFormat(kind),

@@ -47,7 +47,7 @@ export async function readSnapshot(
 /** Returns the planner's snapshot of some tables. `term`: the revision at which the leader was elected. */
 export function snapshotOf(
   { clock, stacks }: OpContext,
-  read: {
+  loaded: {
     tables: ClusterTables;
     events: readonly Entry<Event>[];
     revision: number;
@@ -55,7 +55,7 @@ export function snapshotOf(
     nowMs: number;
   },
 ): ClusterSnapshot {
-  const { events, nowMs, revision, tables, term } = read;
+  const { events, nowMs, revision, tables, term } = loaded;
   const monotonicMs = clock.monotonic();
   return {
     revision,

@@ -55,11 +55,11 @@ export async function bindVolume(context: AgentsContext, input: Binding): Promis
   const named = volumesWithData(runOfSlot(subject.run, subject.slot)).map(({ source }) => source);
   if (named.length === 0 && subject.run?.image_volumes === undefined)
     throw new PhotonError('invalid_argument', `service/${service} has no volume with data`);
-  const ofImage = (found.record.unrecorded_volumes ?? []).filter((name) => isImageVolume(name, subject));
-  const sources = [...new Set([...named, ...ofImage])].slice(0, maxSources);
+  const imageVolumes = (found.record.unrecorded_volumes ?? []).filter((name) => isImageVolume(name, subject));
+  const sources = [...new Set([...named, ...imageVolumes])].slice(0, maxSources);
   if (await readOne(context, 'volume', [service, slot]))
     return adopt(context, { service, slot: subject.slot }, { ...input, node });
-  const own = sources.filter((source) => ofImage.includes(source) || namedVolumesOf(subject).includes(source));
+  const own = sources.filter((source) => imageVolumes.includes(source) || namedVolumesOf(subject).includes(source));
   const { warnings } = await checkData(context, node, own);
   const volume = validated('volume', {
     service,

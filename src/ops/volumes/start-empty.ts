@@ -80,12 +80,12 @@ export async function startEmpty(context: OpContext, { slots }: { slots: string 
     .map((entry) =>
       change(entry, { ...startingWithout(entry.record, volumes), created_at: timestamp(context.clock.now()) }),
     );
-  const read = volumes.filter((source) => assignment && isOnlyRead(tables, assignment.record, source));
-  if (assignment && read.length > 0) {
+  const readOnly = volumes.filter((source) => assignment && isOnlyRead(tables, assignment.record, source));
+  if (assignment && readOnly.length > 0) {
     // The next report would add a removed identity again.
     const copies = {
       ...assignment.record.copies,
-      ...Object.fromEntries(read.map((source) => [source, uncheckedCopy])),
+      ...Object.fromEntries(readOnly.map((source) => [source, uncheckedCopy])),
     };
     changes.push(change(assignment, { ...assignment.record, copies }));
   }
@@ -125,8 +125,8 @@ async function abandonDatabases(context: OpContext, tables: ClusterTables, backu
 }
 
 /** Ends the wait of all services for a bind mount that `install --restore` has found missing or empty. */
-async function abandonPath(context: OpContext, given: string): Promise<StartedEmpty> {
-  const path = normalizePath(given);
+async function abandonPath(context: OpContext, pathText: string): Promise<StartedEmpty> {
+  const path = normalizePath(pathText);
   let node = '';
   await changeRecord(context, 'cluster', [], (meta) => {
     const { node_id: id = '', paths = [] } = meta.restore?.missing ?? {};

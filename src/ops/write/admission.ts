@@ -79,8 +79,10 @@ export async function checkQuotas(
   });
   const stacks = new Set(services.flatMap(({ stack }) => stack ?? []));
   if (stacks.size === 0) return;
-  const given = planned.flatMap(({ kind, record }) => (kind === 'quota' ? [record as Quota] : []));
-  const quotas = new Map([...(await readRecords(context, 'quota')), ...given].map((quota) => [quota.stack, quota]));
+  const plannedQuotas = planned.flatMap(({ kind, record }) => (kind === 'quota' ? [record as Quota] : []));
+  const quotas = new Map(
+    [...(await readRecords(context, 'quota')), ...plannedQuotas].map((quota) => [quota.stack, quota]),
+  );
   const before = await readRecords(context, 'service');
   const replaced = new Set([...deleted, ...services.map(({ name }) => name)]);
   const after = [...before.filter(({ name }) => !replaced.has(name)), ...services];

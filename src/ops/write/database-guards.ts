@@ -35,8 +35,8 @@ export async function refuseScaledServer(
   const hasBegun =
     !!replicatedVolumeOf(before?.run) &&
     !(await readRecords(context, 'assignment')).some((record) => record.service === after.name && isSingle(record));
-  const left = !before && isServer(after) ? await readRecords(context, 'volume', [after.name]) : [];
-  const refusal = membersRefusal(before, after, hasBegun) ?? returnRefusal(after, left);
+  const keptVolumes = !before && isServer(after) ? await readRecords(context, 'volume', [after.name]) : [];
+  const refusal = membersRefusal(before, after, hasBegun) ?? returnRefusal(after, keptVolumes);
   if (refusal) throw errorOf(refusal, 'written');
   if (scalesServer(before, after)) throw errorOf(scaleRefusal(after, await readRecords(context, 'service')), 'written');
 }

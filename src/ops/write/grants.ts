@@ -180,13 +180,13 @@ async function changeOfService(
   own: readonly Subject[],
   { hasUntrustedInput = false, laterRevisions = false }: GrantOptions,
 ): Promise<{ change: ServiceChange; carrier: string } | undefined> {
-  const given = own.find(({ kind }) => kind === 'service');
+  const serviceSubject = own.find(({ kind }) => kind === 'service');
   const other = own.find(({ before, kind }) => kind === 'instance' || (kind === 'job-run' && !before));
-  const carrier = given ?? other;
+  const carrier = serviceSubject ?? other;
   if (!carrier) return undefined;
-  const after = (given?.record as Service | undefined) ?? (await records.valid('service', name))[0];
+  const after = (serviceSubject?.record as Service | undefined) ?? (await records.valid('service', name))[0];
   if (!after || (carrier.kind === 'instance' && after.run)) return undefined;
-  const before = given ? (given.before as Service | undefined) : after;
+  const before = serviceSubject ? (serviceSubject.before as Service | undefined) : after;
   const reserved = await records.reserved();
   if (
     after.run &&
@@ -198,7 +198,7 @@ async function changeOfService(
     return undefined;
   const [grants, revisions] = await Promise.all([records.grants(), records.valid('revision', name)]);
   const grant = grants.find(({ service }) => service === name);
-  const othersSecrets = await records.othersSecrets(after, before, given?.supplied ?? []);
+  const othersSecrets = await records.othersSecrets(after, before, serviceSubject?.supplied ?? []);
   return {
     change: { grant, before, after, registered, reserved, revisions, hasUntrustedInput, laterRevisions, othersSecrets },
     carrier: carrier.key,

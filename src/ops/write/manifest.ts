@@ -241,15 +241,15 @@ function parsePiece(
   }
   if (!ids) return refuse([], title, 'the record does not contain its id; add the id to the command line');
   const keyIds = Object.fromEntries(idFields(kind).map((field, at) => [field, ids[at] ?? '']));
-  const given = record as unknown as AnyRecord;
-  const schedule = kind === 'service' || kind === 'cluster' || kind === 'stack' ? scheduleProblems(given) : [];
+  const candidate = record as unknown as AnyRecord;
+  const schedule = kind === 'service' || kind === 'cluster' || kind === 'stack' ? scheduleProblems(candidate) : [];
   for (const problem of schedule) refuse(segmentsOf(problem.path), name, describeProblem(problem));
   if (schedule.length > 0) return undefined;
-  const disagreements = idProblems(options.clusterId, kind, keyIds, given);
+  const disagreements = idProblems(options.clusterId, kind, keyIds, candidate);
   for (const problem of disagreements) refuse(segmentsOf(problem.path), name, describeProblem(problem));
   if (disagreements.length > 0) return undefined;
   const key = keyOf(options.clusterId, kind, ...ids);
-  return { kind, ids, key, name, record: given, where, ...(readAt !== undefined && { readAt: Number(readAt) }) };
+  return { kind, ids, key, name, record: candidate, where, ...(readAt !== undefined && { readAt: Number(readAt) }) };
 }
 
 /** Returns the kind from the document or the command line. */

@@ -56,8 +56,8 @@ export function outdatedVersions(service: Service, versionsOf: VersionsOf): stri
  * rollback.
  */
 export function checkVersions(service: Service, versionsOf: VersionsOf, restored?: ServiceRevision): void {
-  const ofRoutes = routeSecretsOf(service).map((id) => ({ ...id, version: versionsOf(id)[0] }));
-  const [missing] = [...secretsOf(service), ...ofRoutes].flatMap(
+  const routeSecrets = routeSecretsOf(service).map((id) => ({ ...id, version: versionsOf(id)[0] }));
+  const [missing] = [...secretsOf(service), ...routeSecrets].flatMap(
     (used) => secretMissing(used, versionsOf(used), service) ?? [],
   );
   if (!missing) return;

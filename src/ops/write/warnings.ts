@@ -479,10 +479,10 @@ async function warnAboutSharedVolumes(
     return [change, shareableVolumes(serviceOf(change).run).filter((source) => !before.has(source))] as const;
   });
   if (added.every(([, sources]) => sources.length === 0)) return;
-  const given = new Set(
+  const inDocuments = new Set(
     changes.filter(({ manifest }) => manifest.kind === 'service').map((change) => serviceOf(change).name),
   );
-  const others = [...(await servicesWith(context, []))].filter(([name]) => !given.has(name));
+  const others = [...(await servicesWith(context, []))].filter(([name]) => !inDocuments.has(name));
   for (const [change, sources] of added)
     for (const source of sources) {
       await context.giveWay?.();

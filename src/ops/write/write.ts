@@ -48,15 +48,15 @@ const maxValidationMs = 1000;
  */
 export async function planChanges(
   context: OpContext,
-  given: readonly Manifest[],
+  documents: readonly Manifest[],
   {
     stack,
     supplied = [],
     whole = false,
   }: { whole?: boolean; supplied?: readonly SecretVersionId[]; stack?: Stack } = {},
 ): Promise<Change[]> {
-  checkCount(context, given.length);
-  const services = given.flatMap(({ kind, record }) => (kind === 'service' ? [record as Service] : []));
+  checkCount(context, documents.length);
+  const services = documents.flatMap(({ kind, record }) => (kind === 'service' ? [record as Service] : []));
   const secrets = await readSecretsOf(context, services);
   const versionsOf = versionsIn(secrets, supplied);
   const withVersions = (manifest: Manifest): Manifest => {
@@ -70,7 +70,7 @@ export async function planChanges(
     const advice = `A deployer has set ${secretTitle(secret)}. To set it yourself: ${secretCommand('set', secret)}`;
     return { ...manifest, isByDeployer: true, deployerInput: advice };
   };
-  const manifests = await compute(context, () => given.map(withVersions).map(withAuthorOfSecrets));
+  const manifests = await compute(context, () => documents.map(withVersions).map(withAuthorOfSecrets));
   const writer = await readWriter(context, manifests);
   const changes: Change[] = [];
   for (let at = 0; at < manifests.length; at += readsAtOnce) {
@@ -103,8 +103,8 @@ function authorOf({ isByDeployer, isUnreviewed }: Manifest, writer: Author): Aut
 }
 
 async function planChange(context: OpContext, manifest: Manifest, whole: boolean, writer: Author): Promise<Change> {
-  const [{ kv }, read] = await Promise.all([context.store.get(manifest.key), readWriteFacts(context, manifest)]);
-  const facts = { ...read, author: authorOf(manifest, writer) };
+  const [{ kv }, writeFacts] = await Promise.all([context.store.get(manifest.key), readWriteFacts(context, manifest)]);
+  const facts = { ...writeFacts, author: authorOf(manifest, writer) };
   if (manifest.readAt !== undefined) await checkReadAt(context, manifest, kv, facts);
   const before = kv && (await recordBefore(context, kv));
   // Every program validates a stored record again, and without a limit.

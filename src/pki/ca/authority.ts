@@ -131,8 +131,8 @@ export async function listGenerations(caDir: string): Promise<string[]> {
  */
 export async function hasGenerationOf(caDir: string, clusterId: string): Promise<boolean> {
   const ids = await listGenerations(caDir).catch(() => []);
-  const read = await Promise.allSettled(ids.map((id) => loadCertificate(join(caDir, id, authorityFiles.rootCert))));
-  return read.some((result) => result.status === 'fulfilled' && clusterOf(result.value.certificate) === clusterId);
+  const roots = await Promise.allSettled(ids.map((id) => loadCertificate(join(caDir, id, authorityFiles.rootCert))));
+  return roots.some((result) => result.status === 'fulfilled' && clusterOf(result.value.certificate) === clusterId);
 }
 
 /** Reads all generations of a CA directory, oldest first: at least one, and of one cluster. Throws `invalid_config`. */

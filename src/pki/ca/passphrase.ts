@@ -14,8 +14,8 @@ export async function readPassphrase(
   env: Readonly<Record<string, string | undefined>>,
   file?: string,
 ): Promise<string | undefined> {
-  const given = file === undefined ? env['PHOTONCLOUD_CA_PASSPHRASE'] : await readSecretFile(file, 4096);
-  const found = given || (await readCredential(env['CREDENTIALS_DIRECTORY']));
+  const configured = file === undefined ? env['PHOTONCLOUD_CA_PASSPHRASE'] : await readSecretFile(file, 4096);
+  const found = configured || (await readCredential(env['CREDENTIALS_DIRECTORY']));
   const line = found?.replace(/\r?\n$/, '');
   if (file !== undefined && !line)
     throw new PhotonError('invalid_config', 'contains no passphrase', { where: file, expected: 'one line' });

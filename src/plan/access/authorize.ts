@@ -154,7 +154,7 @@ export function limitingStackOf(principal: Principal, service: string, { owners 
 
 /** Returns whether every role for the cluster reads all keys that begin with this text. */
 export function isOfViewers(clusterId: string, prefix: string): boolean {
-  return [clusterPrefix, deployerPrefix].some((of) => prefix.startsWith(of(clusterId)));
+  return [clusterPrefix, deployerPrefix].some((prefixFor) => prefix.startsWith(prefixFor(clusterId)));
 }
 
 function mayRead(

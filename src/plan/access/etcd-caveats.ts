@@ -72,7 +72,7 @@ const flaws: readonly Flaw[] = [
 /**
  * The embedded store ends a watch when its rights are revoked, checks whether certificates are, and limits each writer.
  */
-const ofEtcdOnly = new Set(['lasting_watches', 'revoked_certificates', 'no_shares']);
+const etcdOnlyLimits = new Set(['lasting_watches', 'revoked_certificates', 'no_shares']);
 
 /** Limits of every version of etcd. */
 const always: readonly StoreLimit[] = [
@@ -116,7 +116,7 @@ export const isFlawed = (version: string): boolean => flaws.some(({ mended }) =>
 
 /** Returns the limits of this store, most severe first. */
 export function storeLimits({ version, peerUrls }: StoreFacts): StoreLimit[] {
-  if (isEmbedded({ peerUrls })) return always.filter(({ id }) => !ofEtcdOnly.has(id));
+  if (isEmbedded({ peerUrls })) return always.filter(({ id }) => !etcdOnlyLimits.has(id));
   const found = flaws.filter(({ mended }) => !hasFix(version, mended));
   const upgrade = `Upgrade etcd ${version} to ${fixedEtcd}`;
   const open = peerUrls.length > 1 && peerUrls.some((url) => url.startsWith('http:'));

@@ -54,9 +54,9 @@ export class Owners {
     }
   }
 
-  delete(key: string, { ids: { name = '', service: of = '', stack = '' }, kind }: ParsedKey): void {
+  delete(key: string, { ids: { name = '', service: serviceName = '', stack = '' }, kind }: ParsedKey): void {
     if (kind === 'quota') this.quotas.delete(stack);
-    this.#withBackups.get(of)?.delete(key);
+    this.#withBackups.get(serviceName)?.delete(key);
     this.policies.delete(key);
     this.volumes.delete(key);
     const service = kind === 'service' ? this.services.get(name) : undefined;

@@ -44,51 +44,54 @@ export interface RecordRule<R> {
   changeRefusal?(scope: StackScope, after: R | undefined, before: R | undefined): string | undefined;
 }
 
-const ofCluster = {};
-const ofAll = { isSeen: () => true };
-const ofService = { isSeen: (scope: StackScope, { ids }: Shown) => scope.hasService(ids['service']) };
+const clusterWide = {};
+const seenByAll = { isSeen: () => true };
+const seenWithService = { isSeen: (scope: StackScope, { ids }: Shown) => scope.hasService(ids['service']) };
 /** For a record that outlives its service, whose name another stack may take. */
-const ofItsStack = {
+const seenWithStack = {
   isSeen: (scope: StackScope, shown: Shown) =>
-    shown.fields() ? scope.hasStack(shown.fields()?.['stack']) : ofService.isSeen(scope, shown),
+    shown.fields() ? scope.hasStack(shown.fields()?.['stack']) : seenWithService.isSeen(scope, shown),
 };
 /** Callers of routes: their records list all routed services. */
-const ofInstance = {
+const seenWithInstance = {
   isSeen: (scope: StackScope, shown: Shown) =>
-    shown.ids['service'] === reservedService || ofService.isSeen(scope, shown),
+    shown.ids['service'] === reservedService || seenWithService.isSeen(scope, shown),
 };
 
 export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
   // Invitations lead to the addresses in these two, and the page there reads their secret.
   cluster: {
-    ...ofAll,
+    ...seenByAll,
     needsAdmin: ({ dashboard_host: host }, before) =>
       host && host !== before?.dashboard_host ? 'sets dashboard_host' : undefined,
   },
   controller: {
-    ...ofAll,
+    ...seenByAll,
     toWrite: 'admin',
     redact: (scope, record) => ({
       ...record,
       ...(record.frozen && { frozen: record.frozen.filter(({ stack }) => scope.hasStack(stack)) }),
     }),
   },
-  history: ofAll,
-  ca: ofAll,
-  'master-keys': ofAll,
-  liveness: ofAll,
-  'node-certificate': ofAll,
-  node: { ...ofAll, redact: redactNode },
-  ingress: { ...ofAll, redact: redactIngress },
+  history: seenByAll,
+  ca: seenByAll,
+  'master-keys': seenByAll,
+  liveness: seenByAll,
+  'node-certificate': seenByAll,
+  node: { ...seenByAll, redact: redactNode },
+  ingress: { ...seenByAll, redact: redactIngress },
   calls: {
-    ...ofAll,
+    ...seenByAll,
     redact: (scope, seen) => ({
       ...seen,
       calls: seen.calls.filter((call) => scope.hasService(call.source) || scope.hasService(call.target)),
       ...(seen.refused && { refused: seen.refused.filter((call) => scope.hasService(call.source)) }),
     }),
   },
-  'tls-report': { ...ofAll, redact: (scope, report) => ({ ...report, hosts: report.hosts.filter(hasHost(scope)) }) },
+  'tls-report': {
+    ...seenByAll,
+    redact: (scope, report) => ({ ...report, hosts: report.hosts.filter(hasHost(scope)) }),
+  },
 
   service: {
     toWrite: 'deployer',
@@ -113,19 +116,19 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
         ? 'it belongs to the cluster, or to another stack'
         : after && scope.policyRefusal(after),
   },
-  'job-run': { ...ofService, toWrite: 'deployer', changeRefusal: () => undefined },
-  volume: { ...ofService, changeRefusal: (scope, after, before) => after && scope.volumeRefusal(after, before) },
+  'job-run': { ...seenWithService, toWrite: 'deployer', changeRefusal: () => undefined },
+  volume: { ...seenWithService, changeRefusal: (scope, after, before) => after && scope.volumeRefusal(after, before) },
   // No deployer writes one: sidecars connect to the address that it names.
   instance: {
-    ...ofInstance,
+    ...seenWithInstance,
     redact: redactInstance,
     changeRefusal: (scope, after, before) =>
       after || !scope.hasService(before?.service)
         ? 'an instance names an address, which needs the role for the cluster'
         : undefined,
   },
-  assignment: { ...ofInstance, redact: redactAssignment },
-  'run-spec': ofService,
+  assignment: { ...seenWithInstance, redact: redactAssignment },
+  'run-spec': seenWithService,
   'volume-order': {
     isSeen: (scope, shown) => {
       const volumes: unknown = shown.fields()?.['volumes'];
@@ -134,37 +137,37 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
       );
     },
   },
-  move: { ...ofService, redact: redactMove },
+  move: { ...seenWithService, redact: redactMove },
   rebalance: {
-    ...ofAll,
+    ...seenByAll,
     redact: (scope, record) => ({
       ...record,
       steps: record.steps.filter((step) => servicesOfStep(step).every((name) => scope.hasService(name))),
     }),
   },
-  backup: ofItsStack,
-  archive: ofItsStack,
-  'backup-request': { ...ofService, toWrite: 'deployer', changeRefusal: () => undefined },
+  backup: seenWithStack,
+  archive: seenWithStack,
+  'backup-request': { ...seenWithService, toWrite: 'deployer', changeRefusal: () => undefined },
   // The controller changes the records of the stacks that it names.
   'database-change': {
     toWrite: 'deployer',
     needsOperator: (after, before) =>
       after.restore && !sameJson(after, { ...before, cancelled: true }) ? 'restores a database' : undefined,
     isSeen: (scope, shown) =>
-      ofService.isSeen(scope, shown) && (!shown.fields() || hasStacksOf(scope, shown.fields() ?? {})),
+      seenWithService.isSeen(scope, shown) && (!shown.fields() || hasStacksOf(scope, shown.fields() ?? {})),
     changeRefusal: (scope, after) =>
       !after || hasStacksOf(scope, after) ? undefined : 'it would change records outside your stacks',
   },
-  'backup-target': ofAll,
-  catalog: ofAll,
-  grant: ofService,
-  'service-status': ofService,
-  'call-target': ofService,
-  'instance-report': ofService,
-  revision: ofService,
-  'job-output': ofService,
-  'service-certificate': ofService,
-  'issued-certificate': ofService,
+  'backup-target': seenByAll,
+  catalog: seenByAll,
+  grant: seenWithService,
+  'service-status': seenWithService,
+  'call-target': seenWithService,
+  'instance-report': seenWithService,
+  revision: seenWithService,
+  'job-output': seenWithService,
+  'service-certificate': seenWithService,
+  'issued-certificate': seenWithService,
   'service-address': { isSeen: (scope, shown) => scope.hasService(shown.fields()?.['service']) },
   'revoked-certificate': { isSeen: (scope, shown) => isAbout(scope, shown.fields()?.['subject']) },
   quota: { isSeen: (scope, { ids }) => scope.hasStack(ids['stack']) },
@@ -193,8 +196,8 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
   },
   // A login for all stacks holds for these too.
   secret: {
-    isSeen: (scope, { ids: { name = '', scope: of = '' } }) =>
-      scope.hasStack(of) || (of === '_' && !!loginIn({ name, scope: of })),
+    isSeen: (scope, { ids: { name = '', scope: secretScope = '' } }) =>
+      scope.hasStack(secretScope) || (secretScope === '_' && !!loginIn({ name, scope: secretScope })),
   },
   // Only the controller's chain writes them, so that the actor is true.
   'audit-record': {
@@ -210,15 +213,15 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
   credential: { toWrite: 'none' },
   'login-budget': { toWrite: 'none' },
   oidc: { toRead: 'operator', toWrite: 'admin' },
-  peer: ofCluster,
-  'container-range': ofCluster,
-  reboot: ofCluster,
-  'node-report': ofCluster,
-  'order-report': ofCluster,
-  'alert-channel': ofCluster,
-  'alert-state': ofCluster,
-  'join-token': ofCluster,
-  'waiting-machine': ofCluster,
+  peer: clusterWide,
+  'container-range': clusterWide,
+  reboot: clusterWide,
+  'node-report': clusterWide,
+  'order-report': clusterWide,
+  'alert-channel': clusterWide,
+  'alert-state': clusterWide,
+  'join-token': clusterWide,
+  'waiting-machine': clusterWide,
   'secret-value': { toRead: 'operator' },
 };
 

@@ -38,8 +38,8 @@ function drainStatus(tables: ClusterTables, nodeId: string): ActivityStatus {
     return { state: 'running', message: 'its record is invalid: fix it to continue' };
   if (!node) return { state: 'failed', message: 'its record was deleted' };
 
-  const left = leftOnNodes(tables, new Set([nodeId])).get(nodeId) ?? [];
-  const leftMessage = leftText(tables, left);
+  const remaining = leftOnNodes(tables, new Set([nodeId])).get(nodeId) ?? [];
+  const leftMessage = leftText(tables, remaining);
   if (intentOf(node) !== 'draining' && nodeStateOf(node) !== 'draining')
     return { state: 'cancelled', message: `the drain was cancelled: its intent is ${intentOf(node)}; ${leftMessage}` };
   const condition = drainConditionOf(node);
@@ -51,7 +51,7 @@ function drainStatus(tables: ClusterTables, nodeId: string): ActivityStatus {
     record.from === nodeId && !hasEnded(record) ? viewMove(tables, record) : [],
   );
   const share = moves.length > 0 && { share: copiedShare(moves) };
-  if (left.length > 0) return { state: 'running', message: `${leftMessage}${lost}`, ...share };
+  if (remaining.length > 0) return { state: 'running', message: `${leftMessage}${lost}`, ...share };
   if (moves[0]) return { state: 'running', message: `no instance left; ${moves[0].message}`, ...share };
   if (condition.reason === 'floating_not_moved')
     return { state: 'running', message: `no instance left; ${condition.message}`, advice: adviceOn(condition.reason) };
@@ -60,9 +60,9 @@ function drainStatus(tables: ClusterTables, nodeId: string): ActivityStatus {
   return { state: 'succeeded', message: `drained: ${emptyText(tables, nodeId)}` };
 }
 
-function leftText(tables: ClusterTables, left: readonly LeftOver[]): string {
-  if (left.length === 0) return 'no instance left';
-  const held = left.map((leftover) => ({
+function leftText(tables: ClusterTables, remaining: readonly LeftOver[]): string {
+  if (remaining.length === 0) return 'no instance left';
+  const held = remaining.map((leftover) => ({
     name: `${leftover.service}/${leftover.instance}`,
     ...whyStillOnNode(tables, leftover),
   }));
@@ -72,5 +72,5 @@ function leftText(tables: ClusterTables, left: readonly LeftOver[]): string {
     .slice(0, shown)
     .map(({ message, name, reason }) => (reason === 'moving' ? message : `${name}: ${message}`));
   const more = held.length > shown ? `; and ${held.length - shown} more` : '';
-  return `${count(left.length, 'instance')} left: ${[...new Set(texts)].join('; ')}${more}`;
+  return `${count(remaining.length, 'instance')} left: ${[...new Set(texts)].join('; ')}${more}`;
 }

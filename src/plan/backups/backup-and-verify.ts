@@ -21,9 +21,9 @@ import { hasForeignBackup } from './second-writer.ts';
 import { assignmentOf, isMoving } from './slot-data.ts';
 
 const hourMs = 3_600_000;
-const longest = { attemptMs: 24 * hourMs, holdMs: hourMs };
+const timeLimits = { attemptMs: 24 * hourMs, holdMs: hourMs };
 /** Limits of the schemas. */
-const most = { reported: 100, recorded: 300 };
+const maxCounts = { reported: 100, recorded: 300 };
 
 interface Attempt {
   context: PlanContext;
@@ -60,8 +60,8 @@ export function advanceAttempt(context: PlanContext, entry: Entry<Backup>, runni
     nowMs - (parseTimestamp(since ?? '') ?? nowMs) > limitMs;
   if (['lost', 'failed'].includes(context.nodes.get(running.node_id).health))
     return fail(attempt, `the node ${running.node_id} is lost`);
-  if (isOver(running.held_at, longest.holdMs)) return fail(attempt, 'timed out after a stop of 1 hour');
-  if (isOver(running.started_at, longest.attemptMs)) return fail(attempt, 'timed out after 24 hours');
+  if (isOver(running.held_at, timeLimits.holdMs)) return fail(attempt, 'timed out after a stop of 1 hour');
+  if (isOver(running.started_at, timeLimits.attemptMs)) return fail(attempt, 'timed out after 24 hours');
   if (!order) return fail(attempt, 'its order is deleted or invalid');
   if (status?.state === 'done') stopUsers(attempt, order);
 }
@@ -169,7 +169,7 @@ function isMissing(snapshot: Snapshot, { repository }: VolumeOrder, { snapshots:
   return (
     isOwnAt(snapshot, repository?.target) &&
     !!listed &&
-    listed.length < most.reported &&
+    listed.length < maxCounts.reported &&
     !listed.some(({ id }) => id === snapshot.id)
   );
 }
@@ -216,7 +216,7 @@ function snapshotsAfter({ context, entry, running }: Attempt, order: VolumeOrder
     const at = timestamp(Math.min(parseTimestamp(other.at) ?? 0, startedMs));
     known.push({ ...other, target, at, ...(!isTrusted && { found_at: timestamp(nowMs) }) });
   }
-  return known.sort((a, b) => (parseTimestamp(b.at) ?? 0) - (parseTimestamp(a.at) ?? 0)).slice(0, most.recorded);
+  return known.sort((a, b) => (parseTimestamp(b.at) ?? 0) - (parseTimestamp(a.at) ?? 0)).slice(0, maxCounts.recorded);
 }
 
 function fail(attempt: Attempt, problem: string): void {

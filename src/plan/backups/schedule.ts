@@ -354,13 +354,15 @@ function planStart(
   const own = record.snapshots.filter((snapshot) => isOwnAt(snapshot, target.name));
   const volumes = sourcesOf(tables, subject, app).map((source) => ({ source, service }));
   const marked = withLastOf(record, volumes);
-  const isOnlyCopy = (old: Snapshot): boolean =>
+  const isOnlyCopy = (candidate: Snapshot): boolean =>
     marked.some(
       (snapshot) =>
-        snapshot.id === old.id && snapshot.last_of?.some((source) => subject.volume.sources.includes(source)),
+        snapshot.id === candidate.id && snapshot.last_of?.some((source) => subject.volume.sources.includes(source)),
     );
-  const stays = (old: Snapshot): boolean =>
-    isOnlyCopy(old) || precedesLoss(record, old) || isSpared(record, parseTimestamp(old.at) ?? 0, nowMs);
+  const stays = (candidate: Snapshot): boolean =>
+    isOnlyCopy(candidate) ||
+    precedesLoss(record, candidate) ||
+    isSpared(record, parseTimestamp(candidate.at) ?? 0, nowMs);
   const order: VolumeOrder = {
     node_id: node,
     order_id: id,

@@ -39,15 +39,15 @@ export function ownSettingsOf(
   { stacks }: Pick<SettingsTables, 'stacks'>,
 ): Service['backup'] {
   // A compose file does not describe a server of `db create`, so it must not end its backups.
-  const ofStack = metadata?.[marker] === 'server' ? undefined : stacks.get(stack)?.record.backup;
-  return ofStack ? { ...ofStack, ...backup } : backup;
+  const stackSettings = metadata?.[marker] === 'server' ? undefined : stacks.get(stack)?.record.backup;
+  return stackSettings ? { ...stackSettings, ...backup } : backup;
 }
 
 export function backupSettingsOf(
   service: Pick<Service, 'backup' | 'metadata' | 'stack'>,
   tables: SettingsTables,
 ): EffectiveBackup {
-  const ofCluster = tables.meta?.record.backup;
+  const clusterSettings = tables.meta?.record.backup;
   const own = ownSettingsOf(service, tables);
   const {
     enabled = true,
@@ -60,7 +60,7 @@ export function backupSettingsOf(
     time_zone = 'UTC',
     verify,
   } = {
-    ...ofCluster,
+    ...clusterSettings,
     // A service that asks for backups gets them, unless it says otherwise itself.
     ...(own && { enabled: true, ...own }),
   };

@@ -26,8 +26,8 @@ const forms: Record<BackupStorage['type'], RegExp> = {
 };
 
 /** Parses the location of a backup target. Throws `invalid_argument`; the schema checks the characters. */
-export function locationOf(given: string): Pick<BackupStorage, 'type' | 'location'> {
-  const location = given.replace(/^s3:(?=http)/, '').replace(/(?<!\/)\/+$/, '');
+export function locationOf(text: string): Pick<BackupStorage, 'type' | 'location'> {
+  const location = text.replace(/^s3:(?=http)/, '').replace(/(?<!\/)\/+$/, '');
   const type = (['s3', 'sftp', 'directory'] as const).find((type) => forms[type].test(location));
   if (!type)
     throw invalid(
@@ -41,10 +41,10 @@ export function locationOf(given: string): Pick<BackupStorage, 'type' | 'locatio
  * Parses the location and options of a backup target. At the `previous` location, absent options stay. Throws
  * `invalid_argument`.
  */
-export function storageOf(given: NewStorage, previous?: BackupStorage): BackupStorage {
-  const { location, type } = locationOf(given.location);
+export function storageOf(storage: NewStorage, previous?: BackupStorage): BackupStorage {
+  const { location, type } = locationOf(storage.location);
   const kept = previous?.location === location ? previous : undefined;
-  const { hostKey = kept?.host_key, region = kept?.region } = given;
+  const { hostKey = kept?.host_key, region = kept?.region } = storage;
   if ((region !== undefined && type !== 's3') || (hostKey !== undefined && type !== 'sftp'))
     throw invalid('--region is for S3, and --host-key for SFTP', 'Leave it out');
   const [pinned] = /(?<!\S)(?:ssh-(?:ed25519|rsa)|ecdsa-sha2-nistp\d+) AAAA\S+/.exec(hostKey ?? '') ?? [];

@@ -21,8 +21,8 @@ export function unsavedData(
   const writers = services.flatMap((service) => {
     // No record shows where a job has written. Those of `run` and `db upgrade` use the volumes of a service.
     if (isInternalJob(service)) return [];
-    const ofJob = service.kind === 'job' ? dataVolumes(service.run).map(({ source }) => source) : [];
-    const unplaced = [...ofJob, ...networkDataOf(service.run)].map((source) => ({ source, place: source }));
+    const jobSources = service.kind === 'job' ? dataVolumes(service.run).map(({ source }) => source) : [];
+    const unplaced = [...jobSources, ...networkDataOf(service.run)].map((source) => ({ source, place: source }));
     const recorded = (records.get(service.name) ?? []).flatMap((volume) =>
       usedSourcesOf(volume, service).map((source) => ({ source, place: `${volume.node_id} ${source}` })),
     );

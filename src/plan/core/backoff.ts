@@ -35,19 +35,19 @@ export interface Backoff {
 }
 
 /**
- * Returns the pause after `failures` failures in a row. `chance`, in [0, 1), selects a value in the upper half of the
+ * Returns the pause after `failures` failures in a row. `jitter`, in [0, 1), selects a value in the upper half of the
  * step.
  */
-export function pauseMs(rule: BackoffRule, failures: number, chance: number): number {
+export function pauseMs(rule: BackoffRule, failures: number, jitter: number): number {
   if (failures <= 0) return 0;
   const step = Math.min(rule.capMs, rule.firstMs * rule.factor ** Math.min(failures - 1, 64));
-  return Math.round(step * (0.5 + chance / 2));
+  return Math.round(step * (0.5 + jitter / 2));
 }
 
 /** Returns the backoff state after one more failure. */
-export function afterFailure(rule: BackoffRule, before: Backoff | undefined, now: number, chance: number): Backoff {
+export function afterFailure(rule: BackoffRule, before: Backoff | undefined, now: number, jitter: number): Backoff {
   const failures = before && now - before.failedAt < rule.forgetAfterMs ? before.failures + 1 : 1;
-  return { failures, failedAt: now, retryAt: now + pauseMs(rule, failures, chance) };
+  return { failures, failedAt: now, retryAt: now + pauseMs(rule, failures, jitter) };
 }
 /** For sidecars and Caddy: many apps need them, so they restart quickly, with pauses of 30 s at most. */
 export const processBackoff: BackoffRule = { firstMs: 200, capMs: 30_000, factor: 2, forgetAfterMs: 60_000 };

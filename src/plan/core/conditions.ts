@@ -13,10 +13,10 @@ export function mergeConditions(
   mine: readonly Condition[],
   isOwn: (type: string) => boolean,
 ): Condition[] {
-  const left = [...mine].sort((a, b) => (identityOf(a) < identityOf(b) ? -1 : 1));
+  const unmatched = [...mine].sort((a, b) => (identityOf(a) < identityOf(b) ? -1 : 1));
   const take = (test: (condition: Condition) => boolean): Condition | undefined => {
-    const at = left.findIndex(test);
-    return at < 0 ? undefined : left.splice(at, 1)[0];
+    const at = unmatched.findIndex(test);
+    return at < 0 ? undefined : unmatched.splice(at, 1)[0];
   };
   const own = existing.filter(({ type }) => isOwn(type));
   const successors = new Map(own.map((was) => [was, take((now) => isSame(now, was) && now.message === was.message)]));
@@ -31,7 +31,7 @@ export function mergeConditions(
     const now = successors.get(was);
     return now ? [{ ...now, since: was.since }] : [];
   });
-  return [...merged, ...left.slice(0, Math.max(0, maxConditions - merged.length))];
+  return [...merged, ...unmatched.slice(0, Math.max(0, maxConditions - merged.length))];
 }
 
 /** Since when a condition has held, and since when it has been gone. */

@@ -39,9 +39,12 @@ export function recordsIn<K extends Kind>(all: readonly ParsedEntry<K>[]): Recor
 
 /** Returns the records of a kind by id. An invalid record has an id but no value. */
 export function byId<K extends Kind>(all: readonly ParsedEntry[], kind: K): Map<string, RecordByKind[K] | undefined> {
-  const some = all.filter((entry) => entryKindOf(entry) === kind);
+  const sameKind = all.filter((entry) => entryKindOf(entry) === kind);
   return new Map(
-    some.map((entry) => [keyIdsOf(entry).join('/'), entry.ok ? (entry.entry.record as RecordByKind[K]) : undefined]),
+    sameKind.map((entry) => [
+      keyIdsOf(entry).join('/'),
+      entry.ok ? (entry.entry.record as RecordByKind[K]) : undefined,
+    ]),
   );
 }
 

@@ -55,12 +55,12 @@ export function membersRefusal(before: Service | undefined, after: Service, hasB
 }
 
 /**
- * Returns the refusal of a new server that lacks members of a deleted one: they may have the newest data. `left`: its
+ * Returns the refusal of a new server that lacks members of a deleted one: they may have the newest data. `keptVolumes`: its
  * volume records.
  */
-export function returnRefusal(server: Service, left: readonly Volume[]): Objection | undefined {
+export function returnRefusal(server: Service, keptVolumes: readonly Volume[]): Objection | undefined {
   const own = dataVolumes(server.run).map(({ source }) => source);
-  const slots = left.flatMap(({ slot, sources }) =>
+  const slots = keptVolumes.flatMap(({ slot, sources }) =>
     own.some((source) => sources.includes(volumeOfSlot(source, Number(slot)))) ? Number(slot) : [],
   );
   const last = Math.max(0, ...slots);
@@ -152,18 +152,18 @@ export function checkRenames(
       const server = stored.find(({ name }) => name === request.server);
       const existing = (server ? databasesOn(server, stored) : []).filter(({ stack }) => stack === app.stack);
       if (existing.some(({ name }) => name === request.name)) continue;
-      const left = existing.filter((database) => isLeft(database, stored, desired));
+      const orphans = existing.filter((database) => isLeft(database, stored, desired));
       const unused = existing.filter(
         (database) =>
           consumersOfDatabase(database, stored).length === 0 && !desired.some((other) => asksFor(other, database)),
       );
-      const previous = left.length > 0 ? left : unused;
+      const previous = orphans.length > 0 ? orphans : unused;
       if (previous.length === 0) continue;
       const service = app.name;
       const instead = `a new, empty database on ${request.server}, while the data in ${previous.map(sqlNameOf).join(', ')} stays behind`;
       const keep = `To use that data, add ${previous.map(({ name }) => `"name: ${name}"`).join(' or ')} to its entry in x-photoncloud.databases`;
       const next = `${keep}. To start empty, add "name: ${request.name}"`;
-      if (left.length > 0)
+      if (orphans.length > 0)
         found.refusals.push({ service, message: `could not deploy it: it would get ${instead}`, next });
       else found.warnings.push({ service, message: `gets ${instead}`, next: keep });
     }

@@ -9,16 +9,16 @@ import { isOfDatabase } from './records.ts';
 const sql = (client: string, accounts: string) => (service: string) =>
   `photoncloud-ctl exec ${service} ${client} -u root -p, with root's old password, and there: ALTER USER ${accounts}`;
 const ofRoot = "IF EXISTS root@'%' IDENTIFIED BY 'NEW', root@localhost IDENTIFIED BY 'NEW';";
-const ofUser = "NAME IDENTIFIED BY 'NEW';";
+const userStatement = "NAME IDENTIFIED BY 'NEW';";
 
 /** How to change each password in the database. The images of MariaDB also read the variables of MySQL. */
 const steps: Readonly<Record<string, (service: string) => string>> = {
   POSTGRES_PASSWORD: (service) =>
     `photoncloud-ctl exec ${service} sh -c 'psql -U "\${POSTGRES_USER:-postgres}" -c "\\password" postgres'`,
   MARIADB_ROOT_PASSWORD: sql('mariadb', ofRoot),
-  MARIADB_PASSWORD: sql('mariadb', ofUser),
+  MARIADB_PASSWORD: sql('mariadb', userStatement),
   MYSQL_ROOT_PASSWORD: sql('mysql', ofRoot),
-  MYSQL_PASSWORD: sql('mysql', ofUser),
+  MYSQL_PASSWORD: sql('mysql', userStatement),
   MONGO_INITDB_ROOT_PASSWORD: (service) =>
     `photoncloud-ctl exec ${service} mongosh -u NAME admin, with the old password, and there: db.changeUserPassword("NAME", passwordPrompt())`,
 };
@@ -45,8 +45,11 @@ export function passwordWarnings(before: Service | undefined, after: Service): s
   const had = before?.run;
   const has = after.run;
   if (!had || !has || !holdsDatabase(after) || isOfDatabase(after)) return [];
-  const [old, next] = [had, has].map((run) => dataVolumes(run).map(({ source }) => source)) as [string[], string[]];
-  if (next.length > 0 ? !next.some((source) => old.includes(source)) : old.length > 0) return [];
+  const [previous, next] = [had, has].map((run) => dataVolumes(run).map(({ source }) => source)) as [
+    string[],
+    string[],
+  ];
+  if (next.length > 0 ? !next.some((source) => previous.includes(source)) : previous.length > 0) return [];
   return Object.entries(steps).flatMap(([name, step]) => {
     const value = fingerprintOf(has, name);
     if (value === undefined || value === fingerprintOf(had, name)) return [];

@@ -61,9 +61,9 @@ export function withAllowedStack(server: Service, stack: string, isAllowed: bool
 /** Returns the databases of a server, from the jobs that create them. Jobs of other stacks do not count. */
 export function databasesOn(server: Service, services: Iterable<Service>): Database[] {
   return [...services].flatMap((job) => {
-    const [of, scope = '', name = ''] = job.metadata?.[marker]?.split('/') ?? [];
-    if (of !== server.name || job.stack !== server.stack) return [];
-    const database = { server: of, ...(scope !== secretScopeOf(undefined) && { stack: scope }), name };
+    const [serverName, scope = '', name = ''] = job.metadata?.[marker]?.split('/') ?? [];
+    if (serverName !== server.name || job.stack !== server.stack) return [];
+    const database = { server: serverName, ...(scope !== secretScopeOf(undefined) && { stack: scope }), name };
     return job.name === jobNameOf(database) && /^[a-z0-9-]+$/.test(name) && /^(_|[a-z0-9-]+)$/.test(scope)
       ? [database]
       : [];

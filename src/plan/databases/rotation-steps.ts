@@ -114,8 +114,8 @@ function writeVersion(turn: Turn): Step | string {
   const stored = tables.secrets.get(secretKey(secret));
   const staged = stored?.record.versions.find((candidate) => candidate.version === version);
   if (!stored || !staged) return `${secretTitle(secret)} has no version ${version}`;
-  const left = consumers.filter(({ record }) => record.name > (rotation.written_to ?? '') && !isOneOff(record));
-  const planned = left.map((entry) => writesOf(turn, entry, staged.by_deployer === true));
+  const unwritten = consumers.filter(({ record }) => record.name > (rotation.written_to ?? '') && !isOneOff(record));
+  const planned = unwritten.map((entry) => writesOf(turn, entry, staged.by_deployer === true));
   const refusal = planned.find((result) => typeof result === 'string');
   if (refusal !== undefined) return refusal;
   const versions = [staged, ...stored.record.versions.filter((version) => version !== staged)];
@@ -123,7 +123,7 @@ function writeVersion(turn: Turn): Step | string {
     ...(stored.record.versions[0] === staged ? [] : [replace(stored, { ...stored.record, versions })]),
     ...planned.slice(0, servicesAtOnce).flatMap((result) => (typeof result === 'string' ? [] : result)),
   ];
-  const last = left.slice(0, servicesAtOnce).at(-1)?.record.name;
+  const last = unwritten.slice(0, servicesAtOnce).at(-1)?.record.name;
   if (last !== undefined || writes.length > 0)
     return {
       change: { ...change, rotation: { ...rotation, ...(last !== undefined && { written_to: last }) } },
@@ -211,12 +211,12 @@ function progressOfTurn({ consumers, context, job, phase }: Turn, writtenAt: num
   const all = consumers.map((entry): Progress => {
     const { name } = entry.record;
     if (restartsForPassword(entry.record)) return named(name, progressOfService(context, entry));
-    const left = [...(tables.instances.get(name)?.values() ?? [])].filter(
+    const outdatedCount = [...(tables.instances.get(name)?.values() ?? [])].filter(
       ({ createRevision }) => createRevision <= writtenAt,
     ).length;
     return named(name, {
-      state: left === 0 ? 'done' : 'waiting',
-      text: `${count(left, 'instance')} with the previous password`,
+      state: outdatedCount === 0 ? 'done' : 'waiting',
+      text: `${count(outdatedCount, 'instance')} with the previous password`,
     });
   });
   return (

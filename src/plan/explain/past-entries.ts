@@ -57,7 +57,7 @@ const repeatMs = 15 * 60_000;
 const relapseMs = 5 * 60_000;
 /** A subject keeps about this many problems of one hour. */
 export const causesPerHour = 10;
-const longest = { details: 2000, message: 1000, cause: 200 };
+const maxLengths = { details: 2000, message: 1000, cause: 200 };
 
 /**
  * Plans the entry of an event; undefined if there is nothing to save. `last`: the latest entry with its key. The store
@@ -85,7 +85,7 @@ export function planEvent(
   const isMerged = last !== undefined && !isKnown && lastMs >= last.last_ms && lastMs - last.first_ms < repeatMs;
   const firstMs = isMerged ? last.first_ms : isContinued ? lastMs : Math.min(beganMs, lastMs);
   const count = total - (isContinued ? last.total : 0) + (isMerged ? last.value.count : 0);
-  const kept = details && JSON.stringify(details).length <= longest.details ? { details } : {};
+  const kept = details && JSON.stringify(details).length <= maxLengths.details ? { details } : {};
   const value = { ...event, ...kept, count, first_at: timestamp(firstMs), last_at: timestamp(lastMs) };
   const service = kind === 'service' ? id : (event.service ?? null);
   const about = {
@@ -115,7 +115,7 @@ function causeKeyOf(cause: ClusterProblem): string {
   const words = String(problem)
     .split(' ')
     .filter((word) => !/\d/.test(word));
-  return `${subjectKeyOf(cause)}${reason} ${JSON.stringify([code, host, words.join(' ')]).slice(0, longest.cause)}`;
+  return `${subjectKeyOf(cause)}${reason} ${JSON.stringify([code, host, words.join(' ')]).slice(0, maxLengths.cause)}`;
 }
 
 /**
@@ -166,7 +166,7 @@ export function planProblem(
     ...(stack !== undefined && { stack }),
     severity,
     reason,
-    message: message.slice(0, longest.message),
+    message: message.slice(0, maxLengths.message),
   };
   const value = isSame && bySeverity(found, last.value) >= 0 ? last.value : found;
   const [kind = '', id = ''] = recordOfSubject(subject).split('/');

@@ -47,7 +47,7 @@ export interface PastQuery {
 
 type Marks = Partial<Record<ReasonCode, Mark>>;
 
-const ofAgents: Marks = {
+const agentMarks: Marks = {
   crashed: 'crash',
   out_of_memory: 'crash',
   process_killed: 'crash',
@@ -57,7 +57,7 @@ const ofAgents: Marks = {
   node_rebooted: 'reboot',
 };
 
-const ofControllers: Marks = {
+const controllerMarks: Marks = {
   lost: 'node_lost',
   node_lost: 'node_lost',
   back: 'change',
@@ -84,7 +84,7 @@ function isOwn({ details, id, kind, reason }: Event, node: string): boolean {
  * that exists.
  */
 export function markEvent(event: Event, node: string | undefined, service: Service | undefined): ListedEvent {
-  const marks = node === undefined ? ofControllers : ofAgents;
+  const marks = node === undefined ? controllerMarks : agentMarks;
   const isOfOtherNode = node !== undefined && !isOwn(event, node);
   const mark = !isOfOtherNode && Object.hasOwn(marks, event.reason) ? marks[event.reason as ReasonCode] : undefined;
   // An internal job may be deleted before its last event arrives.
@@ -130,10 +130,12 @@ export function deploymentEvent(deployment: KeptDeployment): ListedEvent {
  */
 function fieldsOf(changes: NonNullable<AuditRecord['changes']>): string[] {
   const secretOf = (path: string): string | undefined => /^\$\.run\.secrets(\[\d+\])?/.exec(path)?.[0];
-  const ofVariables = changes.flatMap(({ path, before, after }) =>
+  const variableSecrets = changes.flatMap(({ path, before, after }) =>
     path.includes('].variables') || (before ?? after)?.includes('"variables":') ? (secretOf(path) ?? []) : [],
   );
-  return changes.map(({ path }) => (ofVariables.includes(secretOf(path) ?? '') ? 'run.env' : path.slice('$.'.length)));
+  return changes.map(({ path }) =>
+    variableSecrets.includes(secretOf(path) ?? '') ? 'run.env' : path.slice('$.'.length),
+  );
 }
 
 /**
@@ -193,7 +195,7 @@ function levelOf(sizes: readonly number[], surplus: number): number {
  * A node gains nothing by naming many stacks.
  */
 export function planTrim<S extends Share>(shares: readonly S[]): { share: S; part: number }[] {
-  const sizesOf = (some: readonly S[]): number[] => some.map(({ bytes }) => bytes);
+  const sizesOf = (group: readonly S[]): number[] => group.map(({ bytes }) => bytes);
   const writers = [...Map.groupBy(shares, ({ writer }) => writer).values()];
   const totals = writers.map((own) => sum(sizesOf(own)));
   const perWriter = levelOf(totals, sum(totals) / 10);

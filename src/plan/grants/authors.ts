@@ -33,14 +33,14 @@ export function deployerSecretFinder(
   supplied: readonly SecretVersionId[],
 ): (service: Service) => SecretId | undefined {
   const keyOf = (id: SecretId, version = ''): string => `${secretKey(id)} ${version}`;
-  const ofDeployers = new Set<string>();
+  const byDeployers = new Set<string>();
   for (const secret of secrets) {
     for (const { by_deployer: isByDeployer, version } of secret.versions)
-      if (isByDeployer) ofDeployers.add(keyOf(secret, version));
+      if (isByDeployer) byDeployers.add(keyOf(secret, version));
   }
-  for (const id of supplied) ofDeployers.delete(keyOf(id, id.version));
+  for (const id of supplied) byDeployers.delete(keyOf(id, id.version));
 
-  return (service) => secretsOf(service).find((used) => ofDeployers.has(keyOf(used, used.version)));
+  return (service) => secretsOf(service).find((used) => byDeployers.has(keyOf(used, used.version)));
 }
 
 /**

@@ -162,14 +162,18 @@ export function workloadOfAssignment(assignment: Assignment, reserved: Reserved)
 }
 
 /** Returns the workload of an instance with the access of a route that is to lead to it. */
-export function workloadWithRoute(assignment: Assignment, reserved: Reserved, ofRoute: readonly string[]): Workload {
+export function workloadWithRoute(
+  assignment: Assignment,
+  reserved: Reserved,
+  routeAccess: readonly string[],
+): Workload {
   const { app, host_access: access = [], image_digest: digest, managed, mesh, run } = assignment;
-  if (!managed || !run) return { access: [...access, ...ofRoute] };
+  if (!managed || !run) return { access: [...access, ...routeAccess] };
   const image = digest ?? run.image;
   return {
     ...workloadOf(
       run,
-      accessOf(assignment.service, run, reserved, [...ofRoute, ...unitAccessOf(assignment)]),
+      accessOf(assignment.service, run, reserved, [...routeAccess, ...unitAccessOf(assignment)]),
       app?.container_port,
       mesh.every_port ? everyPort : mesh.mode,
       assignment,

@@ -7,14 +7,14 @@ import { harmlessFiles } from './host-access.ts';
 /**
  * A directory would keep the kernel or a program from creating its own file there. `/dev/shm` is an ordinary directory.
  */
-const ofOthers = /^\/(proc|sys|dev(?!\/shm\/))(\/|$)|\.sock(et)?$/;
+const systemPaths = /^\/(proc|sys|dev(?!\/shm\/))(\/|$)|\.sock(et)?$/;
 
 /**
  * Checks whether the agent may create a missing directory. `named`: the path in the service; `real`: the same without
  * symlinks.
  */
 export function mayCreate(named: string, real: string): boolean {
-  return [normalizePath(named), real].every((path) => !harmlessFiles.includes(path) && !ofOthers.test(path));
+  return [normalizePath(named), real].every((path) => !harmlessFiles.includes(path) && !systemPaths.test(path));
 }
 
 /** The directories that a boot empties, the innermost first. Desktops mount disks below /run/media. */

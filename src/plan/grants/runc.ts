@@ -9,8 +9,8 @@ export function runcVersionOf({
 }: {
   Components?: { Name?: string; Version?: string }[];
 }): string {
-  const ofPodman = parts.find(({ Name: name }) => name?.startsWith('OCI Runtime'))?.Version ?? '';
-  const [, runtime, version] = /^(c?runc?) version (\S+)/.exec(ofPodman) ?? [];
+  const podmanRuntime = parts.find(({ Name: name }) => name?.startsWith('OCI Runtime'))?.Version ?? '';
+  const [, runtime, version] = /^(c?runc?) version (\S+)/.exec(podmanRuntime) ?? [];
   // crun has versions of its own, so it never counts as fixed.
   if (version !== undefined) return runtime === 'runc' ? version : `crun ${version}`;
   return parts.find(({ Name: name }) => name === 'runc' || name === 'nvidia')?.Version ?? 'unknown';

@@ -247,12 +247,12 @@ export function cachesToRemove(
   caches: readonly { stack: string; bytes: number; usedAtMs: number }[],
   limitBytes: number,
 ): string[] {
-  let left = limitBytes;
+  let remainingBytes = limitBytes;
   return caches
     .toSorted((a, b) => b.usedAtMs - a.usedAtMs)
     .flatMap(({ bytes, stack }) => {
-      if (bytes > left) return [stack];
-      left -= bytes;
+      if (bytes > remainingBytes) return [stack];
+      remainingBytes -= bytes;
       return [];
     });
 }

@@ -70,10 +70,10 @@ export function unusedImages({ pulled, stored, needed, disk, settings, nowMs }: 
     pulled.filter(({ id, stacks }) => stacks && pushed.has(id)),
     ({ stacks }) => stacks?.[0],
   );
-  const ofBusyStacks = [...byStack.values()].flatMap((own) =>
+  const busyStackImages = [...byStack.values()].flatMap((own) =>
     own.length > maxOfStack / 2 ? own.map(({ id }) => id) : [],
   );
-  const crowded = pushed.size > maxPushedImages / 2 ? pushed : new Set(ofBusyStacks);
+  const crowded = pushed.size > maxPushedImages / 2 ? pushed : new Set(busyStackImages);
   const keepMs = ({ id }: StoredImage): number =>
     hourMs *
     (isFull || crowded.has(id) ? settings.keep_at_least_h : Math.max(settings.keep_h, settings.keep_at_least_h));

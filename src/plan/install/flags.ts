@@ -39,12 +39,12 @@ export function refuseInstallFlags(flags: CreationFlags, meta: ClusterMeta, ingr
     ['--service-range', flags.serviceRange, 'service_range', meta.service_range ?? defaultServiceRange],
     ['--allow-from', flags.allowFrom && listed(flags.allowFrom), 'operator_networks', listed(meta.operator_networks)],
   ] as const;
-  for (const [flag, given, field, actual] of settings) {
-    if (given === undefined || given === actual) continue;
+  for (const [flag, flagValue, field, actual] of settings) {
+    if (flagValue === undefined || flagValue === actual) continue;
     const elsewhere = field === 'environment' ? 'in node-agent.toml of each node, and ' : '';
     const change = `set ${field} ${elsewhere}with: photoncloud-ctl edit cluster`;
     throw refusal(
-      `${flag} ${given}`,
+      `${flag} ${flagValue}`,
       `the cluster ${meta.cluster_id} exists, and its ${field} is ${actual || 'empty'}`,
       change,
     );

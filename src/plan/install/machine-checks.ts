@@ -325,8 +325,12 @@ function planFirewall(
   // The owner may have allowed a port only for some sources, or denied it.
   const missing = ports.filter((port) => !new RegExp(`[ ,]${port}([/, ]|$)`, 'm').test(firewall.rules));
   const hasPool = firewall.rules.includes(` ${pool}`);
-  const ofMesh = isInMesh && !firewall.rules.includes(` ${wireguardPort}`) ? [`allow ${wireguardPort}/udp`] : [];
-  const rules = [...missing.map((port) => `allow ${port}/tcp`), ...ofMesh, ...(hasPool ? [] : [containersRule(pool)])];
+  const meshRules = isInMesh && !firewall.rules.includes(` ${wireguardPort}`) ? [`allow ${wireguardPort}/udp`] : [];
+  const rules = [
+    ...missing.map((port) => `allow ${port}/tcp`),
+    ...meshRules,
+    ...(hasPool ? [] : [containersRule(pool)]),
+  ];
   return { changes: rules.length > 0 ? [{ change: 'open_firewall', rules }] : [] };
 }
 

@@ -197,7 +197,7 @@ function retry({ pass, run }: Step, task: Task): void {
   else if (task.attempts > retries) task.state = 'failed';
   else {
     task.state = 'pending';
-    const chance = hashText(`${run.run_id}/${task.index}/${task.attempts}`) / 2 ** 32;
-    task.retry_at = timestamp(pass.context.snapshot.nowMs + pauseMs(retryBackoff, task.attempts, chance));
+    const jitter = hashText(`${run.run_id}/${task.index}/${task.attempts}`) / 2 ** 32;
+    task.retry_at = timestamp(pass.context.snapshot.nowMs + pauseMs(retryBackoff, task.attempts, jitter));
   }
 }

@@ -51,7 +51,7 @@ export function planJob(context: PlanContext, entry: Entry<Service>): ServiceRep
   deleteOldRevisions(
     context,
     service.name,
-    (of) => of === current || active.some(({ record }) => record.revision === of),
+    (revisionId) => revisionId === current || active.some(({ record }) => record.revision === revisionId),
   );
   count(pass, report);
   for (const { slot: _slot, ...reason } of report.blocked) context.blocked.push({ key: entry.key, ...reason });
@@ -115,12 +115,12 @@ function isOfBrokenRun(context: PlanContext, service: string, runId: string | un
 
 /** Ends instances that no run needs: those of ended or deleted runs, and those from before the service was a job. */
 function endOthers({ context, parts, owned, service }: JobPass): void {
-  const left = (view: InstanceView): boolean =>
+  const mayStay = (view: InstanceView): boolean =>
     owned.has(view.id) ||
     isOfBrokenRun(context, service.name, view.record.job?.run_id) ||
     // An operator registered it.
     (view.assignment === undefined && view.record.slot === undefined);
-  for (const view of parts.instances) if (!left(view)) endInstance(context, view, 'no run needs it');
+  for (const view of parts.instances) if (!mayStay(view)) endInstance(context, view, 'no run needs it');
   for (const orphan of parts.orphans) {
     const { instance_id: id, job, drain_s: drainS = 0 } = orphan.record;
     if (!owned.has(id) && !isOfBrokenRun(context, service.name, job?.run_id)) endOrphan(context, orphan, drainS);
@@ -129,7 +129,7 @@ function endOthers({ context, parts, owned, service }: JobPass): void {
   deleteEnded(
     context,
     parts,
-    (view) => left(view) && (!owned.has(view.id) || view.gone || view.failedWithNode || !view.assignment),
+    (view) => mayStay(view) && (!owned.has(view.id) || view.gone || view.failedWithNode || !view.assignment),
   );
 }
 

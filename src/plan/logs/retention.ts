@@ -30,12 +30,12 @@ export function filesToDelete(
 ): ArchivedFile[] {
   const all = files.reduce((sum, { bytes }) => sum + bytes, 0);
   const missing = Math.max(0, disk.bytes * freeShare - disk.freeBytes);
-  const most = Math.min(keepBytes, all - missing);
+  const maxKeptBytes = Math.min(keepBytes, all - missing);
   let kept = 0;
   return [...files]
     .sort((a, b) => b.endedMs - a.endedMs)
     .filter(({ bytes, endedMs }) => {
       kept += bytes;
-      return kept > most || nowMs - endedMs > keepMs;
+      return kept > maxKeptBytes || nowMs - endedMs > keepMs;
     });
 }

@@ -75,13 +75,13 @@ export function groupsOn(tables: ClusterTables, node: string): Group[] {
     dataOf(owner).some((data) => member.mounts.some((source) => overlaps(source, data)));
   const joins = (member: Member, other: Member): boolean =>
     joined.get(member.service)?.some(({ name }) => name === other.service) ?? false;
-  const left = new Set(members);
+  const ungrouped = new Set(members);
   return members.flatMap((first) => {
-    if (!first.record || !left.delete(first)) return [];
+    if (!first.record || !ungrouped.delete(first)) return [];
     const group = [first];
     for (const member of group)
-      for (const other of left)
-        if ((uses(member, other) || uses(other, member) || joins(member, other)) && left.delete(other))
+      for (const other of ungrouped)
+        if ((uses(member, other) || uses(other, member) || joins(member, other)) && ungrouped.delete(other))
           group.push(other);
     return {
       node,

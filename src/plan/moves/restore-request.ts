@@ -445,11 +445,11 @@ function sourcesToRestore(tables: ClusterTables, service: Service, slot: number,
   const revision = service.name === request.service ? request.revision : undefined;
   const { run } = tables.revisions.get(service.name)?.get(revision ?? '')?.record.spec ?? service;
   const recorded = tables.volumes.get(service.name)?.get(String(slot))?.record.sources ?? [];
-  const ofImage = [...recorded, ...(backupOf(tables, { service: service.name, slot })?.sources ?? [])].filter((name) =>
-    isImageVolume(name, { run, slot }),
+  const imageVolumes = [...recorded, ...(backupOf(tables, { service: service.name, slot })?.sources ?? [])].filter(
+    (name) => isImageVolume(name, { run, slot }),
   );
   const named = dataVolumes(runOfSlot(run, slot)).map(({ source }) => source);
-  return [...new Set([...named, ...ofImage])].filter(
+  return [...new Set([...named, ...imageVolumes])].filter(
     (source) => !isMachineFile(source) && !(request.needs_all && isUnsavedPath(tables, source)),
   );
 }

@@ -73,16 +73,16 @@ function whyAddressIsRefused(
   if (address === tables.meta?.record.floating_address) return 'floating';
   if (isInServiceRange(serviceRangeOf(tables.meta?.record), address)) return 'service_range';
   const verified = [...tables.nodes.values()].filter(({ record }) => record.joined_from === undefined);
-  const ofNodes = verified.flatMap(({ record }) => normalizedIp(record.ip) ?? []);
-  if (ofNodes.includes(address)) return 'other_node';
-  const ofStore = addressesIn(facts.storeEndpoints);
-  if (tables.ranges.has(rangeStartOf(address)) || isInContainerRange(address, [...ofNodes, ...ofStore]))
+  const nodeAddresses = verified.flatMap(({ record }) => normalizedIp(record.ip) ?? []);
+  if (nodeAddresses.includes(address)) return 'other_node';
+  const storeAddresses = addressesIn(facts.storeEndpoints);
+  if (tables.ranges.has(rangeStartOf(address)) || isInContainerRange(address, [...nodeAddresses, ...storeAddresses]))
     return 'container_range';
   // The machine of a controller or of the store may join as a node too.
   if (caller === address || isLoopback(caller ?? '')) return undefined;
   const apis = [...tables.controllers.values()].flatMap(({ record }) => record.api);
-  const ofServers = [...ofStore, ...addressesIn(apis), ...facts.ownAddresses.map(normalizedIp)];
-  return ofServers.includes(address) ? 'server' : undefined;
+  const serverAddresses = [...storeAddresses, ...addressesIn(apis), ...facts.ownAddresses.map(normalizedIp)];
+  return serverAddresses.includes(address) ? 'server' : undefined;
 }
 
 function addressesIn(urls: readonly string[]): string[] {

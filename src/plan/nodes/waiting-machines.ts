@@ -23,8 +23,8 @@ export function machineToReplace(listed: readonly WaitingMachine[], remote: stri
   const own = senders.get(senderOf(remote)) ?? [];
   if (own.length >= maxOfSender) return latestFirst(own).at(-1);
   if (waiting.length < maxWaiting) return undefined;
-  const [most = []] = [...senders.values()].sort((a, b) => b.length - a.length);
-  return latestFirst(most).at(-1);
+  const [busiest = []] = [...senders.values()].sort((a, b) => b.length - a.length);
+  return latestFirst(busiest).at(-1);
 }
 
 /** The waiting machines, limited for each sender so that one sender cannot fill the list. */

@@ -21,9 +21,11 @@ export interface LeftOver {
 
 /** Returns the remaining instances on each node in `concerns`. */
 export function leftOnNodes(tables: ClusterTables, concerns: ReadonlySet<string>): Map<string, LeftOver[]> {
-  const left = new Map<string, Map<string, LeftOver>>([...concerns].map((node) => [node, new Map<string, LeftOver>()]));
+  const remainingByNode = new Map<string, Map<string, LeftOver>>(
+    [...concerns].map((node) => [node, new Map<string, LeftOver>()]),
+  );
   const add = (node: string, leftover: LeftOver): void => {
-    const row = left.get(node);
+    const row = remainingByNode.get(node);
     const name = `${leftover.service}/${leftover.instance}`;
     const known = row?.get(name);
     if (!row || leftover.service === reservedService) return;
@@ -51,7 +53,7 @@ export function leftOnNodes(tables: ClusterTables, concerns: ReadonlySet<string>
     const what = nodes.length > 0 ? 'its record is invalid' : 'its record is invalid, so its node is unknown';
     for (const node of where) add(node, { service, instance, record: undefined, broken: what });
   }
-  return new Map([...left].map(([node, row]) => [node, [...row.values()].sort(byName)]));
+  return new Map([...remainingByNode].map(([node, row]) => [node, [...row.values()].sort(byName)]));
 }
 
 /**

@@ -233,7 +233,7 @@ export const filters = {
   },
   max_per_node: {
     scope: 'instance',
-    fits: (_use, { placement: { max_per_node: most } }, same) => most === undefined || same < most,
+    fits: (_use, { placement: { max_per_node: maxPerNode } }, same) => maxPerNode === undefined || same < maxPerNode,
     lack: ({ placement }) => `take another instance (max_per_node is ${placement.max_per_node})`,
     explain: ({ byService, view }, { placement, service }) =>
       reasonOf('node_full', {
@@ -345,8 +345,8 @@ function factsFor(constraint: string, node: Node): string[] {
     capacity: pairs(capacity),
     labels: pairs(labels),
   });
-  const read = facts.filter(([name]) => constraint.includes(`node.${name}`));
-  return (read.length > 0 ? read : facts.slice(-1)).map(([name, value = []]) =>
+  const referenced = facts.filter(([name]) => constraint.includes(`node.${name}`));
+  return (referenced.length > 0 ? referenced : facts.slice(-1)).map(([name, value = []]) =>
     value.length === 0 ? `no ${name}` : `the ${name} ${[value].flat().join(', ')}`,
   );
 }

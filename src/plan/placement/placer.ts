@@ -383,9 +383,9 @@ function tieOf(use: NodeUse, seed: number): number {
  * all are equal.
  */
 function leftOver({ cpu, memory, use }: Candidate, requested: Resources): number {
-  let left = 0;
-  if (requested.cpu_millicores !== undefined) left += cpu ? (cpu - use.cpu - requested.cpu_millicores) / cpu : 1;
+  let freeShare = 0;
+  if (requested.cpu_millicores !== undefined) freeShare += cpu ? (cpu - use.cpu - requested.cpu_millicores) / cpu : 1;
   if (requested.memory_bytes !== undefined)
-    left += memory ? (memory - use.memory - requested.memory_bytes) / memory : 1;
-  return left;
+    freeShare += memory ? (memory - use.memory - requested.memory_bytes) / memory : 1;
+  return freeShare;
 }

@@ -115,15 +115,15 @@ export function changeBeyondQuota(
   after: readonly Service[],
 ): Explained | undefined {
   const { stack } = quota;
-  for (const [resource, most] of limitsOf(quota)) {
+  for (const [resource, limit] of limitsOf(quota)) {
     const isUnlimited = (service: Service): boolean =>
       service.run !== undefined && service.resources?.[resource] === undefined;
     const known = new Set(before.filter(isUnlimited).map(({ name }) => name));
     const service = after.find((service) => isUnlimited(service) && !known.has(service.name))?.name;
     if (service !== undefined) return explain('quota_needs_resources', { stack, resource, service });
     const desired = desiredBy(after, resource);
-    if (desired > Math.max(most, desiredBy(before, resource)))
-      return explain('quota_exceeded', { stack, resource, quota: most, desired });
+    if (desired > Math.max(limit, desiredBy(before, resource)))
+      return explain('quota_exceeded', { stack, resource, quota: limit, desired });
   }
   return undefined;
 }

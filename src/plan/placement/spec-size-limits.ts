@@ -61,8 +61,8 @@ function requestedBy(services: readonly Service[]): Usage {
   return usage;
 }
 
-function excess(scope: Scope, name: string, usage: Usage, most = maxBytes[scope]): Explained | undefined {
-  return usage.bytes > most ? explain('size_exceeded', { scope, name, ...usage, most }) : undefined;
+function excess(scope: Scope, name: string, usage: Usage, limitBytes = maxBytes[scope]): Explained | undefined {
+  return usage.bytes > limitBytes ? explain('size_exceeded', { scope, name, ...usage, most: limitBytes }) : undefined;
 }
 
 /**

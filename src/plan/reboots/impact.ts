@@ -58,9 +58,9 @@ export function downWithout(tables: ClusterTables, stopped: readonly LeftOver[])
  * Returns the instances on a draining node that the controller does not move. A global one leaves only after all
  * others.
  */
-export function stayingInstancesOf(tables: ClusterTables, left: readonly LeftOver[]): LeftOver[] {
+export function stayingInstancesOf(tables: ClusterTables, remaining: readonly LeftOver[]): LeftOver[] {
   const having = (...codes: string[]): LeftOver[] =>
-    left.filter((leftover) => codes.includes(whyStillOnNode(tables, leftover).reason));
+    remaining.filter((leftover) => codes.includes(whyStillOnNode(tables, leftover).reason));
   const held = having('bound', 'bound_to_node', 'no_node', 'unmanaged');
   return held.length === 0 ? [] : [...held, ...having('leaves_last')];
 }

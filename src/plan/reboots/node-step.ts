@@ -150,9 +150,9 @@ function whileDraining(
   const { down: accepted, node_id: id } = step;
   if (!node.conditions?.some(({ type }) => type === 'draining')) return waiting('draining');
   if (!tables.liveness.has(id)) return waiting('waiting for its agent');
-  const left = leftOnNodes(tables, new Set([id])).get(id) ?? [];
-  const staying = stayingInstancesOf(tables, left);
-  const leaving = left.filter((leftover) => !staying.includes(leftover));
+  const remaining = leftOnNodes(tables, new Set([id])).get(id) ?? [];
+  const staying = stayingInstancesOf(tables, remaining);
+  const leaving = remaining.filter((leftover) => !staying.includes(leftover));
   const [first] = leaving;
   if (first)
     return waiting(

@@ -97,7 +97,7 @@ export function planReboot(snapshot: ClusterSnapshot, request: RebootRequest): R
   if (loss) throw loss;
   const nodes = [...begun, ...fresh.toSorted((node, another) => rank(node) - rank(another))];
   const context = createContext(snapshot);
-  const left = leftOnNodes(tables, new Set(nodes.map(({ node_id: id }) => id)));
+  const remainingByNode = leftOnNodes(tables, new Set(nodes.map(({ node_id: id }) => id)));
   const warnings: string[] = [];
   const steps = nodes.map((node): RebootStep => {
     const { node_id: id, reboot } = node;
@@ -108,7 +108,7 @@ export function planReboot(snapshot: ClusterSnapshot, request: RebootRequest): R
     const own = { node_id: id, boot_id: bootId, ...update };
     if (continues && reboot?.phase !== 'draining' && reboot?.phase !== 'updating')
       return { ...own, down: [], stops_store: false };
-    const here = left.get(id) ?? [];
+    const here = remainingByNode.get(id) ?? [];
     const staying = [
       ...here.filter((leftover) => !canMove(context, node, leftover)),
       ...(isRebooting(node) ? stayingInstancesOf(tables, here) : []),

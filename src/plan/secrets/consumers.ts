@@ -116,13 +116,13 @@ export function usersIn(
 /** Returns the versions that the record of a stack names. */
 function usersInStack(clusterId: string, kv: Parameters<typeof parseEntry>[1], stack: string): SecretUser[] {
   const record = parseRecord(clusterId, 'stack', kv);
-  const [ofVariables, ofDeployments] = [variablesSecret, deploymentsSecret].map(
-    (of) => ({ name: of(stack).name, kind: 'stack', service: stack }) as const,
+  const [variablesUser, deploymentsUser] = [variablesSecret, deploymentsSecret].map(
+    (secretOf) => ({ name: secretOf(stack).name, kind: 'stack', service: stack }) as const,
   ) as [SecretUser, SecretUser];
-  if (!record) return [ofVariables, ofDeployments].map((user) => ({ ...user, invalid: kv.key }));
+  if (!record) return [variablesUser, deploymentsUser].map((user) => ({ ...user, invalid: kv.key }));
   const users = [
-    { ...ofVariables, version: record.variables?.version },
-    ...(record.deployments ?? []).map(({ version }) => ({ ...ofDeployments, version })),
+    { ...variablesUser, version: record.variables?.version },
+    ...(record.deployments ?? []).map(({ version }) => ({ ...deploymentsUser, version })),
   ];
   return users.filter(({ version }) => version !== undefined);
 }

@@ -151,6 +151,6 @@ export function rotationStep(record: MasterKeys, id: string, all: readonly Contr
   const lacking = names((controller) => !holds(controller, id));
   if (lacking !== '') return `waiting until these controllers have the new key: ${lacking}`;
   if (record.current !== id || record.previous !== undefined) return 'encrypting the secrets again';
-  const keeping = names((controller) => (record.retired ?? []).some((old) => holds(controller, old)));
+  const keeping = names((controller) => (record.retired ?? []).some((keyId) => holds(controller, keyId)));
   return keeping === '' ? undefined : `waiting until these controllers have deleted the previous key: ${keeping}`;
 }

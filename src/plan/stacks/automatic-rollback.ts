@@ -81,16 +81,16 @@ export function decideRollback(status: DeploymentStatus, facts: RollbackFacts): 
   for (const service of changed.filter(
     (service) => service.kind !== 'job' && usesData(service) && !isRestored(service),
   )) {
-    const old = new Set(Object.hasOwn(instances, service.name) ? instances[service.name] : []);
+    const previousIds = new Set(Object.hasOwn(instances, service.name) ? instances[service.name] : []);
     const running = facts.instances.filter(
       (instance) => instance.service === service.name && desiredOf(instance) === 'running',
     );
-    const serving = running.filter((instance) => old.has(instance.instance_id));
+    const serving = running.filter((instance) => previousIds.has(instance.instance_id));
     // An added replica has its own volume, and the successor of a lost instance has no old one beside it.
     const isAlone = dataVolumes(service.run).length > 0 || serving.some((instance) => hasReason(instance, 'node_lost'));
     const hasNewWriter = isAlone && running.length > serving.length;
     if (!replacesImage(service, facts)) continue;
-    if (old.size === 0 || serving.length < old.size || hasNewWriter)
+    if (previousIds.size === 0 || serving.length < previousIds.size || hasNewWriter)
       return { blockedBy: `the new image of ${service.name} may have changed its data`, isForData: true };
     // The old instances still run on this data, so the rollback starts no older image on it.
     mustNotChange.push(...serving);

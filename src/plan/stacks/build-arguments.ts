@@ -19,5 +19,5 @@ export function imagesWithOtherArguments(before: readonly Build[], after: readon
   // If several services build one name, the last build keeps it.
   const byImage = (builds: readonly Build[]) => new Map(builds.map((build) => [build.image, buildArgumentsOf(build)]));
   const previous = byImage(before);
-  return [...byImage(after)].flatMap(([image, given]) => ((previous.get(image) ?? given) === given ? [] : image));
+  return [...byImage(after)].flatMap(([image, args]) => ((previous.get(image) ?? args) === args ? [] : image));
 }

@@ -299,9 +299,9 @@ function healthTypeOf({ health }: Service): Setting[] {
 }
 
 function dependenciesOf(service: Service, names: readonly string[] = [], condition: string): Setting[] {
-  const ofDatabases = requestedDatabasesOf(service).map(jobNameOf);
+  const databaseJobs = requestedDatabasesOf(service).map(jobNameOf);
   return names
-    .filter((name) => !ofDatabases.includes(name))
+    .filter((name) => !databaseJobs.includes(name))
     .map((name) => ({ key: 'depends_on', text: without(`${service.stack}-`, name) + condition }));
 }
 

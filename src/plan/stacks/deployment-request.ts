@@ -89,11 +89,11 @@ export function decideTrust(request: DeploymentRequest, facts: FileFacts, mayGra
 
 /** Checks whether the overrides give a service a database that it does not have in an operator's record already. */
 function addsUncheckedDatabase({ conversion, overrides, services }: FileFacts): boolean {
-  const ofOperators = new Map(
+  const byOperators = new Map(
     services.filter(({ run }) => !run?.by_deployer).map((service) => [service.name, service]),
   );
   return conversion.services.some(({ name }) => {
-    const checked = ofOperators.get(name)?.databases ?? [];
+    const checked = byOperators.get(name)?.databases ?? [];
     const { databases = [] } = overridesOf(overrides, name);
     return databases.some((database) => !checked.some((other) => sameJson(other, database)));
   });
@@ -101,8 +101,8 @@ function addsUncheckedDatabase({ conversion, overrides, services }: FileFacts): 
 
 /** Checks whether an image that is not built now stays the one of a deployer's service. */
 function keepsDeployerImage({ bundle }: DeploymentRequest, { conversion, services }: FileFacts): boolean {
-  const ofDeployers = builtImagesOf(services.filter(({ run }) => run?.by_deployer));
-  return conversion.builds.some(({ image }) => ofDeployers.has(image) && !Object.hasOwn(bundle.built ?? {}, image));
+  const deployerImages = builtImagesOf(services.filter(({ run }) => run?.by_deployer));
+  return conversion.builds.some(({ image }) => deployerImages.has(image) && !Object.hasOwn(bundle.built ?? {}, image));
 }
 
 /** Says which variables of the cluster the deployment uses or changes, and which edit it replaces. */

@@ -65,11 +65,15 @@ export function isRolledOut({ is_written: isWritten = false, status }: KeptDeplo
 }
 
 /**
- * Returns the backup settings of a stack after a deployment whose files have `given`. Files remove only what files have
+ * Returns the backup settings of a stack after a deployment whose files have `requested`. Files remove only what files have
  * set.
  */
-export function backupAfter(record: Stack, current: Deployment | undefined, given: Stack['backup']): Stack['backup'] {
-  return given ?? (current?.sets_backup ? undefined : record.backup);
+export function backupAfter(
+  record: Stack,
+  current: Deployment | undefined,
+  requested: Stack['backup'],
+): Stack['backup'] {
+  return requested ?? (current?.sets_backup ? undefined : record.backup);
 }
 
 /** Returns the last deployment that has changed a service by its files, its variables or its images. */

@@ -84,9 +84,9 @@ export function driftedFields({ converted, running }: Drift): string[] {
     Service,
     Service,
   ];
-  const ofRun = changedFields(fieldsOfRun(before), fieldsOfRun(after)).filter((name) => name !== 'by_deployer');
+  const runFields = changedFields(fieldsOfRun(before), fieldsOfRun(after)).filter((name) => name !== 'by_deployer');
   const others = changedFields(before, after).filter((name) => name !== 'run' && !keptFields.includes(name));
-  return [...others, ...ofRun.map((name) => `run.${name}`)];
+  return [...others, ...runFields.map((name) => `run.${name}`)];
 }
 
 /** Returns the fields of `run` as the user knows them: the secret with the environment variables counts as `env`. */

@@ -144,7 +144,7 @@ export function searchFor(facts: ExistingFacts): {
 export function decideExisting(facts: ExistingFacts, answers: Answers): Existing {
   const existing: Existing = { taken: new Map(), places: new Map(), desired: [], notes: [] };
   const homes = new Map<Service, Node>();
-  const ofCompose: Finding[] = [];
+  const composeFindings: Finding[] = [];
   for (const service of facts.desired) {
     const mounts = [...namedMounts(service, facts), ...anonymousMounts(service, facts, answers)];
     const mayBeBound = facts.isTakenOver || mounts.length > 0 || companionsOf(service, facts).length > 0;
@@ -157,7 +157,7 @@ export function decideExisting(facts: ExistingFacts, answers: Answers): Existing
       if (!found) continue;
       take(mount, found, { existing, taken }, facts);
       chosen.push(found);
-      if (!isPath(mount.source) && !mount.isExternal && !hasRun(service, facts)) ofCompose.push(found);
+      if (!isPath(mount.source) && !mount.isExternal && !hasRun(service, facts)) composeFindings.push(found);
     }
     if (machinesOf(chosen.map(({ node }) => node)) > 1)
       throw refusal(
@@ -182,7 +182,7 @@ export function decideExisting(facts: ExistingFacts, answers: Answers): Existing
   const lost = missing.find(
     (relative) => decidePlace(relative, { ...facts, desired: existing.desired }).state === 'new',
   );
-  const other = ofCompose[0];
+  const other = composeFindings[0];
   if (lost && other)
     throw refusal(
       `Docker Compose has left ${listed([other])}, but ${lost.name} was found neither there nor here`,
@@ -268,13 +268,13 @@ function take(
     existing.places.set(relative.path, { source, origin: `${facts.stack}:${relative.name}`, ...constraintFor(ids) });
   } else if (needsPin(mount, allowedFor(service, facts))) taken.node = node.node_id;
   if (!isPath(source) && !isExternal) taken.volumes.set(target, { source, origin: originOf(mount) });
-  const old =
+  const oldContainers =
     isWritten && !facts.isTakenOver
       ? uses.filter((use) => isUseOf(mount, use, facts)).map(({ container }) => container)
       : [];
   const next =
-    old.length > 0
-      ? `. Once it works, remove the old container there, so that it never starts again: docker rm ${old.join(' ')}`
+    oldContainers.length > 0
+      ? `. Once it works, remove the old container there, so that it never starts again: docker rm ${oldContainers.join(' ')}`
       : '';
   existing.notes.push(
     escapeInvisible(`${service.name} uses the existing ${source} on ${node.node_id} for ${target}${next}`),

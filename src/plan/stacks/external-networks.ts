@@ -184,7 +184,9 @@ function decideFor(
     if (!stored) throw refusal(has, `${next}. To deploy without it, add ${ignoring(homes)}`);
     warnings.push(`${has}. ${next}`);
   }
-  const networks = chosen.map(on).reduce((most, networks) => (networks.length > most.length ? networks : most), []);
+  const networks = chosen
+    .map(on)
+    .reduce((largest, networks) => (networks.length > largest.length ? networks : largest), []);
   const nodes = chosen.filter((node) => namesOf(on(node)) === namesOf(networks));
   const lost = kept.filter(({ name }) => !networks.some((network) => network.name === name));
   const added = networks.filter(({ name }) => !kept.some((network) => network.name === name));

@@ -21,7 +21,7 @@ export const maxMessageLength = 1000;
 const lastingMs = 300_000;
 
 /** The errors that the content of a commit causes. All others may end by themselves, or concern every commit. */
-const ofContent: readonly ErrorCode[] = [
+const contentErrors: readonly ErrorCode[] = [
   'invalid_argument',
   'invalid_record',
   'too_large',
@@ -34,10 +34,10 @@ const needUser: readonly ErrorCode[] = [
   'not_found',
   'policy_refused',
   'unsupported',
-  ...ofContent,
+  ...contentErrors,
 ];
 
-export const isFaultOfCommit = (code: ErrorCode): boolean => ofContent.includes(code);
+export const isFaultOfCommit = (code: ErrorCode): boolean => contentErrors.includes(code);
 const isUnwritten = ({ state }: CommitAttempt): boolean => state === 'fetching' || state === 'building';
 export const shortCommit = (commit: string): string => commit.slice(0, 12);
 
@@ -165,11 +165,14 @@ export function followingObstacles(stack: string, git: GitSource, status: StackS
   const { paused, request } = git;
   const { poll, rebuild } = status ?? {};
   const attempt = !paused && status?.attempt?.request === request ? status.attempt : undefined;
-  const ofCommit = (code: 'commit_failed' | 'commit_needs_grant', { commit, message = '', since }: CommitAttempt) => ({
+  const commitReason = (
+    code: 'commit_failed' | 'commit_needs_grant',
+    { commit, message = '', since }: CommitAttempt,
+  ) => ({
     ...explain(code, { stack, commit, problem: message }),
     since,
   });
-  const ofTrouble = (trouble: Trouble | undefined): ExplainedReason[] => {
+  const troubleReasons = (trouble: Trouble | undefined): ExplainedReason[] => {
     if (paused || trouble?.request !== request) return [];
     const details = { stack, problem: trouble.message };
     return [
@@ -180,10 +183,10 @@ export function followingObstacles(stack: string, git: GitSource, status: StackS
     ...(paused
       ? [{ ...explain('following_paused', { stack, by: paused.by, cause: paused.cause }), since: paused.at }]
       : []),
-    ...(attempt?.state === 'failed' ? [ofCommit('commit_failed', attempt)] : []),
-    ...(attempt?.state === 'needs_grant' ? [ofCommit('commit_needs_grant', attempt)] : []),
-    ...ofTrouble(poll),
-    ...ofTrouble(attempt?.retry),
+    ...(attempt?.state === 'failed' ? [commitReason('commit_failed', attempt)] : []),
+    ...(attempt?.state === 'needs_grant' ? [commitReason('commit_needs_grant', attempt)] : []),
+    ...troubleReasons(poll),
+    ...troubleReasons(attempt?.retry),
     ...(rebuild?.request === request && rebuild.is_lasting
       ? [{ ...explain('rebuild_failed', { stack, problem: rebuild.message }), since: rebuild.since }]
       : []),

@@ -43,13 +43,13 @@ export function lacksReplicasOfFiles({ lineage }: StackState): boolean {
   return last?.uid === convertedUid;
 }
 
-/** Returns a state in which an earlier `scale` or `stop` is drift. `ofFiles`: the services of its current files. */
-export function withReplicasOfFiles(state: StackState, ofFiles: readonly Service[]): StackState {
+/** Returns a state in which an earlier `scale` or `stop` is drift. `fromFiles`: the services of its current files. */
+export function withReplicasOfFiles(state: StackState, fromFiles: readonly Service[]): StackState {
   const [current, ...earlier] = state.lineage;
   if (!current) return state;
 
   const recorded = servicesIn({ ...current.services, ...current.converted });
-  const converted = ofFiles.flatMap(({ name, replicas }) => {
+  const converted = fromFiles.flatMap(({ name, replicas }) => {
     const service = recorded.get(name);
     if (!service) return [];
 

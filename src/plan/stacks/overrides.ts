@@ -96,7 +96,7 @@ export function overrideWarnings(
     services.some((service) => service.name === name);
   const isMissing = (name: string): boolean => !isIn(desired, name) && !inactive.includes(name);
   const added = desired.find(({ name }) => !isIn(present, name));
-  const ofOverrides = Object.entries(overrides).flatMap(([name, { databases = [], routes = [] }]) => {
+  const overrideMessages = Object.entries(overrides).flatMap(([name, { databases = [], routes = [] }]) => {
     if (!isMissing(name)) return [];
     const hosts = routes.map(({ host }) => host);
     const [database] = databases;
@@ -114,7 +114,7 @@ export function overrideWarnings(
   });
   const unused = variables.filter((variable) => isServiceVariable(variable) && isMissing(variable.replace(/:.*/, '')));
   return [
-    ...ofOverrides,
+    ...overrideMessages,
     ...unused.map((name) => `The files do not have the service of the environment variable ${name}, so none gets it`),
   ];
 }

@@ -69,8 +69,8 @@ function hasInstanceOn({ node_id: id }: Node, { name }: Service, { instances }: 
 function conflictOn(node: Node, ports: readonly MachinePort[], rivals: readonly Service[], facts: PortFacts) {
   const among = (used: readonly MachinePort[]): MachinePort | undefined =>
     ports.find((port) => used.some((other) => isSamePort(port, other)));
-  const ofCaddy = among(caddyPortsOf(node, facts));
-  if (ofCaddy) return { node: node.node_id, port: ofCaddy };
+  const caddyPort = among(caddyPortsOf(node, facts));
+  if (caddyPort) return { node: node.node_id, port: caddyPort };
 
   for (const rival of rivals) {
     const port = among(portsOn(node, rival, facts));

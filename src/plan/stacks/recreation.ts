@@ -35,14 +35,14 @@ type Mount = NonNullable<Run['volumes']>[number];
 
 /** Returns the files that instances wait for, and those that a running restore needs for the app's container. */
 export function findMissingFiles(tables: ClusterTables): MissingFiles[] {
-  const ofInstances = entriesOf(tables.instances).flatMap(({ record }) => {
+  const forInstances = entriesOf(tables.instances).flatMap(({ record }) => {
     if (record.reason_code !== 'files_missing' || desiredOf(record) !== 'running') return [];
     const service = tables.services.get(record.service)?.record;
     if (!service) return [];
     return filesFor(tables, { service, slot: record.slot ?? 0, node: record.node_id }, service.run?.volumes ?? []);
   });
 
-  const ofRestores = entriesOf(tables.orders).flatMap(({ record: order }) => {
+  const forRestores = entriesOf(tables.orders).flatMap(({ record: order }) => {
     const { app, node_id: node, task } = order;
     const isRunning = (statusOfStep(order)?.state ?? 'running') === 'running';
     if (!app || (task !== 'restore' && task !== 'replay') || !isRunning) return [];
@@ -52,7 +52,7 @@ export function findMissingFiles(tables: ClusterTables): MissingFiles[] {
     return filesFor(tables, { service, slot: app.slot, node }, readOnly);
   });
 
-  return [...ofInstances, ...ofRestores];
+  return [...forInstances, ...forRestores];
 }
 
 function filesFor(tables: ClusterTables, place: Place, mounts: readonly Mount[]): MissingFiles[] {

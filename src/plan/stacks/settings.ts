@@ -41,12 +41,12 @@ export function withoutDeployment(current: Settings, deployment: Deployment): Se
 
 type Values = Readonly<Record<string, string>>;
 
-/** Returns the changes that undo those from `found` to `left`, except for variables that have changed again since. */
-export function undoneVariables(current: Values, found: Values, left: Values): Record<string, string | null> {
+/** Returns the changes that undo those from `found` to `deployed`, except for variables that have changed again since. */
+export function undoneVariables(current: Values, found: Values, deployed: Values): Record<string, string | null> {
   const valueIn = (values: Values, name: string) => (Object.hasOwn(values, name) ? values[name] : undefined);
-  const names = Object.keys({ ...found, ...left });
+  const names = Object.keys({ ...found, ...deployed });
   const undone = names.filter(
-    (name) => valueIn(found, name) !== valueIn(left, name) && valueIn(current, name) === valueIn(left, name),
+    (name) => valueIn(found, name) !== valueIn(deployed, name) && valueIn(current, name) === valueIn(deployed, name),
   );
   return Object.fromEntries(undone.map((name) => [name, valueIn(found, name) ?? null]));
 }

@@ -6,9 +6,12 @@ import { isNamedAfter } from '#model/stacks/names.ts';
  * Returns the services that a name means: the one with this name, else those of every stack that has it: `shop-my-db`
  * for `my_db`.
  */
-export function servicesNamed<S extends Pick<Service, 'name' | 'stack'>>(services: readonly S[], given: string): S[] {
-  const exact = services.filter(({ name }) => name === given);
+export function servicesNamed<S extends Pick<Service, 'name' | 'stack'>>(
+  services: readonly S[],
+  requested: string,
+): S[] {
+  const exact = services.filter(({ name }) => name === requested);
   return exact.length > 0
     ? exact
-    : services.filter(({ name, stack }) => stack !== undefined && isNamedAfter(name, stack, given));
+    : services.filter(({ name, stack }) => stack !== undefined && isNamedAfter(name, stack, requested));
 }

@@ -61,9 +61,9 @@ export function advanceTakeovers(context: PlanContext): void {
 
 /** Returns why a takeover or a hand-back has failed within the last day. */
 export function takeoverFailure(takeover: Takeover, nowMs: number): Explained | undefined {
-  const { node_id: node, phase, problem, return_problem: ofReturn, since, stack } = takeover;
+  const { node_id: node, phase, problem, return_problem: returnProblem, since, stack } = takeover;
   if (phase !== 'returned' || nowMs - (parseTimestamp(since) ?? 0) >= failureShownMs) return undefined;
-  if (ofReturn !== undefined) return explain('hand_back_failed', { stack, node, problem: ofReturn });
+  if (returnProblem !== undefined) return explain('hand_back_failed', { stack, node, problem: returnProblem });
   return problem === undefined ? undefined : explain('takeover_failed', { stack, problem });
 }
 

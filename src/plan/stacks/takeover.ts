@@ -71,7 +71,7 @@ export function checkProject(
     (takeover) =>
       takeover.stack !== facts.stack &&
       takeover.phase !== 'returned' &&
-      takeover.containers.some((old) => containers.some((own) => own.id === old.id)),
+      takeover.containers.some((oldContainer) => containers.some((own) => own.id === oldContainer.id)),
   );
   if (rival)
     throw refusal(
@@ -200,7 +200,7 @@ function containerOf({ containers }: OldProject, service: Service, { services }:
   const alike = [service, ...services.filter(({ run }) => run?.image === service.run?.image)];
   const own = alike
     .map(({ name }) => containers.filter(({ record }) => record === name))
-    .find((some) => some.length > 0);
+    .find((candidates) => candidates.length > 0);
   return own?.find((replaced) => replaced.is_running) ?? own?.[0];
 }
 
@@ -208,10 +208,12 @@ function containerOf({ containers }: OldProject, service: Service, { services }:
  * Returns the digest under which a registry may have the image of a service's container; undefined for one that was
  * built or loaded.
  */
-export function oldDigestOf(old: OldProject, service: Service, files: FileImages): string | undefined {
+export function oldDigestOf(composeProject: OldProject, service: Service, files: FileImages): string | undefined {
   const tag = registryTagOf(service);
   if (tag === undefined || files.built.includes(tag)) return undefined;
-  return containerOf(old, service, files)?.digests.find((digest) => repositoryOf(digest) === repositoryOf(tag));
+  return containerOf(composeProject, service, files)?.digests.find(
+    (digest) => repositoryOf(digest) === repositoryOf(tag),
+  );
 }
 
 /**
@@ -219,12 +221,12 @@ export function oldDigestOf(old: OldProject, service: Service, files: FileImages
  * if the compose files name another image.
  */
 export function withOldImage(
-  old: OldProject,
+  composeProject: OldProject,
   service: Service,
   files: FileImages,
   digest: string | undefined,
 ): Service {
-  const container = containerOf(old, service, files);
+  const container = containerOf(composeProject, service, files);
   const image = service.run?.image ?? '';
   const isBuilt = files.built.includes(image);
   if (!container && isBuilt) throw refusal(`${service.name} is built, and has no container with its image`, matchFiles);

@@ -79,12 +79,12 @@ export class ShareUsages {
     return trimmed.flatMap((part) => {
       const usage = this.#nodes.get(nodeId)?.get(part);
       if (!usage || usage.liveBytes <= shareBytes[part] / 3) return [];
-      let left = usage.liveBytes;
+      let remainingBytes = usage.liveBytes;
       return [...usage.keys]
         .sort(([, a], [, b]) => a.modRevision - b.modRevision)
         .flatMap(([key, { bytes, modRevision }]) => {
-          if (left <= shareBytes[part] / 4) return [];
-          left -= bytes;
+          if (remainingBytes <= shareBytes[part] / 4) return [];
+          remainingBytes -= bytes;
           return [{ key, modRevision }];
         });
     });

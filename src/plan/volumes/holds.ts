@@ -46,12 +46,12 @@ export function holdsOf(tables: ClusterTables): Hold[] {
   const backups = [...tables.backups.values()].flatMap((row) =>
     [...row.values()].filter(({ record }) => record.running?.held_at),
   );
-  const ofBackups = backups.sort((a, b) => (a.key < b.key ? -1 : 1)).map(({ record }) => holdOfBackup(record));
+  const backupHolds = backups.sort((a, b) => (a.key < b.key ? -1 : 1)).map(({ record }) => holdOfBackup(record));
   return [
     ...moves.flatMap(
       ({ record }) => (record.restore ? holdOfRestore(tables, record, record.restore) : holdOfMove(record)) ?? [],
     ),
-    ...ofBackups,
+    ...backupHolds,
     ...holdsOfTakeovers(tables),
     ...holdsOfNewMachine(tables),
     ...[...tables.jobRuns.keys()].sort().flatMap((job) => holdOfJob(tables, job) ?? []),
@@ -198,8 +198,8 @@ export function runningUsers({ assignments, instances, invalid }: ClusterTables,
   const assigned = [...assignments.values()].flatMap((row) =>
     [...row.values()].filter(({ record }) => isAmong(users, record)),
   );
-  const ofSlots = users.slots.flatMap(({ service }) => [...(instances.get(service)?.values() ?? [])]);
-  const running = [...assigned, ...ofSlots.filter(({ record }) => isAmong(users, record))].flatMap(
+  const slotInstances = users.slots.flatMap(({ service }) => [...(instances.get(service)?.values() ?? [])]);
+  const running = [...assigned, ...slotInstances.filter(({ record }) => isAmong(users, record))].flatMap(
     ({ record: { instance_id: id, service } }) => (instances.get(service)?.get(id)?.record.state === 'gone' ? [] : id),
   );
   const unknown = [...invalid.values()].filter(

@@ -131,11 +131,11 @@ export function whyHeld(work: Work): Reason | undefined {
 
   const { isLate, isServing } = work.memory.databases ?? {};
   const earlier = expectedBy(work).filter(({ id }) => id !== anyDatabase);
-  const ofSameKind = earlier.findLast((database) => kindOf(database) === kindOf(found));
+  const sameKind = earlier.findLast((database) => kindOf(database) === kindOf(found));
   // An app that adds another kind of database may start that one first.
-  if (!isLate && !(isServing && ofSameKind)) return undefined;
+  if (!isLate && !(isServing && sameKind)) return undefined;
 
-  const previous = ofSameKind ?? earlier.at(-1);
+  const previous = sameKind ?? earlier.at(-1);
   const { service, slot = 0 } = work.assignment;
   return reasonOf('database_new', {
     slot: `${service}/${slot}`,

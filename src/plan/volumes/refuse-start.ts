@@ -65,9 +65,9 @@ export function secondWriterProblems({
   nowMs: number;
   secondWriters?: readonly SecondWriter[] | undefined;
 }): Extract<Reason, { code: 'second_writer' | 'second_writer_killed' }>[] {
-  const namesOf = (some: readonly SecondWriter[]) => {
+  const namesOf = (group: readonly SecondWriter[]) => {
     const list = (field: 'container' | 'service'): string[] =>
-      [...new Set(some.map((writer) => writer[field]))].sort().slice(0, maxNames);
+      [...new Set(group.map((writer) => writer[field]))].sort().slice(0, maxNames);
     return { containers: list('container'), services: list('service') };
   };
   const running = all.filter(({ problem }) => problem !== undefined);

@@ -329,12 +329,12 @@ class SharedVolume {
     const running = writers.filter(([, { isJob }]) => !isJob);
     const least = Math.min(...running.map(([, { replicas }]) => replicas));
     if (running.some(([name]) => name !== asker)) return least;
-    const left = Map.groupBy(
+    const others = Map.groupBy(
       this.data.filter(({ service }) => service !== asker),
       ({ service }) => service,
     );
-    if (left.size > 0)
-      return Math.min(least, ...[...left.values()].map((places) => 1 + Math.max(...places.map(({ slot }) => slot))));
+    if (others.size > 0)
+      return Math.min(least, ...[...others.values()].map((places) => 1 + Math.max(...places.map(({ slot }) => slot))));
     return running.length > 0 ? least : Math.min(...writers.map(([, { replicas }]) => replicas));
   }
 }

@@ -38,9 +38,9 @@ export class ConnectionRoom {
   }
 
   #makeRoom(): void {
-    let most = new Set<Guest>();
-    for (const guests of this.#guests.values()) if (guests.size > most.size) most = guests;
-    const guests = [...most];
+    let largest = new Set<Guest>();
+    for (const guests of this.#guests.values()) if (guests.size > largest.size) largest = guests;
+    const guests = [...largest];
     const leaving = guests.find(({ isSilent }) => isSilent) ?? guests[0];
     if (!leaving) return;
     this.leave(leaving);

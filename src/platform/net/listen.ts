@@ -49,6 +49,6 @@ const attempts = {
  * both families, and the rules for their ports apply to both.
  */
 export async function listenProblem(host: string, port: number, protocol: 'tcp' | 'udp' = 'tcp'): Promise<Problem> {
-  const ofIpv6 = isIPv6(host) ? undefined : await attempts[protocol]('::', port, true);
-  return ofIpv6?.code === 'EADDRINUSE' ? ofIpv6 : attempts[protocol](host, port, false);
+  const ipv6Error = isIPv6(host) ? undefined : await attempts[protocol]('::', port, true);
+  return ipv6Error?.code === 'EADDRINUSE' ? ipv6Error : attempts[protocol](host, port, false);
 }

@@ -39,12 +39,12 @@ export class FailureLimit {
     const now = clock.monotonic();
     const known = this.#byAddress.get(address);
     const refilled = known ? Math.floor((now - known.at) / refillMs) : 0;
-    const left = known ? Math.min(burst, known.left + refilled) : burst;
+    const tokens = known ? Math.min(burst, known.left + refilled) : burst;
     this.#byAddress.delete(address);
-    this.#byAddress.set(address, { left: Math.max(0, left - 1), at: known ? known.at + refilled * refillMs : now });
+    this.#byAddress.set(address, { left: Math.max(0, tokens - 1), at: known ? known.at + refilled * refillMs : now });
     const oldest = this.#byAddress.keys().next().value;
     if (this.#byAddress.size > maxAddresses && oldest !== undefined) this.#byAddress.delete(oldest);
-    if (left === 0) return 'limited';
-    return left === 1 ? 'last' : 'count';
+    if (tokens === 0) return 'limited';
+    return tokens === 1 ? 'last' : 'count';
   }
 }

@@ -473,8 +473,8 @@ function readBeginning(file: string): string {
   const descriptor = openSync(file, 'r');
   try {
     let length = 0;
-    for (let read = Infinity; read >= halfPageBytes && length < bytes.length; length += read)
-      read = readSync(descriptor, bytes, length, bytes.length - length, null);
+    for (let bytesRead = Infinity; bytesRead >= halfPageBytes && length < bytes.length; length += bytesRead)
+      bytesRead = readSync(descriptor, bytes, length, bytes.length - length, null);
     return bytes.toString('latin1', 0, length);
   } finally {
     closeSync(descriptor);

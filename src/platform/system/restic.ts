@@ -540,11 +540,11 @@ export class Restic {
       maxOutputBytes = defaultMaxOutputBytes,
       onOutput,
       onProgress,
-      signal: ofCommand,
+      signal: commandSignal,
     }: RunOptions,
   ): Promise<Ended> {
     const { clock = systemClock, server } = this.#options;
-    const signal = AbortSignal.any([this.#options.signal ?? [], ofCommand ?? []].flat());
+    const signal = AbortSignal.any([this.#options.signal ?? [], commandSignal ?? []].flat());
     const [program = '', ...rest] = [...killedFirst, ...dependent, ...confine(await this.#command(args))];
     if (signal.aborted) throw new PhotonError('aborted', 'interrupted');
     const child = spawn(program, rest, { env: this.#environment(location), detached: true, cwd: '/' });

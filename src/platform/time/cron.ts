@@ -28,8 +28,8 @@ export interface ScheduleProblem {
 
 /** Returns what is wrong with a schedule, without the field's path; undefined if it is valid. */
 export function scheduleProblem(schedule: Schedule): ScheduleProblem | undefined {
-  const read = readSchedule(schedule);
-  return read instanceof Cron ? undefined : read;
+  const parsedCron = readSchedule(schedule);
+  return parsedCron instanceof Cron ? undefined : parsedCron;
 }
 
 /** The schedules as the planner uses them. */
@@ -39,8 +39,8 @@ export const cronSchedules: Schedules = {
     return problem && { path: `$.schedule.${problem.field}`, message: problem.message };
   },
   nextRun: (schedule, afterMs) => {
-    const read = readSchedule(schedule);
-    return read instanceof Cron ? read.nextRun(new Date(afterMs))?.getTime() : undefined;
+    const parsedCron = readSchedule(schedule);
+    return parsedCron instanceof Cron ? parsedCron.nextRun(new Date(afterMs))?.getTime() : undefined;
   },
 };
 
@@ -53,9 +53,9 @@ function readSchedule({ cron, time_zone: zone }: Schedule): Cron | ScheduleProbl
   const before = parsed.get(key);
   if (before !== undefined) return before;
   if (parsed.size >= maxParsed) parsed.clear();
-  const read = parse(cron, zone);
-  parsed.set(key, read);
-  return read;
+  const parsedCron = parse(cron, zone);
+  parsed.set(key, parsedCron);
+  return parsedCron;
 }
 
 function parse(cron: string, zone: string): Cron | ScheduleProblem {
@@ -70,9 +70,9 @@ function parse(cron: string, zone: string): Cron | ScheduleProblem {
   const expected = `must be five fields (minute, hour, day of month, month, day of week) or one of ${Object.keys(nicknames).join(', ')}; found ${JSON.stringify(cron)}`;
   if (fields === undefined || fields.trim().split(/\s+/).length !== 5) return wrong(expected);
   try {
-    const read = new Cron(fields, { mode: '5-part', timezone: zone, paused: true, fixedTimeRule: 'no-wildcard' });
-    return read.nextRun(new Date(0))
-      ? read
+    const parsedCron = new Cron(fields, { mode: '5-part', timezone: zone, paused: true, fixedTimeRule: 'no-wildcard' });
+    return parsedCron.nextRun(new Date(0))
+      ? parsedCron
       : wrong(`never runs: ${JSON.stringify(cron)} names a day that does not exist`);
   } catch (thrown) {
     const why = thrown instanceof Error ? thrown.message.replace(/^CronPattern: /, '') : String(thrown);

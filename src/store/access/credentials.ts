@@ -346,9 +346,9 @@ export class Credentials {
 function readingOnce(store: Store): Store {
   const reads = new Map<string, ReturnType<Store['get']>>();
   const get: Store['get'] = (key) => {
-    const read = reads.get(key) ?? store.get(key);
-    reads.set(key, read);
-    return read;
+    const reading = reads.get(key) ?? store.get(key);
+    reads.set(key, reading);
+    return reading;
   };
   return overriding(store, { get });
 }

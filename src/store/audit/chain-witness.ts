@@ -37,10 +37,10 @@ export function startChainWitness(chain: AuditChain, options: AuditChainOptions)
       if (head.writer !== own && isSigned(clusterId, head) && (await hasNewRecords(head))) heads.push(head);
     }
     while (heads.length > 0) {
-      const some = heads.splice(0, batchSize);
-      const acts = some.map((head) => chainWitnessedAct(name, head));
+      const batch = heads.splice(0, batchSize);
+      const acts = batch.map((head) => chainWitnessedAct(name, head));
       const { status } = await chain.commit({ writes: [] }, acts);
-      if (status === 'done') for (const { writer, seq } of some) copied.set(writer, Number(seq));
+      if (status === 'done') for (const { writer, seq } of batch) copied.set(writer, Number(seq));
     }
   }
 

@@ -147,12 +147,12 @@ class Chain implements AuditChain {
 
   /** Settles every entry of the batch, or throws why the rest cannot be written. */
   async #write(batch: readonly Pending[]): Promise<void> {
-    let left = batch;
-    for (let attempt = 0; left.length > 0; attempt++) {
+    let unwritten = batch;
+    for (let attempt = 0; unwritten.length > 0; attempt++) {
       if (attempt === attempts)
         throw new PhotonError('conflict', 'other writers kept changing the audit chain', { where: this.#headKey });
       const tip = (this.#tip ??= await this.#readTip());
-      const acts = left.flatMap((pending) => pending.acts);
+      const acts = unwritten.flatMap((pending) => pending.acts);
       const records = this.#recordsOf(tip, acts);
       const end = {
         first: tip.first,
@@ -160,17 +160,17 @@ class Chain implements AuditChain {
         sha256: sha256Hex(records.at(-1)?.value ?? ''),
       };
       const head = this.#headOf(end, tip.expect);
-      const all = mergeGroups([...left.map(({ group }) => group), { writes: [...records, head] }]);
+      const all = mergeGroups([...unwritten.map(({ group }) => group), { writes: [...records, head] }]);
       const outcome = await commitOne(this.#options.store, all);
       if (outcome.status === 'done') {
         this.#tip = { ...end, expect: outcome.revision };
         this.#lastKnownSeq = end.seq;
-        for (const { settle } of left) settle(outcome);
+        for (const { settle } of unwritten) settle(outcome);
         return;
       }
       if (outcome.status !== 'conflict')
         throw outcome.status === 'failed' ? outcome.error : new PhotonError('internal', 'no outcome');
-      left = this.#settleConflict(left, tip, records, head, outcome.current);
+      unwritten = this.#settleConflict(unwritten, tip, records, head, outcome.current);
     }
   }
 

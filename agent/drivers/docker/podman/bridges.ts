@@ -73,13 +73,14 @@ function withBridges({ libpod }: Apis): Promise<Network[]> {
     const keepers = [...(await interfaceNames())].filter((name) =>
       new RegExp(`^${keeperPrefix}[0-9a-f]{12}$`).test(name),
     );
-    const left = new Set(keepers.map((name) => name.slice(keeperPrefix.length)));
+    const withoutNetwork = new Set(keepers.map((name) => name.slice(keeperPrefix.length)));
     const networks = await libpod<Network[]>({ method: 'GET', path: '/networks/json' });
     for (const network of networks) {
       const suffix = suffixOf(network.name);
-      if (network.network_interface === `br-${suffix}` && !left.delete(suffix)) await addBridge(suffix, network);
+      if (network.network_interface === `br-${suffix}` && !withoutNetwork.delete(suffix))
+        await addBridge(suffix, network);
     }
-    for (const suffix of left) await ip([`link delete br-${suffix}`, `link delete ${keeperPrefix}${suffix}`]);
+    for (const suffix of withoutNetwork) await ip([`link delete br-${suffix}`, `link delete ${keeperPrefix}${suffix}`]);
     return networks;
   });
 }
@@ -114,9 +115,9 @@ async function addBridge(suffix: string, { name, subnets = [] }: Network): Promi
  * reach nothing outside their machine, and a port that is published on loopback does not respond.
  */
 async function enableForwarding(bridge: string, subnets: readonly { subnet: string }[]): Promise<void> {
-  const ofIpv6 = { [`ipv6/conf/${bridge}/accept_ra`]: '0', 'ipv6/conf/all/forwarding': '1' };
-  const ofIpv4 = { [`ipv4/conf/${bridge}/route_localnet`]: '1', 'ipv4/ip_forward': '1' };
-  const settings = { ...ofIpv4, ...(subnets.some(({ subnet }) => subnet.includes(':')) && ofIpv6) };
+  const ipv6Settings = { [`ipv6/conf/${bridge}/accept_ra`]: '0', 'ipv6/conf/all/forwarding': '1' };
+  const ipv4Settings = { [`ipv4/conf/${bridge}/route_localnet`]: '1', 'ipv4/ip_forward': '1' };
+  const settings = { ...ipv4Settings, ...(subnets.some(({ subnet }) => subnet.includes(':')) && ipv6Settings) };
   for (const [name, value] of Object.entries(settings)) await writeFile(`/proc/sys/net/${name}`, value);
 }
 

@@ -67,12 +67,12 @@ async function readAt(file: FileHandle, position: number, length: number): Promi
 
 /** Returns the offset of the last `count` lines. */
 async function startOfLast(file: FileHandle, count: number): Promise<number> {
-  let left = count;
+  let remainingLines = count;
   for (let end = (await file.stat()).size; end > 0; end -= chunkBytes) {
     const start = Math.max(0, end - chunkBytes);
     const chunk = await readAt(file, start, end - start);
     for (let at = chunk.lastIndexOf(newline); at >= 0; at = chunk.subarray(0, at).lastIndexOf(newline))
-      if (left-- === 0) return start + at + 1;
+      if (remainingLines-- === 0) return start + at + 1;
   }
   return 0;
 }

@@ -5,7 +5,7 @@
 import { allow, allowWith, confinedCalls, noSuchCall } from '#agent/drivers/docker/api/system-calls.ts';
 
 const notPermitted = 1;
-const ofCapabilities = {
+const callsByCapability = {
   BPF: 'bpf',
   DAC_READ_SEARCH: 'open_by_handle_at',
   PERFMON: 'perf_event_open',
@@ -34,7 +34,7 @@ export const podmanProfile = JSON.stringify({
     // crun skips a rule with the default answer, and libseccomp would then allow it as a form of `socket`.
     { names: ['socketcall'], action: 'SCMP_ACT_ERRNO', errnoRet: notPermitted },
     ...confined.syscalls.filter(({ action }) => action === 'SCMP_ACT_ALLOW'),
-    ...Object.entries(ofCapabilities).map(([capability, names]) => allow(names, onlyWith(capability))),
+    ...Object.entries(callsByCapability).map(([capability, names]) => allow(names, onlyWith(capability))),
     ...allowWith('socket', familiesOfNetAdmin).map((rule) => ({ ...rule, ...onlyWith('NET_ADMIN') })),
   ],
 });

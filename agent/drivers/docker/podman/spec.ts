@@ -134,12 +134,12 @@ function signalNumber(signal: string): number {
  * Merges the health checks of body and image, because Podman takes one of them whole. If the agent needs none, it runs
  * none.
  */
-function healthOf(own: HealthConfig | undefined, ofImage: HealthConfig | null | undefined): HealthConfig {
+function healthOf(own: HealthConfig | undefined, imageCheck: HealthConfig | null | undefined): HealthConfig {
   // Podman ignores a start interval, but may report it.
-  const given = [ofImage, own].flatMap((health) =>
+  const setFields = [imageCheck, own].flatMap((health) =>
     Object.entries(health ?? {}).filter(([name, value]) => value && name !== 'StartInterval'),
   );
-  const check: HealthConfig = { ...dockerHealth, ...Object.fromEntries(given) };
+  const check: HealthConfig = { ...dockerHealth, ...Object.fromEntries(setFields) };
   return own && check.Test?.[0] !== 'NONE' ? check : { Test: ['NONE'] };
 }
 
@@ -243,9 +243,9 @@ function storageOf(host: HostConfig, unnamed: readonly string[]): object {
 function tmpfsOptionsOf(text: string): string[] {
   const own = text.split(',').filter((option) => option !== '' && !option.endsWith('atime'));
   const usual = ['exec', 'suid', 'dev'].filter((name) => !own.includes(name)).map((name) => `no${name}`);
-  const ofKernel = own.filter((option) => /^(mode|[ug]id|nr_inodes)=/.test(option));
-  const mode = ofKernel.length === 0 ? [] : [['mode=1777', ...ofKernel].join()];
-  return [...new Set([...usual, ...own.filter((option) => !ofKernel.includes(option)), ...mode, 'notmpcopyup'])];
+  const kernelOptions = own.filter((option) => /^(mode|[ug]id|nr_inodes)=/.test(option));
+  const mode = kernelOptions.length === 0 ? [] : [['mode=1777', ...kernelOptions].join()];
+  return [...new Set([...usual, ...own.filter((option) => !kernelOptions.includes(option)), ...mode, 'notmpcopyup'])];
 }
 
 function devicesOf({ Devices: devices, DeviceRequests: requests = [] }: HostConfig): string[] {

@@ -2,7 +2,7 @@
 import type { CommandTexts } from './text.ts';
 
 const run = 'id of the run, from `job list JOB`';
-const ofStack = { service: 'after a stack: its services, as the compose file names them; by default all' };
+const stackArguments = { service: 'after a stack: its services, as the compose file names them; by default all' };
 const registry = { host: 'host name of the registry, as in the names of its images' };
 
 export const appTexts: CommandTexts = {
@@ -25,7 +25,7 @@ export const appTexts: CommandTexts = {
   'rollout restart': {
     summary: 'restart a service or a stack, one instance at a time',
     text: 'Replace all instances without changing their settings. Files outside of volumes are lost.\nIf you name a stack, its services keep their images. If you name a service whose image has only a tag, it runs the image that the tag names now, even for a database, unless you add --keep-image. A database server whose tag names no version, such as latest, needs that option.',
-    args: ofStack,
+    args: stackArguments,
     examples: {
       'Restart a service': 'rollout restart shop-web --keep-image --wait',
       'Restart a stack': 'rollout restart shop --wait',
@@ -111,7 +111,7 @@ export const appTexts: CommandTexts = {
   'env list': {
     summary: 'print the environment variables of a stack or its service',
     text: 'Print the environment variables of the services of a stack, with their values. This needs the role deployer, and is recorded in the audit log.',
-    args: ofStack,
+    args: stackArguments,
     examples: { 'Print those of all services': 'env list shop', 'Print those of one service': 'env list shop-web' },
   },
   'env set': {

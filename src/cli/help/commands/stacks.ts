@@ -1,7 +1,7 @@
 // Help of the commands for compose files and catalogs.
 import type { CommandTexts } from './text.ts';
 
-const ofStack = { service: 'services of the stack, as the compose file names them; by default all' };
+const stackArguments = { service: 'services of the stack, as the compose file names them; by default all' };
 
 export const stackTexts: CommandTexts = {
   stack: {
@@ -40,20 +40,20 @@ export const stackTexts: CommandTexts = {
   'stack pull': {
     summary: 'update services to the newest image of their tag',
     text: 'Update services to the images that their tags name now. Unlike `stack deploy`, this also updates databases and services with host access. It needs no compose file. To deploy the latest commit of a repository at once, use `stack resume`.',
-    args: ofStack,
+    args: stackArguments,
     examples: { 'Update the image of the database': 'stack pull shop db' },
     guides: ['images'],
   },
   'stack stop': {
     summary: 'stop the services of a stack, and keep their data',
     text: 'Stop services and cron jobs until `stack start` or the next `stack deploy`. Their settings and volumes stay. The containers are removed, so files outside of volumes are lost.',
-    args: ofStack,
+    args: stackArguments,
     examples: { 'Stop all services': 'stack stop shop', 'Stop one service': 'stack stop shop worker' },
     guides: ['verbs'],
   },
   'stack start': {
     summary: 'start the stopped services of a stack',
-    args: ofStack,
+    args: stackArguments,
     examples: { 'Start them, and wait until they are ready': 'stack start shop --wait' },
   },
   'stack delete': {

@@ -59,26 +59,26 @@ function AppField(field: Omit<ComponentProps<typeof SelectField>, 'label' | 'opt
 }
 
 /** Asks for the service and the server, unless they are given. */
-export function CreateDatabase(given: { service?: Service; server?: string }) {
+export function CreateDatabase(props: { service?: Service; server?: string }) {
   const { bind, reset, values } = useFields({ service: '', server: '', env: 'DATABASE_URL', name: '' });
   const [isOpen, setOpen] = useState(false);
   const { data: servers, error } = useServers(isOpen);
   const names = servers?.map((server) => server.server) ?? [];
   // A server that allows a stack stays hidden from the deployers of that stack, so they type its name.
   const isLimited = useOwnStack() !== undefined;
-  const server = given.server ?? (values.server || (names.length === 1 && !isLimited ? names.join() : ''));
-  const service = given.service?.name ?? values.service;
+  const server = props.server ?? (values.server || (names.length === 1 && !isLimited ? names.join() : ''));
+  const service = props.service?.name ?? values.service;
   const name = values.name || undefined;
   const { env } = values;
   const hint = `${[...names, 'a server that an operator has opened to your stack'].join(', or ')}.`;
   return (
     <Action
       label="Create a database"
-      {...(!given.service && { look: 'primary' })}
-      title={`Create a database${given.service ? ` for ${service}` : ''}${given.server ? ` on ${server}` : ''}`}
+      {...(!props.service && { look: 'primary' })}
+      title={`Create a database${props.service ? ` for ${service}` : ''}${props.server ? ` on ${server}` : ''}`}
       operation="changeService"
       input={{ service, databases: { [env]: { server, name } } }}
-      stack={given.service?.stack}
+      stack={props.service?.stack}
       command={ctl('db', 'attach', server || 'SERVER', service || 'SERVICE', ...flags({ env, name }))}
       isIncomplete={service === '' || server === '' || env === ''}
       onOpen={() => setOpen(true)}
@@ -94,8 +94,8 @@ export function CreateDatabase(given: { service?: Service; server?: string }) {
         </Notice>
       )}
       <div className="fields">
-        {!given.service && <AppField {...bind('service')} />}
-        {given.server === undefined &&
+        {!props.service && <AppField {...bind('service')} />}
+        {props.server === undefined &&
           (isLimited ? (
             <TextField label="Server" hint={`Name ${hint}`} required {...bind('server')} />
           ) : (

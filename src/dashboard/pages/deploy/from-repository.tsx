@@ -57,9 +57,9 @@ function Form({ name, isDefault, stacks }: { name: string; isDefault: boolean; s
   const url = values.url.trim();
   const host = hostOf(values.host);
   const isSsh = url !== '' && !/^https?:/.test(url);
-  const given = (field: keyof typeof values): string | undefined => values[field].trim() || undefined;
+  const valueOf = (field: keyof typeof values): string | undefined => values[field].trim() || undefined;
   const routes = [
-    ...(host ? [{ host, service: given('service'), port: Number(values.port) || undefined }] : []),
+    ...(host ? [{ host, service: valueOf('service'), port: Number(values.port) || undefined }] : []),
     ...(git?.routes?.slice(1) ?? []),
   ];
   const files = values.files.split(' ').filter(Boolean);
@@ -67,11 +67,11 @@ function Form({ name, isDefault, stacks }: { name: string; isDefault: boolean; s
   const input = {
     stack: values.stack.trim(),
     url,
-    ref: given('ref'),
-    path: given('path') ?? (git?.path && '.'),
+    ref: valueOf('ref'),
+    path: valueOf('path') ?? (git?.path && '.'),
     files: files.length > 0 || git?.files ? files : undefined,
     routes: routes.length > 0 || git?.routes ? routes : undefined,
-    ...(isSsh ? { fingerprint: given('fingerprint') } : { token: given('token') }),
+    ...(isSsh ? { fingerprint: valueOf('fingerprint') } : { token: valueOf('token') }),
     variables: Object.fromEntries(variables.filter(([key]) => key !== '')),
     prune,
   };

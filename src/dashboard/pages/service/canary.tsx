@@ -18,12 +18,12 @@ interface CanaryProps extends OfService {
 export function Canary({ service, revision, previous, nameOf }: CanaryProps) {
   const { name, stack } = service;
   const calls = useOperation('compareCanary', { service: name }, { watch: [`service-status/${name}`], everyMs: 5000 });
-  const old = useOperation('compareRevisions', { service: name }, { watch: recordsOf(name) }).data?.find(
+  const previousRevision = useOperation('compareRevisions', { service: name }, { watch: recordsOf(name) }).data?.find(
     (revision) => revision.revision === previous,
   );
   const actions = (
     <>
-      {old && <RollBack service={service} to={old} />}
+      {previousRevision && <RollBack service={service} to={previousRevision} />}
       <Action
         label="Promote"
         look="primary"

@@ -83,7 +83,7 @@ function optionsFor(
     padding: [24, 16, 0, 0],
     legend: { show: false },
     cursor: { y: false, drag: { x: true, y: false, setScale: false, dist: 8 } },
-    scales: { x: { range }, y: { range: (_plot, _least, most) => [0, Math.max((most ?? 0) * 1.15, least)] } },
+    scales: { x: { range }, y: { range: (_plot, _least, max) => [0, Math.max((max ?? 0) * 1.15, least)] } },
     axes: [
       { ...axis, size: 24, space: 70, grid: { show: false }, values: (_plot, times) => times.map(tickOf) },
       {
@@ -123,7 +123,7 @@ export function Chart({ kind, history: { points, step_s: stepS }, marks, onSelec
     const parent = element.current;
     if (!parent) return undefined;
     const hooks = { setCursor: [({ cursor }: Plot) => setPointed(cursor.idx ?? undefined)], setSelect: [select] };
-    const data: Plot.AlignedData = [times, ...lines.map((of) => points.map((point) => point[of] ?? null))];
+    const data: Plot.AlignedData = [times, ...lines.map((field) => points.map((point) => point[field] ?? null))];
     const plot = new Plot({ ...optionsFor(parent, kind, [firstMs, lastMs]), hooks }, data, parent);
     const observer = new ResizeObserver(() => plot.setSize({ width: parent.clientWidth, height }));
     observer.observe(parent);
@@ -133,12 +133,14 @@ export function Chart({ kind, history: { points, step_s: stepS }, marks, onSelec
       plot.destroy();
     };
   }, [points, kind, isDark]);
-  const known = points.flatMap((point) => lines.flatMap((of) => point[of] ?? []));
+  const known = points.flatMap((point) => lines.flatMap((field) => point[field] ?? []));
   const summary = isCount
     ? `Total ${format(known.reduce((sum, value) => sum + value, 0))}`
     : `Peak ${format(Math.max(...known))}`;
   const shown =
-    pointed === undefined ? points.findLast((point) => lines.some((of) => point[of] !== undefined)) : points[pointed];
+    pointed === undefined
+      ? points.findLast((point) => lines.some((field) => point[field] !== undefined))
+      : points[pointed];
   return (
     <figure className="card padded column">
       <figcaption className="field">
@@ -146,9 +148,9 @@ export function Chart({ kind, history: { points, step_s: stepS }, marks, onSelec
           {label} {shown && `at ${timeOf(Date.parse(shown.at))}`}
         </small>
         <p className="row">
-          {lines.map((of, at) => (
-            <span key={of} className={at > 0 ? 'muted' : undefined}>
-              <strong className="figure">{shown?.[of] === undefined ? unknown : format(shown[of])}</strong>{' '}
+          {lines.map((field, at) => (
+            <span key={field} className={at > 0 ? 'muted' : undefined}>
+              <strong className="figure">{shown?.[field] === undefined ? unknown : format(shown[field])}</strong>{' '}
               <small>{names?.[at]}</small>
             </span>
           ))}

@@ -146,7 +146,7 @@ function Charts({
   );
   const start = hasEnd ? 0 : Math.max(0, Math.min(first, all.length - minPoints));
   const points = useMemo(() => all.slice(start), [all, start]);
-  const known = charts.filter(({ lines }) => points.some((point) => lines.some((of) => point[of] !== undefined)));
+  const known = charts.filter(({ lines }) => points.some((point) => lines.some((field) => point[field] !== undefined)));
   return (
     <>
       {unanswered[0] && (
@@ -190,8 +190,8 @@ function Charts({
   );
 }
 
-function figure(title: string, of: keyof Row, format: (amount: number) => string): Column<Row> {
-  return { title, kind: 'number', cell: (row) => (typeof row[of] === 'number' ? format(row[of]) : unknown) };
+function figure(title: string, field: keyof Row, format: (amount: number) => string): Column<Row> {
+  return { title, kind: 'number', cell: (row) => (typeof row[field] === 'number' ? format(row[field]) : unknown) };
 }
 
 /**

@@ -209,13 +209,13 @@ function observe(clusterId: string, mirror: Mirror, service: string): Observed {
 function goneProgress(clusterId: string, mirror: Mirror, service: string): Progress {
   const observed = observe(clusterId, mirror, service);
   if (observed.service !== undefined) return { state: 'failed', text: 'its record was created again' };
-  const left = observed.instances.length + observed.unreadable;
-  if (left === 0) return { state: 'done', text: 'gone' };
+  const remaining = observed.instances.length + observed.unreadable;
+  if (remaining === 0) return { state: 'done', text: 'gone' };
   const states = Object.entries(Object.groupBy(observed.instances, ({ state }) => state)).map(
-    ([state, some]) => `${some?.length} ${state}`,
+    ([state, group]) => `${group?.length} ${state}`,
   );
   return {
     state: 'waiting',
-    text: `${count(left, 'instance')} left${states.length > 0 ? `: ${states.join(', ')}` : ''}`,
+    text: `${count(remaining, 'instance')} left${states.length > 0 ? `: ${states.join(', ')}` : ''}`,
   };
 }

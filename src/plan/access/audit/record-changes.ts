@@ -10,7 +10,7 @@ export interface ChangedField {
 }
 
 const maxChanges = 32;
-const longest = 256;
+const maxLength = 256;
 const hidden = '(hidden)';
 
 /** Returns the changes as short texts, limited in number, and without the values of environment variables. */
@@ -47,5 +47,5 @@ function withoutVariables(value: unknown, isVariable: boolean): unknown {
 }
 
 function shortened(text: string): string {
-  return text.length > longest ? `${text.slice(0, longest - 1).toWellFormed()}…` : text.toWellFormed();
+  return text.length > maxLength ? `${text.slice(0, maxLength - 1).toWellFormed()}…` : text.toWellFormed();
 }

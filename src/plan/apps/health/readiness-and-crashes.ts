@@ -97,10 +97,10 @@ export function afterCrash(
   before: InstanceMemory['crash'],
   unit: Unit,
   nowMs: number,
-  chance: number,
+  jitter: number,
   reason: Reason,
 ): NonNullable<InstanceMemory['crash']> {
   const seen = runKey(unit);
   if (before?.unit === seen) return before;
-  return { ...afterFailure(crashBackoff, before, nowMs, chance), unit: seen, reason };
+  return { ...afterFailure(crashBackoff, before, nowMs, jitter), unit: seen, reason };
 }

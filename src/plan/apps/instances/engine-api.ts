@@ -22,9 +22,13 @@ export function isAtLeast(version: string, least: string): boolean {
 /** Returns why PhotonCloud and the engine have no version in common, and what to do; undefined if they have one. */
 export function apiMismatchOf(engine: EngineVersion): { message: string; advice: string } | undefined {
   const { oldest, newest } = spokenApi;
-  const { ApiVersion: most = oldest, MinAPIVersion: least = most, Version: version = 'of an unknown version' } = engine;
-  const message = `Docker ${version} supports the API versions ${least} to ${most}, and PhotonCloud only ${oldest} to ${newest}`;
-  if (!isAtLeast(most, oldest)) return { message, advice: 'install Docker 20.10 or newer' };
+  const {
+    ApiVersion: maxApi = oldest,
+    MinAPIVersion: least = maxApi,
+    Version: version = 'of an unknown version',
+  } = engine;
+  const message = `Docker ${version} supports the API versions ${least} to ${maxApi}, and PhotonCloud only ${oldest} to ${newest}`;
+  if (!isAtLeast(maxApi, oldest)) return { message, advice: 'install Docker 20.10 or newer' };
   if (isAtLeast(newest, least)) return undefined;
   return {
     message,
@@ -39,8 +43,8 @@ export class ApiMismatch extends PhotonError {}
 export function negotiateApi(engine: EngineVersion): string {
   const mismatch = apiMismatchOf(engine);
   if (mismatch) throw new ApiMismatch('engine_unreachable', mismatch.message, { next: mismatch.advice });
-  const { ApiVersion: most = spokenApi.oldest } = engine;
-  return isAtLeast(most, spokenApi.newest) ? spokenApi.newest : most;
+  const { ApiVersion: maxApi = spokenApi.oldest } = engine;
+  return isAtLeast(maxApi, spokenApi.newest) ? spokenApi.newest : maxApi;
 }
 
 /** A part of the engine's answer to `GET /info`. */

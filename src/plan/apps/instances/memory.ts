@@ -127,9 +127,9 @@ export function shortageAfterKill(
   nowMs: number,
   killed?: AppRevision,
 ): Shortage {
-  const ofApps = apps.reduce((sum, { bytes }) => sum + bytes, 0);
-  const ofOthers = Math.max(0, machine.totalBytes - machine.availableBytes - ofApps);
-  const largest = [...bytesByService(apps), [otherPrograms, ofOthers] as const].sort(([, a], [, b]) => b - a);
+  const appBytes = apps.reduce((sum, { bytes }) => sum + bytes, 0);
+  const otherBytes = Math.max(0, machine.totalBytes - machine.availableBytes - appBytes);
+  const largest = [...bytesByService(apps), [otherPrograms, otherBytes] as const].sort(([, a], [, b]) => b - a);
   const unseen = isShort(machine) ? undefined : killed;
   const culprit = unseen ?? apps.find(({ service }) => service === largest[0]?.[0]);
   if (before && before.culprit?.service === culprit?.service) return { ...before, culprit, atMs: nowMs };

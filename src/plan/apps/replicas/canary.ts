@@ -17,8 +17,8 @@ export function splitOffCanaries(managed: ManagedService): { replicas: ManagedSe
   const { revision, rollout } = decision;
   const spec = rollout.canary && revisionSpecOf(service);
   if (!rollout.canary || !spec) return { replicas: managed };
-  const old = membersOf(managed, (of) => of !== revision);
-  const own = membersOf(managed, (of) => of === revision);
+  const previous = membersOf(managed, (revisionId) => revisionId !== revision);
+  const own = membersOf(managed, (revisionId) => revisionId === revision);
   const { instances } = rollout.canary;
   // A pause keeps the canaries that run, and adds none.
   const count =
@@ -28,8 +28,8 @@ export function splitOffCanaries(managed: ManagedService): { replicas: ManagedSe
   const missing = Math.max(0, count - own.parts.instances.filter(exists).length - own.parts.orphans.length);
   const replicas = {
     ...managed,
-    ...old,
-    ...startsOf(managed, decision.target, old.parts),
+    ...previous,
+    ...startsOf(managed, decision.target, previous.parts),
     room: managed.room + count - missing,
   };
   const target = { service, revision, spec, imageDigest: imageToRun(image) };
@@ -38,13 +38,13 @@ export function splitOffCanaries(managed: ManagedService): { replicas: ManagedSe
     ...managed,
     ...own,
     parts: { ...own.parts, broken: [] },
-    beside: old.running,
+    beside: previous.running,
     decision: { ...decision, target, unreadable: undefined, isOutdated: () => false },
     replicas: count,
     // A broken record may be that of a canary.
     room: parts.broken.length > 0 ? Number.NEGATIVE_INFINITY : missing,
     placer,
-    dependency: () => whyImpossible(canaries, old.parts) ?? dependency(),
+    dependency: () => whyImpossible(canaries, previous.parts) ?? dependency(),
   };
   return { replicas, canaries };
 }
@@ -64,9 +64,9 @@ function membersOf(
  * Returns why canaries can't run, from what `apply` can't know: the volumes of an image, and the records of other
  * services.
  */
-function whyImpossible(canaries: ManagedService, old: ServiceParts): Explained | undefined {
+function whyImpossible(canaries: ManagedService, previous: ServiceParts): Explained | undefined {
   const { context, service } = canaries;
-  const writer = old.instances.find((view) => sharesData(canaries, view));
+  const writer = previous.instances.find((view) => sharesData(canaries, view));
   if (writer)
     return explain('canary_impossible', {
       service: service.name,
@@ -77,13 +77,13 @@ function whyImpossible(canaries: ManagedService, old: ServiceParts): Explained |
 }
 
 /** Returns the budget of the canaries: their own instances, and what the replicas have left or lack. */
-export function canaryBudget({ room, running }: ManagedService, left: Budget): Budget {
+export function canaryBudget({ room, running }: ManagedService, remaining: Budget): Budget {
   const count = (counts: (view: InstanceView) => boolean): number => running.filter(counts).length;
   return {
-    starts: left.starts + room,
-    serving: left.serving + count(({ mayServe }) => mayServe),
-    ready: left.ready + count(({ ready }) => ready),
-    available: left.available + count(({ available }) => available),
-    working: left.working + count(isKnownToWork),
+    starts: remaining.starts + room,
+    serving: remaining.serving + count(({ mayServe }) => mayServe),
+    ready: remaining.ready + count(({ ready }) => ready),
+    available: remaining.available + count(({ available }) => available),
+    working: remaining.working + count(isKnownToWork),
   };
 }

@@ -12,7 +12,7 @@ import { isBound, type ManagedService, requestFor } from './managed-service.ts';
 import { sharesData } from './start.ts';
 
 /** Reasons of an instance that its node causes, and not its app. */
-const ofNode = ['certificate_pending', 'network_pending', 'sidecar_pending', 'sidecar_down', 'disk_full'];
+const nodeReasons = ['certificate_pending', 'network_pending', 'sidecar_pending', 'sidecar_down', 'disk_full'];
 
 /** Returns when the instance must leave (wall clock, ms), and the fault of its node; undefined if it stays. */
 export function evictionOf(
@@ -24,7 +24,7 @@ export function evictionOf(
   const { assignment, record } = view;
   const { run = {} } = assignment?.record ?? {};
   const isHindered =
-    !view.mayServe && (record.container_id === undefined || ofNode.some((code) => hasReason(record, code)));
+    !view.mayServe && (record.container_id === undefined || nodeReasons.some((code) => hasReason(record, code)));
   const fault = faultsOf(node, driverOfRun(run)).find(({ empties }) => empties || isHindered);
   const hasEnded = record.state === 'completed' || hasReason(record, 'not_restarted');
   // A joiner follows the container that it joins.

@@ -89,10 +89,11 @@ function claimsOf(
 function eligibleNodesOf(context: PlanContext, service: Service, occupied: ReadonlySet<string>): Set<string> {
   const { nodes, snapshot } = context;
   const draining = new Set(nodes.known.flatMap(({ id, intent }) => (intent === 'draining' ? id : [])));
-  const left = draining.size > 0 ? leftOnNodes(snapshot.tables, draining) : undefined;
+  const remainingByNode = draining.size > 0 ? leftOnNodes(snapshot.tables, draining) : undefined;
   const isDrained = (id: string): boolean =>
-    left?.get(id)?.every((leftover) => snapshot.tables.services.get(leftover.service)?.record.mode === 'global') ??
-    false;
+    remainingByNode
+      ?.get(id)
+      ?.every((leftover) => snapshot.tables.services.get(leftover.service)?.record.mode === 'global') ?? false;
   const ids = [...new Set([...nodes.known.map(({ id }) => id), ...occupied])].sort();
   return new Set(
     ids.filter((id) => {

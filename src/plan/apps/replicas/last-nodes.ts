@@ -73,13 +73,13 @@ function nodeOfInstance(
   if (!before || before.node === node.id)
     return { node: node.id, isBound: hasStarted || before?.isBound === true, left: before?.left };
   const problem = whyReleased(context, service, before.node);
-  const left = {
+  const departure = {
     from: before.node,
     at: timestamp(context.snapshot.nowMs),
     use,
     ...(problem !== undefined && { problem }),
   };
-  return { node: node.id, isBound: hasStarted, left: before.isBound ? left : undefined };
+  return { node: node.id, isBound: hasStarted, left: before.isBound ? departure : undefined };
 }
 
 /**

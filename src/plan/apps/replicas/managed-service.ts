@@ -116,10 +116,11 @@ export function observeService(
     waitsForImage: imageWait !== undefined,
     status: tables.statuses.get(service.name),
     revisions: tables.revisions.get(service.name),
-    isBroken: (of) => tables.invalid.has(context.key('revision', service.name, of)),
+    isBroken: (revisionId) => tables.invalid.has(context.key('revision', service.name, revisionId)),
     running: revisionsOf(running),
-    countRunning: (of) => running.filter(({ record }) => record.revision === of).length,
-    hasLost: (of) => running.some(({ record }) => record.revision === of && hasReason(record, 'node_lost')),
+    countRunning: (revisionId) => running.filter(({ record }) => record.revision === revisionId).length,
+    hasLost: (revisionId) =>
+      running.some(({ record }) => record.revision === revisionId && hasReason(record, 'node_lost')),
     mayHaveOld: found.broken.length > 0 || desired.some(({ record }) => (record.revision ?? revision) !== revision),
     heldUpUntilMs: room > overlap ? 0 : drainedByMs(found),
     nowMs,
@@ -211,7 +212,9 @@ function revisionsOf(views: readonly InstanceView[]): string[] {
   const counts = new Map<string, number>();
   for (const { record } of views)
     if (record.revision !== undefined) counts.set(record.revision, (counts.get(record.revision) ?? 0) + 1);
-  return [...counts].sort(([a, of], [b, others]) => others - of || (a < b ? -1 : 1)).map(([revision]) => revision);
+  return [...counts]
+    .sort(([a, count], [b, others]) => others - count || (a < b ? -1 : 1))
+    .map(([revision]) => revision);
 }
 
 /** Returns when the drain of the last draining instance ends, by the wall clock; 0 if none drains. */

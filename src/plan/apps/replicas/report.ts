@@ -18,12 +18,12 @@ export function serviceReportOf(managed: ManagedService, blocked: BlockedSlot[])
   const ready = running.filter((view) => view.ready);
   const completed = ready.filter(({ record }) => record.state === 'completed').length;
   const nowhere = managed.slotNodes?.size === 0 ? [explain('no_matching_node')] : [];
-  const ofSlots = blocked.filter(({ message }) => message !== managed.imageWait?.message);
+  const slotWaits = blocked.filter(({ message }) => message !== managed.imageWait?.message);
   const all: BlockedSlot[] = [
     ...nowhere,
     ...pausedRollout(managed),
     ...adoptions.flatMap((adoption) => adoption.blocked ?? []),
-    ...ofSlots,
+    ...slotWaits,
   ];
   // Even if no instance is due, or the rollout has failed because of it.
   const missing = secretWait(context, entry.record);

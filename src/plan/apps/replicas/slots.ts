@@ -157,12 +157,12 @@ function inTurn(ordered: Candidate[]): Candidate[] {
 
 function worth(slot: Candidate): number {
   if (slot.isUnknown) return 16;
-  const some = (test: (view: InstanceView) => boolean): boolean => slot.occupants.some(({ view }) => test(view));
+  const hasOccupant = (test: (view: InstanceView) => boolean): boolean => slot.occupants.some(({ view }) => test(view));
   return (
-    (some((view) => view.record.pinned === true) ? 8 : 0) +
-    (some((view) => view.ready) ? 4 : 0) +
-    (some((view) => view.mayServe) ? 2 : 0) +
-    (some((view) => !view.failedWithNode) ? 1 : 0)
+    (hasOccupant((view) => view.record.pinned === true) ? 8 : 0) +
+    (hasOccupant((view) => view.ready) ? 4 : 0) +
+    (hasOccupant((view) => view.mayServe) ? 2 : 0) +
+    (hasOccupant((view) => !view.failedWithNode) ? 1 : 0)
   );
 }
 

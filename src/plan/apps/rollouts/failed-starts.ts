@@ -16,6 +16,6 @@ export function findFailedStarts(
   const failing = instances.filter(
     (instance) => instance.reason_details?.['attempts'] !== undefined && desiredOf(instance) === 'running',
   );
-  const old = new Set(failing.map(({ instance_id: id }) => id).filter((id) => earlier?.has(id) ?? true));
-  return { failed: failing.filter(({ instance_id: id }) => !old.has(id)), earlier: old };
+  const failedEarlier = new Set(failing.map(({ instance_id: id }) => id).filter((id) => earlier?.has(id) ?? true));
+  return { failed: failing.filter(({ instance_id: id }) => !failedEarlier.has(id)), earlier: failedEarlier };
 }

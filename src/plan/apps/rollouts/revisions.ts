@@ -88,8 +88,10 @@ export function recordRevisions(recording: Recording): void {
     planAction(context, 'revision_record', key, 'the service asks for this revision', [{ key, record, expect: 0 }]);
   } else if (recorded) updateRevision(context, recorded, { order: nextOrder(service, others), rollout, service });
   markAborted(recording);
-  const isUsed = (of: string): boolean =>
-    of === revision || of === rollout.from_revision || parts.instances.some((view) => view.record.revision === of);
+  const isUsed = (revisionId: string): boolean =>
+    revisionId === revision ||
+    revisionId === rollout.from_revision ||
+    parts.instances.some((view) => view.record.revision === revisionId);
   deleteOldRevisions(context, service.name, isUsed);
 }
 
@@ -100,10 +102,11 @@ export function recordRevisions(recording: Recording): void {
 function markAborted({ context, decision, entry }: Recording): void {
   const { revisions, statuses } = context.snapshot.tables;
   const { canary, revision = '' } = statuses.get(entry.record.name)?.record.rollout ?? {};
-  const left = canary && revision !== decision.revision ? revisions.get(entry.record.name)?.get(revision) : undefined;
-  if (!left || left.record.failed || left.record.followed) return;
-  planAction(context, 'revision_record', left.key, 'its canaries were not promoted', [
-    replace(left, { ...left.record, failed: true }),
+  const abandoned =
+    canary && revision !== decision.revision ? revisions.get(entry.record.name)?.get(revision) : undefined;
+  if (!abandoned || abandoned.record.failed || abandoned.record.followed) return;
+  planAction(context, 'revision_record', abandoned.key, 'its canaries were not promoted', [
+    replace(abandoned, { ...abandoned.record, failed: true }),
   ]);
 }
 
@@ -115,6 +118,6 @@ export function deleteOldRevisions(context: PlanContext, service: string, isUsed
   idle.sort(
     (a, b) => orderOf(a.record) - orderOf(b.record) || a.createRevision - b.createRevision || (a.key < b.key ? -1 : 1),
   );
-  for (const old of idle.slice(0, known.size - keptRevisions))
-    planAction(context, 'revision_delete', old.key, 'it is unused, and newer revisions are kept', [remove(old)]);
+  for (const unused of idle.slice(0, known.size - keptRevisions))
+    planAction(context, 'revision_delete', unused.key, 'it is unused, and newer revisions are kept', [remove(unused)]);
 }

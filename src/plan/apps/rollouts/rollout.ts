@@ -89,11 +89,11 @@ export function decideRollout(input: RolloutInput): RolloutDecision {
     revision,
     target,
     unreadable,
-    isOutdated: (of, isReady) => {
-      if (of === target.revision || unreadable !== undefined) return false;
+    isOutdated: (revisionId, isReady) => {
+      if (revisionId === target.revision || unreadable !== undefined) return false;
       if (hasChangedData(input) && (rollout.state === 'paused' || rollout.state === 'failed')) return false;
       // A paused rollout keeps the instances that it has created, a failed one only the ready ones.
-      return !(of === revision && (rollout.state === 'paused' || (rollout.state === 'failed' && isReady)));
+      return !(revisionId === revision && (rollout.state === 'paused' || (rollout.state === 'failed' && isReady)));
     },
     deadlineMs:
       rollout.state === 'progressing' ? (wrongChecksAtMs(input, rollout) ?? timeOf(rollout.deadline)) : undefined,

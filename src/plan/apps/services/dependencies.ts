@@ -58,14 +58,14 @@ function comingRevision(tables: ClusterTables, name: string): string | undefined
  */
 export function inDependencyOrder<T>(items: readonly T[], serviceOf: (item: T) => Service | undefined): T[][] {
   const stages: T[][] = [];
-  for (let left = [...items]; left.length > 0; ) {
-    const names = new Set(left.map((item) => serviceOf(item)?.name));
+  for (let remaining = [...items]; remaining.length > 0; ) {
+    const names = new Set(remaining.map((item) => serviceOf(item)?.name));
     const waits = (item: T): boolean => dependenciesOf(serviceOf(item) ?? {}).some((name) => names.has(name));
-    const free = left.filter((item) => !waits(item));
+    const free = remaining.filter((item) => !waits(item));
     // The services of a cycle have no order.
-    if (free.length === 0) return [...stages, left];
+    if (free.length === 0) return [...stages, remaining];
     stages.push(free);
-    left = left.filter(waits);
+    remaining = remaining.filter(waits);
   }
   return stages;
 }
@@ -116,8 +116,8 @@ function waitFor(
   if (!entry && !broken) return isPartial ? undefined : `${name}: there is no such service`;
   // The instances and runs of a service count even if its record is broken.
   const all = [...(tables.instances.get(name)?.values() ?? [])].map(({ record }) => record);
-  const isMetBy = (some: ServiceInstance[]): boolean =>
-    hasReady(context, some) || (until === 'started' && hasStarted(context, name, some));
+  const isMetBy = (instances: ServiceInstance[]): boolean =>
+    hasReady(context, instances) || (until === 'started' && hasStarted(context, name, instances));
   if (isMetBy(all)) {
     if (revision === undefined || isMetBy(all.filter((instance) => (instance.revision ?? revision) === revision)))
       return undefined;
@@ -192,16 +192,16 @@ function suspects(after: ReadonlyMap<string, readonly string[]>): Map<string, re
   const waiters = new Map<string, number>();
   for (const name of [...after.values()].flat()) waiters.set(name, (waiters.get(name) ?? 0) + 1);
 
-  const left = new Map(after);
+  const remaining = new Map(after);
   const cleared = [...after.keys()].filter((name) => !waiters.has(name));
   for (const name of cleared) {
-    left.delete(name);
+    remaining.delete(name);
     for (const next of after.get(name) ?? []) {
       waiters.set(next, (waiters.get(next) ?? 0) - 1);
       if (waiters.get(next) === 0) cleared.push(next);
     }
   }
-  return left;
+  return remaining;
 }
 
 const suspectsOf = new WeakMap<PlanContext, Map<string, readonly string[]>>();

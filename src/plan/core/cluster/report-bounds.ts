@@ -33,11 +33,11 @@ export function boundedNodeReport({
   pools,
   ...rest
 }: NodeReport): NodeReport {
-  let left = maxBytes.conditions;
+  let remainingBytes = maxBytes.conditions;
   const bySize = (conditions ?? [])
     .map((condition) => ({ condition, bytes: sizeOf(condition) }))
     .sort((a, b) => a.bytes - b.bytes);
-  const kept = new Set(bySize.flatMap(({ condition, bytes }) => ((left -= bytes) >= 0 ? [condition] : [])));
+  const kept = new Set(bySize.flatMap(({ condition, bytes }) => ((remainingBytes -= bytes) >= 0 ? [condition] : [])));
   return {
     ...rest,
     ...(capacity && sizeOf(capacity) <= maxBytes.capacity && { capacity }),

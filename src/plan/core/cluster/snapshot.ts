@@ -305,10 +305,10 @@ export function noteReadiness(
  * Puts a record into its table, in place of the previous one under its key. Ignores kinds that the planner does not
  * read.
  */
-export function putParsed(tables: ClusterTables, given: ParsedEntry): void {
-  const { kind, ids } = given.ok ? given : given.invalid;
-  const { key } = given.ok ? given.entry : given.invalid;
-  const parsed = kind === 'assignment' ? tables.specs.putAssignment(key, given) : withExpressionsChecked(given);
+export function putParsed(tables: ClusterTables, incoming: ParsedEntry): void {
+  const { kind, ids } = incoming.ok ? incoming : incoming.invalid;
+  const { key } = incoming.ok ? incoming.entry : incoming.invalid;
+  const parsed = kind === 'assignment' ? tables.specs.putAssignment(key, incoming) : withExpressionsChecked(incoming);
   if (kind === 'run-spec') for (const waiting of tables.specs.putSpec(key, parsed)) putParsed(tables, waiting);
   if (isReport(kind, ids)) putReport(tables, parsed);
   else if (parsed.ok) {
@@ -477,11 +477,11 @@ export function removeKey(tables: ClusterTables, key: string): void {
 }
 
 const naming: ReadonlySet<Kind> = new Set(['cluster', 'service', 'grant', 'policy', 'quota', 'service-address']);
-const ofNodes: ReadonlySet<Kind> = new Set(['cluster', 'node', 'peer', 'container-range']);
+const nodeKinds: ReadonlySet<Kind> = new Set(['cluster', 'node', 'peer', 'container-range']);
 
 function touch(tables: ClusterTables, kind: Kind, ids: Readonly<Record<string, string>>): void {
   if (naming.has(kind)) tables.nameChanges++;
-  if (ofNodes.has(kind)) tables.nodeChanges++;
+  if (nodeKinds.has(kind)) tables.nodeChanges++;
   if (kind === 'secret') tables.secretChanges++;
   const service = kind === 'service' ? ids['name'] : ids['service'];
   if (service !== undefined) tables.touched.set(service, ++tables.changes);

@@ -619,8 +619,8 @@ export function writtenRulesOf({ firewall }: { firewall?: FirewallSnapshot | und
 }
 
 /** Returns the name of an instance on its node. Instance ids are unique only within a service. */
-export function instanceName(of: { service: string; instance_id: string }): string {
-  return `${of.service}/${of.instance_id}`;
+export function instanceName(instance: { service: string; instance_id: string }): string {
+  return `${instance.service}/${instance.instance_id}`;
 }
 
 /** Returns the key of all actions on an instance. Actions of one key run one after another. */

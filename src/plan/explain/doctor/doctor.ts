@@ -42,10 +42,10 @@ const checksByTopic: Readonly<Record<Topic, (facts: DoctorFacts) => Finding[]>> 
     ...checkBackupTargets(store),
   ],
   machine: checkHost,
-  availability: ({ singlePoints }) => ofNodes('availability', singlePoints, checkAvailability),
+  availability: ({ singlePoints }) => checkIfKnown('availability', singlePoints, checkAvailability),
   ingress: (facts) => (facts.ingress ? [...checkIngress(facts.ingress), ...checkFloatingAddress(facts)] : []),
-  network: ({ pairs }) => ofNodes('pairs', pairs, checkPairs),
-  os: ({ systems }) => ofNodes('os', systems, checkOs),
+  network: ({ pairs }) => checkIfKnown('pairs', pairs, checkPairs),
+  os: ({ systems }) => checkIfKnown('os', systems, checkOs),
 };
 
 /** Replaces the checks for which a node has no rights. */
@@ -79,7 +79,7 @@ export function diagnose(facts: DoctorFacts, asked: readonly Topic[]): Finding[]
   ];
 }
 
-function ofNodes<T>(name: string, facts: Known<T> | undefined, check: (value: T) => Finding[]): Finding[] {
+function checkIfKnown<T>(name: string, facts: Known<T> | undefined, check: (value: T) => Finding[]): Finding[] {
   if (!facts) return [];
   return isKnown(facts) ? check(facts.value) : checkFindings(name, [notChecked(facts)], 0, '');
 }

@@ -110,14 +110,14 @@ function nodeTroubles({ answers, node: record, table, unrouted }: IngressFacts):
         }),
     ];
   const lacksProtocol = table.proxies?.proxy_protocol && !caddy?.features.includes('proxy_protocol');
-  const old = lacksProtocol ? troubleOf(reasonOf('caddy_too_old')) : undefined;
+  const tooOld = lacksProtocol ? troubleOf(reasonOf('caddy_too_old')) : undefined;
   const failed = table.routes.map(({ host, path, service }, at) => {
     const problem = problemOf(answers[at]);
     return problem === undefined
       ? undefined
       : troubleOf(reasonOf('route_failed', { node, host, path, service, problem }), { node });
   });
-  return [behind, old && { ...old, message: `node ${node}: ${old.message}` }, ...failed];
+  return [behind, tooOld && { ...tooOld, message: `node ${node}: ${tooOld.message}` }, ...failed];
 }
 
 function problemOf(answer: RouteAnswer | undefined): string | undefined {

@@ -27,12 +27,14 @@ export function ownedCertificates({ holders }: AgentFacts): OwnedCertificate[] {
 export function checkHolders(store: StoreFacts, agent: AgentFacts): Finding[] {
   const { holders, nodeId, roots } = agent;
   const owned = ownedCertificates(agent);
-  const ofServices = owned.filter(({ holder }) => holder.kind === 'service');
+  const serviceCertificates = owned.filter(({ holder }) => holder.kind === 'service');
   const recorded = store.isNode ? [] : owned;
-  const unassigned = troublesOf(ofServices.length === 0 ? { value: new Set<string>() } : store.assigned, (assigned) =>
-    ofServices
-      .filter(({ holder }) => !assigned.has(`${nodeId}/${holder.name}`))
-      .map(({ who }) => troubleOf(reasonOf('certificate_unassigned', { holder: who }), { node: nodeId })),
+  const unassigned = troublesOf(
+    serviceCertificates.length === 0 ? { value: new Set<string>() } : store.assigned,
+    (assigned) =>
+      serviceCertificates
+        .filter(({ holder }) => !assigned.has(`${nodeId}/${holder.name}`))
+        .map(({ who }) => troubleOf(reasonOf('certificate_unassigned', { holder: who }), { node: nodeId })),
   );
   const untrusted = troublesOf(roots, (ids) => bundleTroubles(store, ids));
   const outdated = recorded.map((certificate) => recordTrouble(store, agent, certificate));
@@ -47,7 +49,7 @@ export function checkHolders(store: StoreFacts, agent: AgentFacts): Finding[] {
     ...checkFindings(
       'assignment',
       unassigned,
-      ofServices.length,
+      serviceCertificates.length,
       'services with a certificate here are assigned to this node',
     ),
     ...checkFindings(
@@ -66,15 +68,15 @@ function whoIs({ kind, name }: HolderFacts): string {
 function certificateTrouble(agent: AgentFacts, holder: HolderFacts): Trouble | undefined {
   const { certificate } = holder;
   if (!isKnown(certificate)) return notChecked(certificate);
-  const who = whoIs(holder);
+  const holderName = whoIs(holder);
   const about = { node: agent.nodeId };
-  if (!certificate.value) return troubleOf(reasonOf('certificate_missing', { holder: who }), about);
+  if (!certificate.value) return troubleOf(reasonOf('certificate_missing', { holder: holderName }), about);
   const { files, keyFits, refusal } = certificate.value;
-  if (!keyFits) return troubleOf(reasonOf('certificate_mismatch', { holder: who, path: files.key }), about);
+  if (!keyFits) return troubleOf(reasonOf('certificate_mismatch', { holder: holderName, path: files.key }), about);
   // Without any root, the trust bundle is the problem, and has its own finding.
   const isChecked = !isKnown(agent.roots) || agent.roots.value.length > 0;
   if (refusal === undefined || !isChecked) return undefined;
-  return troubleOf(reasonOf('certificate_refused', { holder: who, path: files.cert, problem: refusal }), about);
+  return troubleOf(reasonOf('certificate_refused', { holder: holderName, path: files.cert, problem: refusal }), about);
 }
 
 function bundleTroubles({ authorities }: StoreFacts, roots: readonly string[]): Trouble[] {

@@ -51,7 +51,7 @@ export function singlePointsOf(
   const groupOf = (service: Service) =>
     replicatedVolumeOf(service.run) ? 'replicated' : nodesWithData(tables, service).length > 0 ? 'bound' : 'free';
   const { bound = [], free = [], replicated = [] } = Object.groupBy(services, groupOf);
-  const ofMachines = isPartial
+  const machinePoints = isPartial
     ? [unchecked('records', beyondStacks)]
     : [
         ...storePoints(voters),
@@ -61,7 +61,7 @@ export function singlePointsOf(
       ];
   return [
     ...(storeFull ? [unchecked('records', outdated)] : []),
-    ...ofMachines,
+    ...machinePoints,
     ...portPoints(services),
     ...replicaPoints(tables, free),
     ...dataPoints(tables, bound),

@@ -14,10 +14,10 @@ interface LossFacts {
   data: () => DataFacts;
 }
 
-const ofBoth: readonly ReasonCode[] = ['bound', 'no_node'];
-const ofImage = new Set<string>([...ofBoth, 'image_missing'] satisfies ReasonCode[]);
+const commonReasons: readonly ReasonCode[] = ['bound', 'no_node'];
+const imageReasons = new Set<string>([...commonReasons, 'image_missing'] satisfies ReasonCode[]);
 const dataReasons = new Set<string>([
-  ...ofBoth,
+  ...commonReasons,
   'copy_marked',
   'copy_missing',
   'data_on_deleted_node',
@@ -32,7 +32,7 @@ const maxNamed = 4;
  */
 export function adviceAfterLoss(facts: LossFacts, reason: string, usual: string): string {
   const { data, meta, service, stack } = facts;
-  const isLost = ofImage.has(reason) && stack !== undefined && hasLostImage(service, data().liveNodes);
+  const isLost = imageReasons.has(reason) && stack !== undefined && hasLostImage(service, data().liveNodes);
   const advice = isLost ? adviceOnLostImage(stack) : usual;
   if (reason === 'files_missing' && stack?.source?.git)
     return `the controller sends them from the deployed commit. If this lasts, ${deployLatest(stack)}`;

@@ -128,8 +128,8 @@ export function issuerFindings(
 ): ClusterFinding[] {
   const signing = record && signingCa(record)?.ca_id;
   const outdated = held.filter(({ caId }) => caId !== undefined && caId !== signing);
-  return [...Map.groupBy(outdated, ({ caId }) => caId)].map(([ca = '', ofCa]) =>
-    quiet(findingOf('cluster', explain('issuer_replaced', { ca, ...holdersOf(ofCa) }))),
+  return [...Map.groupBy(outdated, ({ caId }) => caId)].map(([ca = '', issued]) =>
+    quiet(findingOf('cluster', explain('issuer_replaced', { ca, ...holdersOf(issued) }))),
   );
 }
 
@@ -154,8 +154,16 @@ export function certificatesInUse({ alive, assigned, issued, nodes }: HolderReco
 
 function heldOf(entry: InventoryEntry): HeldCertificate {
   const { ca_id: caId, fingerprint_sha256: fingerprint, holder, node_id: nodeId = '' } = entry;
-  const ofNode = holder.startsWith('node/');
+  const isNode = holder.startsWith('node/');
   const notBefore = (parseTimestamp(entry.issued_at ?? '') ?? 0) - backdateMs;
   const notAfter = parseTimestamp(entry.expires_at) ?? 0;
-  return { who: ofNode ? holder : `${holder} on ${nodeId}`, nodeId, ofNode, fingerprint, notBefore, notAfter, caId };
+  return {
+    who: isNode ? holder : `${holder} on ${nodeId}`,
+    nodeId,
+    ofNode: isNode,
+    fingerprint,
+    notBefore,
+    notAfter,
+    caId,
+  };
 }

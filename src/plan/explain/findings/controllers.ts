@@ -22,8 +22,8 @@ export function controllerFindings(facts: IndexedFacts): ClusterFinding[] {
 
 function leaderFindings({ events, leader }: IndexedFacts): ClusterFinding[] {
   if (leader !== undefined) return [];
-  const ofControllers = events.filter(({ record }) => record.by?.startsWith('controller/'));
-  const lastMs = ofControllers.reduce((latest, { record }) => Math.max(latest, eventTimeMs(record)), 0);
+  const controllerEvents = events.filter(({ record }) => record.by?.startsWith('controller/'));
+  const lastMs = controllerEvents.reduce((latest, { record }) => Math.max(latest, eventTimeMs(record)), 0);
   return [findingOf('cluster', explain('no_leader', lastMs > 0 ? { last: timestamp(lastMs) } : {}))];
 }
 

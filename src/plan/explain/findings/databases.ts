@@ -17,12 +17,12 @@ export function databaseFindings(facts: IndexedFacts): ClusterFinding[] {
   const replicated = recordsOf(facts.tables.services).filter(
     (service) => replicatedVolumeOf(service.run) && replicasOf(service) > 0,
   );
-  const ofMembers = replicated.flatMap((service) => [
+  const memberFindings = replicated.flatMap((service) => [
     ...outdatedScriptFindings(service),
     ...primaryFindings(facts, service),
     ...absentMemberFindings(facts, service),
   ]);
-  return [...ofMembers, ...changeFindings(facts)];
+  return [...memberFindings, ...changeFindings(facts)];
 }
 
 /** Finds a database server whose members an upgrade of PhotonCloud has left alone, because a change restarts them. */

@@ -63,8 +63,8 @@ function reportedCause(facts: IndexedFacts, record: ServiceInstance): Cause {
   }
 
   const event = lastEvent(facts, 'instance', record.instance_id, reported.reason, 'unhealthy');
-  const ofRecord = record.state === 'starting' ? record.registered_at : record.ended_at;
-  return { ...reported, since: event?.first_at ?? ofRecord };
+  const recordedAt = record.state === 'starting' ? record.registered_at : record.ended_at;
+  return { ...reported, since: event?.first_at ?? recordedAt };
 }
 
 /** Returns what an instance waits for before its agent reports a reason. */

@@ -16,11 +16,11 @@ import { repeatsRecord } from './records.ts';
 export const absences: ReadonlySet<string> = new Set<ReasonCode>(['node_doubt', 'node_lost', 'node_failed']);
 
 export function nodeFindings(facts: IndexedFacts): ClusterFinding[] {
-  const ofNodes = recordsOf(facts.tables.nodes).flatMap((node) => {
+  const perNode = recordsOf(facts.tables.nodes).flatMap((node) => {
     const view = facts.nodes.get(node.node_id);
     return [...absenceFindings(facts, node, view), ...reportedFindings(facts, node), ...intentFindings(node, view)];
   });
-  return [...ofNodes, ...massLossFindings(facts), ...rollingRebootFindings(facts)];
+  return [...perNode, ...massLossFindings(facts), ...rollingRebootFindings(facts)];
 }
 
 function absenceFindings({ tables }: IndexedFacts, record: Node, view: NodeView): ClusterFinding[] {

@@ -13,13 +13,13 @@ import { type ClusterFinding, findingOf } from './finding.ts';
 export function recordFindings(facts: IndexedFacts): ClusterFinding[] {
   const { all, strays, tables } = facts;
   const since = noticedTimes(facts);
-  const ofRecords = all.flatMap((parsed) => {
+  const perRecord = all.flatMap((parsed) => {
     // Only the tables know that an expression of a service is invalid.
     const invalid = parsed.ok ? tables.invalid.get(parsed.entry.key) : parsed.invalid;
     if (invalid) return invalidFindings(invalid, since.get(`invalid_record ${invalid.key}`));
     return parsed.ok ? unknownFieldFindings(parsed, since.get(`unknown_field ${parsed.entry.key}`)) : [];
   });
-  return [...strays.map((key) => findingOf(key, explain('unknown_key'))), ...ofRecords];
+  return [...strays.map((key) => findingOf(key, explain('unknown_key'))), ...perRecord];
 }
 
 /** Checks whether a condition only repeats the finding of a record. The reader may not see that record. */

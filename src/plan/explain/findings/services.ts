@@ -14,13 +14,13 @@ import { type ClusterFinding, findingOf, quiet, serviceSubject } from './finding
 import { repeatsRecord } from './records.ts';
 
 export function serviceFindings(facts: IndexedFacts): ClusterFinding[] {
-  const ofStatuses = [...facts.tables.statuses].flatMap(([service, { record: status }]) => [
+  const perService = [...facts.tables.statuses].flatMap(([service, { record: status }]) => [
     ...conditionFindings(facts, service, status),
     ...movedSlotFindings(facts, service, status),
     ...blockedFindings(service, status),
     ...rolloutFindings(facts, service, status),
   ]);
-  return [...unseenChangeFindings(facts), ...ofStatuses, ...moduleFindings(facts)];
+  return [...unseenChangeFindings(facts), ...perService, ...moduleFindings(facts)];
 }
 
 function unseenChangeFindings({ access, leader, tables }: IndexedFacts): ClusterFinding[] {

@@ -57,8 +57,8 @@ function whyNotWhole(
 ): ExplainedReason | undefined {
   const names = services.map(({ name }) => name);
   if (cancelled > 0 && number <= cancelled) {
-    const left = names.filter((name) => history.some((deployment) => Object.hasOwn(deployment.services, name)));
-    return left.length > 0 ? explain('deletion_partial', { stack, services: left }) : undefined;
+    const remaining = names.filter((name) => history.some((deployment) => Object.hasOwn(deployment.services, name)));
+    return remaining.length > 0 ? explain('deletion_partial', { stack, services: remaining }) : undefined;
   }
 
   const last = history.find(({ status }) => (status?.applied || status?.partial) && status.number > cancelled)?.status;

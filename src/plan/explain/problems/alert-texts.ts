@@ -7,9 +7,9 @@ import type { AlertChannel, AlertState } from '#model/core/generated.ts';
 type Alert = NonNullable<AlertState['pending']>;
 
 /** Shortens a text to one line without control and invisible characters. */
-export function plainText(text: string, longest: number): string {
+export function plainText(text: string, maxLength: number): string {
   const line = text.replaceAll(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, ' ');
-  return (line.length > longest ? `${line.slice(0, longest - 1)}…` : line).toWellFormed();
+  return (line.length > maxLength ? `${line.slice(0, maxLength - 1)}…` : line).toWellFormed();
 }
 
 export const isTest = (alert: Alert): boolean => alert.firing_count + alert.resolved_count === 0;

@@ -44,7 +44,7 @@ export const defaultDelayS = 60;
 export const alertCheckEveryMs = 5000;
 
 /** The first three are limits of the schema. */
-const most = { open: 2000, listed: 20, text: 300, ofNode: 8, withServices: 1500 };
+const alertLimits = { open: 2000, listed: 20, text: 300, ofNode: 8, withServices: 1500 };
 
 /** They can last for days, and must not hide a failure of the service's instances. */
 const lasting: ReadonlySet<string> = new Set<ReasonCode>([
@@ -80,9 +80,9 @@ function incidentsOf({ channel, nowMs, problems }: AlertInput): Map<string, Firi
     const key = plainText(incidentKeyOf(problem), 200);
     const count = counts.get(subject) ?? 0;
     if (severity === 'notice' || found.has(key) || subject === `alert-channel/${channel.name}`) continue;
-    if (subject.startsWith('node/') && count >= most.ofNode) continue;
+    if (subject.startsWith('node/') && count >= alertLimits.ofNode) continue;
     counts.set(subject, count + 1);
-    const texts = { message: plainText(message, most.text), advice: plainText(advice, most.text) };
+    const texts = { message: plainText(message, alertLimits.text), advice: plainText(advice, alertLimits.text) };
     found.set(key, {
       key,
       subject: plainText(subject, 100),
@@ -123,7 +123,8 @@ export function planAlert(input: AlertInput): Pick<AlertInput, 'memory' | 'state
       const known = open.get(key);
       const sinceMs = known?.severity === 'critical' ? undefined : seen.get(key)?.[known ? 'criticalMs' : 'firstMs'];
       if (sinceMs === undefined || now - sinceMs < ms) return false;
-      if (!known && size >= (subject.startsWith('service/') ? most.withServices : most.open)) return false;
+      if (!known && size >= (subject.startsWith('service/') ? alertLimits.withServices : alertLimits.open))
+        return false;
       if (!known) size++;
       return true;
     });
@@ -139,9 +140,9 @@ export function planAlert(input: AlertInput): Pick<AlertInput, 'memory' | 'state
   const pending = {
     id,
     at: timestamp(nowMs),
-    firing: firing.slice(0, most.listed),
+    firing: firing.slice(0, alertLimits.listed),
     firing_count: firing.length,
-    resolved: resolved.slice(0, most.listed),
+    resolved: resolved.slice(0, alertLimits.listed),
     resolved_count: resolved.length,
   };
   return { memory: { ...memory, alertMs: now }, state: { ...state, open: [...open.values()], pending } };
@@ -195,7 +196,7 @@ function failureAfter(
   nowMs: number,
 ): Pick<AlertState, 'failure'> {
   if (problem === undefined) return {};
-  return { failure: { since: previous?.since ?? timestamp(nowMs), problem: plainText(problem, most.text) } };
+  return { failure: { since: previous?.since ?? timestamp(nowMs), problem: plainText(problem, alertLimits.text) } };
 }
 
 /**

@@ -70,8 +70,8 @@ export function callsByRevision(
   canary: string,
   answers: ReadonlyMap<string, readonly InstanceCalls[]>,
 ): RevisionCalls[] {
-  const rows = [...Map.groupBy(instances, ({ revision = '' }) => revision)].map(([revision, some]): RevisionCalls => {
-    const counted = some.flatMap(({ instance_id, node_id }) => {
+  const rows = [...Map.groupBy(instances, ({ revision = '' }) => revision)].map(([revision, group]): RevisionCalls => {
+    const counted = group.flatMap(({ instance_id, node_id }) => {
       const found = answers.get(node_id)?.find((instance) => instance.instance_id === instance_id);
       return found ? [{ ...found, node_id }] : [];
     });
@@ -80,7 +80,7 @@ export function callsByRevision(
       .filter((instance) => instance.failed > 0)
       .map(({ instance_id, node_id, ...calls }) => ({ instance_id, node_id, error_rate: calls.failed / calls.calls }))
       .sort((a, b) => b.error_rate - a.error_rate);
-    const numbers = { instances: some.length, unknown: some.length - counted.length, calls, failed };
+    const numbers = { instances: group.length, unknown: group.length - counted.length, calls, failed };
     return {
       revision,
       is_canary: revision === canary,

@@ -143,7 +143,7 @@ export function usageOfFamily(family: readonly { cpuS: number; status: Text; io:
   const memory = (name: string): number[] => family.map(({ status }) => (field(status, name) || 0) * 1024);
   return known({
     cpuS: total(family.map(({ cpuS }) => cpuS)),
-    memoryBytes: total(memory('RssAnon')) + memory('RssShmem').reduce((most, bytes) => Math.max(most, bytes), 0),
+    memoryBytes: total(memory('RssAnon')) + memory('RssShmem').reduce((max, bytes) => Math.max(max, bytes), 0),
     readBytes: total(family.map(({ io }) => field(io, 'read_bytes'))),
     writtenBytes: total(family.map(({ io }) => field(io, 'write_bytes'))),
   });

@@ -179,9 +179,9 @@ function scaled(load: Load, names: readonly (keyof Load)[], factor: number): Loa
 
 type Fields = Readonly<Record<string, unknown>>;
 
-function sumsIn(value: unknown, names: readonly (keyof Sums)[], most: number): Sums {
+function sumsIn(value: unknown, names: readonly (keyof Sums)[], max: number): Sums {
   return Object.fromEntries(
-    Object.entries(amountsIn(value, names)).filter(([, amount]) => amount !== undefined && amount <= most),
+    Object.entries(amountsIn(value, names)).filter(([, amount]) => amount !== undefined && amount <= max),
   );
 }
 
@@ -305,16 +305,16 @@ export function mergeHistories(
   const callers = histories.map(({ points }) => points.some(({ sums }) => sums.requests !== undefined));
   const steps: Step[] = [];
   for (let atMs = sinceMs; atMs < untilMs; atMs += stepMs) {
-    const ofNodes = nodes.map((node) => totalOf(node.get(atMs) ?? []));
+    const nodeTotals = nodes.map((node) => totalOf(node.get(atMs) ?? []));
     // Not their sum: the nodes measure at the same time.
-    const minutes = Math.min(Math.max(0, ...ofNodes.map((node) => node.minutes ?? 0)), stepMs / minuteMs);
+    const minutes = Math.min(Math.max(0, ...nodeTotals.map((node) => node.minutes ?? 0)), stepMs / minuteMs);
     // A node that counts requests and has not measured may have missed some.
-    const isCounted = callers.includes(true) && ofNodes.every((node, at) => !callers[at] || node.minutes);
+    const isCounted = callers.includes(true) && nodeTotals.every((node, at) => !callers[at] || node.minutes);
     steps.push({
       atMs,
       endMs: atMs + stepMs,
       minutes,
-      sums: ofNodes.reduce(addSums, isCounted ? { requests: 0 } : {}),
+      sums: nodeTotals.reduce(addSums, isCounted ? { requests: 0 } : {}),
     });
   }
   const points = steps.map(({ atMs, minutes, sums }) => ({ at: timestamp(atMs), ...figuresOf(sums, minutes) }));
@@ -332,8 +332,8 @@ interface Step {
   sums: Sums;
 }
 
-const totalOf = (some: readonly { sums: Sums }[]): Sums =>
-  some.reduce<Sums>((total, { sums }) => addSums(total, sums), {});
+const totalOf = (group: readonly { sums: Sums }[]): Sums =>
+  group.reduce<Sums>((total, { sums }) => addSums(total, sums), {});
 
 function rowsOf(subject: HistorySubject, answers: ReadonlyMap<string, NodeHistory>, steps: readonly Step[]): PastRow[] {
   if (subject === 'nodes')
@@ -346,14 +346,14 @@ function rowsOf(subject: HistorySubject, answers: ReadonlyMap<string, NodeHistor
     .flatMap((answer) => answer.series)
     .filter(({ route, service }) => (isOfRoutes ? route : service) !== '');
   const groups = Map.groupBy(series, ({ route, service, stack }) => `${stack} ${service} ${isOfRoutes ? route : ''}`);
-  return [...groups.values()].map((some) => {
-    const [{ route, service, stack }] = some as [SeriesSums];
-    const firstMs = some.reduce((ms, series) => Math.min(ms, series.first_ms ?? 0), Infinity);
-    const lastMs = some.reduce((ms, series) => Math.max(ms, series.last_ms ?? Infinity), 0);
+  return [...groups.values()].map((group) => {
+    const [{ route, service, stack }] = group as [SeriesSums];
+    const firstMs = group.reduce((ms, series) => Math.min(ms, series.first_ms ?? 0), Infinity);
+    const lastMs = group.reduce((ms, series) => Math.max(ms, series.last_ms ?? Infinity), 0);
     const minutes = steps.reduce(
       (sum, step) => (step.endMs > firstMs && step.atMs <= lastMs ? sum + step.minutes : sum),
       0,
     );
-    return { ...(stack && { stack }), service, ...(isOfRoutes && { route }), ...figuresOf(totalOf(some), minutes) };
+    return { ...(stack && { stack }), service, ...(isOfRoutes && { route }), ...figuresOf(totalOf(group), minutes) };
   });
 }

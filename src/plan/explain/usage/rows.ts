@@ -48,11 +48,11 @@ const rowsBy: Record<Subject, (nodes: readonly { nodeId: string; load: NodeLoad 
       nodes.flatMap(({ load }) => load.instances),
       ({ service }) => service,
     );
-    return [...all].map(([service, some]) => ({
+    return [...all].map(([service, group]) => ({
       service,
-      instances: some.length,
-      ...sumOfLoads(some),
-      ...nearestLimits(some),
+      instances: group.length,
+      ...sumOfLoads(group),
+      ...nearestLimits(group),
     }));
   },
 };

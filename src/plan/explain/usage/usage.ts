@@ -43,16 +43,16 @@ export interface Sample {
  * Adds a new reading to a run's counters, which never fall. Those of a process do if a child exits and its parent does
  * not wait for it.
  */
-export function continueReading(before: Reading | undefined, run: string, read: Usage): Reading {
-  const usage = { ...read };
-  if (before?.run !== run) return { run, read, usage };
+export function continueReading(before: Reading | undefined, run: string, measured: Usage): Reading {
+  const usage = { ...measured };
+  if (before?.run !== run) return { run, read: measured, usage };
   for (const name of counters) {
     const total = before.usage[name];
     const last = before.read[name];
-    const now = read[name];
+    const now = measured[name];
     if (total !== undefined && last !== undefined && now !== undefined) usage[name] = total + Math.max(0, now - last);
   }
-  return { run, read, usage };
+  return { run, read: measured, usage };
 }
 
 /** Each rate, with its counter and the factor between their units. */

@@ -60,9 +60,9 @@ export function volumeRows(tables: Tables, reports: ReadonlyMap<string, readonly
   for (const [node, volumes] of reports)
     for (const { source, ...report } of volumes)
       if (report.is_own || report.mark || rows.has(`${node} ${source}`)) Object.assign(rowOf(source, node), report);
-  const ofImages = [...rows.values()].filter(({ volume }) => volumePrefixOf(volume) !== undefined);
+  const imageRows = [...rows.values()].filter(({ volume }) => volumePrefixOf(volume) !== undefined);
   for (const assignment of recordsIn(tables.assignments))
-    for (const row of ofImages.filter(
+    for (const row of imageRows.filter(
       ({ node_id: node, volume }) => node === assignment.node_id && isImageVolume(volume, assignment),
     )) {
       row.in_use = true;
@@ -70,7 +70,7 @@ export function volumeRows(tables: Tables, reports: ReadonlyMap<string, readonly
     }
   const volumesOf = (run: Run | undefined): string[] => [
     ...mountedVolumes(run),
-    ...ofImages.map(({ volume }) => withoutSlot(volume)).filter((volume) => isImageVolume(volume, { run })),
+    ...imageRows.map(({ volume }) => withoutSlot(volume)).filter((volume) => isImageVolume(volume, { run })),
   ];
   for (const [name, { record }] of tables.services)
     for (const source of new Set([record.run, runBefore(tables, name)].flatMap(volumesOf))) {

@@ -107,16 +107,16 @@ function blockOwn(why: Why, id: string, finding: ClusterFinding): void {
 /** Adds what is left on a draining node, and why. */
 function blockDrain(why: Why, view: NodeView): void {
   const { answer, tables } = why;
-  const left = leftOnNodes(tables, new Set([view.id])).get(view.id) ?? [];
+  const remaining = leftOnNodes(tables, new Set([view.id])).get(view.id) ?? [];
   const since = (view.entry?.record.conditions ?? []).find(({ type }) => type === 'draining')?.since;
-  if (left.length === 0) {
+  if (remaining.length === 0) {
     if (view.entry && awaitsFloatingAddress(tables, view.entry.record))
       why.follow('the drain is done', 'when another node holds the floating address');
     else if (!movesOf(tables).some(({ record }) => record.from === view.id && !hasEnded(record)))
       answer.actual.push(`drained: ${emptyText(tables, view.id)}`);
     return;
   }
-  for (const leftover of left.slice(0, maxLeft)) {
+  for (const leftover of remaining.slice(0, maxLeft)) {
     const holder = whyStillOnNode(tables, leftover);
     if (holder.reason === 'moving') continue;
     const service = tables.services.get(leftover.service)?.record;
@@ -139,6 +139,6 @@ function blockDrain(why: Why, view: NodeView): void {
       },
     );
   }
-  if (left.length > maxLeft) answer.actual.push(`${left.length} instances left`);
+  if (remaining.length > maxLeft) answer.actual.push(`${remaining.length} instances left`);
   why.follow('the drain is done', 'when no instance is left');
 }

@@ -182,10 +182,11 @@ function blockIngress(why: Why, name: string, node: Node): void {
   if (!table?.routes.some(({ service }) => service === name)) return;
 
   const subject = `routes of ${name} on ${node.node_id}`;
-  const ofAccounts = accountsFault(name, node, table);
+  const accountsProblem = accountsFault(name, node, table);
   for (const finding of why.findingsOf(`node/${node.node_id}`)) {
     const { condition, reason } = finding;
-    if (reason === 'accounts_unusable' && ofAccounts) why.block(finding, { subject, message: ofAccounts.message });
+    if (reason === 'accounts_unusable' && accountsProblem)
+      why.block(finding, { subject, message: accountsProblem.message });
     if (routeProblems.has(condition?.reason ?? '') || reason === 'caddy_too_old' || reason === 'sidecar_down')
       why.block(finding, { subject });
   }

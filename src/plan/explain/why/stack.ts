@@ -47,17 +47,17 @@ export function explainStack(input: WhyInput, stack: string): Explanation | unde
     .slice(0, maxExplainedServices)
     .flatMap(({ name }) => explain(input, { kind: 'service', ids: [name] }) ?? []);
   const advise = createAdviser(tables);
-  const ofStack = input.findings
+  const stackObstacles = input.findings
     .filter(({ subject }) => subject === `stack/${stack}` || subject === `takeover/${stack}`)
     .map((finding) => obstacleOf(finding, advise, { subject: finding.subject }));
   // Each service repeats what blocks the whole cluster.
-  const ofServices = explanations.flatMap((explanation) => explanation.blocked);
-  const distinct = new Map(ofServices.map((obstacle) => [JSON.stringify(obstacle), obstacle]));
-  const blocked = [...ofStack, ...distinct.values()];
+  const serviceObstacles = explanations.flatMap((explanation) => explanation.blocked);
+  const distinct = new Map(serviceObstacles.map((obstacle) => [JSON.stringify(obstacle), obstacle]));
+  const blocked = [...stackObstacles, ...distinct.values()];
 
   const isOpen = latest !== undefined && !hasOutcome(latest.status);
   const settled =
-    ofStack.length > 0 ? 'nothing, until the next deployment' : 'nothing to do, as it matches the desired state';
+    stackObstacles.length > 0 ? 'nothing, until the next deployment' : 'nothing to do, as it matches the desired state';
   const idle = explanations.some((explanation) => explanation.blocked.length > 0) ? 'see its services' : settled;
   const next = [{ action: isOpen ? `the controller continues deployment ${latest.number}` : idle, when: 'now' }];
   return { kind: 'stack', id: stack, desired: [desired], actual, blocked, next, history: [] };

@@ -73,13 +73,13 @@ export function settleLocalNames(
     .sort();
   if (hosts.length + published.size === 0) return new Map();
   const unreadable = [...context.invalid.nodes.keys()].map((id) => ({ node_id: id }));
-  const ofMachines = new Set(
+  const machineNames = new Set(
     [...context.nodes.known.flatMap(({ entry }) => entry?.record ?? []), ...unreadable].flatMap(localNamesOf),
   );
   const rank = (node: NodeView): number =>
     rankOf(
       node,
-      publishedOn(node.id).some((host) => !ofMachines.has(host)),
+      publishedOn(node.id).some((host) => !machineNames.has(host)),
     );
   const connected = nodes.filter(({ entry }) => entry?.record.local_names?.lan);
   const networks = Map.groupBy(
@@ -96,7 +96,7 @@ export function settleLocalNames(
   return new Map(
     connected.flatMap(({ entry, id }) => {
       const own = localNamesOf(entry?.record ?? { node_id: id });
-      const names = hosts.filter((host) => (ofMachines.has(host) ? own.includes(host) : chosen.has(id)));
+      const names = hosts.filter((host) => (machineNames.has(host) ? own.includes(host) : chosen.has(id)));
       return names.length === 0 ? [] : [[id, names] as const];
     }),
   );

@@ -62,7 +62,7 @@ export function planIngress(context: PlanContext): IngressPlan {
   const routed = new Set<string>();
   const hosts = settleHttps(context, claims, conflicts);
   const streamsOf = planStreams(context, conflicts);
-  const ofRoutes = settleSecrets(context, claims, hosts, conflicts);
+  const routeSecrets = settleSecrets(context, claims, hosts, conflicts);
   const nodes = context.nodes.known.filter(({ entry }) => entry?.record.roles?.includes(ingressRole));
   const serving = nodes.map(({ id }) => id);
   const unreported = brokenWithoutRoutes(context);
@@ -78,7 +78,7 @@ export function planIngress(context: PlanContext): IngressPlan {
       dashboard ? [...hosts, { host: dashboard.host, tls: 'acme' }] : hosts,
       serving,
     );
-    const secrets = dashboard ? [...(ofRoutes ?? []), proxyKeyVersion(context, node.id)] : ofRoutes;
+    const secrets = dashboard ? [...(routeSecrets ?? []), proxyKeyVersion(context, node.id)] : routeSecrets;
     const served = {
       announces: localNames.get(node.id),
       claims,

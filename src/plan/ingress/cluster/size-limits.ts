@@ -98,17 +98,17 @@ export function fitIntoTable(
     })
     .sort((a, b) => Number(b.isServed) - Number(a.isServed) || a.stackBytes - b.stackBytes);
   let total = ranked.reduce((sum, { keptBytes }) => sum + keptBytes, 0);
-  let ofLarge = ranked.reduce((sum, { isSmall, keptBytes }) => sum + (isSmall ? 0 : keptBytes), 0);
+  let largeStackBytes = ranked.reduce((sum, { isSmall, keptBytes }) => sum + (isSmall ? 0 : keptBytes), 0);
   for (const { bytes, isServed, isSmall, keptBytes, service } of ranked) {
     const growth = bytes - keptBytes;
-    const most = isSmall ? maxBytes : largeStackLimitBytes;
+    const limitBytes = isSmall ? maxBytes : largeStackLimitBytes;
     // Served routes do not give way to small stacks, but their secrets may have grown.
-    const used = isServed && !isSmall ? ofLarge : total;
-    if (growth > 0 && (used + growth > most || total + growth > maxBytes))
-      refused.set(service, explain('routes_too_large', { service, bytes, most }));
+    const used = isServed && !isSmall ? largeStackBytes : total;
+    if (growth > 0 && (used + growth > limitBytes || total + growth > maxBytes))
+      refused.set(service, explain('routes_too_large', { service, bytes, most: limitBytes }));
     else {
       total = total + growth;
-      ofLarge = ofLarge + (isSmall ? 0 : growth);
+      largeStackBytes = largeStackBytes + (isSmall ? 0 : growth);
     }
   }
   const kept = ranked.flatMap((service) =>

@@ -61,11 +61,11 @@ function challengeRoutes(table: IngressTable): object[] {
       : [{ match: [match], handle: [...peers.map(askPeer), unknownChallenge], terminal: true }];
   };
   const { dashboard, https } = table;
-  const ofServices = orderedHosts(table).filter((host) => host !== dashboard?.host);
+  const serviceHosts = orderedHosts(table).filter((host) => host !== dashboard?.host);
   // A peer that answers a challenge gets a certificate for its host.
   return [
     refusal,
-    ...passing(ofServices, https?.peers ?? []),
+    ...passing(serviceHosts, https?.peers ?? []),
     ...(dashboard ? passing([dashboard.host], dashboard.peers) : []),
   ];
 }

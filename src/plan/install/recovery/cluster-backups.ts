@@ -149,7 +149,7 @@ export function isBackupDue([newest]: readonly Backup[], basis: BackupBasis, now
  */
 export function surplusBackups(backups: readonly Backup[], keep: number): Backup[] {
   const days = Map.groupBy(backups, ({ atMs }) => Math.floor(atMs / dayMs));
-  return [...days.values()].flatMap((ofDay, at) => ofDay.slice(at < keep ? 1 : 0));
+  return [...days.values()].flatMap((sameDay, at) => sameDay.slice(at < keep ? 1 : 0));
 }
 
 /**

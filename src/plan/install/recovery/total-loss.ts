@@ -239,7 +239,7 @@ export interface Shortfall extends Obstacle {
 /** Returns the data that is still missing after the restores have ended. */
 export function missingData(context: PlanContext, nodeId: string): Shortfall[] {
   const { tables } = context.snapshot;
-  const ofVolumes = lostVolumes(tables).map((volume): Shortfall => {
+  const volumeShortfalls = lostVolumes(tables).map((volume): Shortfall => {
     const slot = slotOf(volume);
     const next = requestFor(context, volume, nodeId, []);
     const name = slotName(slot);
@@ -259,7 +259,7 @@ export function missingData(context: PlanContext, nodeId: string): Shortfall[] {
   const here = [...tables.services.values()]
     .map(({ record }) => record)
     .filter(({ placement = {} }) => node && allows(placement, node));
-  const ofPaths = (tables.meta?.record.restore?.missing?.paths ?? []).flatMap((path) => {
+  const pathShortfalls = (tables.meta?.record.restore?.missing?.paths ?? []).flatMap((path) => {
     const services = here
       .filter(({ run }) => run?.volumes?.some(({ source }) => source === path))
       .map(({ name }) => name);
@@ -273,7 +273,7 @@ export function missingData(context: PlanContext, nodeId: string): Shortfall[] {
         }
       : [];
   });
-  return [...ofVolumes, ...ofPaths, ...newerDatabases(tables)];
+  return [...volumeShortfalls, ...pathShortfalls, ...newerDatabases(tables)];
 }
 
 /**

@@ -16,6 +16,6 @@ export function versionsIn(all: readonly ParsedEntry[]): VersionInUse[] {
     return [{ program, version: entry.entry.record.version }];
   });
   return [...Map.groupBy(reports, ({ version }) => version)]
-    .map(([version, some]) => ({ version, programs: some.map(({ program }) => program) }))
+    .map(([version, group]) => ({ version, programs: group.map(({ program }) => program) }))
     .sort((a, b) => compareVersions(b.version, a.version));
 }

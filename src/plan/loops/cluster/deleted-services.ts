@@ -28,12 +28,12 @@ export function planRemoved(context: PlanContext, name: string, isRouted: boolea
     parts,
     (view) => (!view.assignment && view.record.slot === undefined) || isHeldForRun(context, view),
   );
-  const left = parts.instances.filter((view) => view.assignment !== undefined || view.record.slot !== undefined);
-  const runs = left.some((view) => !isHeldForRun(context, view)) || parts.orphans.length > 0;
+  const remaining = parts.instances.filter((view) => view.assignment !== undefined || view.record.slot !== undefined);
+  const runs = remaining.some((view) => !isHeldForRun(context, view)) || parts.orphans.length > 0;
   if (runs) endRuns(context, name);
   if (runs || (context.invalid.partsOf.get(name) ?? []).length > 0) return;
   forgetRuns(context, name, 'its service is deleted');
-  if (left.length > 0) return;
+  if (remaining.length > 0) return;
   const status = tables.statuses.get(name);
   if (status) planAction(context, 'status_delete', status.key, 'its service is deleted', [remove(status)]);
   const revisions = [...(tables.revisions.get(name)?.values() ?? [])].sort((a, b) => (a.key < b.key ? -1 : 1));

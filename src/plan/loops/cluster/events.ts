@@ -274,10 +274,10 @@ function statusEvents({ action, tables }: Done): EventNote[] {
     ...missedEvents(tables, id, before, after),
   );
   const known = new Set(leftNodesOf(before).map(({ since }) => since));
-  const [left] = leftNodesOf(after).flatMap(({ since, slot: _slot, ...explained }) =>
+  const [departure] = leftNodesOf(after).flatMap(({ since, slot: _slot, ...explained }) =>
     known.has(since) ? [] : explained,
   );
-  if (left) notes.push({ ...subject, ...left });
+  if (departure) notes.push({ ...subject, ...departure });
   const reasons = (status: ServiceStatus | undefined): ReportedProblem[] =>
     (status?.blocked ?? []).map(({ reason, details, message, slot }) => ({
       type: reason,

@@ -35,11 +35,11 @@ const sameLossMs = 10_000;
 /** Adds the changes of node records to the plan. Skips nodes that the cache knows as settled. */
 export function planNodes(context: PlanContext, cache: PlanCache | undefined): void {
   const draining = new Set(context.nodes.known.filter((node) => node.intent === 'draining').map((node) => node.id));
-  const left = draining.size > 0 ? leftOnNodes(context.snapshot.tables, draining) : undefined;
+  const remainingByNode = draining.size > 0 ? leftOnNodes(context.snapshot.tables, draining) : undefined;
   for (const node of context.nodes.known) {
     if (node.entry && !cache?.isNodeSettled(node.id)) {
       const before = context.actions.length;
-      planNodeRecord(context, node, node.entry, left?.get(node.id)?.length ?? 0);
+      planNodeRecord(context, node, node.entry, remainingByNode?.get(node.id)?.length ?? 0);
       if (context.actions.length === before) cache?.noteNode(node);
     }
     if (node.changesAtMs !== undefined && node.health !== 'failed') waitFor(context, node, node.changesAtMs);
@@ -59,10 +59,10 @@ function waitFor(context: PlanContext, node: NodeView, changesAtMs: number): voi
   });
 }
 
-function planNodeRecord(context: PlanContext, node: NodeView, entry: Entry<Node>, left: number): void {
+function planNodeRecord(context: PlanContext, node: NodeView, entry: Entry<Node>, instanceCount: number): void {
   const { record } = entry;
   const state = stateOf(node, record);
-  const own = ownConditions(context, node, entry, left);
+  const own = ownConditions(context, node, entry, instanceCount);
   const before = record.conditions ?? [];
   const existing = withoutEarlierLoss(context, node, before);
   const mine = keepSince(existing, own, timestamp(context.snapshot.nowMs));
@@ -121,7 +121,12 @@ function whyUpdated(node: NodeView, before: Node, after: Node): string {
   return before.state === 'draining' ? 'its drain was cancelled' : 'its agent is alive';
 }
 
-function ownConditions(context: PlanContext, node: NodeView, entry: Entry<Node>, left: number): ReportedCondition[] {
+function ownConditions(
+  context: PlanContext,
+  node: NodeView,
+  entry: Entry<Node>,
+  instanceCount: number,
+): ReportedCondition[] {
   const conditions = unknownFieldConditions(entry).slice(0, 16);
   const massLoss = massLossCondition(context);
   if (massLoss && node.health === 'doubt' && node.livenessRevision === 0) conditions.push(massLoss);
@@ -137,9 +142,9 @@ function ownConditions(context: PlanContext, node: NodeView, entry: Entry<Node>,
   if (isInServiceRange(context.serviceRange, entry.record.ip))
     conditions.push({ type: 'in_service_range', ...explain('in_service_range', { address: entry.record.ip }) });
   if (node.intent === 'draining') {
-    const isDone = left === 0 && !context.moves.underWay.some(({ from }) => from === node.id);
+    const isDone = instanceCount === 0 && !context.moves.underWay.some(({ from }) => from === node.id);
     const { tables } = context.snapshot;
-    if (!isDone) conditions.push({ type: 'draining', ...explain('in_progress', { left }) });
+    if (!isDone) conditions.push({ type: 'draining', ...explain('in_progress', { left: instanceCount }) });
     else if (awaitsFloatingAddress(tables, entry.record))
       conditions.push({ type: 'draining', ...explain('floating_not_moved') });
     else conditions.push({ type: 'draining', ...explain('done', { volumes: dataOn(tables, node.id) }) });

@@ -96,12 +96,16 @@ const rows: { [K in NodeActionKind]: Row<OfKind<K>> } = {
 export function eventsOfOutcome(nodeId: string, action: NodeAction, outcome: NodeOutcome): EventNote[] {
   const row = rows[action.kind] as Row<NodeAction>;
   const service = 'service' in action ? action.service : undefined;
-  const ofNode = { kind: 'node' as const, id: nodeId, ...(service !== undefined && service !== '' && { service }) };
-  const ofInstance =
-    'instance' in action ? { kind: 'instance' as const, id: action.instance, service: action.service } : ofNode;
+  const nodeSubject = {
+    kind: 'node' as const,
+    id: nodeId,
+    ...(service !== undefined && service !== '' && { service }),
+  };
+  const actionSubject =
+    'instance' in action ? { kind: 'instance' as const, id: action.instance, service: action.service } : nodeSubject;
   if (outcome.ok) {
     if (typeof row.done === 'string') return [];
-    return [{ ...ofInstance, ...row.done(action), cause: action.reason }];
+    return [{ ...actionSubject, ...row.done(action), cause: action.reason }];
   }
   if (typeof row.failed !== 'string' || isTransientFailure(outcome)) return [];
   const failure =
@@ -110,7 +114,7 @@ export function eventsOfOutcome(nodeId: string, action: NodeAction, outcome: Nod
       : reasonOfFailure(outcome);
   return [
     {
-      ...(row.failed === 'node' ? ofNode : ofInstance),
+      ...(row.failed === 'node' ? nodeSubject : actionSubject),
       ...explainReason(failure),
       cause: `${action.kind}: ${action.reason}`,
     },
@@ -294,13 +298,13 @@ export function eventsOfNode(nodeId: string, before: Reported, after: Reported):
   const taken =
     after.floating?.state === 'holding' && after.floating.since !== before.floating?.since ? after.floating : undefined;
   // A failed certificate request has its own event; see `eventsOfOutcome`.
-  const ofConditions = conditionEvents(
+  const changedConditions = conditionEvents(
     subject,
     before.conditions ?? [],
     after.conditions ?? [],
     (type) => own.has(type) && type !== 'certificate_failed',
   );
   return taken
-    ? [...ofConditions, { ...subject, ...explain('floating_taken', { address: taken.address }) }]
-    : ofConditions;
+    ? [...changedConditions, { ...subject, ...explain('floating_taken', { address: taken.address }) }]
+    : changedConditions;
 }

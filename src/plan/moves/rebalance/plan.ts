@@ -89,14 +89,14 @@ function collectUnits(context: PlanContext, { options, services, withData }: Reb
   const stays = new Map<string, string>();
   const all = [...tables.services.values()].flatMap(({ record }) => (hasReplicas(record) ? record.name : []));
   for (const name of [...new Set(services ?? all)].sort()) {
-    const of = find(name);
-    if (typeof of === 'string') {
-      stays.set(name, of);
+    const settled = find(name);
+    if (typeof settled === 'string') {
+      stays.set(name, settled);
       continue;
     }
-    for (const [slot, view] of [...of.views].sort(([a], [b]) => b - a)) {
-      const unit = slotUnitOf(context, of, slot);
-      const problem = whyStays(context, of, view);
+    for (const [slot, view] of [...settled.views].sort(([a], [b]) => b - a)) {
+      const unit = slotUnitOf(context, settled, slot);
+      const problem = whyStays(context, settled, view);
       const group = groups.get(`${unit.node} ${slotName({ service: name, slot })}`);
       const withData = group && planGroupMove(context, group, options, find);
       if (group && withData && 'move' in withData) dataUnits.set(group, withData.move);
@@ -135,7 +135,7 @@ function spread(search: Search, units: readonly Unit[]): void {
 
 /** Evens out the numbers of instances, from the fullest nodes down. */
 function level(search: Search, units: readonly Unit[]): void {
-  for (let load = units.reduce((most, unit) => Math.max(most, loadOf(search, unit)), 0); load > 1; load--)
+  for (let load = units.reduce((max, unit) => Math.max(max, loadOf(search, unit)), 0); load > 1; load--)
     for (const unit of units) if (loadOf(search, unit) === load) move(search, unit, emptierNode(search, unit));
 }
 
@@ -148,8 +148,8 @@ function betterNode(search: Search, unit: Unit): string | undefined {
 }
 
 function emptierNode(search: Search, unit: Unit): string | undefined {
-  const most = loadOf(search, unit) - unit.members.length;
-  const isEmptier = (use: NodeUse): boolean => use.instances < most && isNew(search, unit, use);
+  const maxInstances = loadOf(search, unit) - unit.members.length;
+  const isEmptier = (use: NodeUse): boolean => use.instances < maxInstances && isNew(search, unit, use);
   return search.context.fleet().uses.some(isEmptier)
     ? targetNodesOf(search, unit, 'as-good').find(isEmptier)?.view.id
     : undefined;

@@ -69,15 +69,15 @@ export function settledService(context: PlanContext, name: string): Settled | st
 }
 
 /** Returns the unit that moves one slot, without its data. */
-export function slotUnitOf(context: PlanContext, of: Settled, slot: number): Unit {
-  const architectures = nextRevisionOf(context.snapshot.tables, of.service)?.image_architectures;
-  const request = placementRequestOf(of.service, of.spec, {
+export function slotUnitOf(context: PlanContext, settled: Settled, slot: number): Unit {
+  const architectures = nextRevisionOf(context.snapshot.tables, settled.service)?.image_architectures;
+  const request = placementRequestOf(settled.service, settled.spec, {
     slot,
     claims: context.disks,
-    affinities: context.affinitiesOf(of.service),
+    affinities: context.affinitiesOf(settled.service),
     architectures,
   });
-  return { node: of.nodes.get(slot) ?? '', members: [{ of, request }] };
+  return { node: settled.nodes.get(slot) ?? '', members: [{ of: settled, request }] };
 }
 
 /** Returns why an instance can't move, even with its data; undefined if it can. */
@@ -90,9 +90,9 @@ function whyFixed({ spec }: Settled, { record }: InstanceView): string | undefin
 }
 
 /** Returns why an instance can't move by itself; undefined if it can. */
-export function whyStays(context: PlanContext, of: Settled, view: InstanceView): string | undefined {
-  const { service, spec } = of;
-  const fixed = whyFixed(of, view);
+export function whyStays(context: PlanContext, settled: Settled, view: InstanceView): string | undefined {
+  const { service, spec } = settled;
+  const fixed = whyFixed(settled, view);
   if (fixed !== undefined) return fixed;
   if (tiesOf(context, view.assignment?.record).length > 0) return 'it has data, which moves only with --with-data';
   // The volumes of its image are unknown until its agent has reported a container.
@@ -103,7 +103,7 @@ export function whyStays(context: PlanContext, of: Settled, view: InstanceView):
     return 'its volumes may get data on its node';
   if (context.joinedWith(service.name).length > 0) return 'it runs together with another service (run.join)';
   const { max_surge: surge, max_unavailable: spare, order } = updateSettingsOf(service);
-  const isNeeded = of.views.size < 2 || spare < 1;
+  const isNeeded = settled.views.size < 2 || spare < 1;
   return (order === 'stop-first' || surge === 0) && isNeeded ? 'it would stop before its successor starts' : undefined;
 }
 

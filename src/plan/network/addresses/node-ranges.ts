@@ -75,7 +75,7 @@ function usableRanges(meta: ClusterMeta): Set<string> {
 
 /** Returns the IPv4 addresses at which the nodes are reached, or from which they connect. */
 function machineAddressesIn({ nodes, peers }: ClusterTables): string[] {
-  const ofNodes = [...nodes.values()].flatMap(({ record }) => [record.ip, record.source_ip, record.joined_from]);
-  const all = [...ofNodes, ...[...peers.values()].map(({ record }) => record.endpoint)];
+  const nodeAddresses = [...nodes.values()].flatMap(({ record }) => [record.ip, record.source_ip, record.joined_from]);
+  const all = [...nodeAddresses, ...[...peers.values()].map(({ record }) => record.endpoint)];
   return all.flatMap((ip) => normalizedIp(ip ?? '') ?? []).filter((ip) => !ip.includes(':'));
 }

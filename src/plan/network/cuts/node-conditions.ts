@@ -20,10 +20,10 @@ const maxCalls = 64;
 
 /** Returns one reason for each node that calls do not reach. */
 export function unreachableNodes(snapshot: Seen): Reason<'node_unreachable'>[] {
-  const ofSidecars = [...snapshot.mesh.served].flatMap(([source, { unreached = [] }]) =>
+  const sidecarCalls = [...snapshot.mesh.served].flatMap(([source, { unreached = [] }]) =>
     unreached.map((call) => ({ source, ...call })),
   );
-  const byNode = Map.groupBy([...ofSidecars, ...failingInKernel(snapshot)], ({ node }) => node);
+  const byNode = Map.groupBy([...sidecarCalls, ...failingInKernel(snapshot)], ({ node }) => node);
   return [...byNode]
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .slice(0, maxNodes)

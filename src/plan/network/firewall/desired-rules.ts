@@ -113,8 +113,8 @@ function bridgeRulesOf(snapshot: NodeSnapshot, networks: readonly UnitNetwork[])
     const sidecar = ipv6 && networkOf(snapshot, service)?.gateway;
     const isInternal = internal.has(service);
     const hasMetadata = reachesMetadata(snapshot, service);
-    const ofBuilds = service === buildsService && { onlyPorts: portsForBuilds(snapshot) };
-    return [{ bridge, subnet, gateway, ipv6, sidecar, namesPort, isInternal, hasMetadata, ...ofBuilds }];
+    const buildRules = service === buildsService && { onlyPorts: portsForBuilds(snapshot) };
+    return [{ bridge, subnet, gateway, ipv6, sidecar, namesPort, isInternal, hasMetadata, ...buildRules }];
   });
   return rules.sort((a, b) => (a.bridge < b.bridge ? -1 : 1));
 }
@@ -124,12 +124,12 @@ function bridgeRulesOf(snapshot: NodeSnapshot, networks: readonly UnitNetwork[])
  * may listen.
  */
 function portsForBuilds({ assignments, caddy, ownPorts }: NodeSnapshot): number[] {
-  const ofRoutes = caddy.table && caddy.mode !== 'off' ? caddyAddressesOf(caddy.table, caddy).map(portOf) : [];
-  const ofApps = assignments.flatMap((assignment) => [
+  const routePorts = caddy.table && caddy.mode !== 'off' ? caddyAddressesOf(caddy.table, caddy).map(portOf) : [];
+  const appPorts = assignments.flatMap((assignment) => [
     ...claimedPortsOf(assignment),
     ...(assignment.mesh.streams ?? []).map(({ listen }) => listen),
   ]);
-  const ports = [53, ...ofRoutes.filter(Number.isInteger), ...ofApps.filter((port) => !ownPorts?.has(port))];
+  const ports = [53, ...routePorts.filter(Number.isInteger), ...appPorts.filter((port) => !ownPorts?.has(port))];
   return [...new Set(ports)].sort((a, b) => a - b);
 }
 

@@ -75,10 +75,10 @@ function writesOf({ nowMs, tables }: ClusterSnapshot, decisions: AddressDecision
 /** Splits the writes of one service into transactions. Those of one name stay together. */
 function transactionsOf(writes: readonly AddressWrite[]): AddressWrite[][] {
   const transactions: AddressWrite[][] = [];
-  for (const ofName of Map.groupBy(writes, ({ record }) => calledName(record)).values()) {
+  for (const sameName of Map.groupBy(writes, ({ record }) => calledName(record)).values()) {
     const last = transactions.at(-1);
-    if (last && last.length + ofName.length <= maxWrites) last.push(...ofName);
-    else transactions.push(ofName);
+    if (last && last.length + sameName.length <= maxWrites) last.push(...sameName);
+    else transactions.push(sameName);
   }
   return transactions;
 }

@@ -89,12 +89,12 @@ export function decideAddresses(facts: AddressFacts): AddressDecisions {
       else reserved.push(entry);
     }
   }
-  const left = ownNamesFirst([...facts.names.keys()].filter((name) => !addressed.has(name)));
-  for (const name of left) {
+  const remaining = ownNamesFirst([...facts.names.keys()].filter((name) => !addressed.has(name)));
+  for (const name of remaining) {
     if (hasUnreadable(name)) decisions.unaddressed.set(name, 'unreadable');
     else if (!takeShare(name)) decisions.unaddressed.set(name, 'share');
   }
-  const free = left.filter((name) => !decisions.unaddressed.has(name));
+  const free = remaining.filter((name) => !decisions.unaddressed.has(name));
   create(facts, free, decisions);
   const missing = free.length - decisions.creations.length - decisions.deletions.length;
   decisions.deletions = decisions.deletions.concat(freedEarly(facts, reserved, missing));

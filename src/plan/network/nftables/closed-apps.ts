@@ -14,11 +14,11 @@ const reset = 'reject with tcp reset';
 export function closedChains({ closedApps }: FirewallRules): string[] {
   const { addresses = [], cgroups = [] } = closedApps ?? {};
   const toAddress = addresses.length === 0 ? [] : [`ip daddr ${list(addresses)} ${opening} ${reset}`];
-  const ofApp = cgroups.map((path) => `${opening} ${inCgroup({ path })}`);
+  const appMatches = cgroups.map((path) => `${opening} ${inCgroup({ path })}`);
   const hooks = {
     forward: toAddress,
-    output: [...toAddress, ...ofApp.map((from) => `oifname "lo" ${from} meta mark set meta mark | ${ownMark}`)],
-    input: ofApp.map((to) => `meta mark & ${ownMark} == 0 ${to} ${reset}`),
+    output: [...toAddress, ...appMatches.map((from) => `oifname "lo" ${from} meta mark set meta mark | ${ownMark}`)],
+    input: appMatches.map((to) => `meta mark & ${ownMark} == 0 ${to} ${reset}`),
   };
   return Object.entries(hooks).flatMap(([hook, rules]) =>
     rules.length === 0 ? [] : chain(`closed_${hook}`, `filter hook ${hook} priority -4`, rules),

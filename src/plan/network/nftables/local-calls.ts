@@ -201,8 +201,8 @@ function routeRules(route: LocalRoute): string[] {
 
 function redirectRules({ addresses, callers, ports, refusedAt }: Redirect, bridges: readonly BridgeRule[]): string[] {
   const calling = bridges.filter(({ bridge }) => callers.includes(bridge));
-  return [...Map.groupBy(calling, ({ namesPort }) => namesPort)].flatMap(([namesPort, some]) => {
-    const calls = `ip daddr ${list(addresses)} iifname ${list(some.map(({ bridge }) => quoted(bridge)))}`;
+  return [...Map.groupBy(calling, ({ namesPort }) => namesPort)].flatMap(([namesPort, group]) => {
+    const calls = `ip daddr ${list(addresses)} iifname ${list(group.map(({ bridge }) => quoted(bridge)))}`;
     const served = namesPort === undefined ? [] : ports;
     return [
       ...[...Map.groupBy(served, ({ isUdp }) => (isUdp ? 'udp' : 'tcp'))].map(

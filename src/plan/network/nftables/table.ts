@@ -90,18 +90,19 @@ function addressSets(
   uidOf?: (rule: PortRule) => number | undefined,
 ): string[] {
   const element = (rule: PortRule): string => `${uidOf ? `${uidOf(rule)} . ` : ''}${rule.address} . ${rule.port}`;
-  const of = (isSix: boolean): string[] => ports.filter(({ address }) => address.includes(':') === isSix).map(element);
+  const elementsOf = (isSix: boolean): string[] =>
+    ports.filter(({ address }) => address.includes(':') === isSix).map(element);
   const user = uidOf ? 'uid . ' : '';
   return [
-    set(name, `${user}ipv4_addr . inet_service`, of(false)),
-    set(`${name}6`, `${user}ipv6_addr . inet_service`, of(true)),
+    set(name, `${user}ipv4_addr . inet_service`, elementsOf(false)),
+    set(`${name}6`, `${user}ipv6_addr . inet_service`, elementsOf(true)),
   ];
 }
 
 /** Renders the sets that the chains look up. */
 function setsOf(rules: FirewallRules): string[] {
   const { agentUid, ports, sidecarUid = agentUid } = rules;
-  const ofSidecars = ports.filter(({ listener }) => listener === 'sidecar');
+  const sidecarPorts = ports.filter(({ listener }) => listener === 'sidecar');
   const privatePorts = ports.filter(({ isPrivate }) => isPrivate);
   // A listener at a wildcard has its port at every address, like some apps.
   const apps = privatePorts.filter(
@@ -117,7 +118,7 @@ function setsOf(rules: FirewallRules): string[] {
     ...bridgeSets(rules.bridges),
     set('app_ports', 'inet_service', appPorts),
     set('app_users', 'uid . inet_service', appUsers),
-    ...addressSets('sidecar_ports', ofSidecars),
+    ...addressSets('sidecar_ports', sidecarPorts),
     set('names_ports', 'inet_service', namesPortsOf(rules).map(String)),
     ...addressSets('private_ports', privatePorts),
     ...addressSets(
@@ -262,8 +263,9 @@ function strangersChain(): string {
 
 /** Renders the conditions for the ports at which `impostorRules` trusts some users. */
 function guardedPorts(range: string | undefined): string[] {
-  const ofNames = range === undefined ? [] : [`ip daddr ${range}`, 'meta l4proto { tcp, udp } th dport @names_ports'];
-  return [...toSet('sidecar_ports'), ...toSet('owned_apps'), ...ofNames];
+  const nameMatches =
+    range === undefined ? [] : [`ip daddr ${range}`, 'meta l4proto { tcp, udp } th dport @names_ports'];
+  return [...toSet('sidecar_ports'), ...toSet('owned_apps'), ...nameMatches];
 }
 
 /**
@@ -502,7 +504,7 @@ function nameChains(rules: FirewallRules, range: string): string[] {
   const { bridges, callers, extraPorts, hostServices = [], namesPort } = rules;
   const dns = dnsAddressOf(range);
   // DNS queries go to the caller's own sockets in the sidecar, so that its flood fills no queue of others.
-  const ofBridge = { udp: 'redirect to ', tcp: 'redirect to ' };
+  const bridgeActions = { udp: 'redirect to ', tcp: 'redirect to ' };
   const towards = (port: number, from = '', queues = { udp: 'dnat to ', tcp: 'dnat to ' }): string[] => [
     `${from}ip daddr ${dns} udp dport 53 ${queues.udp}:${port}`,
     `${from}ip daddr ${dns} meta l4proto tcp ${queues.tcp}:${port}`,
@@ -524,22 +526,22 @@ function nameChains(rules: FirewallRules, range: string): string[] {
     })),
     ...byUser,
   ];
-  const ofService = ({ address, from, namesPort: port }: (typeof byCgroup)[number]): string[] =>
+  const serviceRules = ({ address, from, namesPort: port }: (typeof byCgroup)[number]): string[] =>
     towards(port, `${from} `, { udp: `dnat ip to ${address}`, tcp: `dnat ip to ${dnsQueueOf(address)}` });
-  const ofContainers = namesPortsOf(rules).flatMap((port) => {
+  const containerRules = namesPortsOf(rules).flatMap((port) => {
     const names = bridges.filter((bridge) => bridge.namesPort === port).map(({ bridge }) => quoted(bridge));
-    return names.length === 0 ? [] : towards(port, `iifname ${list(names)} `, ofBridge);
+    return names.length === 0 ? [] : towards(port, `iifname ${list(names)} `, bridgeActions);
   });
   const sources = callers.map(({ uid, address }) => `${uid} : ${address}`).join(', ');
   const accepted = `oifname "lo" meta nfproto ipv4 ct original ip daddr ${range} meta l4proto { tcp, udp } th dport @names_ports`;
   return [
     chain('local_queries', 'filter hook output priority raw', localQueryRules(senders, range)),
     chain('reused_ports', 'filter hook output priority -2', reusedPortRules(senders, range)),
-    chain('names', `nat hook prerouting priority ${natPriority.byUser}`, ofContainers),
-    chain('names_of_services', `nat hook output priority ${natPriority.byUser}`, byUser.flatMap(ofService)),
+    chain('names', `nat hook prerouting priority ${natPriority.byUser}`, containerRules),
+    chain('names_of_services', `nat hook output priority ${natPriority.byUser}`, byUser.flatMap(serviceRules)),
     chain('names_of_hosts', `nat hook output priority ${natPriority.byCgroup}`, [
       ...hostMarkRules(hostServices, range),
-      ...byCgroup.flatMap(ofService),
+      ...byCgroup.flatMap(serviceRules),
     ]),
     chain(
       'names_of_others',

@@ -150,13 +150,13 @@ function closingPortsOf(snapshot: NodeSnapshot, assigned: readonly NodePort[]): 
     ({ access, owner, state }) => owner.program === 'sidecar' && access !== 'public' && state !== 'refused',
   );
   const addresses = new Set(kept.map(addressOf));
-  const left = privateSidecarPortsOf(snapshot).filter((port) => !addresses.has(addressOf(port)));
-  if (left.length === 0) return [];
+  const unlisted = privateSidecarPortsOf(snapshot).filter((port) => !addresses.has(addressOf(port)));
+  if (unlisted.length === 0) return [];
   const isUnknown =
     [...files.values()].some(({ isIntact }) => !isIntact) ||
     [...served].some(([service, { configDigest }]) => configDigest !== files.get(service)?.digest);
   const configured = [...files.values()].flatMap(({ config }) => localAddressesIn(config));
-  return left
+  return unlisted
     .filter((port) => isUnknown || configured.includes(addressOf(port)))
     .map(({ address, port }) => ({
       address,

@@ -48,8 +48,10 @@ export function planCallTargets(tables: ClusterTables): ClusterAction[] {
   for (const table of [tables.targets, tables.instances, invalid.services, invalid.targets])
     for (const name of table.keys()) if (!tables.services.has(name)) names.add(name);
   names.delete(reservedService);
-  const ofServices = [...names].sort().flatMap((name) => planTarget({ tables, invalid, sites }, name, asked.has(name)));
-  return [...ofServices, ...planIngressTarget({ tables, invalid, sites })];
+  const serviceTargets = [...names]
+    .sort()
+    .flatMap((name) => planTarget({ tables, invalid, sites }, name, asked.has(name)));
+  return [...serviceTargets, ...planIngressTarget({ tables, invalid, sites })];
 }
 
 interface Facts {

@@ -5,8 +5,8 @@ import { hostsOfUrls } from './addresses.ts';
 
 export function forgetPeers(context: CoreContext): void {
   const { controllers, nodes, peers } = context.snapshot.tables;
-  const left = [...peers.values()].filter(({ record: { name, type } }) => type === 'node' && !nodes.has(name));
-  for (const entry of left.sort((a, b) => (a.key < b.key ? -1 : 1))) {
+  const orphans = [...peers.values()].filter(({ record: { name, type } }) => type === 'node' && !nodes.has(name));
+  for (const entry of orphans.sort((a, b) => (a.key < b.key ? -1 : 1))) {
     const { address, name } = entry.record;
     const hasController = [...controllers.values()].some(({ record }) => hostsOfUrls(record.api).includes(address));
     if (hasController || context.invalid.nodes.has(name)) continue;

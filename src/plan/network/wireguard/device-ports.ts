@@ -18,15 +18,15 @@ export interface Served {
 
 /** Returns the ports of routes, and that of a controller on this node. */
 export function openPorts({ address, apis, listen, streams, table }: Served): WireguardState['open'] {
-  const ofCaddy = (table ? caddyAddressesOf(table, { listen }) : []).map((address) =>
+  const caddyPorts = (table ? caddyAddressesOf(table, { listen }) : []).map((address) =>
     Number(address.slice(address.lastIndexOf(':') + 1)),
   );
-  const ofApi = apis
+  const apiPorts = apis
     .flatMap((api) => URL.parse(api) ?? [])
     .flatMap((url) => (url.hostname === address ? [Number(url.port || 443)] : []));
-  const ofStreams = (protocol: string): number[] =>
+  const streamPorts = (protocol: string): number[] =>
     streams.flatMap((route) => (route.protocol === protocol ? [route.listen] : []));
   const sorted = (ports: number[]): number[] =>
     [...new Set(ports)].filter((port) => port > 0 && port < 65_536).sort((a, b) => a - b);
-  return { tcp: sorted([...ofCaddy, ...ofApi, ...ofStreams('tcp')]), udp: sorted(ofStreams('udp')) };
+  return { tcp: sorted([...caddyPorts, ...apiPorts, ...streamPorts('tcp')]), udp: sorted(streamPorts('udp')) };
 }

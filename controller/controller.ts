@@ -442,24 +442,30 @@ export class Controller {
     timer.cancel();
   }
 
+  /** Runs one pass. Each controller checks the store; only a leader that trusts it plans and writes. */
   async #pass({ full }: Pass): Promise<{ againInMs?: number } | undefined> {
     if (full) this.#planCache.forget();
     const leadership = this.#election?.leadership();
     if (leadership) this.#resignation.expectSuccess();
     if (this.#mirror.state() !== 'live') return undefined;
+
     const isTrusted = this.#trustsStore();
     await this.#followFormat();
     await this.#keepIdentityInPass();
     // A leader that does not trust the store must not act, so its missing passes are no reason to resign.
     if (!isTrusted) this.#resignation.cancel();
     if (!isTrusted || !leadership) return undefined;
+
+    // A plan must see the writes of the previous pass.
     if (this.#mirror.revision < this.#applier.writtenRevision) return { againInMs: mirrorWaitMs };
     await this.#examine();
     const next = await this.#guard.pass(this.#inputs(), () => this.#act(leadership, full));
+
     const history = this.#mirror.get(keyOf(this.#config.clusterId, 'history'));
     const markInMs = await this.#history.mark(leadership.fence, history, this.#identity.mark);
     if (this.leads()) this.#resignation.noteSuccess();
-    return markInMs === undefined ? next : { againInMs: Math.min(markInMs, next.againInMs ?? markInMs) };
+    if (markInMs === undefined) return next;
+    return { againInMs: Math.min(markInMs, next.againInMs ?? markInMs) };
   }
 
   #inputs(): RecordInput[] {
@@ -507,17 +513,20 @@ export class Controller {
       const kv = this.#mirror.get(key);
       return kv && this.#parse(kv);
     });
+
     const isFirst = !this.#identity.isKnown;
     const trust = this.#identity.trust(view);
     const refusal = trust.trusted ? undefined : trust.refusal;
     const before = this.#refusal;
     this.#refusal = refusal;
+
     if (refusal?.code !== before?.code) {
       if (refusal) log.error({ code: refusal.code }, refusalText(refusal));
       else log.info({}, 'the store is trusted again');
       this.#config.onTrust?.(refusal);
     }
     if (!trust.trusted) return false;
+
     // Without a saved identity, only the epoch's time shows that the store has just been filled.
     const isMoved = trust.raised || (isFirst && wasJustMoved(trust.memory.epoch, clock.now()));
     if (isMoved) this.#applier.forget();

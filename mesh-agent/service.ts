@@ -512,75 +512,94 @@ export class MeshService {
     );
   }
 
-  /** Opens and closes listeners to match the configuration. */
+  /** Opens and closes listeners to match the configuration. If a port fails, tries again later. */
   async #listen(): Promise<void> {
-    const { control, upstreams, instances } = this.#config;
-    const desired = new Map<string, Place & { start: () => Promise<Listener> }>();
-    const want = (name: string, bind: LocalAddress, start: () => Promise<Listener>, isInbound = false): void => {
-      const address = formatAddress(bind);
-      desired.set(`${name} ${address}`, { address, isInbound, start });
-    };
-    for (const instance of instances) {
-      const name = inboundName(instance);
-      want(`inbound ${name}`, instance.bind, () => this.#listenInbound(name), true);
-    }
-    if (control) want('control', control, () => this.#listenLocal(control, (socket) => this.#outbound.control(socket)));
-    for (const { bind, ...called } of upstreams) {
-      const service = calledName(called);
-      // The mode of a Unix socket's file controls access.
-      const take = (socket: Socket): Promise<void> =>
-        this.#outbound.upstream(socket, { service, isChecked: 'path' in bind });
-      want(`upstream ${service}`, bind, () => this.#listenLocal(bind, take));
-    }
-    for (const [key, { stop }] of this.#listeners) {
-      if (desired.has(key)) continue;
-      this.#listeners.delete(key);
-      const stopped = stop(this.#ports.limits.drainMs).finally(() => this.#stopping.delete(stopped));
-      this.#stopping.add(stopped);
-    }
+    const { instances } = this.#config;
+    const desired = this.#desiredListeners();
+    this.#stopListenersExcept(desired);
     this.#portProblems.clear();
-    const failed =
-      (key: string, { address, isInbound }: Place) =>
-      (thrown: unknown) => {
-        const error = asPhotonError(thrown);
-        const isTaken = (error.cause as NodeJS.ErrnoException | undefined)?.code === 'EADDRINUSE';
-        this.#portProblems.set(key, {
-          message: `${key}: ${error.explain()}`,
-          isInbound,
-          ...(isTaken && { taken: address }),
-        });
-        this.#log.error({ err: thrown, listener: key }, 'could not listen; retrying');
-      };
+
     for (const instance of instances) {
       const address = formatAddress(instance.bind);
       const key = `inbound ${inboundName(instance)} ${address}`;
-      // A port that still closes would listen again, and block its successor.
+      // Only a listener that stays is updated: one that still closes would listen again, and block its successor.
       const inbound = this.#listeners.has(key) ? this.#inbound.get(inboundName(instance)) : undefined;
-      await inbound?.update(instance).catch(failed(key, { address, isInbound: true }));
+      await inbound
+        ?.update(instance)
+        .catch((thrown: unknown) => this.#notePortProblem(key, { address, isInbound: true }, thrown));
     }
+
     for (const [key, place] of desired) {
       if (this.#listeners.has(key) || this.#closed || this.#isLeaving) continue;
       try {
         this.#listeners.set(key, await place.start());
         this.#log.info({ listener: key }, 'listening');
       } catch (thrown) {
-        failed(key, place)(thrown);
+        this.#notePortProblem(key, place, thrown);
       }
     }
+
+    // An instance counts as served only if all its inbound ports listen, and all ports for the app's own calls too.
     const isLocalClosed = [...this.#portProblems.values()].some(({ isInbound }) => !isInbound);
     const closed = new Set(
       instances.filter((instance) => !this.#inbound.get(inboundName(instance))?.listening).map(({ id }) => id),
     );
     this.#accepting = isLocalClosed ? [] : [...new Set(instances.map(({ id }) => id))].filter((id) => !closed.has(id));
+
     this.#retry?.cancel();
     if (this.#portProblems.size > 0 && !this.#closed) this.#listenLater();
   }
 
+  /** Returns the listeners that the configuration asks for, by purpose and address, each with its start function. */
+  #desiredListeners(): Map<string, Place & { start: () => Promise<Listener> }> {
+    const { control, upstreams, instances } = this.#config;
+    const desired = new Map<string, Place & { start: () => Promise<Listener> }>();
+    const add = (name: string, bind: LocalAddress, start: () => Promise<Listener>, isInbound = false): void => {
+      const address = formatAddress(bind);
+      desired.set(`${name} ${address}`, { address, isInbound, start });
+    };
+
+    for (const instance of instances) {
+      const name = inboundName(instance);
+      add(`inbound ${name}`, instance.bind, () => this.#listenInbound(name), true);
+    }
+    if (control) add('control', control, () => this.#listenLocal(control, (socket) => this.#outbound.control(socket)));
+    for (const { bind, ...called } of upstreams) {
+      const service = calledName(called);
+      // The mode of a Unix socket's file controls access.
+      const accept = (socket: Socket): Promise<void> =>
+        this.#outbound.upstream(socket, { service, isChecked: 'path' in bind });
+      add(`upstream ${service}`, bind, () => this.#listenLocal(bind, accept));
+    }
+    return desired;
+  }
+
+  /** Begins to stop all other listeners, and does not wait for their connections to drain. */
+  #stopListenersExcept(desired: ReadonlyMap<string, Place>): void {
+    for (const [key, { stop }] of this.#listeners) {
+      if (desired.has(key)) continue;
+      this.#listeners.delete(key);
+      const stopped = stop(this.#ports.limits.drainMs).finally(() => this.#stopping.delete(stopped));
+      this.#stopping.add(stopped);
+    }
+  }
+
+  /** Logs why a port does not listen, and keeps that for the node's agent. */
+  #notePortProblem(key: string, { address, isInbound }: Place, thrown: unknown): void {
+    const error = asPhotonError(thrown);
+    const problem = { message: `${key}: ${error.explain()}`, isInbound };
+    const isInUse = (error.cause as NodeJS.ErrnoException | undefined)?.code === 'EADDRINUSE';
+    this.#portProblems.set(key, isInUse ? { ...problem, taken: address } : problem);
+    this.#log.error({ err: thrown, listener: key }, 'could not listen; retrying');
+  }
+
+  /** Opens the port at which callers reach one instance. Does nothing if the instance has left the configuration. */
   async #listenInbound(name: string): Promise<Listener> {
     const { discovery, hasLocalCalls, localPorts } = this.#ports;
     const { name: service, cluster, instances } = this.#config;
     const instance = instances.find((instance) => inboundName(instance) === name);
     if (!instance) return { stop: () => Promise.resolve(), leave: () => Promise.resolve() };
+
     const { bind, id, port, protocol } = instance;
     const called = calledName({ service, ...(port !== undefined && { port }) });
     const inbound = new Inbound({
@@ -604,11 +623,13 @@ export class MeshService {
       log: this.#log,
       accessLog: this.#accessLog,
     });
+
     await inbound.listen();
     this.#inbound.set(name, inbound);
     this.#reaching.add(inbound);
     const key = localPortKey(service, id, bind.host, bind.port);
     if (hasLocalCalls) localPorts.set(key, inbound);
+
     return {
       stop: async (drainMs) => {
         if (localPorts.get(key) === inbound) localPorts.delete(key);

@@ -295,6 +295,7 @@ export class SnapshotMaker {
       }
   }
 
+  /** Observes the mesh on this node: the files and certificates of services, the sidecars, and what they serve. */
   async #mesh(
     machine: Machine,
     assignments: readonly Assignment[],
@@ -302,39 +303,19 @@ export class SnapshotMaker {
     bundle: readonly string[],
     check: CertificateCheck,
   ): Promise<MeshSnapshot> {
-    const { interfaces, config, paths, mesh, sidecarNames } = this.#context;
+    const { interfaces, config, paths, mesh } = this.#context;
     const { files, certificates, previous, kept } = await mesh.view(full);
-    const sidecars = (all: readonly ObservedProcess[]): ObservedProcess[] =>
-      all.filter((observed) => observed.spec.labels?.['role'] === sidecarLabels['role']);
-    const services = config.mesh.isolation === 'node' ? [undefined] : [...files.keys()];
-    const specs = new Map(
-      services
-        .map((service) => sidecarProcess(config, paths, service, interfaces, sidecarNames))
-        .map((spec) => [spec.name, spec]),
-    );
-    const sidecarView = (observed: ObservedProcess): ProcessView => {
-      const spec = specs.get(observed.name);
-      return {
-        ...this.#processView(observed),
-        isLeaving: observed.isLeaving ?? false,
-        isOutdated: spec !== undefined && !sameJson(spec, observed.spec),
-        // Without a user of its own, it runs as root, or as the agent.
-        hasOtherUser: observed.spec.uid !== undefined && observed.spec.uid !== spec?.uid,
-      };
-    };
-    const processes: Observed<ReadonlyMap<string, ProcessView>> = machine.processes.known
-      ? {
-          known: true,
-          value: new Map(sidecars(machine.processes.value).map((sidecar) => [sidecar.name, sidecarView(sidecar)])),
-        }
-      : machine.processes;
+    const processes = this.#sidecarProcesses(machine, [...files.keys()]);
+
     const socketOf = new Map([...files.keys()].map((service) => [service, adminSocket(config, paths, service)]));
     const running = processes.known && [...processes.value.values()].some((view) => view.state === 'running');
     const { served, asked } = await this.#observer.served(new Set(running ? socketOf.values() : []));
+
     const pending = running && isMeshPending({ files, served }, assignments, bundle);
     // After a new request to reload, the sidecar gets its full time again.
     const sinceMs = Math.max(this.#meshPendingSinceMs ?? interfaces.clock.monotonic(), mesh.reloadExpectedAtMs ?? 0);
     this.#meshPendingSinceMs = pending ? sinceMs : undefined;
+
     const { endpoints, ca_file, cert_file, key_file, username, password_file } = config.cluster;
     return {
       enabled: config.mesh.enabled,
@@ -349,15 +330,40 @@ export class SnapshotMaker {
       served,
       asked: new Set([...socketOf].filter(([, socket]) => asked.has(socket)).map(([service]) => service)),
       ...(this.#meshPendingSinceMs !== undefined && { pendingSinceMs: this.#meshPendingSinceMs }),
-      store: {
+      store: withoutUndefined<MeshSnapshot['store']>({
         chainfire_endpoint: [...(interfaces.storeEndpoints?.() ?? endpoints)],
-        ...(ca_file !== undefined && { ca_file }),
-        ...(cert_file !== undefined && { cert_file }),
-        ...(key_file !== undefined && { key_file }),
-        ...(username !== undefined && { username }),
-        ...(password_file !== undefined && { password_file }),
-      },
+        ca_file,
+        cert_file,
+        key_file,
+        username,
+        password_file,
+      }),
     };
+  }
+
+  /** Returns the state of each sidecar process, compared with the spec that it should have for these services. */
+  #sidecarProcesses({ processes }: Machine, services: readonly string[]): Observed<ReadonlyMap<string, ProcessView>> {
+    if (!processes.known) return processes;
+    const { config, interfaces, paths, sidecarNames } = this.#context;
+
+    // With the isolation `node`, a single sidecar serves all services.
+    const owners = config.mesh.isolation === 'node' ? [undefined] : services;
+    const specs = owners.map((service) => sidecarProcess(config, paths, service, interfaces, sidecarNames));
+    const specsByName = new Map(specs.map((spec) => [spec.name, spec]));
+
+    const views = new Map<string, ProcessView>();
+    for (const observed of processes.value) {
+      if (observed.spec.labels?.['role'] !== sidecarLabels['role']) continue;
+      const spec = specsByName.get(observed.name);
+      views.set(observed.name, {
+        ...this.#processView(observed),
+        isLeaving: observed.isLeaving ?? false,
+        isOutdated: spec !== undefined && !sameJson(spec, observed.spec),
+        // Without a user of its own, it runs as root, or as the agent.
+        hasOtherUser: observed.spec.uid !== undefined && observed.spec.uid !== spec?.uid,
+      });
+    }
+    return { known: true, value: views };
   }
 
   #caddy(reading: StoreReading, machine: Machine, mesh: MeshSnapshot, rootsPem: string | undefined): CaddySnapshot {

@@ -562,15 +562,16 @@ export class Calls {
     const { limits, log, metrics, service, discovery } = this.#options;
     tried.add(key);
     log.debug({ target, endpoint: key, code: failure.code }, failure.message);
+
     const routes = this.#routing.table(target)?.routes ?? [];
     if (this.#mayHold(call)) return;
     if (tried.size >= limits.maxAttempts || routes.every((route) => tried.has(route.key))) {
       // Endpoints with repeated failures are down, unless the list of endpoints is outdated.
       const isDown = !(discovery.staleMs() ?? 0) && routes.every((route) => this.#balancer.isEjected(route.key));
-      const hopeful = !isDown && (failure.code === 'connect_failed' || failure.code === 'app_unreachable');
+      const mayRecover = !isDown && (failure.code === 'connect_failed' || failure.code === 'app_unreachable');
       // The app may have stopped for a replacement that discovery is about to show.
       const mayBeHeld = this.#holds !== undefined && this.#isRecent(call) && stoppedApp.has(failure.code);
-      if (!(hopeful || mayBeHeld) || !(await this.#wait(call))) throw failure;
+      if (!(mayRecover || mayBeHeld) || !(await this.#wait(call))) throw failure;
       tried.clear();
     }
     metrics.retries.inc({ source: service, target });

@@ -1,6 +1,7 @@
 // Converts compose files to records. Pure: all files are read through `files`.
 // Guarantees: each key of the files is in the records or in the findings. Records are valid, and there are none if a
 // key is refused.
+import { withoutUndefined } from '#model/core/json.ts';
 import { backupCommandsOf } from '#model/backups/backups.ts';
 import type { Service, Stack } from '#model/core/generated.ts';
 import { dataVolumes, hasCommonVolume } from '#model/volumes/mounts.ts';
@@ -100,40 +101,26 @@ interface Draft {
 }
 
 export function convertCompose(input: ComposeInput): Conversion {
-  const { findings: found, report } = collectFindings();
+  const collected = collectFindings();
+  const { report } = collected;
   const loader = new Loader(input.files, report);
   const cluster = new ClusterVariables(input.clusterVariables);
-  const project = loadProject(input, { loader, cluster }, { findings: found, report });
+  const project = loadProject(input, { loader, cluster }, collected);
+
   const { backup, ofServices } = splitBackup(project && backupOfStack(project.model, report), input);
   const drafts = project ? draftsOf(project, input, ofServices, report) : [];
   const builds = buildsOf(drafts.map(({ scope }) => scope));
-  const services = drafts.map((draft) => {
-    const { scope } = draft;
-    const hasCallers = takesCalls(draft.record);
-    const record = hasCallers ? withUdpPorts(withPorts(draft.record, scope), scope) : draft.record;
-    if (hasCallers && input.stack === undefined && !isCalled(record))
-      report(
-        'note',
-        scope.at,
-        scope.service,
-        'no port is known, so nothing can call it; add it as expose, or convert with --stack',
-      );
-    const isRefused = found.some(({ effect, what }) => effect === 'refused' && what.startsWith(`${scope.service}: `));
-    if (!isRefused) checkRecord({ ...draft, record });
-    return record;
-  });
-  const findings = sortFindings(found);
+  const services = drafts.map((draft) => checkedRecordOf(draft, input.stack, collected));
+  const findings = sortFindings(collected.findings);
+
+  const byRecordName = <T>(valueOf: (scope: Scope) => T): Map<string, T> =>
+    new Map(drafts.map(({ record, scope }) => [record.name, valueOf(scope)]));
+  const { directory = '/', inactive = [], ownName = '' } = project ?? {};
   const relative = [...(project?.relative.values() ?? [])];
-  const inactive = project?.inactive ?? [];
-  const names = new Map(drafts.map(({ record, scope }) => [record.name, scope.service]));
-  const { directory = '/', ownName = '' } = project ?? {};
-  const own = { name: ownName, directory, services: names };
-  const pullPolicies = new Map(drafts.map(({ record, scope }) => [record.name, pullPolicyOf(scope)]));
-  const namedNetworks = new Map(drafts.map(({ record, scope }) => [record.name, namedNetworksOf(scope)]));
-  const known = {
-    project: own,
-    pullPolicies,
-    namedNetworks,
+  const facts = {
+    project: { name: ownName, directory, services: byRecordName((scope) => scope.service) },
+    pullPolicies: byRecordName(pullPolicyOf),
+    namedNetworks: byRecordName(namedNetworksOf),
     inactive,
     relative,
     builds,
@@ -142,47 +129,71 @@ export function convertCompose(input: ComposeInput): Conversion {
     sources: [...loader.sources],
     backup,
   };
-  if (findings.some(({ effect }) => effect === 'refused'))
-    return { ...known, services: [], secrets: [], traefik: new Map() };
-  return { ...known, services, secrets: [...(project?.secrets.values() ?? [])], traefik: traefikRoutesOf(drafts) };
+
+  const isRefused = findings.some(({ effect }) => effect === 'refused');
+  if (isRefused) return { ...facts, services: [], secrets: [], traefik: new Map() };
+  return { ...facts, services, secrets: [...(project?.secrets.values() ?? [])], traefik: traefikRoutesOf(drafts) };
 }
 
+/** Adds its ports to the record of a draft, and validates it, unless one of its keys is refused already. */
+function checkedRecordOf(
+  draft: ReturnType<typeof draftsOf>[number],
+  stack: string | undefined,
+  { findings, report }: ReturnType<typeof collectFindings>,
+): Service {
+  const { scope } = draft;
+  const hasCallers = takesCalls(draft.record);
+  const record = hasCallers ? withUdpPorts(withPorts(draft.record, scope), scope) : draft.record;
+  if (hasCallers && stack === undefined && !isCalled(record))
+    report(
+      'note',
+      scope.at,
+      scope.service,
+      'no port is known, so nothing can call it; add it as expose, or convert with --stack',
+    );
+
+  const isRefused = findings.some(({ effect, what }) => effect === 'refused' && what.startsWith(`${scope.service}: `));
+  if (!isRefused) checkRecord({ ...draft, record });
+  return record;
+}
+
+/** Loads and merges the compose files, with the services of the enabled profiles. Undefined means they are invalid. */
 function loadProject(
   input: ComposeInput,
   { cluster, loader }: { loader: Loader; cluster: ClusterVariables },
   { findings, report }: ReturnType<typeof collectFindings>,
 ): Project | undefined {
-  const { envFiles, files, from, names, profiles } = input;
+  const { envFiles, files, from, names, profiles, stack } = input;
   const directory = files.resolve(files.resolve(from, names[0] ?? ''), '..');
   const baseVariables = overlay(cluster, input.variables);
   const known =
     envFiles.length > 0
       ? loader.variables(envFiles, from, baseVariables)
       : loader.variables(['.env'], directory, baseVariables, false);
+
+  // `ownName` is the name that Docker Compose would give the project.
   const application = { files: names, from, directory, variables: known };
-  const own =
+  const rawName =
     known.get('COMPOSE_PROJECT_NAME') || loader.projectName(application) || (directory.split('/').at(-1) ?? '');
-  const ownName = own.toLowerCase().replaceAll(/^[^a-z0-9]+|[^a-z0-9_-]/g, '') || 'default';
-  const name = input.stack ?? ownName;
+  const ownName = rawName.toLowerCase().replaceAll(/^[^a-z0-9]+|[^a-z0-9_-]/g, '') || 'default';
+  const name = stack ?? ownName;
+
   const variables = overlay(new Map([['COMPOSE_PROJECT_NAME', name]]), known);
   const loaded = loader.load({ ...application, variables });
   const enabled = new Set([...profiles, ...(known.get('COMPOSE_PROFILES') ?? '').split(',')].filter(Boolean));
   if (!checkModel(withProfiles(loaded, enabled), report)) return undefined;
-  const all = withPreStartJobs(loaded, name);
-  const model = withRoutesAtServices(withProfiles(all, enabled), report);
+
+  const withAllProfiles = withPreStartJobs(loaded, name);
+  const model = withRoutesAtServices(withProfiles(withAllProfiles, enabled), report);
   const services = fieldsOf(fieldsOf(model).get('services'));
-  // A file that could not be read has no services either.
+  // A file that could not be read has no services either, and is refused already.
   if (services.size === 0 && !findings.some(({ effect }) => effect === 'refused'))
     report('refused', model, 'services', 'there are none, or their profiles are not enabled; add --profile');
   reportTopLevel(model, report);
-  const conditions = [...services.values()].flatMap((service) => [...fieldsOf(fieldsOf(service).get('depends_on'))]);
-  const jobs = conditions.filter(
-    ([, part]) => textOf(fieldsOf(part).get('condition')) === 'service_completed_successfully',
-  );
-  const scheduled = [...services].filter(([, service]) => hasSchedule(service));
-  const { stack } = input;
-  const declared = fieldsOf(fieldsOf(all).get('services'));
-  const others = stack === undefined ? [] : [...declared.keys()].filter((service) => !services.has(service));
+
+  const jobs = findJobs(services);
+  const declared = fieldsOf(fieldsOf(withAllProfiles).get('services'));
+  const disabled = stack === undefined ? [] : [...declared.keys()].filter((service) => !services.has(service));
   return {
     name,
     ownName,
@@ -200,9 +211,19 @@ function loadProject(
     places: input.places,
     attached: input.attached ?? new Map(),
     names: serviceNamesOf(services, { all: declared, stack }, report),
-    inactive: others.map((service) => recordInStack(stack ?? '', service, declared)),
-    jobs: new Set([...jobs, ...scheduled].map(([job]) => job)),
+    inactive: disabled.map((service) => recordInStack(stack ?? '', service, declared)),
+    jobs,
   };
+}
+
+/** Returns the services that become jobs: those whose success another one awaits, and those with a schedule. */
+function findJobs(services: ReturnType<typeof fieldsOf>): Set<string> {
+  const dependencies = [...services.values()].flatMap((service) => [...fieldsOf(fieldsOf(service).get('depends_on'))]);
+  const awaited = dependencies.filter(
+    ([, part]) => textOf(fieldsOf(part).get('condition')) === 'service_completed_successfully',
+  );
+  const scheduled = [...services].filter(([, service]) => hasSchedule(service));
+  return new Set([...awaited, ...scheduled].map(([name]) => name));
 }
 
 /** Returns the model without services whose profiles are not enabled. */
@@ -261,7 +282,7 @@ function draftsOf(project: Project, input: ComposeInput, backup: Service['backup
     const name = project.names.get(scope.service) ?? { record: '', aliases: [] };
     // A hook has the anonymous volumes that its service has taken from Docker Compose.
     const ownerData = taken?.get(ownerRecordOf(scope) ?? '');
-    const own = finish(withExisting(withExisting(whole, taken?.get(name.record)), ownerData), name, scope);
+    const own = completeRecord(withExisting(withExisting(whole, taken?.get(name.record)), ownerData), name, scope);
     return { ...draft, record: backup && own.kind !== 'job' ? { ...own, backup: { ...backup, ...own.backup } } : own };
   });
   const records = finished.map(({ record }) => record);
@@ -317,11 +338,13 @@ function fieldsIn({ resources = {}, run: { sandbox = {}, ...run } = {}, ...other
   ];
 }
 
-function finish(piece: Piece, { aliases, record: name }: ServiceName, scope: Scope): Service {
+/** Turns the converted keys of a compose service into the record of a job or a service. Reports keys without effect. */
+function completeRecord(piece: Piece, { aliases, record: name }: ServiceName, scope: Scope): Service {
   const { health, mode, update, replicas, ...others } = piece;
   const { jobs, knownJobs, stack } = scope.project;
   const naming = { ...(stack !== undefined && { stack }), ...(aliases.length > 0 && { aliases: [...aliases] }) };
   const base = { name, protocol: 'tcp', ports: {}, ...naming } as const;
+
   if (jobs.has(scope.service)) {
     const hasCopies = [mode, update, replicas].some((field) => field !== undefined);
     const ignored = ['ports', 'expose', 'healthcheck', ...(hasCopies ? ['scale', 'deploy'] : [])].filter((key) =>
@@ -334,28 +357,13 @@ function finish(piece: Piece, { aliases, record: name }: ServiceName, scope: Sco
       scope.report('note', scope.at, 'the job', `other services wait until it has succeeded; ${start}`);
     return { ...base, kind: 'job', ...others };
   }
-  const rest = {
-    ...(mode && { mode }),
-    ...(replicas !== undefined && { replicas }),
+
+  const rest = withoutUndefined<Pick<Service, 'mode' | 'replicas' | 'health'>>({
+    mode,
+    replicas,
     health: health ?? { type: 'image' },
-  };
-  // With a writable volume, the previous instance always stops first.
-  const isStartFirst =
-    update?.order === 'start-first' && (dataVolumes(others.run).length > 0 || others.run?.volume_paths !== undefined);
-  if (isStartFirst)
-    scope.report(
-      'ignored',
-      scope.keys.get('deploy') ?? scope.at,
-      'deploy.update_config.order',
-      'only one instance can use a volume',
-    );
-  else if (update?.order === 'start-first' && machinePortsOf(others.run).length > 0)
-    scope.report(
-      'ignored',
-      scope.keys.get('deploy') ?? scope.at,
-      'deploy.update_config.order',
-      'only one instance can publish a port',
-    );
+  });
+  const kept = feasibleUpdate(piece, scope);
   if ((replicas ?? 1) > 1 && hasCommonVolume(others.run))
     scope.report(
       'note',
@@ -363,8 +371,22 @@ function finish(piece: Piece, { aliases, record: name }: ServiceName, scope: Sco
       'replicas',
       'on different machines they do not share a volume; to keep them together, set deploy.placement',
     );
-  const kept = isStartFirst ? withoutPace(update) : update;
   return withRestartPolicy({ ...base, ...rest, ...(kept && { update: kept }), ...others });
+}
+
+/** Returns the update settings of a service, and reports if `start-first` cannot work with its volumes or ports. */
+function feasibleUpdate({ run, update }: Piece, scope: Scope): Piece['update'] {
+  if (update?.order !== 'start-first') return update;
+  const ignore = (why: string): void =>
+    scope.report('ignored', scope.keys.get('deploy') ?? scope.at, 'deploy.update_config.order', why);
+
+  // With a writable volume, the previous instance always stops first.
+  if (dataVolumes(run).length > 0 || run?.volume_paths !== undefined) {
+    ignore('only one instance can use a volume');
+    return withoutPace(update);
+  }
+  if (machinePortsOf(run).length > 0) ignore('only one instance can publish a port');
+  return update;
 }
 
 /** Returns only `follow` and `canary` of `update`, for a service whose update order can't be kept. */

@@ -279,32 +279,44 @@ export class DockerEngine implements ContainerEngine {
     return this.#isNftables;
   }
 
+  /** Returns the containers of this node, sorted by instance. Also deletes the files of those that are gone. */
   async list(): Promise<Unit[]> {
     await this.#mounts.clean();
     const written = await this.#configFiles.written();
     const listed = await this.#recentContainers.get(() => this.#listed());
     await this.#dataRoot.check();
-    // It may be `nftables+firewalld`.
+    // The name of the backend may be `nftables+firewalld`.
     this.#isNftables = (await this.#asked()).FirewallBackend?.Driver?.startsWith('nftables') === true;
     if (written.length > 0 && !this.oneShots.isStarting) await this.#pruneFiles(written, listed);
-    const units: Unit[] = [];
-    const queue = [...listed];
+
+    const units = await this.#observeAll(listed);
+    this.#forgetAllBut(new Set(listed.map((container) => container.Id)));
+    return units.sort((a, b) => (a.labels.instance < b.labels.instance ? -1 : 1));
+  }
+
+  /** Inspects the containers, `inspectAtOnce` at a time. Leaves out those that are gone meanwhile. */
+  async #observeAll(containers: readonly Docker.ContainerInfo[]): Promise<Unit[]> {
     let subnets: Promise<Subnet[]> | undefined;
-    const host = (): Promise<Subnet[]> => (subnets ??= hostSubnets());
+    const readSubnetsOnce = (): Promise<Subnet[]> => (subnets ??= hostSubnets());
+
+    const units: Unit[] = [];
+    const queue = [...containers];
     const worker = async (): Promise<void> => {
       for (let next = queue.pop(); next; next = queue.pop()) {
-        const unit = await this.#observeUnlessStuck(next, host);
+        const unit = await this.#observeUnlessStuck(next, readSubnetsOnce);
         if (unit) units.push(unit);
       }
     };
     await Promise.all(Array.from({ length: Math.min(inspectAtOnce, queue.length) }, worker));
-    const alive = new Set(listed.map((container) => container.Id));
-    for (const known of this.#remembered.keys()) if (!alive.has(known)) this.#remembered.delete(known);
-    for (const known of this.#oomKills.keys()) if (!alive.has(known)) this.#oomKills.delete(known);
-    for (const known of this.#ours) if (!alive.has(known)) this.#ours.delete(known);
-    for (const known of this.#last.keys())
-      if (!alive.has(known) && !this.#changing.has(known)) this.#last.delete(known);
-    return units.sort((a, b) => (a.labels.instance < b.labels.instance ? -1 : 1));
+    return units;
+  }
+
+  /** Drops the cached facts of all containers except those with these ids. */
+  #forgetAllBut(existing: ReadonlySet<string>): void {
+    for (const id of this.#remembered.keys()) if (!existing.has(id)) this.#remembered.delete(id);
+    for (const id of this.#oomKills.keys()) if (!existing.has(id)) this.#oomKills.delete(id);
+    for (const id of this.#ours) if (!existing.has(id)) this.#ours.delete(id);
+    for (const id of this.#last.keys()) if (!existing.has(id) && !this.#changing.has(id)) this.#last.delete(id);
   }
 
   /** Returns the ids of the containers with a process, from the names of cgroups; undefined if /proc can't be read. */
@@ -376,24 +388,34 @@ export class DockerEngine implements ContainerEngine {
     return { id, labels: labelsOf(labels), state: 'created' };
   }
 
-  async #observe(id: string, state: string, host: () => Promise<Subnet[]>): Promise<Unit | undefined> {
-    const known = this.#remembered.get(id);
-    if (known?.state === state && this.#clock.monotonic() < known.untilMs) return known.unit;
+  /** Returns a container as a unit: from the cache if that still has this `state`, or else from the engine. */
+  async #observe(id: string, state: string, readSubnets: () => Promise<Subnet[]>): Promise<Unit | undefined> {
+    const cached = this.#remembered.get(id);
+    if (cached?.state === state && this.#clock.monotonic() < cached.untilMs) return cached.unit;
+    // While the agent starts or stops a container, its last known state counts.
     const last = this.#changing.has(id) ? this.#last.get(id) : undefined;
     if (last) return last;
-    const before = this.#changes;
-    const found = await this.#inspect(id);
-    if (!found) return undefined;
-    const needsHost = found.State.Running && fixedAddressOf(found) === undefined;
-    const unit = unitOf(found, needsHost ? await host() : [], this.#oomKills.get(id));
+
+    const changesBefore = this.#changes;
+    const inspected = await this.#inspect(id);
+    if (!inspected) return undefined;
+    const needsSubnets = inspected.State.Running && fixedAddressOf(inspected) === undefined;
+    const unit = unitOf(inspected, needsSubnets ? await readSubnets() : [], this.#oomKills.get(id));
     this.#ours.add(id);
     this.#last.set(id, unit);
-    // No event announces another note.
-    const keptMs =
-      this.#options.isPodman && unit.health ? podmanHealthMs : unit.health?.note === undefined ? Infinity : 10_000;
-    const untilMs = this.#clock.monotonic() + keptMs;
-    if (this.#live && before === this.#changes) this.#remembered.set(id, { state: found.State.Status, unit, untilMs });
+
+    // The result is cached only if events would announce a change, and none has arrived during the request.
+    const untilMs = this.#clock.monotonic() + this.#cacheMsOf(unit);
+    if (this.#live && changesBefore === this.#changes)
+      this.#remembered.set(id, { state: inspected.State.Status, unit, untilMs });
     return unit;
+  }
+
+  /** Returns how long a unit may stay in the cache without an event. */
+  #cacheMsOf({ health }: Unit): number {
+    if (this.#options.isPodman && health) return podmanHealthMs;
+    // No event announces that the note of a health check has changed.
+    return health?.note === undefined ? Infinity : 10_000;
   }
 
   async #inspect(id: string): Promise<Docker.ContainerInspectInfo | undefined> {
@@ -569,6 +591,7 @@ export class DockerEngine implements ContainerEngine {
     return true;
   }
 
+  /** Starts a container unless it runs. Throws `unit_broken` if it must be created again to be safe. */
   async start(id: string, usedCopies?: readonly string[]): Promise<void> {
     if (this.#stuck.has(id))
       throw new PhotonError(
@@ -578,10 +601,12 @@ export class DockerEngine implements ContainerEngine {
           next: 'On its machine, end the process "runc init" if there is one, or restart Docker',
         },
       );
+
     const found = (await this.#present(id)) ? await this.#inspect(id) : undefined;
     if (!found)
       throw new PhotonError('engine_failed', `could not start container ${id.slice(0, 12)}: it no longer exists`);
     if (found.State.Running) return;
+
     if (lacksLimits(found.Config.Labels, missingLimits(await this.#asked())))
       throw new PhotonError(
         'unit_broken',
@@ -589,7 +614,8 @@ export class DockerEngine implements ContainerEngine {
       );
     if (!this.#options.isPodman && found.State.Status === 'created' && lacksEtcCopy(found))
       throw new PhotonError('unit_broken', `could not start container ${id.slice(0, 12)}: it lacks a copy of /etc`);
-    // Not for the containers beside an app, which would take its private files from it.
+
+    // Only an app relabels its files for SELinux: a container beside it would take the app's private files from it.
     const start = (): Promise<void> => this.#startInTurn(id, found, usedCopies, () => this.#mounts.relabel(found));
     await (isAttached(found) ? this.held.hold(id, start) : start());
   }
@@ -619,6 +645,7 @@ export class DockerEngine implements ContainerEngine {
     }
   }
 
+  /** Asks the engine to start a container, once its ports are free and no foreign container writes to its data. */
   async #start(found: Docker.ContainerInspectInfo, usedCopies: readonly string[]): Promise<void> {
     const short = found.Id.slice(0, 12);
     await checkPortsFree(found.HostConfig);
@@ -628,6 +655,7 @@ export class DockerEngine implements ContainerEngine {
       await this.foreign.refuseWriters(writtenBy(found), labelsOf(found.Config.Labels).service, usedCopies);
     await this.#names.give(found);
     this.#oomKills.delete(found.Id);
+
     try {
       await this.#work.getContainer(found.Id).start();
     } catch (error) {
@@ -667,19 +695,16 @@ export class DockerEngine implements ContainerEngine {
     if (await this.#present(id)) await this.#kill(id, signal);
   }
 
+  /** Sends a container its stop signal, and SIGKILL after `timeoutS`. Throws `engine_failed` if it survives that. */
   async stop(id: string, signal: string | undefined, timeoutS: number): Promise<void> {
     if (!(await this.#present(id))) return;
     this.#changing.add(id);
     try {
       if (timeoutS > 0) {
-        const declared = signal === undefined ? await this.#declaredSignal(id) : undefined;
-        // The engine refuses an invalid signal of an image.
-        const sent = this.#kill(id, signal ?? declared ?? defaultStopSignal).catch((error: unknown) =>
-          declared === undefined ? Promise.reject(error) : this.#kill(id, defaultStopSignal),
-        );
-        if (!(await sent)) return;
+        if (!(await this.#sendStopSignal(id, signal))) return;
         if (await this.#waitForExit(id, timeoutS * 1000)) return;
       }
+
       if (!(await this.#kill(id, 'SIGKILL'))) return;
       if (await this.#waitForExit(id, killTimeoutMs)) return;
       throw new PhotonError(
@@ -689,6 +714,18 @@ export class DockerEngine implements ContainerEngine {
     } finally {
       this.#changing.delete(id);
       this.#forget(id);
+    }
+  }
+
+  /** Sends `signal`, or else the stop signal of the image, or else the default. Returns whether the container ran. */
+  async #sendStopSignal(id: string, signal: string | undefined): Promise<boolean> {
+    const declared = signal === undefined ? await this.#declaredSignal(id) : undefined;
+    try {
+      return await this.#kill(id, signal ?? declared ?? defaultStopSignal);
+    } catch (error) {
+      if (declared === undefined) throw error;
+      // The engine refuses an invalid signal of an image.
+      return this.#kill(id, defaultStopSignal);
     }
   }
 
@@ -710,7 +747,7 @@ export class DockerEngine implements ContainerEngine {
     }
   }
 
-  /** Waits until the container has exited. After a lost connection it checks again. */
+  /** Waits until the container has exited, and returns false after the timeout. Outlasts a lost connection. */
   async #waitForExit(id: string, timeoutMs: number): Promise<boolean> {
     const until = this.#clock.monotonic() + timeoutMs;
     for (;;) {
@@ -805,6 +842,7 @@ export class DockerEngine implements ContainerEngine {
     for (const tell of this.#subscribers) tell(instance);
   }
 
+  /** Follows the engine's events, and drops from the caches what they report as changed. */
   #follow(): DockerEvents {
     const { clusterId, isPodman, nodeId } = this.#options;
     return new DockerEvents({

@@ -53,21 +53,29 @@ export class DockerLogs {
     return container && (await this.#hasLogs(container)) ? this.#items(container, query, signal) : undefined;
   }
 
+  /**
+   * Yields the output of a container in batches. The first round reads what exists. With `follow`, it then marks the
+   * output as live, and each further round follows it. `dropped` marks lines that are lost.
+   */
   async *#items(container: Docker.Container, query: LogQuery, signal: AbortSignal): AsyncGenerator<LogItem[]> {
     const { follow, sinceMs, tail } = query;
     const start = sinceMs === undefined ? undefined : positionOf(sinceMs);
+    /** The position of the last line that the caller has. */
     let at = tail === 0 ? await this.#endOf(container, start, signal) : query.after;
     let atBefore: string | undefined;
     /** If the file is damaged: how many lines at its end the engine can read. */
     let readable: number | undefined;
+
     for (let isFirst = true; !signal.aborted; ) {
       const last = await this.#lastPosition(container, start, 1, signal);
       if (readable !== undefined && last !== undefined)
         readable = await this.#readableLines(container, last, readable, signal);
+
       // Only once for each position: an exited container is asked twice a second.
       const since = at === undefined ? start : at === atBefore ? at : sinceFor(at);
       const count = readable ?? (isFirst ? tail : undefined);
       atBefore = at;
+
       let hasLines = false;
       for await (const lines of this.#lines(
         container,
@@ -83,6 +91,7 @@ export class DockerLogs {
         at = fresh.at(-1)?.at ?? at;
         if (fresh.length > 0) yield fresh;
       }
+
       // After a power cut the file can have null bytes. The engine stops there or skips to the end, mostly without an
       // error.
       const isShort = (at ?? '') < (last ?? '');
@@ -96,6 +105,7 @@ export class DockerLogs {
         if (isShort && (hasLines || since === undefined)) yield [{ dropped: true }];
         continue;
       }
+
       if (!follow) return;
       if (!isFirst && !(await this.#hasLogs(container))) throw removed(container);
       if (isFirst) yield [{ live: true }];

@@ -94,6 +94,7 @@ export async function writeServer(
     });
   const where = `service/${name}`;
   validated('service', server.service);
+
   await checkExists(context);
   const found = await readOne(context, 'service', [name]);
   const existing = serverOf(recordIn(found));
@@ -107,6 +108,7 @@ export async function writeServer(
       next: 'To change its version: photoncloud-ctl db upgrade',
     });
   if (!found) await refuseOtherData(context, server, volume === undefined);
+
   const base = existing
     ? { ...existing, service: { ...existing.service, resources: { ...existing.service.resources, ...resources } } }
     : server;
@@ -115,10 +117,13 @@ export async function writeServer(
       ? manifestOf(context, { ...server.service, ...more }, where)
       : await replicated(context, base, replicas, found),
   ];
+
   const values: [SecretId, string][] = found ? [] : [[adminSecretOf(server.service), newPassword(context)]];
   if (server.engine.isSingle) values.push([loginsSecretOf(server), newLogin(server, undefined, newPassword(context))]);
   const known = await Promise.all(values.map(([id]) => hasSecret(context, id)));
-  const contents = values.filter((_one, at) => !known[at]).map(([id, value]) => ({ ...id, value: Buffer.from(value) }));
+  const contents = values
+    .filter((_value, at) => !known[at])
+    .map(([id, value]) => ({ ...id, value: Buffer.from(value) }));
   const written = await withSecrets(context, async (secrets) =>
     writeSecrets(context, secrets, await planSecrets(context, secrets, contents, manifests), { isNew: true }),
   );

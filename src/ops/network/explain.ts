@@ -89,38 +89,17 @@ export async function explainCall(
   input: { source: string; target: string },
   policies: readonly Found<'policy'>[],
 ): Promise<AccessExplanation | CallExplanation> {
-  const [source = '', target = ''] = [input.source, input.target].flatMap((name) => parseWholeIds('service', name));
-  const [meta, found, derived] = await Promise.all([
-    readMeta(context),
-    readOne(context, 'service', [target]),
-    readOne(context, 'call-target', [target]),
-  ]);
-  const warnings = found ? [] : [await unknownService(context, target)];
-  const isService = ![anyService, portForwardCaller, reservedService].includes(source);
-  const calling = isService ? await readOne(context, 'service', [source]) : undefined;
-  if (isService && !calling) warnings.push(await unknownService(context, source));
-  // Only the controller knows whether a route asks the target for authentication.
-  const routed = recordIn(derived)?.spec?.has_routes && { has_routes: true };
-  const targetService: PolicyTarget =
-    found && (found.ok ? { ...targetSpecOf(found.entry.record), ...routed } : 'unknown');
-  const { environment } = meta;
-  const networksOf = await visibleNetworks(context, { [source]: calling, [target]: found });
-  const query = {
-    environment,
-    policies: recordsIn(policies),
-    meshAccess: meshAccessOf(meta),
-    networksOf,
-    target,
-    targetService,
-  };
+  const call = await readCall(context, input, policies);
+  const { query, source, target, warnings } = call;
+  const { environment, targetService } = query;
   const accessFor = (caller: string | undefined): Pick<AccessExplanation, 'access' | 'access_rule'> => {
     const { allowed, rule } = decideAccess(query, caller);
     return { access: allowed ? 'allow' : 'deny', access_rule: describeAccess(rule) };
   };
   if (source === portForwardCaller) return { source, target, environment, ...accessFor(source), warnings };
+
   const resolution = resolvePolicy({ ...query, source });
-  const { mode, mtlsRequired, speaks, accepts, rule } = resolution;
-  const identified = source !== anyService && speaks === 'mtls';
+  const identified = source !== anyService && resolution.speaks === 'mtls';
   const openings = anonymousOpenings(query).map((opening) => ({
     source: opening.source,
     transports: opening.transports,
@@ -130,47 +109,102 @@ export async function explainCall(
     warnings.push(
       `${opening.rule} allows calls to ${target} from anonymous callers (${opening.transports.join(', ')}); to refuse them, add a strict policy for ${opening.source}`,
     );
-  const [from, to] = [calling, found].map(recordIn);
-  const local =
-    isBridged(from) && isBridged(to) && hasLocalPorts(to) && !needsSidecars(to) && mayCallLocally(query, source);
-  const network = anyMeshOf(meta) === undefined ? 'sidecars' : 'wireguard';
-  const prefersNear = recordIn(derived)?.sites !== undefined || to?.traffic?.prefer_local === true;
-  const outside = from?.run?.external_networks?.find(({ name }) =>
-    to?.run?.external_networks?.some((network) => network.name === name),
-  )?.name;
-  const { shared: node, obstacle } =
-    local || outside !== undefined ? await placesOf(context, source, target, prefersNear) : {};
-  const detour = (local ? node : undefined)?.conditions?.find(({ reason }) => reason === 'local_calls_off');
-  const isLocal = local && source !== target && node?.policy?.local_calls !== false && !detour;
-  const onOutside =
-    outside !== undefined &&
-    node &&
-    ({ access: 'allow', access_rule: `Docker's network ${outside}`, outside_network: outside } as const);
-  if (onOutside)
+
+  const { isLocal, outside, pathFields } = await explainPath(context, call);
+  if (outside !== undefined)
     warnings.push(`both are on Docker's network ${outside}, where no policy applies, and calls are not encrypted`);
+  const access =
+    outside === undefined
+      ? accessFor(identified ? source : undefined)
+      : ({ access: 'allow', access_rule: `Docker's network ${outside}`, outside_network: outside } as const);
+
   const invalid = policies.filter(({ ok }) => !ok).flatMap(keyIdsOf);
   if (invalid.length > 0) warnings.push(`invalid policies are ignored here: ${invalid.join(', ')}`);
+
   return {
     source,
     target,
     environment,
-    mode,
-    mtls_required: mtlsRequired,
-    speaks,
-    accepts,
-    rule: describeRule(rule),
-    ...(onOutside || accessFor(identified ? source : undefined)),
+    mode: resolution.mode,
+    mtls_required: resolution.mtlsRequired,
+    speaks: resolution.speaks,
+    accepts: resolution.accepts,
+    rule: describeRule(resolution.rule),
+    ...access,
     identified,
     enforced: typeof targetService !== 'object' || targetService.mesh_mode !== 'none',
     local: isLocal,
-    local_requests: source !== anyService && hasRequestPorts(to) && !asksForTls(resolution, targetService),
-    ...(node && isLocal && { local_node: node.node_id }),
-    ...(node && detour && { local_problem: `node ${node.node_id}: ${detour.message}` }),
-    ...(local && { between_nodes: network }),
-    ...(local && network === 'wireguard' && obstacle !== undefined && { remote_problem: obstacle }),
+    local_requests: source !== anyService && hasRequestPorts(call.to) && !asksForTls(resolution, targetService),
+    ...pathFields,
     anonymous_openings: openings,
     warnings,
   };
+}
+
+/** Reads the records of both sides of a call, and returns the query for its policies. Warns of an unknown service. */
+async function readCall(
+  context: OpContext,
+  input: { source: string; target: string },
+  policies: readonly Found<'policy'>[],
+) {
+  const [source = '', target = ''] = [input.source, input.target].flatMap((name) => parseWholeIds('service', name));
+  const [meta, called, callTarget] = await Promise.all([
+    readMeta(context),
+    readOne(context, 'service', [target]),
+    readOne(context, 'call-target', [target]),
+  ]);
+  const warnings = called ? [] : [await unknownService(context, target)];
+
+  const isService = ![anyService, portForwardCaller, reservedService].includes(source);
+  const calling = isService ? await readOne(context, 'service', [source]) : undefined;
+  if (isService && !calling) warnings.push(await unknownService(context, source));
+
+  // Only the controller knows whether a route asks the target for authentication.
+  const routed = recordIn(callTarget)?.spec?.has_routes && { has_routes: true };
+  const targetService: PolicyTarget =
+    called && (called.ok ? { ...targetSpecOf(called.entry.record), ...routed } : 'unknown');
+  const query = {
+    environment: meta.environment,
+    policies: recordsIn(policies),
+    meshAccess: meshAccessOf(meta),
+    networksOf: await visibleNetworks(context, { [source]: calling, [target]: called }),
+    target,
+    targetService,
+  };
+
+  const to = recordIn(called);
+  const prefersNear = recordIn(callTarget)?.sites !== undefined || to?.traffic?.prefer_local === true;
+  return { source, target, from: recordIn(calling), to, meta, prefersNear, query, warnings };
+}
+
+/**
+ * Finds out whether a call bypasses the sidecars. `isLocal` says that it stays in the kernel. `outside` is a network of
+ * Docker on which both services meet.
+ */
+async function explainPath(
+  context: OpContext,
+  { from, meta, prefersNear, query, source, target, to }: Awaited<ReturnType<typeof readCall>>,
+) {
+  const mayBeLocal =
+    isBridged(from) && isBridged(to) && hasLocalPorts(to) && !needsSidecars(to) && mayCallLocally(query, source);
+  const commonNetwork = from?.run?.external_networks?.find(({ name }) =>
+    to?.run?.external_networks?.some((network) => network.name === name),
+  )?.name;
+  const needsPlaces = mayBeLocal || commonNetwork !== undefined;
+  const { shared: node, obstacle } = needsPlaces ? await placesOf(context, source, target, prefersNear) : {};
+  const outside = node && commonNetwork;
+
+  const pathFields: Pick<CallExplanation, 'local_node' | 'local_problem' | 'between_nodes' | 'remote_problem'> = {};
+  if (!mayBeLocal) return { isLocal: false, outside, pathFields };
+
+  const detour = node?.conditions?.find(({ reason }) => reason === 'local_calls_off');
+  const isLocal = source !== target && node?.policy?.local_calls !== false && !detour;
+  if (node && isLocal) pathFields.local_node = node.node_id;
+  if (node && detour) pathFields.local_problem = `node ${node.node_id}: ${detour.message}`;
+
+  pathFields.between_nodes = anyMeshOf(meta) === undefined ? 'sidecars' : 'wireguard';
+  if (pathFields.between_nodes === 'wireguard' && obstacle !== undefined) pathFields.remote_problem = obstacle;
+  return { isLocal, outside, pathFields };
 }
 
 /** Returns the networks of these services; of a hidden one, those that it shares with the user's stacks. */

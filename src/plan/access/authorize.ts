@@ -220,57 +220,84 @@ export function withDeployerMark(
   );
 }
 
+/** Returns why a user must not create, update or delete this record, or undefined if that is allowed. */
 function writeRefusal(
   principal: Principal,
-  { after, before, key }: Request & { type: 'write' },
+  request: Request & { type: 'write' },
   facts: AccessFacts,
 ): string | undefined {
+  const { after, before, key } = request;
   const { clusterId } = facts;
   const parsed = parseKey(clusterId, key);
   const rule = parsed && (recordRules[parsed.kind] as RecordRule<AnyRecord>);
   if (!parsed || !rule || rule.toWrite === 'none') return 'only the controller writes it';
-  for (const needed of ['operator', 'admin'] as const) {
-    const check = needed === 'admin' ? 'needsAdmin' : 'needsOperator';
-    if (!rule[check] || hasRole(principal, needed)) continue;
-    const [stored, written] = [before, after].map((value) => recordIn(clusterId, key, value));
-    const what = written && rule[check](written, stored);
-    if (what !== undefined) return `only an ${needed} ${what}`;
-  }
-  const authored = rule.authorRefusal && recordIn(clusterId, key, after);
-  const refusal = authored && rule.authorRefusal?.(principal, authored);
+
+  const refusal = contentRefusal(principal, request, rule, clusterId);
   if (refusal !== undefined) return refusal;
-  // An invalid record may become valid in a later release.
-  if (rule.authorRefusal && after && !authored) return 'it is invalid';
+
+  // A role for the whole cluster suffices. A role for stacks does only if the kind has a rule for that.
   const role = rule.toWrite ?? 'operator';
   const lack = lackOf(principal, role);
   const stacks = stacksWith(principal, role);
   if (lack === undefined || !rule.changeRefusal || stacks.length === 0) return lack;
-  // The id of a policy for a caller of another stack can begin with that stack.
-  const isFree = parsed.kind === 'policy' && before === undefined && after !== undefined;
-  const limited = { name: principal.name, roles: stacks.map((stack) => ({ role, stack })) };
-  if (!isFree && !mayRead(limited, { key, value: before }, facts))
+
+  // The key of a new policy need not be visible: for a caller of another stack, its id can begin with that stack.
+  const isNewPolicy = parsed.kind === 'policy' && before === undefined && after !== undefined;
+  const withStackRoles = { name: principal.name, roles: stacks.map((stack) => ({ role, stack })) };
+  if (!isNewPolicy && !mayRead(withStackRoles, { key, value: before }, facts))
     return `it is outside the stacks in which you are ${role}: ${stacks.join(', ')}`;
   if (after === '') return undefined;
+
   const [previous, next] = [before, after].map((value) => recordIn(clusterId, key, value));
   if (after !== undefined && !next) return 'it is invalid';
   if (before !== undefined && !previous && parsed.kind === 'policy') return 'the stored record is invalid';
   return rule.changeRefusal(stackScopeOf(principal, role, facts), next, previous);
 }
 
+/** Returns why the new content of a record is forbidden: a field needs a higher role, or it names another author. */
+function contentRefusal(
+  principal: Principal,
+  { after, before, key }: Request & { type: 'write' },
+  rule: RecordRule<AnyRecord>,
+  clusterId: string,
+): string | undefined {
+  for (const role of ['operator', 'admin'] as const) {
+    const check = role === 'admin' ? 'needsAdmin' : 'needsOperator';
+    if (!rule[check] || hasRole(principal, role)) continue;
+    const [stored, written] = [before, after].map((value) => recordIn(clusterId, key, value));
+    const what = written && rule[check](written, stored);
+    if (what !== undefined) return `only an ${role} ${what}`;
+  }
+
+  if (!rule.authorRefusal) return undefined;
+  const written = recordIn(clusterId, key, after);
+  if (written) return rule.authorRefusal(principal, written);
+  // The author of an invalid record cannot be checked, and the record may become valid in a later release.
+  return after ? 'it is invalid' : undefined;
+}
+
+/** Returns why a user must not make this call to an agent, or undefined if that is allowed. */
 function agentRefusal(principal: Principal, call: AgentCall, facts: AccessFacts): string | undefined {
   const { hasGrant = true, instance, isFiltered, service, volume } = call;
   if (call.refusesImages) return 'policy.deployers of the node lacks your stacks, so it accepts no image from you';
 
+  // A call that names a stack needs the role for that stack. If it is about no service, it needs nothing else.
   const role = agentFunctions[call.function];
-  const isOfStack = call.stack !== undefined;
-  if (isOfStack && (service === undefined || !hasRole(principal, role, call.stack)))
+  const namesStack = call.stack !== undefined;
+  if (namesStack && (service === undefined || !hasRole(principal, role, call.stack)))
     return lackOf(principal, role, call.stack);
+
+  // A role for the whole cluster allows everything below.
   const lack = lackOf(principal, role);
   if (lack === undefined) return undefined;
-  const own =
-    service === undefined || (role === 'operator' && hasGrant) ? undefined : limitingStackOf(principal, service, facts);
-  if (own !== undefined && !hasRole(principal, role, own)) return lackOf(principal, role, own);
+
+  // A terminal has the access of its app, and a tunnel reaches what an app with the host network does.
+  const reachesMachine = role === 'operator' && hasGrant;
+  const stack = service === undefined || reachesMachine ? undefined : limitingStackOf(principal, service, facts);
+  if (stack !== undefined && !hasRole(principal, role, stack)) return lackOf(principal, role, stack);
   if (stacksWith(principal, role).length === 0) return lack;
+
+  // The user has the role for some stacks, to which the subject of the call must belong.
   const scope = stackScopeOf(principal, role, facts);
   if (volume !== undefined)
     return scope.hasVolume(volume) ? undefined : `the volume ${volume} is outside the stacks in which you are ${role}`;
@@ -278,9 +305,9 @@ function agentRefusal(principal: Principal, call: AgentCall, facts: AccessFacts)
   // An agent finds the output of an instance by its id alone.
   if (!scope.hasService(service) || (instance !== undefined && !isInstanceIdOf(service, instance)))
     return `${instance ?? service} is outside the stacks in which you are ${role}`;
+
   // The archive of an agent may have output from a time when another stack had this name.
-  if (call.function === 'logs' && !isOfStack) return 'with a role for a stack, add stack=NAME to the request';
+  if (call.function === 'logs' && !namesStack) return 'with a role for a stack, add stack=NAME to the request';
   if (call.refusesDeployers) return `policy.deployers of the node lacks the stack of ${service}, so ${lack}`;
-  // A terminal has the access of its app, and a tunnel reaches what an app with the host network does.
-  return role === 'operator' && hasGrant ? `${service} has access to its machine, so ${lack}` : undefined;
+  return reachesMachine ? `${service} has access to its machine, so ${lack}` : undefined;
 }

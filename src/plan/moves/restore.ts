@@ -109,48 +109,58 @@ function whyCancelled({ context, move: { desired, from = '', trigger } }: Step, 
     : undefined;
 }
 
-function whyFailed(
+/** Returns why a restore has failed before its switch, or undefined if it can continue. */
+function whyFailed(step: Step, restore: Restore, group: Group, orders: Entry<VolumeOrder>[]): string | undefined {
+  const { context, move } = step;
+  const failed = orders.find(({ record }) => statusOfStep(record)?.state === 'failed');
+  if (failed) return orderProblemOf(failed.record);
+  const hasBegun = (move.phase ?? 'pending') !== 'pending';
+  if (hasBegun && orders.length < restore.parts.length) return 'one of its orders is deleted or invalid';
+
+  // Once the consumers are stopped, the restore does not wait for a lost target.
+  const target = context.nodes.get(move.to);
+  if (move.stopped_at === undefined ? target.health === 'failed' : isAbsent(target))
+    return `node ${target.id} ${whyNotPlaceable(target)}`;
+
+  // A restore into new volumes replaces no data.
+  return restore.as === undefined ? whyUnsafeToReplace(step, restore, group, orders) : undefined;
+}
+
+/** Returns why a restore must not replace the data in use, or undefined. */
+function whyUnsafeToReplace(
   { context, move, others }: Step,
   restore: Restore,
   group: Group,
   orders: Entry<VolumeOrder>[],
 ): string | undefined {
   const { nowMs, tables } = context.snapshot;
-  const failed = orders.find(({ record }) => statusOfStep(record)?.state === 'failed');
-  if (failed) return orderProblemOf(failed.record);
-  if ((move.phase ?? 'pending') !== 'pending' && orders.length < restore.parts.length)
-    return 'one of its orders is deleted or invalid';
-  const target = context.nodes.get(move.to);
-  if (move.stopped_at === undefined ? target.health === 'failed' : isAbsent(target))
-    return `node ${target.id} ${whyNotPlaceable(target)}`;
-  if (restore.as !== undefined) return undefined;
+  const { from } = move;
+  const changesNode = from !== undefined && from !== move.to;
+
+  const lack = missingVolumesText(orders);
+  if (lack !== undefined && restore.needs_all) return lack;
   // On another node the app would start beside an empty volume. Only an operator accepts that, for a machine that is
   // off.
-  const needsAll =
-    move.from !== undefined && move.from !== move.to && (move.trigger === 'recover' || !restore.is_source_off);
-  const lack = missingVolumesText(orders);
-  if (restore.needs_all && lack !== undefined) return lack;
-  if (needsAll && lack !== undefined) return `${lack}, whose data is on node ${move.from}`;
+  const isLossAccepted = move.trigger !== 'recover' && restore.is_source_off;
+  if (lack !== undefined && changesNode && !isLossAccepted) return `${lack}, whose data is on node ${from}`;
+
   const rival = others.find((other) => group.slots.some((slot) => concerns(other, slot)));
   if (rival) return `the move ${rival.move_id} of the same data is under way`;
+
   for (const part of restore.parts) {
     const key = context.key('volume', part.service, String(part.slot));
     if (tables.invalid.has(key)) return `${key} is invalid`;
-    const home = tables.volumes.get(part.service)?.get(String(part.slot))?.record.node_id ?? move.from;
-    if (home !== move.from) return `${slotName(part)} has got data on node ${home} meanwhile`;
+    const home = tables.volumes.get(part.service)?.get(String(part.slot))?.record.node_id ?? from;
+    if (home !== from) return `${slotName(part)} has got data on node ${home} meanwhile`;
   }
-  if (
-    move.from !== undefined &&
-    move.from !== move.to &&
-    !restore.is_source_off &&
-    isAbsent(context.nodes.get(move.from))
-  )
-    return `node ${move.from} is lost, and its instance may still run`;
-  const [user] =
-    nowMs >= (parseTimestamp(move.stopped_at ?? '') ?? Infinity) + restoreStopLimitMs
-      ? runningUsers(tables, group)
-      : [];
-  return user === undefined ? undefined : `${user} did not stop`;
+
+  if (changesNode && !restore.is_source_off && isAbsent(context.nodes.get(from)))
+    return `node ${from} is lost, and its instance may still run`;
+
+  const stopDeadlineMs = (parseTimestamp(move.stopped_at ?? '') ?? Infinity) + restoreStopLimitMs;
+  if (nowMs < stopDeadlineMs) return undefined;
+  const [consumer] = runningUsers(tables, group);
+  return consumer === undefined ? undefined : `${consumer} did not stop`;
 }
 
 /** Describes which volumes the backups lack, once the agent has read them. */

@@ -529,6 +529,7 @@ export class Restic {
     return server ? withRestLocation(server, run) : run(resticLocation(this.#repository));
   }
 
+  /** Runs restic once against a repository, and returns its exit code and output. Throws `aborted` after a signal. */
   async #runAt(
     location: string,
     args: string[],
@@ -547,6 +548,7 @@ export class Restic {
     const signal = AbortSignal.any([this.#options.signal ?? [], commandSignal ?? []].flat());
     const [program = '', ...rest] = [...killedFirst, ...dependent, ...confine(await this.#command(args))];
     if (signal.aborted) throw new PhotonError('aborted', 'interrupted');
+
     const child = spawn(program, rest, { env: this.#environment(location), detached: true, cwd: '/' });
     const ended: Ended = {
       code: null,
@@ -557,11 +559,12 @@ export class Restic {
       isDamaged: false,
       packs: new Set(),
     };
+
     const timers: { cancel(): void }[] = [];
     const send = (name: NodeJS.Signals): void => {
       if (child.pid !== undefined) tryKill(-child.pid, name);
     };
-    const end = (): void => {
+    const interrupt = (): void => {
       send('SIGINT');
       timers.push(clock.after(cleanUpMs, () => send('SIGKILL')));
     };
@@ -570,34 +573,38 @@ export class Restic {
       send('SIGKILL');
     };
     if (limitMs) timers.push(clock.after(limitMs, () => giveUp(`timed out after ${limitMs / 1000} s`)));
+
     const chunks: Buffer[] = [];
     let size = 0;
     const outputLines = new LineSplitter(0, false);
-    const keep = (chunk: Buffer): void => {
+    const keepOutput = (chunk: Buffer): void => {
       size += chunk.length;
       if (size > maxOutputBytes) giveUp('its response is too large');
       else if (onOutput) for (const { text } of outputLines.push(chunk)) onOutput(text);
       else chunks.push(chunk);
     };
+
     for (const stream of [child.stdout, child.stderr]) {
       const splitter = new LineSplitter(0, false);
-      const read = (chunk: Buffer): void => {
+      const readMessages = (chunk: Buffer): void => {
         for (const { text } of splitter.push(chunk)) {
           readLine(text, ended, onProgress);
           // A node could not delete the incomplete snapshot afterwards.
           if (server && ended.hasUnread && text.includes('"during":"archival"')) send('SIGKILL');
+          // Retries do not help against a missing bucket or refused keys.
           if (limitMs && text.includes('retrying') && (noBucket.test(text) || refusedKeys.test(text))) send('SIGKILL');
         }
       };
-      stream.on('data', hasOutput && stream === child.stdout ? keep : read);
+      stream.on('data', hasOutput && stream === child.stdout ? keepOutput : readMessages);
     }
+
     child.stdin.on('error', () => undefined).end(input);
-    signal.addEventListener('abort', end);
+    signal.addEventListener('abort', interrupt);
     try {
       [ended.code] = (await once(child, 'close')) as [number | null];
     } finally {
       for (const timer of timers) timer.cancel();
-      signal.removeEventListener('abort', end);
+      signal.removeEventListener('abort', interrupt);
     }
     if (signal.aborted) throw new PhotonError('aborted', 'interrupted');
     return { ...ended, output: Buffer.concat(chunks) };

@@ -393,15 +393,18 @@ export function instanceAfter(
 ): ServiceInstance {
   const { health_note: _note, reason: _reason, reason_code: _code, reason_details: _details, ...rest } = record;
   const next: ServiceInstance = { ...rest, ...verdict, ...withListeningPorts(record, facts.listening) };
+
   if (facts.routed || verdict.state === 'gone') delete next.container_address;
   if (verdict.state !== 'gone') Object.assign(next, facts.routed);
   if (facts.member) delete next.subset;
   Object.assign(next, facts.member);
+
   if (facts.restarts > 0) next.restarts = facts.restarts;
   if (unit) next.container_id = unit.id;
   if (unit?.startedAt !== undefined) next.started = true;
   if (facts.secretVersions) next.secret_versions = facts.secretVersions;
   if (unit?.health?.note !== undefined && verdict.state === 'ready') next.health_note = unit.health.note;
+
   if (facts.verify) next.verify = facts.verify;
   else delete next.verify;
   if (facts.copies) next.copies = facts.copies;

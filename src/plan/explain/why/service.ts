@@ -354,6 +354,7 @@ function lastCrashOf(why: Why, name: string, revision: string): Event | undefine
   return crashes.sort((a, b) => eventTimeMs(a) - eventTimeMs(b)).at(-1);
 }
 
+/** Adds to an explanation what happens next to a service, and when. */
 function followService(
   why: Why,
   name: string,
@@ -361,60 +362,90 @@ function followService(
   service: Service | undefined,
   instances: readonly ServiceInstance[],
 ): void {
-  const { context, plan, tables } = why;
-  // The controller knows more than the records: it does not start instances that its status reports as unplaceable.
-  const stuck = new Set((status?.blocked ?? []).filter(({ reason }) => reason === 'no_node').map(({ slot }) => slot));
-  const isStuck = (key: string): boolean => {
-    const made = plan.actions.find((action) => action.key === key && action.kind === 'instance_create');
-    const record = made?.writes.find((write) => write.key === key)?.record as ServiceInstance | undefined;
-    return record !== undefined && stuck.has(record.slot);
-  };
-  // This plan has no answers of registries.
-  const needsLogin = status?.blocked.some(({ reason }) => reason === 'login_needed');
-  if (!needsLogin) followPlan(why, (key) => isOf(tables.clusterId, key, name) && !isStuck(key));
+  const blocked = status?.blocked ?? [];
+  // The plan of `why` has no responses of registries, so its actions are wrong while a login is missing.
+  const needsLogin = blocked.some(({ reason }) => reason === 'login_needed');
+  if (!needsLogin) followPlan(why, (key) => isOf(why.tables.clusterId, key, name) && !isUnplaceable(why, key, blocked));
   for (const record of instances) followInstance(why, record);
+
+  // All further steps need a controller.
   if (why.leader === undefined) return;
   if (needsLogin) return why.follow('the controller asks the registry again', 'after a login, and about every minute');
-  const there = service && whenDependenciesAre(why, service);
-  if (there !== undefined && status?.blocked.some(({ reason }) => reason === 'waiting_for_dependency'))
-    why.follow('the waiting instances start', there);
-  for (const { slot, reason, message, retry_at: retryAt } of status?.blocked ?? []) {
+
+  const whenReady = service && whenDependenciesAre(why, service);
+  if (whenReady !== undefined && blocked.some(({ reason }) => reason === 'waiting_for_dependency'))
+    why.follow('the waiting instances start', whenReady);
+
+  for (const { slot, reason, message, retry_at: retryAt } of blocked) {
     // The instance itself shows what follows from a lost node.
     if (retryAt === undefined || reason === 'node_lost') continue;
     why.follow(`the controller retries ${slot === undefined ? name : `slot ${slot}`}: ${message}`, retryAt);
   }
-  const own = context.key('service', name);
-  const { followed } = tables.revisions.get(name)?.get(status?.revision ?? '')?.record ?? {};
-  const rollback =
-    !followed?.has_data && (followed?.from !== undefined || (service && updateSettingsOf(service).auto_rollback));
+
+  followTimers(why, name, status, service);
+  if (status) followRollout(why, status, instances);
+}
+
+/**
+ * Checks whether the plan creates the instance with this key in a slot for which the controller has found no node. The
+ * controller knows more than the records, so it will not start that one.
+ */
+function isUnplaceable({ plan }: Why, key: string, blocked: ServiceStatus['blocked']): boolean {
+  const creation = plan.actions.find((action) => action.key === key && action.kind === 'instance_create');
+  const record = creation?.writes.find((write) => write.key === key)?.record as ServiceInstance | undefined;
+  return record !== undefined && blocked.some(({ reason, slot }) => reason === 'no_node' && slot === record.slot);
+}
+
+/** Adds what happens to a service at a known time: the deadline of a rollout, `min_ready_s`, and its schedule. */
+function followTimers(why: Why, name: string, status: ServiceStatus | undefined, service: Service | undefined): void {
+  const { context, plan, tables } = why;
+  const serviceKey = context.key('service', name);
+
   for (const { key, reason, message, retryAt } of plan.blocked) {
     const when = timeText(retryAt);
     if (when === undefined) continue;
-    if (key === own && reason === 'rollout_deadline') {
-      const from = status?.rollout?.from_revision;
-      const then = rollback && from !== undefined ? `rolls back to revision ${from}` : 'fails';
-      why.follow(`the rollout ${then} unless revision ${status?.rollout?.revision ?? ''} is ready by then`, when);
-    } else if (reason === 'min_ready' && isOf(tables.clusterId, key, name)) {
+
+    if (reason === 'min_ready' && isOf(tables.clusterId, key, name)) {
       why.note(shortKey(why, key), { reason, message }, { retryAt: when });
       why.follow(`${shortKey(why, key)} counts as available, and the rollout continues`, when);
-    } else if (key === own && reason === 'schedule')
-      why.follow(
-        service?.update?.follow
-          ? 'the controller asks the registry whether the tag has moved'
-          : nextRunText(why, service),
-        when,
-      );
-    else if (key === own && reason === 'run_under_way')
-      why.follow('the due run is missed unless the current run has ended by then', when);
+    }
+    if (key !== serviceKey) continue;
+
+    if (reason === 'rollout_deadline') why.follow(describeDeadline(why, name, status, service), when);
+    if (reason === 'run_under_way') why.follow('the due run is missed unless the current run has ended by then', when);
+    if (reason === 'schedule') {
+      const checkOfTag = 'the controller asks the registry whether the tag has moved';
+      why.follow(service?.update?.follow ? checkOfTag : nextRunText(why, service), when);
+    }
   }
-  const fresh = instances.filter((record) => record.revision === status?.revision && desiredOf(record) === 'running');
-  const waits =
-    status?.rollout?.state === 'progressing' &&
-    fresh.length < status.desired &&
-    fresh.some(({ state }) => state !== 'ready' && state !== 'completed');
-  if (status?.rollout?.canary) why.follow('the rollout replaces the old instances', 'after rollout promote');
-  else if (waits)
-    why.follow('the rollout continues with the next instance', `when those of revision ${status.revision} are ready`);
+}
+
+/** Says whether a rollout fails or rolls back at its deadline. */
+function describeDeadline(
+  { tables }: Why,
+  name: string,
+  status: ServiceStatus | undefined,
+  service: Service | undefined,
+): string {
+  const { followed } = tables.revisions.get(name)?.get(status?.revision ?? '')?.record ?? {};
+  const hasRollback = followed?.from !== undefined || (service && updateSettingsOf(service).auto_rollback);
+  const from = status?.rollout?.from_revision;
+
+  const rollsBack = hasRollback && !followed?.has_data && from !== undefined;
+  const outcome = rollsBack ? `rolls back to revision ${from}` : 'fails';
+  return `the rollout ${outcome} unless revision ${status?.rollout?.revision ?? ''} is ready by then`;
+}
+
+/** Adds the next step of a rollout that waits: for an operator to promote its canaries, or for its new instances. */
+function followRollout(why: Why, status: ServiceStatus, instances: readonly ServiceInstance[]): void {
+  const { desired, revision, rollout } = status;
+  if (rollout?.canary) return why.follow('the rollout replaces the old instances', 'after rollout promote');
+  if (rollout?.state !== 'progressing') return;
+
+  const updated = instances.filter((record) => record.revision === revision && desiredOf(record) === 'running');
+  const isOneUnready = updated.some(({ state }) => state !== 'ready' && state !== 'completed');
+  if (updated.length < desired && isOneUnready)
+    why.follow('the rollout continues with the next instance', `when those of revision ${revision} are ready`);
 }
 
 function nextRunText(why: Why, service: Service | undefined): string {

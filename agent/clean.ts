@@ -55,6 +55,7 @@ export async function clean(
   if (existsSync(pathsOf(config.data_dir).wireguard)) await removeWireguard();
 }
 
+/** Removes all units and networks of an engine, and with `withVolumes` its volumes too. */
 async function empty(engine: Engine, withVolumes: boolean, say: (line: string) => void): Promise<void> {
   const units = await engine.list();
   await Promise.all(units.map(({ id }) => engine.stop(id, undefined, appStopS)));

@@ -52,6 +52,7 @@ export class Applier {
     return waits.length === 0 ? undefined : Math.max(0, Math.min(...waits));
   }
 
+  /** Writes the actions of a plan that wait for no backoff, those for sidecars first. Returns which are done. */
   async apply(actions: readonly ClusterAction[], fence: Guard): Promise<Applied> {
     const nowMs = this.#ports.clock.monotonic();
     const desired = new Set(actions.map(nameOf));

@@ -217,6 +217,7 @@ export class ClusterView {
     };
   }
 
+  /** Puts a changed record into the tables, notes when it changed, and logs it once if it is invalid. */
   #put(kv: KeyValue): void {
     const { clusterId } = this.tables;
     const parsed = parseEntry(clusterId, kv);

@@ -55,6 +55,7 @@ export function createControllerMetrics(registry: Registry): ControllerMetrics {
   };
 }
 
+/** Registers the gauges that are read from the controller at each scrape. */
 function watch(registry: Registry, controller: Controller): void {
   const gauge = <L extends string>(
     name: string,

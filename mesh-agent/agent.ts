@@ -362,6 +362,10 @@ export class MeshAgent implements Serving {
       : [];
   }
 
+  /**
+   * Applies the configuration of one service, and starts or replaces it if needed. A failure becomes that service's
+   * problem.
+   */
   async #applyOne(config: ServiceConfig): Promise<void> {
     try {
       const running = this.#services.get(config.name);

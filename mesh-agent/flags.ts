@@ -133,6 +133,7 @@ function parseWorkers(value = '1'): number {
   });
 }
 
+/** Parses `--names-port` and `--service-range`, which need each other. Returns undefined without both. */
 function parseNames(port: string | undefined, range: string | undefined): NamesConfig | undefined {
   if (port === undefined && range === undefined) return undefined;
   if (port === undefined || range === undefined)

@@ -19,6 +19,10 @@ export interface BuildSource extends GitSource, ImageSource {
 /** A slow reader keeps others waiting. */
 const sendMs = 900_000;
 
+/**
+ * Serves a request about a stack's builds on an upgraded connection: it builds, sends a log or an image, or forgets
+ * them.
+ */
 export function answerBuilds(
   { builds, images, policy, repositories, saved }: BuildSource,
   stack: string,

@@ -39,6 +39,10 @@ export class Enforcement implements Part {
     return [...new Set(records.flatMap((record) => laggingBehind(applied, record)))];
   }
 
+  /**
+   * Reads a record from the store, and checks whether every sidecar has that version. `known` has the texts of each
+   * sidecar.
+   */
   async #read(key: string, known: Awaited<ReturnType<SidecarAdmin['recordTexts']>>[]): Promise<CurrentRecord> {
     const { clusterId, store } = this.#options;
     const { ids = {}, kind } = parseKey(clusterId, key) ?? {};

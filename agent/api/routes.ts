@@ -65,6 +65,7 @@ const withoutSchemas = (): never => {
   throw new Error('the routes of the agent have no schemas');
 };
 
+/** Creates the routes of the agent's API. Each request passes `admit` first. */
 export async function createRoutes(
   options: RouteOptions,
   tunnels: Tunnels,

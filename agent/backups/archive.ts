@@ -176,6 +176,7 @@ async function fetchWal(at: Attempt, after: string | undefined): ReturnType<type
   });
 }
 
+/** Fetches new WAL and saves it as a snapshot. If there is none, returns only the problem that caused a gap, if any. */
 async function saveWal(at: Attempt): Promise<Progress> {
   const { clock, session, work } = at;
   const listed = work.is_retry ? (await session.restic.snapshots()).map(({ id }) => id) : undefined;

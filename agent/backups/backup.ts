@@ -140,6 +140,7 @@ async function specOf({ clock, run, session, unitOf }: Attempt, work: Work, unne
   return specBesideApp(spec, work, app, described, unitOf(app));
 }
 
+/** Saves the data of a backup order: its files, or a dump and copies of its databases beside them. */
 async function saveContent(at: Attempt): Promise<number> {
   const { run, session, usersOf } = at;
   const { content, step, volumes } = run.order;
@@ -240,6 +241,7 @@ async function copySqlite(at: Attempt, files: Databases['sqlite']): Promise<Addi
   }
 }
 
+/** Dumps a database server into a scratch directory, and returns what to add to the backup for it. */
 async function dumpServer(at: Attempt, found: DatabaseFiles[]): Promise<Addition> {
   const { run, scratch, session } = at;
   const { order_id: id, volumes } = run.order;

@@ -12,6 +12,7 @@ import { type BackupContext, isFinished, maxListed, toSaved } from './session.ts
 
 type Work = (context: BackupContext, run: OrderRun) => Promise<Progress>;
 
+/** Does the maintenance work of an order on a repository, and returns its result. */
 export async function maintainRepository(
   context: BackupContext,
   { order, signal }: OrderRun,

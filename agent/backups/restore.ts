@@ -325,6 +325,7 @@ export function chooseSnapshot(all: readonly Snapshot[], id: string | undefined,
   return { snapshot, newer: newer.map((snapshot) => ({ ...snapshot, atMs: Math.min(snapshot.atMs, latestMs) })) };
 }
 
+/** Returns the snapshot that an order names by id or time, or else the newest. Throws if it is missing or damaged. */
 async function chosen(
   { app, isAppendOnly, restic }: Session,
   { order: { at, node_id: node, snapshot: id } }: OrderRun,

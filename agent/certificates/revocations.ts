@@ -77,6 +77,7 @@ export class Revocations implements Part {
     this.#mirror?.close();
   }
 
+  /** Applies changes of the CA, and of the revocations that concern this node. */
   #take({ changes }: ChangeSet): void {
     const { clock, clusterId, nodeId, onChange } = this.#options;
     let changed = false;

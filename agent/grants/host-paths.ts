@@ -85,6 +85,7 @@ export async function withHostPath<T>(
   }
 }
 
+/** Opens a path one component at a time, and resolves its symlinks itself. Adds each open handle to `handles`. */
 async function walk(asked: PathUse, ceiling: Ceiling, handles: FileHandle[]): Promise<OpenPath> {
   const step = async (path: string, real: string): Promise<Step> => {
     const flags = withoutContent | constants.O_NOFOLLOW;

@@ -162,6 +162,7 @@ export class BuildFiles {
     return join(this.#root, stack, 'cache');
   }
 
+  /** Removes build caches of stacks until the rest fits into `limitBytes`. That of a running build stays. */
   async #shrink(limitBytes: number): Promise<void> {
     const caches: { stack: string; bytes: number; usedAtMs: number }[] = [];
     for (const stack of await list(this.#root)) {

@@ -230,6 +230,7 @@ export class StackBuilds {
     await job?.ended.catch(() => undefined);
   }
 
+  /** Builds the images of a commit, unless the same build has succeeded and its images exist. Saves its log. */
   async #run(job: Job): Promise<BuiltImages> {
     const { request, stack } = job;
     const key = keyOf(job.request);

@@ -145,6 +145,7 @@ export class Keepalived implements Part {
     if (last && !sameJson(await this.#look(last.known), last.view)) this.#options.onChange();
   }
 
+  /** Observes keepalived: its state files, the machine's networks, and whether this node has the floating address. */
   async #look({ floating, hasIdentity, process }: Known): Promise<KeepalivedView> {
     const { clock, config, files, floatingNetwork, localNetwork } = this.#options;
     const nowMs = clock.monotonic();

@@ -67,6 +67,10 @@ export class TlsReports implements Part {
     });
   }
 
+  /**
+   * Returns the report about Caddy's certificates, with a new check of each host that is due. Undefined if Caddy is not
+   * current.
+   */
   async #observe(before: TlsReport | undefined): Promise<TlsReport | undefined> {
     const { clock, nodeId, processes } = this.#options;
     const snapshot = this.#snapshot;
@@ -97,6 +101,10 @@ export class TlsReports implements Part {
     return tlsReport(nodeId, hosts, false);
   }
 
+  /**
+   * Asks Caddy for the certificate of a host, and returns its report. After a failed order, it adds where the host's
+   * DNS leads.
+   */
   async #check(listen: string, last: HostReport, failure: string | undefined, isOrdered: boolean): Promise<HostReport> {
     const { host } = last;
     const seen = await this.#options.hosts.certificate(listen, host);

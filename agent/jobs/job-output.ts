@@ -115,6 +115,10 @@ export class TaskOutputs implements Part {
     );
   }
 
+  /**
+   * Saves the output of a task once, and schedules the next time. After the task has ended, it retries only for
+   * `giveUpMs`.
+   */
   async #turn(followed: Followed): Promise<void> {
     if (followed.busy || followed.kept) return;
     followed.busy = true;
@@ -151,6 +155,10 @@ export class TaskOutputs implements Part {
     }
   }
 
+  /**
+   * Writes the output of a task to the store, unless a later attempt has done so. Returns why that failed, or
+   * undefined.
+   */
   async #write(followed: Followed, { text, cut }: Output): Promise<string | undefined> {
     const { store, clock, clusterId, nodeId } = this.#options;
     const { service, instance_id, job } = followed.assignment;

@@ -60,6 +60,9 @@ export interface FirstConfig {
   apis: readonly string[];
 }
 
+/**
+ * Returns the text of the configuration file that `join` creates, with the engine and the programs that it has found.
+ */
 export function firstConfig({ dataDir, nodeId, cluster, apis }: FirstConfig, found: FoundParts): string {
   const { cluster_id, environment, endpoints, controllers } = cluster;
   const section = (name: string, comment: string, fields: object): string =>

@@ -295,6 +295,7 @@ interface Candidate {
   meshKey: string;
 }
 
+/** Asks a controller to admit this machine, and repeats that while it waits for an operator. */
 async function ask(
   interfaces: JoinInterfaces,
   options: JoinOptions,

@@ -171,6 +171,7 @@ class Forwarder {
     return this;
   }
 
+  /** Takes the instances of a pass as the sources of logs, and notes which have changed or are gone. */
   follow(work: PassResult['work']): void {
     const present = new Set<Source>();
     for (const { assignment, unit } of work) {

@@ -158,6 +158,9 @@ export class LogArchive {
     await this.prune();
   }
 
+  /**
+   * Yields the archived lines that a query selects. For a position or a tail, it reads the files twice: first to count.
+   */
   async *#items(
     files: readonly ArchivedFile[],
     { after, sinceMs = 0, tail }: LogQuery,

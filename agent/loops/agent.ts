@@ -122,6 +122,7 @@ export class Agent {
     return this.unhealthy() ?? whyNotTrusted(this.#lastPass?.reading);
   }
 
+  /** Runs one pass of the agent. If only quiet keys are dirty, such as the heartbeat, it reuses the last plan. */
   async #pass({ dirty, full }: Pass): Promise<{ againInMs?: number }> {
     const { records, reports, saved, session } = this.#parts;
     const { clock } = this.#interfaces;

@@ -57,6 +57,7 @@ export class HangWatch implements Part {
     this.#options = options;
   }
 
+  /** Watches each running daemon of a pass for hangs, and ends the watches of the others. */
   follow({ snapshot }: PassResult): void {
     const { caddy, mesh } = snapshot;
     if (!mesh.processes.known) return;

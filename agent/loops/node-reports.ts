@@ -100,6 +100,9 @@ export class NodeReports implements Part {
     else this.#pools = [];
   }
 
+  /**
+   * Gathers the facts and conditions of the node after a pass, and reports them. Does nothing without a trusted store.
+   */
   async follow({ reading, snapshot, plan, work }: PassResult): Promise<void> {
     const session = this.#options.session();
     if (reading.trustLevel !== 'trusted' || !reading.node || !session) return;
@@ -203,6 +206,10 @@ export class NodeReports implements Part {
     return this.#platform.value;
   }
 
+  /**
+   * Returns the conditions for an engine that lacks live restore or limits. Asks the engine only every
+   * `warningsEveryMs`.
+   */
   async #warningConditions(assignments: readonly Assignment[]): Promise<ConditionView[]> {
     const { context, observer } = this.#options;
     const now = context.interfaces.clock.monotonic();

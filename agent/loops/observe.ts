@@ -59,6 +59,7 @@ class SingleRequest<T> {
     this.#options = options;
   }
 
+  /** Asks for an observation, and waits only for a limited time. While one request hangs, it sends no other. */
   async answer(): Promise<Observed<T>> {
     const { clock, what, onBack, onLate, needs } = this.#options;
     const silence: Observed<T> = { known: false, reason: `${what} does not respond` };

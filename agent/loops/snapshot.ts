@@ -244,6 +244,7 @@ export class SnapshotMaker {
     return inUse;
   }
 
+  /** Observes the firewall, with the sidecars, cgroups and users that its rules need. */
   async #firewall(
     { networks, processes }: Machine,
     { addresses, desired, nodeDeleted, serviceRange }: StoreReading,
@@ -283,6 +284,9 @@ export class SnapshotMaker {
     });
   }
 
+  /**
+   * Updates the DNS port and service range of each sidecar. While they are unknown, a running sidecar keeps its own.
+   */
   #nameSidecars({ processes }: Machine, firewall: FirewallSnapshot | undefined, names: NodeSnapshot['names']): void {
     const { sidecarNames } = this.#context;
     sidecarNames.clear();
@@ -366,6 +370,7 @@ export class SnapshotMaker {
     return { known: true, value: views };
   }
 
+  /** Returns the state of Caddy, and tracks since when it has not responded or has lacked the current routes. */
   #caddy(reading: StoreReading, machine: Machine, mesh: MeshSnapshot, rootsPem: string | undefined): CaddySnapshot {
     const { interfaces, config, paths } = this.#context;
     const process: Observed<ProcessView> = machine.processes.known
@@ -399,6 +404,7 @@ export class SnapshotMaker {
     return { ...caddy, ...(this.#caddyBehindSinceMs !== undefined && { behindSinceMs: this.#caddyBehindSinceMs }) };
   }
 
+  /** Returns the state of keepalived as a field of the snapshot; no field if there is nothing to observe. */
   async #keepalived(
     { caddy, identity, nodeId }: NodeSnapshot,
     { processes }: Machine,
@@ -424,6 +430,7 @@ export class SnapshotMaker {
     return found ? this.#processView(found) : { state: 'absent' };
   }
 
+  /** Returns the state of one of the agent's daemons. Each new exit is logged, and extends its backoff. */
   #processView(process: ObservedProcess): ProcessView {
     const { clock, random, log } = this.#context.interfaces;
     const now = clock.monotonic();

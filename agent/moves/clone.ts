@@ -9,6 +9,7 @@ import type { OrderHandler } from '#agent/volumes/orders/handler.ts';
 import type { Marks } from '#agent/volumes/orders/marks.ts';
 import { measure } from './send.ts';
 
+/** Returns the handler of orders that copy an outdated or diverged volume into a new one. */
 export function cloneHandler(copies: Copies, marks: Marks): OrderHandler {
   return {
     run: async ({ order: { order_id: order, step, volumes }, signal }) => {

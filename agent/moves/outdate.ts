@@ -8,6 +8,7 @@ import type { Marks } from '#agent/volumes/orders/marks.ts';
 import type { FindCopy } from '#agent/core/interfaces.ts';
 import { isSameCopy } from '#plan/volumes/copy-ids.ts';
 
+/** Returns the handler of orders that mark this node's copies as outdated, and that delete them later. */
 export function outdateHandler(copies: Copies, marks: Marks, findCopy: FindCopy): OrderHandler {
   return {
     run: async (run) => {

@@ -78,6 +78,10 @@ export class Receiver implements OrderHandler {
     }
   }
 
+  /**
+   * Prepares this node to receive volumes: checks its tools and space, pulls the images, and creates the copies. Those
+   * that replace a copy come last.
+   */
   async #prepare(run: OrderRun): Promise<undefined> {
     const { copies, pullImage, servesApi } = this.#options;
     const { node_id: node, order_id: id, volumes } = run.order;

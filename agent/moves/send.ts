@@ -31,6 +31,7 @@ export interface SenderOptions extends PeerOptions, Pick<OrderTools, 'marks'> {
   directory: string;
 }
 
+/** Returns the handler of orders that send volumes to another node, and mark them as leaving and then as outdated. */
 export function sendHandler(options: SenderOptions): OrderHandler {
   const { directory, files, marks } = options;
   return {
@@ -327,6 +328,10 @@ class Transfer {
     return printed === '' ? undefined : `${volume.source}: ${plainText(printed.split('\n')[0] ?? '')}`;
   }
 
+  /**
+   * Sends one volume with rsync, and converts its exit code to an error. A pass over live data tolerates files that
+   * change.
+   */
   async #rsync(
     volume: OrderVolume,
     copy: OpenCopy,

@@ -176,6 +176,7 @@ export class Cgroups {
     }
   }
 
+  /** Writes the CPU or the memory limit of a cgroup, for cgroup v1 or v2. A memory limit allows no swap. */
   #limit(group: string, controller: string, limits: Limits): void {
     const { cpuMillicores, memoryBytes } = limits;
     const v2 = this.#layout?.version === 2;
@@ -279,6 +280,9 @@ function writeIfThere(path: string, value: string): void {
   if (existsSync(path)) writeFileSync(path, value);
 }
 
+/**
+ * Detects the version of the cgroup file system, and for v1 the directories of its controllers; undefined without one.
+ */
 function layoutOf(root: string): Layout | undefined {
   if (existsSync(join(root, 'cgroup.controllers'))) return { version: 2, root };
   if (!existsSync(root)) return undefined;

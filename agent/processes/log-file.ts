@@ -103,6 +103,9 @@ export class LogFiles {
     );
   }
 
+  /**
+   * Yields the lines of a process's log file that a query selects, with their times. With `follow`, it polls for more.
+   */
   async *#items(source: Source, query: LogQuery, signal: AbortSignal): AsyncGenerator<LogItem[]> {
     const { file, name } = source;
     try {
@@ -220,6 +223,7 @@ export class LogFiles {
     await this.#writeTimes(name, extent, await this.#marks(name));
   }
 
+  /** Returns the position at which a process's current log file begins, from the cache or from its file of times. */
   async #extent(name: string): Promise<Extent> {
     const known = this.#extents.get(name);
     if (known) return known;

@@ -206,6 +206,9 @@ export class LocalStarter implements ProcessStarter {
     });
   }
 
+  /**
+   * Lists the processes that have a state file. Also kills what is left in the unit of a main process that has exited.
+   */
   async list(): Promise<ObservedProcess[]> {
     const names = (await this.#files.list(this.#dir))
       .filter((file) => file.endsWith('.json'))
@@ -490,6 +493,7 @@ export class LocalStarter implements ProcessStarter {
     return this.#living.has(token) || (boot === bootId() && isAlive(pid, startTime));
   }
 
+  /** Combines a state file with what the kernel and systemd know of its process; undefined if it was never started. */
   #observed(state: StateFile): ObservedProcess | undefined {
     const lives = this.#running(state);
     // First the cgroup: systemd removes it after the end is saved.

@@ -273,6 +273,10 @@ export class TransientUnits {
     });
   }
 
+  /**
+   * Waits until the process of a unit has finished its setup, and returns its pid. Throws `process_failed` if it exits
+   * or times out.
+   */
   async #started({ spec, token }: UnitRun): Promise<number> {
     const { name } = spec;
     for (const until = this.#clock.monotonic() + setupTimeoutMs; ; await this.#clock.sleep(pollMs)) {

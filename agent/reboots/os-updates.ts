@@ -97,6 +97,7 @@ export class OsUpdates implements Part {
     }
   }
 
+  /** Reads the result of the updater, and takes the next step of an update of the operating system, if there is one. */
   async #advance(): Promise<void> {
     const { clock, facts, files, paths, policy, updater } = this.#options;
     const { bootId } = facts;

@@ -33,6 +33,9 @@ export class Reboots implements Part {
     this.#options = options;
   }
 
+  /**
+   * Reboots the machine once for each new order in the node's record. Also notes whether Caddy serves its routes yet.
+   */
   follow({ reading, snapshot }: PassResult): void {
     const { facts, log, onRefused } = this.#options;
     if (reading.trustLevel !== 'trusted' || !reading.node || snapshot.isShuttingDown) return;

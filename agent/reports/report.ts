@@ -265,6 +265,7 @@ export class Reporter {
     });
   }
 
+  /** Returns the write of an instance's report, or none if there is nothing to report now. */
   #instanceWrite(view: ReportView, local: LocalInstance, known: Known, before: ServiceInstance): Pending[] {
     const { assignment, name } = local;
     const { snapshot } = view;
@@ -311,6 +312,7 @@ export class Reporter {
     return [{ write: { key, value, expect: known.last.kv?.modRevision ?? 0 }, done, learn }];
   }
 
+  /** Gathers what the agent reports about an instance beside its state, such as restarts, ports and volumes. */
   #factsOf(view: ReportView, work: LocalInstance, record: ServiceInstance): InstanceFacts {
     const { assignment, memory, name, unit } = work;
     const { images, restarts } = this.#options;
@@ -336,6 +338,7 @@ export class Reporter {
     };
   }
 
+  /** Returns the write of the node's report, or none if it is unchanged and no heartbeat is due. */
   async #nodeWrite(view: ReportView): Promise<Pending[]> {
     const { clock, clusterId, nodeId, random } = this.#options;
     const key = keyOf(clusterId, 'node-report', nodeId);

@@ -67,6 +67,7 @@ async function makeDirectory(path: string, mode: number): Promise<void> {
   }
 }
 
+/** Writes a secret's file with its owner and mode: through `file.temporary` and a rename, or else in place. */
 async function write(path: string, content: Buffer, file: MemoryFile): Promise<void> {
   if (!hasRoom(await statfs(dirname(path)), content.length))
     throw refused(`the file system of ${path} is almost full`, 'Free some of its space or inodes, or raise its size');

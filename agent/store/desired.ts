@@ -109,6 +109,10 @@ export class DesiredStateReader {
     this.#loadedAtMs = this.#options.clock.monotonic();
   }
 
+  /**
+   * Reads the desired state from the mirror of the store, with how far the agent trusts it. An untrusted store changes
+   * nothing.
+   */
   read(mirror: Mirror): StoreReading {
     const { clusterId, nodeId, environment } = this.#options;
     const live = mirror.state() === 'live';
@@ -255,6 +259,7 @@ export class DesiredStateReader {
     return clock.monotonic() - this.#nodeGoneAtMs < deletionKnownAfterMs ? undefined : false;
   }
 
+  /** Reads this node's assignments, grants, routes and address ranges. Adds a condition for each invalid assignment. */
   #view(mirror: Mirror, meta: ClusterMeta, node: Node, conditions: ConditionView[]): DesiredRecords {
     const { clusterId, nodeId } = this.#options;
     const assignments: Assignment[] = [];
@@ -295,6 +300,7 @@ export class DesiredStateReader {
     return ranges;
   }
 
+  /** Returns the grant of each of these services that has one, and forgets the parsed grants of the others. */
   #grants(mirror: Mirror, services: ReadonlySet<string>): DesiredRecords['grants'] {
     const { clusterId } = this.#options;
     const prefix = prefixOf(clusterId, 'grant');

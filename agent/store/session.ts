@@ -110,6 +110,7 @@ export class Session {
     });
   }
 
+  /** Tries to start the node's session until that succeeds, the lease is lost, or another machine has this identity. */
   async #insist(): Promise<void> {
     const { clock, log, onChange, onRefused } = this.#options;
     while (!this.#closed.signal.aborted && this.#modRevision === undefined) {

@@ -85,6 +85,9 @@ export class StartedCopies {
     return copies;
   }
 
+  /**
+   * Updates the known id of one volume's copy: from the assignment, or else by reading the volume in the background.
+   */
   #followCopy(
     copyIds: Map<string, string>,
     source: string,

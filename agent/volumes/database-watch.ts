@@ -130,6 +130,7 @@ export class DatabaseWatch implements Part {
     return before ? undefined : reading;
   }
 
+  /** Finds out which databases an app uses, and schedules the next reading until the app has run long enough. */
   async #read(watched: Watched, unit: Unit): Promise<void> {
     const { clock, findDatabases, log, onChange } = this.#options;
     const { assignment, name } = watched.work;

@@ -174,6 +174,10 @@ function listensForCallers(pid: number, address: string | undefined): boolean {
   return reachablePorts(listeners, address).length > 0;
 }
 
+/**
+ * Finds the databases that an app's servers use, and older ones below `searched`. Undefined if the process is
+ * unreadable.
+ */
 export const findDatabases: FindDatabases = async ({ address, pid, searched }) => {
   const main = kernelProcess(pid);
   if (!main || workingDirectoryOf(pid) === undefined) return undefined;

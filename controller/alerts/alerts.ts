@@ -88,6 +88,10 @@ export class Alerts {
     this.#running.set(name, running);
   }
 
+  /**
+   * Sends the due alerts and heartbeats of each channel, and deletes the state of deleted channels. Only the leader
+   * does.
+   */
   async #round(): Promise<void> {
     const { clock, clusterId, store } = this.#options;
     const lead = this.#options.lead();

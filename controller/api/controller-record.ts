@@ -36,6 +36,7 @@ export interface Presence {
 const ttlS = 15;
 const retryMs = 1000;
 
+/** Publishes this controller's record under a lease, and keeps it up to date until it is closed. */
 export function announce(options: PresenceOptions): Presence {
   const { store, clock, log, leaseThread, random, clusterId } = options;
   const id = `c-${random.hex(6)}`;

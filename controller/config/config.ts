@@ -69,6 +69,7 @@ export async function readSettings(args: readonly string[]): Promise<ControllerS
   return table as unknown as ControllerSettings;
 }
 
+/** Overwrites the settings of the configuration file with those that flags set. */
 function overlay(table: Record<string, unknown>, given: Readonly<Record<string, string | undefined>>): void {
   if (given['stateDir'] !== undefined) table['state_dir'] = given['stateDir'];
   for (const [flag, , section, key] of flags) {

@@ -61,6 +61,10 @@ const withTargetMs = 60_000;
 const tickMs = 5000;
 const maxStepMs = 3_600_000;
 
+/**
+ * Starts the loop that checks the backups of the cluster: at an interval, and at once after a change that needs a new
+ * one.
+ */
 export function startBackups(options: BackupOptions): { close(): void } {
   const closed = new AbortController();
   const repeat = async (): Promise<never> => {
@@ -88,6 +92,9 @@ export function startBackups(options: BackupOptions): { close(): void } {
   return { close: () => closed.abort() };
 }
 
+/**
+ * Writes and copies a backup of the cluster if one is due, and returns the status. Undefined without a recovery key.
+ */
 async function check(
   options: BackupOptions,
   facts: ReturnType<BackupOptions['basis']>,

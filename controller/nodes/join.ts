@@ -141,6 +141,10 @@ export class Joining {
     return placeInMesh(this.#options, range, { nodeId, endpoint: ip, key: request.wireguard_key });
   }
 
+  /**
+   * Admits a machine by its token or by an operator's approval, or lets it wait. Retries if its records change
+   * meanwhile.
+   */
   async #retryJoin(facts: JoinFacts): Promise<JoinOutcome> {
     const { token } = facts.request;
     for (let attempt = 0; attempt < maxAttempts; attempt++) {
@@ -155,6 +159,7 @@ export class Joining {
     throw new PhotonError('conflict', `the records of this machine changed ${maxAttempts} times while it joined`);
   }
 
+  /** Checks a join token in constant time, and returns what it admits. Throws `WrongToken`. */
   async #admissionByToken(token: string): Promise<AdmissionRecord> {
     const [, id = '', secret = ''] = /^([a-z0-9]{10})\.([A-Za-z0-9_-]+)$/.exec(token) ?? [];
     const { clusterId, store, clock } = this.#options;

@@ -71,6 +71,9 @@ export class KeyApi {
     return { key: key.toString('hex') };
   }
 
+  /**
+   * Answers a user's request about the master key. Throws `api_denied`, and notes that, if the user's role forbids it.
+   */
   async answer(principal: Principal, request: KeyRequest): Promise<KeyAnswer> {
     const user = principal.name;
     const refusal = whyForbidden(principal, { type: 'master-key' });
@@ -125,6 +128,7 @@ export class KeyApi {
     return lost;
   }
 
+  /** Begins the rotation to a new master key. Repeating the same request changes nothing. */
   async #rotate(actor: string, request: KeyRequest, key: MasterKey): Promise<KeyAnswer> {
     const { authorities, clusterId, keyring } = this.#options;
     const { modRevision: expect = 0, record } = (await readMasterKeys(this.#options)) ?? {};
@@ -172,6 +176,9 @@ export class KeyApi {
     return {};
   }
 
+  /**
+   * Collects shares of the sealed master keys, and unseals each key that has enough. Returns how many are still needed.
+   */
   async #unseal(actor: string, shares: readonly Share[]): Promise<KeyAnswer> {
     const { keyring } = this.#options;
     const record = (await readMasterKeys(this.#options))?.record;

@@ -157,6 +157,7 @@ export class Keyring implements VaultKeys {
     }
   }
 
+  /** Carries out one planned step on the master keys: fetch, save, remove, switch or retire. */
   async #apply(action: KeyAction, entry: Entry<MasterKeys>): Promise<void> {
     const { authorities, log, store } = this.#options;
     switch (action.type) {

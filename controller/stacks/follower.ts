@@ -66,6 +66,10 @@ export class Follower {
     await Promise.all([...this.#stacks.values()].map((stack) => stack.stop()));
   }
 
+  /**
+   * Lets the leader follow the repository of each stack that has one, stops following the others, and deletes their
+   * statuses.
+   */
   #round(): void {
     const { clusterId, store } = this.#options;
     const lead = this.#options.lead();

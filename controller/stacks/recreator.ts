@@ -54,6 +54,7 @@ export class Recreator {
     await Promise.all(running.map(({ ended }) => ended));
   }
 
+  /** Aborts the tasks of an earlier term, and lets the leader send lost files and build lost images again. */
   #round(): void {
     const lead = this.#options.lead();
     const nowMs = this.#options.clock.monotonic();
@@ -78,6 +79,7 @@ export class Recreator {
     }
   }
 
+  /** Starts a build for each stack from git that has lost images, and clears the status of rebuilds that are over. */
   #buildImages(lead: Lead, fence: Guard, tables: ClusterTables): void {
     const rebuilds = findRebuilds(tables);
     const statuses = [...lead.entries(prefixOf(this.#options.clusterId, 'stack-status'))].flatMap(

@@ -16,6 +16,7 @@ export interface CompactionOptions extends BasePorts {
   sampleMs?: number;
 }
 
+/** Starts the leader's regular compaction of the store, which keeps the revisions of the last `keepMs`. */
 export function startCompaction(options: CompactionOptions): { stop(): void } {
   const { clock, random, log, store, revision, leads } = options;
   const everyMs = options.everyMs ?? 3_600_000;

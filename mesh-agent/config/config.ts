@@ -178,6 +178,7 @@ function portsOf(
   return [{ ...shared, protocol, ...addresses(main, path), ...(hasEveryPort && { everyPort: { except } }) }, ...others];
 }
 
+/** Returns the files of a service's identity. Only the mode `plain` may have none; otherwise it throws. */
 function identityOf(mtls: ConfigFile['mtls'], file: string): IdentityFiles | undefined {
   const { ca_cert_path: bundle, cert_path: cert, key_path: key } = mtls;
   if (bundle !== undefined && cert !== undefined && key !== undefined) return { bundle, cert, key };

@@ -153,6 +153,10 @@ export class Records {
     await saved;
   }
 
+  /**
+   * Applies changes from the mirror at once if the store is trusted. Anything doubtful, such as a deletion, first needs
+   * a check of the store.
+   */
   #changed(change: ChangeSet): void {
     if (this.#closed) return;
     this.#noteContact();
@@ -234,6 +238,7 @@ export class Records {
     );
   }
 
+  /** Decides from the store's own records whether to trust it, and if so takes over all records of the mirror. */
   #evaluate(before: StoreMemory | undefined, own: readonly Awaited<ReturnType<Store['get']>>[]): void {
     const { clusterId, known, log } = this.#options;
     const read = (key: string): ReturnType<typeof parseEntry> => {
@@ -258,6 +263,7 @@ export class Records {
     this.#options.onChange();
   }
 
+  /** Replaces the known records with those of the mirror. */
   #rebuild(): void {
     const mirror = this.#mirror;
     if (!mirror) return;

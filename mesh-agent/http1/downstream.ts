@@ -280,6 +280,7 @@ export class Downstream implements MessageSink {
     this.#take(bytes);
   });
 
+  /** Parses bytes from the client, and hands a request whose head has arrived to the owner. Pipelined requests wait. */
   #take(bytes: Buffer): void {
     const waited = this.#state === 'idle' && !this.#reader.begun;
     try {

@@ -100,6 +100,7 @@ function framingField(framing: Head['stated']): string {
   return framing === 'chunked' ? 'transfer-encoding: chunked\r\n' : `content-length: ${framing}\r\n`;
 }
 
+/** Returns the length of a body, or `chunked`, as its fields state it. Throws BadMessage if they are ambiguous. */
 function statedFraming(fields: Fields, minor: 0 | 1): Head['stated'] {
   const coding = fields.get('transfer-encoding');
   const size = fields.get('content-length');

@@ -60,6 +60,7 @@ export class MessageReader {
     return rest && this.#readBody(rest);
   }
 
+  /** Collects bytes until a head is complete, hands that to the sink, and returns the bytes after it. */
   #readHead(came: Buffer): Buffer | undefined {
     let bytes = came;
     let scanned = 0;
@@ -129,6 +130,7 @@ export class MessageReader {
     return count === bytes.length ? undefined : bytes.subarray(count);
   }
 
+  /** Passes on a part of a chunked body. At its end, returns the bytes after it, if there are any. */
   #readChunks(bytes: Buffer, chunks: ChunkScanner): Buffer | undefined {
     const payload = this.#framing === 'payload' ? (part: Buffer) => this.#sink.body(part) : undefined;
     const passed = chunks.scan(bytes, payload);
@@ -182,6 +184,7 @@ export class ChunkScanner {
     return at;
   }
 
+  /** Reads one byte of the framing around a chunk. Throws BadMessage if it is not the expected one. */
   #step(byte: number): void {
     switch (this.#state) {
       case 'size':

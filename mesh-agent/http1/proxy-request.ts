@@ -151,6 +151,7 @@ class Exchange implements RequestUser, AnswerUser {
     this.#finish({ end: 'cut', by: 'client', headMs: this.#headMs });
   }
 
+  /** Forwards the head of a response to the client, and returns how its body is framed. */
   answerHead(text: string): Framing | Followed {
     const { downstream, request, addToAnswer = '', dropFromAnswer, closeAfter } = this.#options;
     const answer = readAnswerHead(text, request.method);
@@ -255,6 +256,10 @@ class Exchange implements RequestUser, AnswerUser {
     });
   }
 
+  /**
+   * Handles a connection that ends before the response is complete: it cuts the client off, repeats the request, or
+   * reports no response.
+   */
   answerLost(error: Error): void {
     if (this.#done) return;
     const { downstream, pool, request } = this.#options;

@@ -75,6 +75,7 @@ class Relay implements StreamUser, Try {
     this.onReset(reset);
   }
 
+  /** Opens a stream to the upstream, and sends the request, unless the client has cancelled it. */
   async #begin(): Promise<void> {
     const { request, sessions, head } = this.#options;
     // The request was cancelled while it waited for another attempt.
@@ -99,6 +100,7 @@ class Relay implements StreamUser, Try {
     else this.#send(this.#far);
   }
 
+  /** Sends upstream as much of the request's body and trailers as has arrived. */
   #send(far: Stream): void {
     const { body = [], isWhole, trailers } = this.#options.request;
     this.#waitsSince = this.#options.clock.monotonic();

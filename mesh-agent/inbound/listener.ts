@@ -251,6 +251,7 @@ export class Inbound {
     await this.#serve(connection, peer, protocol);
   }
 
+  /** Checks whether a caller may reach this instance, and then forwards its connection or refuses it. */
   async #serve(connection: Connection, peer: Peer, protocol: DetectedProtocol | undefined): Promise<void> {
     if (connection.isLeaving) {
       this.#drain.noteLeaving(connection);

@@ -62,6 +62,7 @@ interface Source {
   timeoutMs: number;
 }
 
+/** Detects the protocol of a connection from its first bytes, and leaves these in the stream. */
 function detectBy<T extends string>(
   kindOf: (bytes: Uint8Array) => T | undefined,
   { clock, stream, timeoutMs }: Source,

@@ -176,6 +176,7 @@ class Splice implements Joined {
     this.#finish('reset');
   }
 
+  /** Forwards the bytes and the end of one direction of a connection, with backpressure. */
   #join(from: Duplex, to: Duplex, direction: 'forth' | 'back'): void {
     const goaway = direction === 'back' ? this.#options.goaway : undefined;
     const pass = (chunk: Buffer): void => {

@@ -124,6 +124,7 @@ export class AddressTable {
     return this.#records.close({ keep: true });
   }
 
+  /** Rebuilds the tables of names and virtual addresses from the records, and wakes the calls that wait for one. */
   #changed(): void {
     const services = new Map<string, string>();
     const addresses = new Map<string, string>();

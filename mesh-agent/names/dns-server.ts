@@ -113,6 +113,7 @@ export class DnsServer {
     socket.destroySoon();
   }
 
+  /** Answers the DNS queries of a TCP connection, one at a time. */
   async #serve(socket: Socket, client: Client, idle: Alarm): Promise<void> {
     let received = Buffer.alloc(0);
     // Reads on only after an answer was sent, so that nothing accumulates here.

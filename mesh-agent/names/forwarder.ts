@@ -51,6 +51,10 @@ export class Forwarder {
     return order.length === 0 ? undefined : this.#askAll(order, question);
   }
 
+  /**
+   * Asks the DNS servers in turn, the next one after a pause or an unhelpful response. Resolves with the best response,
+   * if any.
+   */
   #askAll(servers: readonly string[], question: Question): Promise<Buffer | undefined> {
     const { clock, port } = this.#options;
     const { promise, resolve } = Promise.withResolvers<Buffer | undefined>();

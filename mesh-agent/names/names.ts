@@ -312,6 +312,7 @@ export class Names {
     return isLoopback(address) || isInServiceRange(this.range, address);
   }
 
+  /** Handles a connection to a virtual address: as DNS, or as a call from the service that has the peer's address. */
   async #accept(socket: Socket): Promise<void> {
     socket.on('error', () => undefined);
     const { remoteAddress: remote, localAddress: called } = socket;

@@ -41,6 +41,10 @@ export class UdpFlows {
     this.#most = maxFlows;
   }
 
+  /**
+   * Forwards a datagram in its sender's flow, and opens one if needed. Beyond the limits, it ends the least recently
+   * used flow.
+   */
   pass(datagram: Buffer, caller: Sender, from: { address: string; port: number }): void {
     // No response can be sent to this port.
     if (from.port === 0) return;

@@ -132,6 +132,7 @@ export class Connections {
     return route.transport === 'plain' ? open() : this.keptFor(target, route).dials.take(open);
   }
 
+  /** Opens a connection to an endpoint, and tracks it so that a later revocation or policy can close it. */
   async #open(target: string, route: Route): Promise<Socket> {
     const { discovery, clock, metrics, refusals, service, log } = this.#options;
     const identity = this.#options.identity();
@@ -287,6 +288,10 @@ export class Connections {
     }));
   }
 
+  /**
+   * Closes an open connection if a certificate is revoked, a policy now needs more, or its endpoint has left the
+   * subset.
+   */
   #recheck(stream: Socket, { target, endpoint, transport, far, own }: Live): void {
     const { discovery, identity, log } = this.#options;
     // Without a newer certificate the own one stays in use: refusing it is the server's task.

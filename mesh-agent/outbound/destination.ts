@@ -44,6 +44,7 @@ const resolved = new WeakMap<StackNames, Map<string, Resolved>>();
 const maxResolved = 1024;
 const maxResolvedLength = 256;
 
+/** Returns the service, the port and the host of a request, from the header that names a service or else from Host. */
 function resolve(named: string | undefined, host: string, scope: HostScope, usualPort: number | undefined): Resolved {
   const service = serviceOfHost(named ?? hostnameOf(host), scope);
   if (service === undefined) {

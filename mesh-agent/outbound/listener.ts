@@ -231,6 +231,7 @@ export class Outbound {
     socket.destroySoon();
   }
 
+  /** Forwards an app's HTTP/1 request, or opens a tunnel for CONNECT, and logs the call. */
   async #request(downstream: Downstream, request: RequestHead): Promise<void> {
     const fixed = this.#fixed.get(downstream.stream);
     const traceparent = request.fields.get(traceField) ?? beginTrace();
@@ -261,6 +262,7 @@ export class Outbound {
     });
   }
 
+  /** Forwards an app's HTTP/2 request, and logs the call. */
   async #relay(request: Http2Request, connection: Duplex): Promise<void> {
     const fixed = this.#fixed.get(connection);
     const traceparent = request.get(traceField) ?? beginTrace();

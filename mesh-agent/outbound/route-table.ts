@@ -93,6 +93,7 @@ export class Routing {
     this.#tables.clear();
   }
 
+  /** Builds the routes to the endpoints of a service that the policy allows. If none is left, `refused` says why. */
   #tableOf(service: string, target: Target): RoutingTable {
     const resolution = this.resolution(service, target);
     const ownHosts = this.#options.ownHosts();

@@ -587,6 +587,7 @@ export class Calls {
     return true;
   }
 
+  /** Ends an attempt, and records from its result whether the endpoint works and how fast. */
   #learn(target: string, route: Route, result: ExchangeResult | undefined): void {
     switch (result?.end) {
       // An exception in this program says nothing about the endpoint.

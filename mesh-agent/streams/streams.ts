@@ -148,6 +148,7 @@ export class Streams {
     return turn;
   }
 
+  /** Opens the sockets of each TCP and UDP route, and repeats that regularly. */
   async #listen(): Promise<void> {
     const { clock } = this.#options;
     this.#timer?.cancel();

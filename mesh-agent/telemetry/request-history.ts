@@ -29,6 +29,7 @@ export class RequestHistory {
     this.#sinceMs = clock.monotonic();
   }
 
+  /** Counts a request for its target and route, and a request of an ingress route also for its instance. */
   note(
     { headMs, instanceId, isError, path = '', route, target }: Request,
     stackOf: (target: string) => string | undefined,

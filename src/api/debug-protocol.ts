@@ -98,6 +98,7 @@ export function parseDebugRequest(text: string): DebugRequest | undefined {
 
 const pathPattern = /^[^\0]{1,4096}$/;
 
+/** Parses the options of `exec`; undefined if they are invalid. */
 function execOf(value: unknown): ExecOptions | undefined {
   if (typeof value !== 'object' || value === null) return undefined;
   const { detach = false, env = [], user, workdir } = value as ExecOptions;

@@ -243,6 +243,7 @@ export class GrpcServer {
     for (const calls of this.#connections) calls.destroy();
   }
 
+  /** Hands a new request to its gRPC method or to the HTTP pages, unless its client has too many open requests. */
   #begin(call: Call, fields: readonly Field[], from: Omit<Caller, 'token'>): void {
     if (from.client.requests > from.client.limits.count) return fail(call, refused('too_many_requests'));
     const path = valueOf(fields, ':path') ?? '';

@@ -268,6 +268,7 @@ function auth(store: Store): Record<string, Method> {
 
 // ---------------------------------------------------------------- the single member and its maintenance
 
+/** Returns the methods of etcd's service Maintenance, such as the status, alarms and hashes. */
 function maintenance({ store }: ServiceOptions): Record<string, Method> {
   const alarms = (): wire.AlarmMember[] =>
     store.isFull ? [{ memberID: store.ids.member, alarm: wire.alarmTypes.nospace }] : [];

@@ -88,6 +88,7 @@ export function readSettings(args: readonly string[]): Settings | undefined {
   return settingsOf(command.opts<Flags>());
 }
 
+/** Validates the flags, and converts them to the server's settings. Throws `invalid_argument`. */
 function settingsOf(flags: Flags): Settings {
   const listenUrls = listed(flags.listenClientUrls ?? flags.listenClientUrl);
   const urls = listenUrls.map(readUrl);
@@ -148,6 +149,7 @@ function withOwnFiles(flags: Flags): Flags {
   return { ...flags, certFile: own(storeFiles.cert), keyFile: own(storeFiles.key), clientCaFile: own(storeFiles.ca) };
 }
 
+/** Returns the certificate files for https, or undefined for http. Throws if the flags do not fit the scheme. */
 function readTls(
   { certFile: cert, keyFile: key, clientCaFile, trustedCaFile }: Flags,
   isSecure: boolean,

@@ -240,6 +240,7 @@ class WatchSession implements Listener<WatchRequest> {
 
   // ---------------------------------------------------------------- creating and canceling
 
+  /** Creates a watch, or responds with why it is refused. One that starts in the past first reads from the history. */
   #create(request: WatchCreateRequest): void {
     const key = request.key.length > 0 ? request.key : Buffer.from([0]);
     const range = keyRange(key, request.range_end);
@@ -413,6 +414,10 @@ class WatchSession implements Listener<WatchRequest> {
     this.#sendGathered(watch);
   }
 
+  /**
+   * Adds the changes that a watch wants to its next response. A large one is sent between revisions, or split if the
+   * watch allows that.
+   */
   #gather(watch: Watch, changes: readonly Change[]): void {
     for (const change of changes) {
       if (change.isDelete ? watch.noDeletes : watch.noPuts) continue;

@@ -104,6 +104,7 @@ const flags: Readonly<Record<string, Flags>> = {
   secrets,
 };
 
+/** Converts the key `build` to the arguments of `docker build`. */
 function buildOf(part: Part, scope: Scope): ImageBuild {
   const keys = fieldsOf(part);
   const image = imageOf(scope.service, scope);

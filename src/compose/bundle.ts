@@ -186,6 +186,7 @@ const isPath = (value: unknown): boolean => isText(value) && value.startsWith('/
 const isMapOf = (isValid: (value: unknown) => boolean) => (value: unknown) =>
   isObject(value) && Object.values(value).every(isValid);
 
+/** Checks whether a value is a valid file entry of a bundle, within the size limits. */
 function isFile(value: unknown): boolean {
   const { base64 = '', kind, text = '' } = isObject(value) ? value : {};
   const isSmall =

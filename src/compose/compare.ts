@@ -28,6 +28,7 @@ interface Item {
 /** Changed lines; more would take minutes. */
 const maxEditLength = 5000;
 
+/** Lists what was added, changed or removed between two bundles, with a patch if the content may be shown. */
 export function compareBundles(stack: string, before: Side | undefined, after: Side): FileChange[] {
   const isDeployed = after.directories !== undefined;
   const had = before ? itemsOf(stack, before, isDeployed) : new Map<string, Item>();

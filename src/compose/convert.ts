@@ -100,6 +100,9 @@ interface Draft {
   origins: ReadonlyMap<string, { key: string; part: Part }>;
 }
 
+/**
+ * Converts compose files to services and secrets, with findings. If one of these is a refusal, it returns no records.
+ */
 export function convertCompose(input: ComposeInput): Conversion {
   const collected = collectFindings();
   const { report } = collected;
@@ -259,6 +262,7 @@ function reportTopLevel(model: Part, report: Report): void {
       }
 }
 
+/** Converts each compose service to the draft of a record, which remembers from which key each field comes. */
 function draftsOf(project: Project, input: ComposeInput, backup: Service['backup'], report: Report): Draft[] {
   const { imageVolumes = new Map(), overrides, taken } = input;
   const drafts = [...fieldsOf(fieldsOf(project.model).get('services'))].map(([service, part]) => {

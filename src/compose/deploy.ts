@@ -130,6 +130,7 @@ function placementOf(part: Part, scope: Scope): Piece {
   };
 }
 
+/** Converts `deploy.update_config` to the update settings of a service, and reports the keys without effect. */
 function updateOf(part: Part, scope: Scope): Piece {
   const keys = fieldsOf(part);
   const order = textOf(keys.get('order')) === 'start-first' ? 'start-first' : 'stop-first';
@@ -193,6 +194,7 @@ const rules: ReadonlyMap<string, Rule> = new Map([
   ['rollback_config', ignored('rollback_config', 'a rollback follows the rules of an update')],
 ]);
 
+/** Converts the key `deploy`. For a global service it drops the replicas, and all placement except constraints. */
 export const deploy: Rule = (part, scope) => {
   const keys: Fields = fieldsOf(part);
   const piece = join(

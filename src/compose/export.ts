@@ -25,6 +25,7 @@ export interface ExportedProject {
   warnings: string[];
 }
 
+/** Returns the files of a deployment as a project for Docker Compose, with notes on what it lacks. */
 export function exportBundle(stack: string, { bundle: whole, variables }: DeployedBundle): ExportedProject {
   const built = new Set(Object.keys(whole.built ?? {}));
   const { builds, project, relative } = convertPacked(whole, {

@@ -3,6 +3,7 @@ import type { Health } from '#model/core/generated.ts';
 import { fieldsOf, isList, isOn, itemsOf, type Part, textOf } from './file/part.ts';
 import { numberOf, type Rule, type Scope, secondsOf } from './scope.ts';
 
+/** Converts the key `healthcheck` to a command, to no check, or to the check of the image. */
 export const healthcheck: Rule = (part, scope) => {
   const keys = fieldsOf(part);
   const test = keys.get('test');

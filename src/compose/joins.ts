@@ -32,6 +32,9 @@ function joinChainOf({ keys, project }: Scope, key: Key): Fields[] {
   return [...way];
 }
 
+/**
+ * Converts `service:NAME` in `network_mode` or `pid` to a join of that service. Refuses a target that cannot be joined.
+ */
 function joining(part: Part, key: Key, scope: Scope): Piece {
   const { keys, project, report, service } = scope;
   const refuse = (why: string): Piece => {
@@ -70,6 +73,7 @@ function mayCallOthers({ keys, project }: Scope): boolean {
   return unjoined.length > 1 || fieldsOf(project.model).has('networks') || keys.has('x-photoncloud');
 }
 
+/** Converts the key `network_mode`. For a joined network, it refuses the keys that only its owner may set. */
 export const networkMode: Rule = (part, scope) => {
   if (textOf(part) === 'host') return { run: { network: 'host' } };
   if (textOf(part) === 'none') return { mesh_mode: 'none', run: { network: 'none' } };

@@ -64,6 +64,7 @@ const policies: ReadonlyMap<string, Policy> = new Map([
 
 const unlimited = 'the app is restarted after each failure, with a growing pause';
 
+/** Converts the key `restart` to a restart policy, or for a job to its retries. */
 export const restart: Rule = (part, { project, report, service }) => {
   const [name = '', count] = textOf(part).split(':');
   if (project.jobs.has(service)) return name === 'on-failure' ? { job: { retries: Number(count ?? 10_000) } } : {};

@@ -38,6 +38,7 @@ export function slotVolume(target: string, scope: Scope): Volume {
   return { source: volumeAt(volumePrefix(scope), target), target, per_slot: true };
 }
 
+/** Parses an entry of `volumes`, in its short or its long form, and reports the options without effect. */
 function mountOf(item: Part, { report }: Scope): Mount {
   const keys = fieldsOf(item);
   if (keys.size === 0) {
@@ -84,6 +85,7 @@ function volumeOf(item: Part, scope: Scope): Run {
   return run;
 }
 
+/** Converts an entry of `volumes` to a bind mount, a tmpfs or a named volume. */
 function mountedBy(item: Part, scope: Scope): Run {
   const mount = mountOf(item, scope);
   const { source, target, type } = mount;

@@ -103,6 +103,7 @@ function definitionOf(item: Part, section: Section, { project, report }: Scope) 
   return { name, target: textOf(fieldsOf(item).get('target')), keys, refuse, path, found, text };
 }
 
+/** Converts an entry of `configs` to a file of the service, or to a secret if its content may be private. */
 function configOf(item: Part, scope: Scope): Run {
   const { found, keys, name, path, refuse, target, text } = definitionOf(item, 'configs', scope);
   const inline = keys.get('content');
@@ -126,6 +127,7 @@ function configOf(item: Part, scope: Scope): Run {
   return { files: [{ path: target || `/${name}`, content, ...(mode !== undefined && { mode }) }] };
 }
 
+/** Converts an entry of `secrets`, whose value is a file, a secret of the cluster, or an environment variable. */
 function secretOf(item: Part, scope: Scope): Run {
   const { found, keys, name, path, refuse, target: targetText, text } = definitionOf(item, 'secrets', scope);
   const target = targetText.startsWith('/') ? targetText : `/run/secrets/${targetText || name}`;

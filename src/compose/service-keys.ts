@@ -84,6 +84,7 @@ const ulimits: Rule = (part, scope) => ({
 
 const plainCapability = (name: string): string => name.toUpperCase().replace(/^CAP_/, '');
 
+/** Reports the options below `networks` that have no effect. It adds no field to the record. */
 const networks: Rule = (part, { project, report, service }) => {
   const name = project.names.get(service) ?? { record: service, aliases: [] };
   for (const network of fieldsOf(part).values()) {

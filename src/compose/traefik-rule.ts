@@ -58,6 +58,10 @@ function conjunction(tokens: string[]): Match[] | undefined {
   return found;
 }
 
+/**
+ * Parses `Host(…)`, `PathPrefix(…)` or a group in parentheses from the tokens of a Traefik rule; undefined for anything
+ * else.
+ */
 function operand(tokens: string[]): Match[] | undefined {
   if (take(tokens, '(')) {
     const inner = alternatives(tokens);

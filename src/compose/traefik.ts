@@ -82,6 +82,7 @@ function namesBelow(labels: Labels, prefix: string): string[] {
 const listOf = (text = ''): string[] => text.split(',').flatMap((part) => part.trim() || []);
 const plainName = (name: string): string => name.toLowerCase().replace(/@(docker|swarm)$/, '');
 
+/** Returns the HTTP routers that Traefik's labels define, including the single one of Traefik 1. */
 function routersOf(labels: Labels): Router[] {
   const upstreams = namesBelow(labels, 'http.services.');
   const routers = namesBelow(labels, 'http.routers.').map((name): Router => {
@@ -115,6 +116,7 @@ function routersOf(labels: Labels): Router[] {
   ];
 }
 
+/** Converts the Traefik labels of a service to routes, and lists the routers and middlewares that it cannot convert. */
 function translate(draft: Draft, labels: Labels, all: Labels): TraefikRoutes {
   const streams = ['tcp', 'udp'].flatMap((kind) =>
     namesBelow(labels, `${kind}.routers.`).map((name) => `${name} (${kind})`),

@@ -435,6 +435,7 @@ export class Connection implements Carrier {
 
   // ---------------------------------------------------------------- received frames
 
+  /** Parses received bytes into frames, and then sends what they have allowed. A protocol error ends the connection. */
   #read(bytes: Buffer): void {
     this.lastReceivedAt = this.#clock.monotonic();
     if (this.#isClosing) return;
@@ -459,6 +460,7 @@ export class Connection implements Carrier {
     return bytes.subarray(length);
   }
 
+  /** Hands a frame to the handler of its type. Throws Http2Error if it is not allowed now. */
   #frame = (type: number, flagged: number, id: number, payload: Buffer): void => {
     if (this.#isClosing) return;
     if (!this.#isReady && type !== frameTypes.settings)
@@ -554,6 +556,7 @@ export class Connection implements Carrier {
     else this.#onAnswer(stream, fields, isEnd);
   }
 
+  /** Opens a stream for the head of a new request, and passes it on, unless it is invalid or beyond the limits. */
   #onRequest({ id, fields, isEnd }: HeaderBlock): void {
     if (id % 2 === 0) throw new Http2Error(errors.protocol, `a client cannot open stream ${id}`);
     if (id <= this.#lastPeerId) {
@@ -589,6 +592,7 @@ export class Connection implements Carrier {
     }
   }
 
+  /** Validates the head of a response, and passes it to the stream's user. */
   #onAnswer(stream: Stream, fields: readonly Field[], isEnd: boolean): void {
     const { fault, length, status } = checkAnswer(fields);
     const isFinal = status >= 200;
@@ -603,6 +607,7 @@ export class Connection implements Carrier {
     if (isEnd) this.#receivedAll(stream);
   }
 
+  /** Validates trailers, passes them to the stream's user, and ends the receiving side. */
   #onTrailers(stream: Stream, fields: readonly Field[], isEnd: boolean): void {
     const fault = checkTrailers(fields) ?? (isEnd ? undefined : 'trailers must end the stream');
     const wrong = stream.take(0, true) ?? (fault === undefined ? undefined : new Http2Error(errors.protocol, fault));
@@ -613,6 +618,7 @@ export class Connection implements Carrier {
     this.#receivedAll(stream);
   }
 
+  /** Handles RST_STREAM: ends the stream, and tells its user whether the peer has left the request unprocessed. */
   #onReset(id: number, payload: Buffer): void {
     if (payload.length !== 4) throw new Http2Error(errors.frameSize, 'RST_STREAM must have 4 bytes');
     const stream = this.#streamOf(id);
@@ -638,6 +644,7 @@ export class Connection implements Carrier {
     if (!this.#resets.spend()) throw new Http2Error(errors.enhanceYourCalm, 'too many cancelled requests');
   }
 
+  /** Applies and acknowledges the peer's settings. The first ones make the connection ready. */
   #onSettings(flagged: number, id: number, payload: Buffer): void {
     const isAck = (flagged & flags.ack) !== 0;
     if (id !== 0 || (isAck && !this.#isReady))
@@ -660,6 +667,7 @@ export class Connection implements Carrier {
     this.#user.onReady?.();
   }
 
+  /** Applies one setting of the peer, and ignores an unknown one. Throws Http2Error for an invalid value. */
   #setting(setting: number, value: number): void {
     switch (setting) {
       case settings.headerTable:
@@ -724,6 +732,7 @@ export class Connection implements Carrier {
     for (const stream of this.#streams.values()) if (stream.id > last) this.#over(stream, reset);
   }
 
+  /** Handles WINDOW_UPDATE: extends the window of the connection or of a stream for sending. */
   #onWindow(id: number, payload: Buffer): void {
     if (payload.length !== 4) throw new Http2Error(errors.frameSize, 'WINDOW_UPDATE must have 4 bytes');
     this.#onIdleFrame();

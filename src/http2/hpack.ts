@@ -247,6 +247,7 @@ export class HeaderWriter {
     }
   }
 
+  /** Encodes one field: as its index if a table has it, or else as a literal, which may enter the dynamic table. */
   #field(field: Field): void {
     const serial = this.#serials.get(field);
     const index = serial === undefined ? fixedIndex.get(field) : fixed.length + this.#added - serial;

@@ -24,6 +24,7 @@ export function checkRequest(fields: readonly Field[], anyAuthority = false): He
   return { fault: fault ?? incomplete(parts, anyAuthority ? visible : authority), length, status: 0 };
 }
 
+/** Returns why the pseudo-fields of a request are incomplete or invalid, or undefined. */
 function incomplete(
   [method, protocol, path, host = '']: readonly (string | undefined)[],
   hosts: RegExp,
@@ -55,6 +56,7 @@ interface Reading {
   length: number | undefined;
 }
 
+/** Collects the values of the pseudo-fields in `names` and the content length, and notes the first fault. */
 function read(fields: readonly Field[], names: readonly string[]): Reading {
   const reading: Reading = { parts: [], fault: undefined, length: undefined };
   let isRegular = false;

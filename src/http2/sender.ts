@@ -100,6 +100,7 @@ export class Sender {
     setImmediate(this.#flushSoon);
   }
 
+  /** Writes the queued frames to the socket. Closes it if the peer leaves too much unread. */
   flush(): void {
     this.#isFlushDue = false;
     const out = this.#out;

@@ -62,6 +62,7 @@ export class Kills {
     return kills;
   }
 
+  /** Loads the saved counts of kills, and adds one for each work that the previous process left unfinished. */
   async #take(text: string): Promise<void> {
     const { clock, log } = this.#ports;
     const { running, tallies } = parseJsonObject(text) ?? {};

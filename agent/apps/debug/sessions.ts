@@ -47,6 +47,10 @@ export class DebugSessions {
     this.#options = options;
   }
 
+  /**
+   * Opens a terminal or runs a command for a user at an instance, if the node's policy and the limits of sessions allow
+   * it.
+   */
   async answer(
     client: ClientCertificate,
     { instanceId, service }: { service: string; instanceId: string },

@@ -158,6 +158,7 @@ export class Probes implements Part {
     return result?.exitCode === 0 ? { ok: true } : { ok: false, reason: 'the health check has not passed yet' };
   }
 
+  /** Runs one health check, schedules the next, and starts a pass if the result changes what the agent reports. */
   async #probe(name: string, probed: Probed): Promise<void> {
     const { clock, random, log, onChange } = this.#options;
     const result = await this.#ask(probed);

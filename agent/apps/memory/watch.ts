@@ -63,6 +63,10 @@ export class MemoryWatch implements Part {
     void this.#poll();
   }
 
+  /**
+   * Takes over the apps of a pass, and notes which have newly started, or were killed for lack of memory without a
+   * limit.
+   */
   follow({ work }: Pick<PassResult, 'work'>): void {
     const apps = new Map<string, App>();
     for (const { assignment, name, unit: observed } of work) {
@@ -104,6 +108,7 @@ export class MemoryWatch implements Part {
     this.#timer = clock.after(memoryPollMs(machine), () => void this.#poll());
   }
 
+  /** Ranks the apps by their memory if that is due, and updates what the node reports about a shortage of memory. */
   async #update(machine: MachineMemory, killed: readonly Assignment[]): Promise<void> {
     const nowMs = this.#options.clock.monotonic();
     const before = this.#census;

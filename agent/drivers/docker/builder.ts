@@ -157,6 +157,7 @@ export class DockerBuilder implements ImageBuilder {
     this.#options = options;
   }
 
+  /** Runs a build in a container with a rootless Docker, and prints its output. Throws if it fails. */
   async build(task: BuilderTask, print: (line: string) => void, signal: AbortSignal): Promise<void> {
     const { docker, nodeId, oneShots } = this.#options;
     const info = (await docker.info().catch(failedTo('read the settings of Docker'))) as BuilderInfo;

@@ -38,6 +38,9 @@ const attachHeaders = { Connection: 'Upgrade', Upgrade: 'tcp', 'Content-Length':
 /** The negotiated version of the API, by the path of the socket. */
 const versions = new Map<string | undefined, string>();
 
+/**
+ * Creates a client for Docker or Podman that negotiates the API version, and does so again if the engine refuses it.
+ */
 export function dockerClient(options: ClientOptions): Docker {
   const docker = plainClient(options);
   const modem = docker.modem as object as Modem;
@@ -84,6 +87,7 @@ async function negotiate(options: ClientOptions, abortSignal?: AbortSignal): Pro
   return version;
 }
 
+/** Creates a client with a fixed API version. It follows no redirects, and its errors name their request. */
 function plainClient({ socketPath, timeout }: ClientOptions, version?: string): Docker {
   const docker = new Docker({
     version,

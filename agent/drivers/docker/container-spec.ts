@@ -622,6 +622,7 @@ export function debugRunOf(image: string, { HostConfig: host }: DebugSpec['app']
   };
 }
 
+/** Returns the request that creates the container of a debug shell, in the namespaces of an app's container. */
 export function debugContainerBody({
   app,
   clusterId,

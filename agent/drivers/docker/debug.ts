@@ -100,6 +100,7 @@ export class DebugContainers {
     }
   }
 
+  /** Starts a user's shell, command or copy: in the app's container, or in a debug container beside it. */
   async #start(unit: Unit, request: DebugRequest, signal: AbortSignal): Promise<DebugRun> {
     const { clock, image, policy } = this.#options;
     const { id, labels } = unit;

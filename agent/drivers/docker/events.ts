@@ -161,6 +161,7 @@ export class DockerEvents {
     }
   }
 
+  /** Handles one line of the engine's event stream. An unreadable line counts as a change of everything. */
   #take(line: string): void {
     let event: DockerEvent;
     try {

@@ -94,6 +94,9 @@ export class DockerImages implements ImageStore, PushStore {
     this.#registries = new RegistryClient({ configDirectory: options.configDirectory });
   }
 
+  /**
+   * Returns the digest of an image, and pulls it first unless the caller may use the local one. Callers share a pull.
+   */
   async ensure(
     image: string,
     signal: AbortSignal,
@@ -174,6 +177,7 @@ export class DockerImages implements ImageStore, PushStore {
     return pull;
   }
 
+  /** Lists the engine's images, each with whether this cluster or another program uses it. */
   async list(): Promise<StoredImage[]> {
     const { clusterId, unary } = this.#options;
     try {
@@ -394,6 +398,7 @@ export class DockerImages implements ImageStore, PushStore {
     return guard.during(registryHostOf(image), helpers, pull);
   }
 
+  /** Pulls an image with this login, and reports the progress. Fails if the engine stays silent for `silenceMs`. */
   async #pullWith(
     login: RegistryLogin | undefined,
     image: string,

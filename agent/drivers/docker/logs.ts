@@ -172,6 +172,9 @@ export class DockerLogs {
     return count;
   }
 
+  /**
+   * Sends one request for a container's output, and yields its lines. With `follow`, a lost connection just ends them.
+   */
   async *#lines(
     container: Docker.Container,
     { since, ...options }: { since: string | undefined; follow: boolean; tail?: number },

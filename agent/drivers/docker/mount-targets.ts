@@ -183,6 +183,9 @@ export class MountTargets {
     this.#hasWarned = true;
   }
 
+  /**
+   * Inspects the files of a container's image, and returns an error if they could redirect a mount or harm the runtime.
+   */
   async #unsafeImageError(
     found: Docker.ContainerInspectInfo,
     layers: readonly string[],

@@ -131,6 +131,7 @@ export class DockerNetworks implements NetworkStore {
     return this.#docker.listNetworks({ filters: { label } }).catch(failedTo('list the networks'));
   }
 
+  /** Converts a network of the engine. Returns undefined if it lacks a service's label or an IPv4 subnet. */
   #described(network: Listed, here: ReadonlySet<string>): UnitNetwork | undefined {
     const configs = network.IPAM?.Config ?? [];
     const config = configs.find(({ Subnet: cidr = '' }) => !cidr.includes(':'));
@@ -149,6 +150,7 @@ export class DockerNetworks implements NetworkStore {
     return found && this.#described(found, await interfaceNames());
   }
 
+  /** Returns the network of a service, and creates it in a free subnet if it is missing. */
   async #ensure(name: string, service: string, hasIpv6: boolean, range: string | undefined): Promise<UnitNetwork> {
     const { networkPrefix } = this.#options;
     const existing = await this.#existing(name);

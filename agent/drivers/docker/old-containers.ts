@@ -55,6 +55,10 @@ export class DockerOldContainers implements OldContainers {
       );
   }
 
+  /**
+   * Hands a project back to Docker Compose: waits until its successors are gone, then starts its containers. Throws for
+   * those that fail.
+   */
   async start(containers: readonly OldContainer[], signal: AbortSignal): Promise<void> {
     const { clock, clusterId, nodeId } = this.#options;
     const isSuccessor = ({ Labels }: Docker.ContainerInfo): boolean => {
@@ -85,6 +89,10 @@ export class DockerOldContainers implements OldContainers {
     if (problems.size > 0) throw new PhotonError('process_failed', [...problems.values()].join('; '));
   }
 
+  /**
+   * Gives a container its name and restart policy back, and starts it if it ran. With `isNeeded`, waits for its health
+   * check.
+   */
   async #restore(container: OldContainer, isNeeded: boolean, signal: AbortSignal): Promise<void> {
     const { clock } = this.#options;
     const listed = await this.#list();

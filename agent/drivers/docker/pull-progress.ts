@@ -44,6 +44,7 @@ export async function readProgress(
   return failure;
 }
 
+/** Updates the progress of a layer from one message of a pull. */
 function noteLayer(layers: Map<string, PullProgress>, { id = '', progressDetail, status }: Message): void {
   const { current = 0, total = 0 } = progressDetail ?? {};
   // A registry chooses the size, and the report of an order must stay valid.

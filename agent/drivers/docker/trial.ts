@@ -117,6 +117,7 @@ class NetworkTrial {
     for (const remove of this.#removals.toReversed()) await remove().catch(() => undefined);
   }
 
+  /** Starts an app and a caller in test containers, and reports which calls and DNS queries get through. */
   async #send(appNetwork: UnitNetwork, callerNetwork: UnitNetwork, range: string | undefined): Promise<Trial> {
     const { data_dir: dataDir, mesh } = this.#config;
     const [image, outside] = await Promise.all([this.#emptyImage(), reachableHosts(this.#config)]);

@@ -34,6 +34,9 @@ export async function findProcess(
     : undefined;
 }
 
+/**
+ * Runs a user's shell or command as a process with the settings of an app. Throws for options that need a container.
+ */
 async function startBeside(starter: LocalStarter, app: ObservedProcess, request: DebugRequest): Promise<DebugRun> {
   const { copy, command = copy ? copyCommand(copy, '') : shell, exec = {}, image, terminal } = request;
   if (exec.detach || exec.env?.length || exec.user !== undefined || exec.workdir !== undefined)

@@ -97,6 +97,7 @@ export class ProcessEngine implements Engine {
     return `${createdPrefix}${instance}`;
   }
 
+  /** Starts the process of a unit unless it runs. A failure is kept, so that the unit reports it. */
   async start(id: string): Promise<void> {
     const found = await this.#find(id);
     if (!found) throw new PhotonError('process_failed', `could not start unit ${id}: it no longer exists`);
@@ -193,6 +194,7 @@ export class ProcessEngine implements Engine {
     );
   }
 
+  /** Converts a stored process to a unit. It counts as `created` until it was started. */
   #unit(stored: Stored): Unit {
     const { labels, process } = stored;
     const error = this.#errors.get(labels.instance);
@@ -229,6 +231,7 @@ function parseUnit(text: string): UnitSpec | undefined {
   return asLabels(spec?.labels) && spec?.env && spec.sandbox ? (spec as UnitSpec) : undefined;
 }
 
+/** Throws `process_failed` if a spec has a setting that only a container can have. */
 function refuseUnsupported(spec: UnitSpec): void {
   const refuse = (field: string, why: string): never => {
     throw new PhotonError('process_failed', `${field}: ${why}`, {
@@ -256,6 +259,7 @@ async function checkVolumesMounted(spec: UnitSpec): Promise<UnitSpec> {
   return spec;
 }
 
+/** Converts the spec of a unit to that of a process, with its user and its environment. */
 async function processSpec(spec: UnitSpec, ownUids?: UidRange): Promise<ProcessSpec> {
   const directory = spec.secrets?.mounts[0]?.source;
   const user = spec.user === undefined ? undefined : await resolveUser(spec.user);

@@ -153,6 +153,7 @@ export class ExistingUnits {
     return idPrefix + labels.instance;
   }
 
+  /** Starts the existing systemd unit of an instance. Throws if another instance controls it, or it cannot run. */
   async #start(instance: string): Promise<void> {
     const claim = await this.#claim(instance);
     if (!claim)
@@ -237,6 +238,7 @@ function hasSocket({ TriggeredBy: triggers = '' }: Properties): boolean {
   return triggers.includes('.socket');
 }
 
+/** Converts the properties that systemd shows to a unit. */
 function unitOf(labels: Unit['labels'], lastStartMs: number, properties: Properties): Unit {
   const id = idPrefix + labels.instance;
   const {

@@ -100,6 +100,7 @@ export class HistoryFile {
     return this.#file.close();
   }
 
+  /** Deletes the expired steps of the history, and younger ones too while the file is too full. */
   #makeRoom(database: DatabaseSync, nowMs: number): void {
     const deletion = database.prepare('DELETE FROM history WHERE step = ? AND at = ?');
     /** Deletes the oldest step of a resolution if it is older than this, and returns whether it did. */

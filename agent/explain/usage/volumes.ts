@@ -59,6 +59,7 @@ export class NodeVolumes implements Part {
     );
   }
 
+  /** Lists the volumes and bind mounts of this node, with their sizes and marks. */
   async list(): Promise<NodeVolume[]> {
     const { clock, named, sizes } = this.#options;
     const marks = this.#orders?.marks;

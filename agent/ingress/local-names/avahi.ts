@@ -17,6 +17,7 @@ const ipv4 = 0;
 const noReverse = 16;
 const groupStates = ['pending', 'pending', 'announced', 'conflict'] as const;
 
+/** Returns a responder that announces `.local` names through Avahi's D-Bus interface. */
 export function openAvahi({ address }: Lan, interfaceIndex: number): Responder {
   const stream = connect('/run/dbus/system_bus_socket');
   const bus = (dbus as unknown as { createClient(options: object): Bus }).createClient({

@@ -60,6 +60,7 @@ export class LocalNames implements Part {
     return this.#desired.isUsed ? (this.#report ?? before) : undefined;
   }
 
+  /** Takes the desired `.local` names from a pass, and starts an update if they have changed. */
   follow({ reading, snapshot: { caddy, isShuttingDown } }: PassResult): void {
     const { table } = caddy;
     const routed = new Set(table?.routes.map(({ host }) => host).filter(isLocalName));
@@ -84,6 +85,7 @@ export class LocalNames implements Part {
     await this.#closeResponder();
   }
 
+  /** Starts an update unless one runs, and schedules the next when it has ended. */
   #run(): void {
     const { clock, localNetwork, log } = this.#options;
     if (this.#round || this.#isClosed || !localNetwork) return;
@@ -102,6 +104,9 @@ export class LocalNames implements Part {
       });
   }
 
+  /**
+   * Announces the desired names on the local network, and updates the report. After a failure it pauses for `retryMs`.
+   */
   async #update(network: LocalNetwork): Promise<void> {
     const { clock, log, onChange } = this.#options;
     const { hosts, isUsed, listen } = this.#desired;
@@ -134,6 +139,7 @@ export class LocalNames implements Part {
     return (this.#open ??= { basis, responder: await network.open(lan, basis.withAvahi), names: new Map() });
   }
 
+  /** Announces these hosts, withdraws all others, and retries after a conflict. Returns the state of each. */
   async #announce({ names, responder }: Open, hosts: readonly string[]): Promise<States> {
     const nowMs = this.#options.clock.monotonic();
     for (const [host, { announcement, retryAtMs }] of names) {

@@ -13,6 +13,7 @@ const exists = (path: string): Promise<boolean> => succeeds(access(path));
 const numberIn = async (name: string, file: string): Promise<number> =>
   Number(await readFile(`/sys/class/net/${name}/${file}`, 'utf8').catch(() => ''));
 
+/** Lists the machine's interfaces with IPv4 addresses, except bridges without an uplink. */
 async function interfaces(): Promise<MachineInterface[]> {
   const bridges = await uplinkBridges();
   const found: MachineInterface[] = [];

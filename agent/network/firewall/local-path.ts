@@ -51,6 +51,7 @@ export class LocalPath implements Part {
     return (this.#blocked = blocked);
   }
 
+  /** Sends the test packets to other nodes that are due after a pass, and forgets the nodes that need none. */
   follow({ snapshot, work }: PassResult): void {
     const probes = localProbesOf(snapshot, work, (node) => this.#paths.get(node)?.state.failures ?? 0);
     // Without test packets, the last result may be outdated. Without Docker, no container is known.
@@ -75,6 +76,7 @@ export class LocalPath implements Part {
     if (state?.isBlocked) this.#options.onChange();
   }
 
+  /** Sends one test packet to a node's container, and records whether the path is blocked. Logs each change. */
   async #send(node: string, path: Path, probe: LocalProbe): Promise<void> {
     const { clock, log, onChange, firewall } = this.#options;
     path.dueMs = Infinity;

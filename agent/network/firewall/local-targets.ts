@@ -53,6 +53,10 @@ export class LocalTargets implements Part {
     this.#options = options;
   }
 
+  /**
+   * Returns which services may call which without sidecars, and their instances. It adapts its watches of the store to
+   * that.
+   */
   async observe(
     { callRules: rules, desired }: StoreReading,
     { ranges, view }: FirewallSnapshot,

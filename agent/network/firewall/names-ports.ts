@@ -38,6 +38,10 @@ export class NamesPorts {
     this.#random = random;
   }
 
+  /**
+   * Chooses the port at which each sidecar answers calls by name, and saves them. A sidecar keeps its port unless that
+   * is in use.
+   */
   async choose(sidecars: readonly SidecarState[], machine: MachinePorts): Promise<ReadonlyMap<string, number>> {
     const before = (this.#ports ??= await this.#load());
     const ports = new Map<string, number>();

@@ -84,6 +84,9 @@ class NftTable implements Firewall {
     this.#cgroups = new FirewallCgroups(table);
   }
 
+  /**
+   * Observes the agent's table of nftables, Docker's chains, and whether the service range is routed to this machine.
+   */
   async view(range: string): Promise<FirewallView> {
     // A lost report must not hide a later removal by another program for longer.
     if (systemClock.monotonic() - this.#writtenAtMs > reportedWithinMs) this.#unreportedWrites = 0;
@@ -111,6 +114,9 @@ class NftTable implements Firewall {
     };
   }
 
+  /**
+   * Replaces the agent's table of nftables, and routes the service range to this machine instead of the previous one.
+   */
   async write(rules: FirewallRules, range: string | undefined): Promise<void> {
     const previous = this.#written?.range;
     const script = tableScript(this.#table, rules);

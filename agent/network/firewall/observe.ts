@@ -179,6 +179,7 @@ export class FirewallObserver implements Part {
     return this.#filter().writeResolvConf(this.#resolvConf, text);
   }
 
+  /** Refreshes the view of the firewall unless it is fresh. It waits for the result only the first time for a range. */
   async #look(firewall: Firewall, range: string): Promise<void> {
     const { atMs = 0, changes, range: previous } = this.#seen ?? {};
     const isFresh = this.#interfaces.clock.monotonic() - atMs < freshMs;

@@ -86,6 +86,7 @@ export class Ufw implements Part {
       .finally(() => (this.#running = undefined)));
   }
 
+  /** Brings the rules of ufw up to date, if ufw is enabled and the facts or its files have changed. */
   async #update(): Promise<void> {
     const { clock } = this.#options;
     if (

@@ -45,6 +45,9 @@ export class RefusalReports implements Part {
     this.#timer?.cancel();
   }
 
+  /**
+   * Collects the refused handshakes of the sidecars, and reports those that are due. The others wait for the next call.
+   */
   async #report(): Promise<void> {
     const { clock, signer, sidecars } = this.#options;
     for (const sidecar of await sidecars()) this.#note(await sidecar.takeRefusals());

@@ -194,6 +194,10 @@ export class Wireguard implements WireguardPart {
       }));
   }
 
+  /**
+   * Applies the desired peers to the WireGuard interface, and saves the result unless another program has changed the
+   * file.
+   */
   async #update(): Promise<void> {
     const { clock } = this.#options;
     await this.#followContainerMesh();

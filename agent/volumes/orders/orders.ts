@@ -125,6 +125,10 @@ export class Orders implements Part {
     this.#options.onChange();
   }
 
+  /**
+   * Starts the work of new orders, oldest first and one at a time for each volume, and aborts that of changed or
+   * deleted ones.
+   */
   follow(pass: PassResult): void {
     this.#pass = pass;
     if (pass.reading.trustLevel !== 'trusted') return;
@@ -228,6 +232,10 @@ export class Orders implements Part {
     while (!isFinal(await write())) await clock.sleep(retryMs.first, signal);
   }
 
+  /**
+   * Runs the step of an order, and reports its status through `set`. It retries with growing pauses unless a failure is
+   * final.
+   */
   async #attempts({ order, stop: { signal } }: Work, set: (status: OrderStatus) => void): Promise<void> {
     let progress: Progress = {};
     const note = (state: OrderStatus['state'], next: Progress): void => {

@@ -87,6 +87,7 @@ function schemasOf(name: string, { properties: { input, progress, result } }: De
   };
 }
 
+/** Returns the schemas of all records and operations, with references as OpenAPI needs them. */
 function components(): Record<string, ApiSchema> {
   const all: Record<string, unknown> = { ...operationSchemas.$defs };
   const titles: Record<string, string> = {};

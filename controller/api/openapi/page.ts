@@ -84,6 +84,7 @@ ${paragraphs(security ? `${description}\n\nNeeds no login.` : description)}<deta
 ${parameterList && `<h4>Parameters</h4>${parameterList}`}${requestBody ? `<h4>Body</h4>${content(requestBody.content)}` : ''}${answers}</details></section>\n`;
 }
 
+/** Renders an OpenAPI document as one page of HTML. */
 export function renderPage({ components: { schemas, securitySchemes }, info, paths, tags }: OpenApi): string {
   const routes = Object.entries(paths).flatMap(([path, methods]) =>
     Object.entries(methods).map(([method, route]) => ({ line: `${method.toUpperCase()} ${path}`, route })),

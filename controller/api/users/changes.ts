@@ -14,6 +14,7 @@ import { ResponseStream } from './response-stream.ts';
 
 const maxBacklogBytes = 256 * 1024;
 
+/** Adds the route that streams notices of changed records as server-sent events. */
 export function addChangesRoute(app: FastifyInstance, options: OperationsOptions): void {
   const { callers, clock, clusterId } = options;
   const prefix = clusterPrefix(clusterId);
@@ -71,6 +72,7 @@ function describe(clusterId: string, { key, type }: WatchEvent): ChangeNotice | 
   );
 }
 
+/** Parses the kinds that a client follows, and the last revision that it has seen. Throws `invalid_argument`. */
 function readQuery({ headers, query }: FastifyRequest): { kinds: Set<string> | undefined; seen: number | undefined } {
   const { after, kinds } = query as { after?: unknown; kinds?: unknown };
   const seen = headers['last-event-id'] ?? after;

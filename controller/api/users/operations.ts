@@ -177,6 +177,10 @@ async function answer(
   }
 }
 
+/**
+ * Validates the input of an operation, runs it, and returns its result. With an idempotency key, a change runs only
+ * once.
+ */
 async function runOperation(
   name: OperationName,
   request: FastifyRequest,

@@ -96,6 +96,7 @@ async function add(options: LoginOptions, request: FastifyRequest, reply: Fastif
   await addToAccount(options, reply, owner, { type: 'passkey', id: idOf(id), passkey, ...name });
 }
 
+/** Verifies the response of a passkey to a challenge, and starts a browser session for its user. */
 async function logIn(options: LoginOptions, request: FastifyRequest, reply: FastifyReply): Promise<BrowserSession> {
   const { callers, credentials } = options;
   const refusal = (why: string) =>

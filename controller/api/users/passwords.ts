@@ -190,6 +190,7 @@ async function nextTotp(
   });
 }
 
+/** Parses a request for a new password or TOTP seed. Throws `invalid_argument`. */
 function readNewPassword({ body }: FastifyRequest): NewPassword {
   const { no_session: noSession, password, totp } = isObject(body) ? body : {};
   const { max, min } = passwordLength;

@@ -24,6 +24,7 @@ export class ReadBudget {
   /** A list counts only once it is complete, so a user's lists run one after another. */
   readonly #lists = new KeyedMutex();
 
+  /** Wraps a store so that a request's reads count for its account, and fail while its other requests hold too much. */
   meter(account: string, store: Store): MeteredStore {
     /** By key, so that a request that polls does not grow. */
     const sizes = new Map<string, number>();

@@ -181,6 +181,7 @@ class UserStore implements StackView {
     };
   }
 
+  /** Writes a transaction in the user's name, with its audit records, if the user's roles and rate limit allow it. */
   readonly commit: AuditChain['commit'] = async (group, acts) => {
     try {
       const { guards = [], writes } = group;

@@ -36,6 +36,7 @@ export function checkDelete({ key }: DeleteRangeRequest): void {
   if (key.length === 0) throw refused('empty_key');
 }
 
+/** Throws etcd's error if a transaction has too many operations, an invalid one, or changes a key twice. */
 export function checkTransaction(request: TxnRequest, remainingOps = maxOps): void {
   const ops = Math.max(request.compare.length, request.success.length, request.failure.length);
   if (ops > remainingOps) throw refused('too_many_ops');

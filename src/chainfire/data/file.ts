@@ -96,6 +96,7 @@ class Pages {
     if (number !== noPage) this.#pending.push({ number: Number(number), isOverflow });
   }
 
+  /** Checks the structure of one page of the file, and queues the pages that it refers to. */
   #isValid({ number, isOverflow }: PendingPage): boolean {
     const bytes = this.#bytes;
     if (number >= this.#count) return false;

@@ -127,6 +127,7 @@ export class History {
     });
   }
 
+  /** Returns the version that a key had before `end`, by following its history back; undefined if it had none. */
   #headBefore(newest: Place, end: Place): Head | undefined {
     let place = newest;
     while (!isBefore(place, end)) {

@@ -187,6 +187,7 @@ export class Keyspace {
     if (lease !== 0n && !this.#leases.has(lease)) throw refused('lease_not_found');
   }
 
+  /** Writes a key, moves it to its new lease, and returns the response. */
   #put(request: PutRequest, change: Change): Draft<PutResponse> {
     const { history } = this;
     const { key } = request;
@@ -201,6 +202,7 @@ export class Keyspace {
     return { header: { revision: change.revision }, ...(request.prev_kv && before && { prev_kv: before }) };
   }
 
+  /** Deletes the keys of a range in steps, and returns the response. */
   *#deleteRange(request: DeleteRangeRequest, change: Change): Steps<Draft<DeleteRangeResponse>> {
     const { history } = this;
     const { pace } = change;
@@ -239,6 +241,7 @@ export class Keyspace {
     for (const { request_txn: inner } of chosenOps(request, path)) if (inner) yield* this.#choose(inner, path, change);
   }
 
+  /** Checks in steps whether a comparison holds for all keys of its range. */
   *#isTrue(compare: Compare, change: Change): Steps<boolean> {
     let found = 0;
     for (let rest = keyRange(compare.key, compare.range_end); rest; ) {

@@ -43,6 +43,10 @@ export class Answers {
     await Promise.allSettled([...this.#streams.values()].map((chunks) => chunks.return(undefined)));
   }
 
+  /**
+   * Checks whether the user's command allows this question of the controller: it may ask only for named paths and
+   * images.
+   */
   async #isNamed(question: Question): Promise<boolean> {
     const { input, name } = this.#asked;
     switch (question.what) {
@@ -65,6 +69,10 @@ export class Answers {
     }
   }
 
+  /**
+   * Answers a question of the controller from this machine's files, Docker or terminal. Throws `api_denied` if the
+   * command does not name it.
+   */
   async #valueOf(question: Question, signal: AbortSignal): Promise<unknown> {
     const { converse, directories, fetchRoute, findImage } = this.#asked.ports;
     if (!(await this.#isNamed(question)))

@@ -73,6 +73,10 @@ export class ApiClient {
     });
   }
 
+  /**
+   * Runs an operation at a controller, and yields its events. After a lost connection it waits, and resumes if the
+   * operation can.
+   */
   async *#run(first: Call, resumption: AnyResumption): AsyncGenerator<unknown, unknown> {
     const { clock, terminal } = this.#options;
     const { signal } = first;
@@ -127,6 +131,7 @@ export class ApiClient {
     throw first;
   }
 
+  /** Sends an operation to one controller, answers its questions, yields its progress, and returns its result. */
   async *#request(
     server: Server,
     { input, name, ports, ...call }: Call,

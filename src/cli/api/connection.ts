@@ -160,6 +160,10 @@ export class Connection {
     this.#agent.destroy();
   }
 
+  /**
+   * Sends a request, and returns a successful response, whose server is then preferred. Throws the API's error, or
+   * NoAnswer.
+   */
   async #open(server: Server, { body, headers, path, signal }: ApiRequest): Promise<IncomingMessage> {
     const options = {
       ...urlToHttpOptions(new URL(path, server.url)),

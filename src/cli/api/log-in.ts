@@ -31,6 +31,7 @@ import { askForCa, completeLogin, parseApiUrls, parseToken, withNamedCa } from '
 
 export type LoginFlags = GlobalFlags & { user?: string; tokenFile?: string; caFingerprint?: string };
 
+/** Logs in to the API at an address or with an invitation link, and saves the login as the current context. */
 export async function logIn(address: string, flags: LoginFlags, host: LoginHost): Promise<number> {
   const { env, signal, terminal } = host;
   const link = invitationIn(address) && URL.parse(address);
@@ -163,6 +164,10 @@ function send<T>(
     .finally(() => connection.close());
 }
 
+/**
+ * Returns the credential for a login: from a password, a token or a certificate, or else by asking. Throws if there is
+ * none.
+ */
 async function credentialOf(server: Login, flags: LoginFlags, host: LoginHost): Promise<Credential> {
   const { env, stdin, terminal } = host;
   const { tokenFile, user } = flags;

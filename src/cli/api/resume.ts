@@ -50,6 +50,7 @@ function wait<Input extends { timeoutMs?: number | undefined }>(input: Input, { 
 
 const endless = <Input>(input: Input) => ({ interrupted: () => undefined, again: () => Promise.resolve({ input }) });
 
+/** Resumes a watch of records after a lost connection, and reports only what has changed or was deleted meanwhile. */
 const watchRecords: Resume<'watchRecords'> = (input, { ops }) => {
   const known = new Map<string, RecordChange>();
   const contentOf = (change: RecordChange): string => JSON.stringify([change.record, change.status]);
@@ -115,6 +116,7 @@ const followJobOutput: Resume<'followJobOutput'> = (input) => {
   };
 };
 
+/** Resumes a followed log after a lost connection, at the last line of each instance. */
 const readLogs: Resume<'readLogs'> = (input, { clock }) => {
   const interrupted = () => ({ failed: false });
   if (!input.follow) return { interrupted };

@@ -7,6 +7,7 @@ import { readCommandLine } from '#cli/core/command-line.ts';
 import type { Environment } from '#cli/core/options.ts';
 import { attach, type Streams, terminalOf } from './debug.ts';
 
+/** Adds `exec`, which runs a command in an instance, or with `--debug` beside it. */
 export function addExecCommand(program: Command, { env, streams }: { env: Environment; streams: Streams }): void {
   commandOptions(program.command('exec <service> [command...]'), env)
     .option('-d, --detach', 'start the command, and do not wait for it', false)

@@ -125,6 +125,7 @@ async function include(context: Context, name: string, isIncluded: boolean): Pro
   });
 }
 
+/** Prints the backups of all services or of a stack, or the snapshots of one service, and then their problems. */
 async function list(context: Context, name: string | undefined): Promise<void> {
   const { colour, err, out } = context.terminal;
   const stack = name === undefined ? undefined : await findStack(context, name);

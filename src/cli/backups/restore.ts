@@ -15,6 +15,7 @@ import { showActivity } from '#cli/activities/show.ts';
 
 const forRows = 'For rows of a database: photoncloud-ctl explain restore-rows\n';
 
+/** Adds `restore`, which restores a backup and follows the restore. */
 export function addRestoreCommand(group: Command): void {
   group
     .command('restore <service> [id]')

@@ -46,6 +46,7 @@ export async function show(context: Context, name: string): Promise<void> {
   );
 }
 
+/** Formats a certificate as a block of lines, with its revocation if it has one. */
 function describeCertificate(certificate: InventoryEntry, nowMs: number): string {
   const { holder, node_id, previous, fingerprint_sha256, ca_id, issued_at, expires_at, revocation, state } =
     certificate;

@@ -42,6 +42,10 @@ async function foreignCertificate({ certFile }: StoreOptions, clusterId: string)
   );
 }
 
+/**
+ * Tests the TLS handshake of the store's endpoints, and returns an error if the scheme is wrong or a client certificate
+ * is missing.
+ */
 async function wrongHandshake(connection: StoreOptions): Promise<PhotonError | undefined> {
   const identity = await identityOf(connection);
   for (const endpoint of connection.endpoints) {

@@ -24,6 +24,7 @@ import type { RequestedChange } from '#ops/databases/change.ts';
 import { describeSinglePoints } from '#cli/output/single-points.ts';
 import { showActivity } from '#cli/activities/show.ts';
 
+/** Adds `db` with all its subcommands. */
 export function addDatabaseCommands(program: Command, { env, streams }: { env: Environment; streams: Streams }): void {
   const db = program.command('db');
   db.command('create <image> <name>')
@@ -159,6 +160,7 @@ function addRestore(db: Command): void {
     });
 }
 
+/** Adds the subcommands of `db` that change a server, such as `allow`, `rotate` and `upgrade`. */
 function addChanges(db: Command): void {
   for (const [verb, allow] of [
     ['allow', true],

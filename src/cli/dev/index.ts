@@ -28,6 +28,7 @@ export interface DevOptions {
 const nodeId = 'dev';
 type Ctl = (args: readonly string[], input?: string) => Promise<string>;
 
+/** Runs a cluster of one machine in a directory until Ctrl-C, and then stops its processes. */
 export async function dev({ dir: named, flags, terminal, signal }: DevOptions): Promise<number> {
   refuseFlags(flags);
   const dir = path.resolve(named);

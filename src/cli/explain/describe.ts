@@ -42,6 +42,7 @@ const titles: Partial<Record<Kind, string>> = {
   event: 'Events',
 };
 
+/** Prints a record with its unknown fields or its problems, and then the records that belong to it. */
 async function printOne(context: Context, description: Description): Promise<void> {
   const { terminal } = context;
   const { kind, id, valid, record, related, unknown_fields: unknownFields = [] } = description;

@@ -9,6 +9,7 @@ import { printStackEvent } from '#cli/output/stack.ts';
 import { follow } from '#ops/core/stream.ts';
 import { visible } from '#platform/terminal.ts';
 
+/** Adds `image push`, which sends an image of the local Docker to the nodes. */
 export function addImageCommands(cluster: Command, env: Environment): void {
   cluster
     .command('image')

@@ -91,6 +91,7 @@ async function printJobs(context: Context): Promise<void> {
   );
 }
 
+/** Prints a table with the runs of a job. */
 async function printRuns(context: Context, job: string): Promise<void> {
   const { clock } = context;
   const header = ['RUN', 'STATE', 'TASKS', 'EXIT', 'TRIGGER', 'AGE', 'TOOK', 'MESSAGE'];

@@ -50,6 +50,7 @@ function parseEntrypoint(text: string): string[] {
   return words;
 }
 
+/** Runs a command as a one-off job, prints its output, and returns its exit code. */
 async function run(
   context: Context,
   input: Omit<OneOffInput, 'id'>,

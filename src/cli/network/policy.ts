@@ -49,6 +49,7 @@ const betweenNodes = {
     "calls by name pass the sidecars; a container's address cannot be called without photoncloud-ctl network enable",
 };
 
+/** Formats the explanation of a call as lines: its policy, its transport and path, and whether it is allowed. */
 function linesOf(explanation: AccessExplanation | CallExplanation): string[] {
   const isAllowed = explanation.access === 'allow';
   const access = `access    ${isAllowed ? 'allowed' : 'denied'} by ${explanation.access_rule}`;

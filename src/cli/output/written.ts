@@ -136,6 +136,7 @@ export function finishDryRun({ refusal }: Preview): number {
   return exitCodes.done;
 }
 
+/** Prints what the controller would do after a change, and what would block it. */
 function printActions(context: Context, preview: Preview): void {
   const { terminal } = context;
   terminal.out(

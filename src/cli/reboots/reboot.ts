@@ -56,6 +56,7 @@ export function addUpdateOsCommand(parent: Command): void {
   });
 }
 
+/** Prints the order of a rolling reboot or update, asks for confirmation, and then starts and follows it. */
 async function start(context: Context, verb: Verb, names: string[], flags: RebootFlags): Promise<number> {
   const { all, dryRun, ifRequired, wait, yes } = flags;
   const { noun, question } = verbs[verb];

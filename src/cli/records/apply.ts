@@ -15,6 +15,7 @@ import { exitCodeOf, finishDryRun, printPreview, printWritten } from '#cli/outpu
 import { readSources } from '#cli/core/sources.ts';
 import { showWaitWithOutput } from '#cli/logs/last-output.ts';
 
+/** Adds `apply`, which writes documents or a single record, or shows what would change. */
 export function addApplyCommand(program: Command, stdin: () => Promise<Uint8Array>): void {
   program
     .command('apply [kind] [id]')
@@ -60,6 +61,9 @@ function revision(value: string): number {
   return number;
 }
 
+/**
+ * Returns why the arguments of `apply` do not fit together, or undefined. A KIND that looks like a path counts as none.
+ */
 function findUsageProblem(
   kind: string | undefined,
   { diff, dryRun, expect, file, force }: Partial<Record<'diff' | 'dryRun' | 'expect' | 'file' | 'force', unknown>>,

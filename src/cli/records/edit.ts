@@ -33,6 +33,7 @@ export function addEditCommand(program: Command, env: Environment): void {
     });
 }
 
+/** Opens a record in the user's editor, and writes it if the text has changed. */
 async function edit(context: Context, target: EditTarget, flags: GrantFlags, editor: string): Promise<number> {
   const { base, document, text: broken, ...record } = await context.ops.readForEdit(target);
   const dir = await mkdtemp(join(tmpdir(), 'photoncloud-edit-'));

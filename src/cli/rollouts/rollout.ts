@@ -126,6 +126,7 @@ async function status(context: Context, subject: ServiceOrStack, waitMs?: number
   return hasFailed ? exitCodes.failed : exitCodes.done;
 }
 
+/** Prints a table with the rollout of each service, and then the notes. */
 function printStatus({ clock, terminal }: Context, results: readonly RolloutStatus[], notes: readonly string[]): void {
   const header = ['SERVICE', 'ROLLOUT', 'REVISION', 'READY', 'UPDATED', 'SINCE', 'MESSAGE'];
   const rows = results.flatMap(({ service, rollout, ready, desired, updated, observed, obstacle }) => {

@@ -75,6 +75,7 @@ export function addSecretCommands(program: Command, host: SecretHost): void {
   addRotateKeyCommand(secrets);
 }
 
+/** Adds the subcommands of `secret` that take a value, such as `create` and `set`. */
 function addValueCommands(secrets: Command, host: SecretHost): void {
   const command = (name: string) =>
     commandOn(secrets, name)
@@ -125,6 +126,10 @@ function addValueCommands(secrets: Command, host: SecretHost): void {
   });
 }
 
+/**
+ * Reads the value of a secret from a file, stdin or the terminal, or generates it. Refuses an empty one, and one in an
+ * argument.
+ */
 async function readContent(
   { random, terminal }: Context,
   { stdin }: SecretHost,

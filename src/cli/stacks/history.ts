@@ -52,6 +52,7 @@ export function addStackHistory(stacks: Command, env: Environment): void {
 
 const toneOf = { '+': 'good', '-': 'bad', '@': 'dim' } as const;
 
+/** Prints the differences between two deployments, or between one and the local files, as a coloured patch. */
 function printCompared({ colour, out }: Terminal, { changes, commits = [], from, to }: Compared): void {
   const sides = `${from === undefined ? 'nothing' : `deployment ${from}`} → ${to === undefined ? 'local files' : `deployment ${to}`}`;
   out(`${sides}${changes.length === 0 ? ': the same files and variables' : ''}\n`);

@@ -36,6 +36,7 @@ export function addStackEdit(stacks: Command, env: Environment): void {
     .run((context, stack, file, flags) => edit(context, { stack, file, prune: flags.prune }, flags, editorOf(env)));
 }
 
+/** Opens a file of a stack in the user's editor, and deploys it. An edit that was not deployed is kept on disk. */
 async function edit(
   context: Context,
   input: { stack: string; file: string | undefined; prune: boolean },

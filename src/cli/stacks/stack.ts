@@ -58,6 +58,7 @@ export function addStackCommands(program: Command, host: StackHost & { terminal:
     });
 }
 
+/** Adds `stack deploy` with its flags. */
 function addDeploy(stacks: Command, { env, stdin }: StackHost): void {
   deploymentFlags(gitOptions(composeOptions(stacks.command('deploy <stack>'))))
     .option('--build', "build images with this machine's Docker, and send them to the nodes", false)

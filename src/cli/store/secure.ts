@@ -36,6 +36,7 @@ export interface SecureOptions {
 /** Name of a test client in a cluster without nodes. */
 const nobody = 'photoncloud-check';
 
+/** Takes the next step of `store secure`: it prepares the members that lack TLS, or else sets the access rights. */
 export function secureStore(context: DirectContext, options: SecureOptions): Promise<number> {
   return asAdministrator(context, options.ca, async (administrator) => {
     const { storeCa, members, admin, access } = administrator;
@@ -200,6 +201,7 @@ async function checkAll(
 
 // ---------------------------------------------------------------- output
 
+/** Describes one change of the store's users and roles. */
 function textOf(step: StoreUserStep): string {
   switch (step.step) {
     case 'grant_right':
@@ -264,6 +266,7 @@ function printSecured(context: DirectContext, secured: Secured): number {
   return checked.wrong.length === 0 ? exitCodes.done : exitCodes.failed;
 }
 
+/** Prints the result of `store secure`, and the limits of access control in that store. */
 function describeSecured(
   { terminal }: DirectContext,
   { steps, limits, checked, configFile, nodes, store }: Secured,

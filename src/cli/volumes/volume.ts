@@ -109,6 +109,7 @@ function tableOf(rows: readonly VolumeRow[], { clock, terminal: { colour } }: Co
   return renderTable(header, cells, colour);
 }
 
+/** Formats the facts of a volume as one line each. */
 function textOf({ data_of: dataOf, in_use: isUsed, is_own: isOwn, ...row }: VolumeRow, nowMs: number): string {
   const creator =
     isOwn === undefined ? 'unknown' : isOwn ? 'PhotonCloud' : 'another program: PhotonCloud never deletes it';

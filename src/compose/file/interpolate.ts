@@ -52,6 +52,7 @@ const maxNested = 20;
 /** Variables that contain others can grow fast. */
 const maxLength = 1_000_000;
 
+/** Replaces `$NAME`, `${…}` and `$$` in a text, as Docker Compose does. */
 export function interpolate(text: string, context: Interpolation, depth = 0): string {
   const simple = /\$|[A-Za-z_]\w*/y;
   let result = '';

@@ -148,6 +148,10 @@ export class Loader {
     return found?.text;
   }
 
+  /**
+   * Loads the files of one entry of `include`, with their own directory and variables. Refuses a cycle, and too many
+   * files.
+   */
   #include(entry: Part, variables: Variables, trail: readonly string[]): Part {
     const from = entry.source.directory;
     const fields = fieldsOf(entry);

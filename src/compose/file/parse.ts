@@ -96,6 +96,7 @@ class Reader {
     return Number.isInteger(value) && !Number.isSafeInteger(value) ? source : value;
   }
 
+  /** Converts a YAML mapping to fields. Those from a merge key `<<` count only if the mapping lacks them. */
   #fieldsOf(map: YAMLMap, depth: number): Fields {
     const fields = new Map<string, Part>();
     const merged: Part[] = [];

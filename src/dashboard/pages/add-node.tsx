@@ -107,6 +107,7 @@ function JoinSteps({
   );
 }
 
+/** Shows whether a machine has joined with this token, or the token has expired. */
 function JoinState({ id }: { id: string }) {
   const token = useRecords('join-token', id, { everyMs });
   const [record] = token.data ?? [];

@@ -12,6 +12,7 @@ import { Empty, Loaded, Notice, Page } from '#dashboard/ui/layout.tsx';
 import { Table } from '#dashboard/ui/table.tsx';
 import { count, Output, Paragraph, printable, wordsOf } from '#dashboard/ui/text.tsx';
 
+/** Shows the action for the advised command in the address, and first asks for its placeholders. */
 export function Advice() {
   const [search, setSearch] = useSearchParams();
   const found = findAdvice(search.get('command') ?? '');
@@ -107,6 +108,7 @@ function Unseal({ command }: { command: string }) {
   );
 }
 
+/** Shows an advised operation with its button, and warns if no current problem advises it. */
 function Run({
   command,
   label,
@@ -205,6 +207,7 @@ function parse(text: string): { document?: unknown; problem?: string } {
   }
 }
 
+/** Shows an editor for the JSON of a record, with the differences that saving would make. */
 function Editor(props: {
   read: ResultOf<'readForEdit'>;
   target: { kind: string; id: string | undefined; force: boolean };

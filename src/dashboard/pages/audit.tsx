@@ -17,6 +17,7 @@ const step = 50;
 
 const shortName = (name: string): string => name.replace(/^spiffe:\/\/[^/]+\/[^/]+\//, '');
 
+/** Shows the audit log, with its filters and the verification of its signatures. */
 export function Audit() {
   const [search, setSearch] = useSearchParams();
   const [limit, setLimit] = useState(step);

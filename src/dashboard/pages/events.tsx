@@ -204,6 +204,7 @@ function PastProblem({
   );
 }
 
+/** Shows one event with its subject, its repeats, and for a crash a link to the logs. */
 function Event({ event, isBrief }: { event: Listed; isBrief?: boolean }) {
   const { count, details, first_at: first, id, kind, last_at: last, mark, message, reason, service } = event;
   const output = typeof details?.['output'] === 'string' ? details['output'] : undefined;

@@ -66,6 +66,7 @@ function JobList() {
   );
 }
 
+/** Shows the runs of a job, and the output of the selected one, or else of the first. */
 function JobPage({ job, selected }: { job: string; selected: string | undefined }) {
   const [, navigate] = useLocation();
   const [service] = useRecords('service', job).data ?? [];
@@ -135,6 +136,7 @@ function JobPage({ job, selected }: { job: string; selected: string | undefined 
   );
 }
 
+/** Shows the state of a run and the output of its tasks, with a button that stops an active one. */
 function RunOutput({ run, stack }: { run: Run; stack: string | undefined }) {
   const { service, run_id: id, state = 'pending', message, tasks = [] } = run;
   const name = `${service}/${id}`;

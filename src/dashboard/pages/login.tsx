@@ -112,6 +112,7 @@ function useLink(run: (steps: () => Promise<void>) => void): { token?: string; i
   return link;
 }
 
+/** Shows the login page: for a password, a passkey, single sign-on, or a login link. */
 export function Login() {
   const { data: methods } = useLoginMethods();
   const { mutate, error, isPending, isSuccess } = useMutation({

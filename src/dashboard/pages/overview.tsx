@@ -20,6 +20,7 @@ import {
 } from './subjects.tsx';
 import { ActivitiesUnderWay } from './activities.tsx';
 
+/** Shows the start page: problems, services, nodes and recent changes. */
 export function Overview() {
   const problems = useOperation('listProblems', {});
   const services = useOperation('listServices', {}, { watch: serviceKinds });

@@ -27,6 +27,7 @@ export const serviceKinds = ['service', 'service-status', 'instance', 'job-run',
 
 const urgency: readonly Tone[] = ['bad', 'warn', 'busy', 'good', 'idle'];
 
+/** Returns the label and the colour for the state of a service. */
 export function stateOf({ state, ready, desired, is_job: isJob, hasProblem }: ServiceSummary): {
   tone: Tone;
   label: string;

@@ -31,6 +31,7 @@ interface VariablesProps {
   reveal: () => Promise<Partial<Record<string, string>>>;
 }
 
+/** Shows a table of environment variables, with actions to change them. Hidden values are read only on request. */
 export function Variables({ title, note, owner, variables, version, reveal }: VariablesProps) {
   const shown = useMutation({ mutationFn: reveal, gcTime: 0 });
   const { reset: hide } = shown;
@@ -113,6 +114,7 @@ function changeOf({ stack, service }: Owner, name: string, value: string | null)
       } as const);
 }
 
+/** Shows the action that sets an environment variable: a new one, or the one with `name`. */
 function Change({
   owner,
   label,

@@ -86,6 +86,10 @@ function checkWritten(result: unknown): void {
     });
 }
 
+/**
+ * Returns the state of an action's dialog: its dry run, the call itself, and the host access that the user must
+ * confirm.
+ */
 function useConfirmation<N extends OperationName>({
   operation,
   input,
@@ -183,6 +187,7 @@ function Requests({
   );
 }
 
+/** Shows the dialog in which the user reviews and confirms an action. */
 function Confirmation<N extends OperationName>(props: ActionProps<N>) {
   const { label, title, changes, command, look, isIncomplete, children, showError, showResult, onDone, onClose } =
     props;

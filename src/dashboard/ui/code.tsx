@@ -81,6 +81,7 @@ interface CodeProps {
   onChange: (text: string) => void;
 }
 
+/** Shows a YAML editor that marks the lines with findings. */
 export default function Code({ label, example = '', text, findings, onChange }: CodeProps) {
   const host = useRef<HTMLDivElement>(null);
   const editor = useRef<EditorView>(undefined);

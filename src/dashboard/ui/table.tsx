@@ -37,6 +37,7 @@ export function LoadedTable<Row>({ query, isShown, ...table }: LoadedTableProps<
   return <Loaded query={query}>{(rows) => <Table rows={isShown ? rows.filter(isShown) : rows} {...table} />}</Loaded>;
 }
 
+/** Shows rows as a table: the `first` ones with a button for more, and a search field if there are many. */
 export function Table<Row>({ label, rows, columns, keyOf, textOf, empty, first = 50 }: TableProps<Row>) {
   const [search, setSearch] = useState('');
   const [limit, setLimit] = useState(first);

@@ -166,6 +166,7 @@ async function addAll(context: InstallContext, targets: readonly Target[], optio
   );
 }
 
+/** Makes a machine a node over SSH: installs its packages and the release, joins it, and waits until it is active. */
 async function add(
   context: InstallContext,
   target: Target,

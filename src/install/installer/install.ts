@@ -107,6 +107,7 @@ const defaultEnvironment = 'prod';
 /** Becomes the store's directory once the cluster in it is complete. */
 const unfinishedStore = `${installPaths.store}.new`;
 
+/** Installs or repairs the cluster on this machine, or restores it from a backup. Returns the exit code. */
 export async function install(host: InstallHost, options: InstallOptions): Promise<number> {
   const { terminal } = host;
   const release = await requireRelease();
@@ -253,6 +254,9 @@ async function clusterOf(options: InstallOptions, restored: BackupHead | undefin
   return { clusterId, endpoints: [`https://${ip}:${installPorts.store}`], ip, mesh: await meshAt(place) };
 }
 
+/**
+ * Returns the addresses and the mesh of the cluster that this machine already has. Throws if the flags contradict them.
+ */
 async function keptCluster(
   clusterId: string,
   endpoints: string[],
@@ -361,6 +365,7 @@ async function checkAddress(ip: string, place: MeshPlace | undefined): Promise<v
 
 const controllerUser = unitPrograms['photoncloud-controller'].user;
 
+/** Finds out which keys, data and users of a cluster exist on this machine. */
 async function readClusterFiles({ clusterId, user }: Installation): Promise<ClusterFiles> {
   const ca = await stat(installPaths.ca).catch(() => undefined);
   const paths = await agentPaths();
@@ -385,6 +390,7 @@ async function isIdentity(dir: string): Promise<boolean> {
   return names.length > 0 && !names.includes('joining.key');
 }
 
+/** Carries out one planned change of an installation. */
 async function apply(run: Installation, change: InstallChange): Promise<void> {
   switch (change.change) {
     case 'create_cluster':
@@ -426,6 +432,7 @@ async function apply(run: Installation, change: InstallChange): Promise<void> {
   }
 }
 
+/** Creates the keys and the store of a new cluster. The store gets its name only when it is complete. */
 async function createCluster(
   { allowFrom, clusterId, endpoints, environment, externalCa, host, mesh }: Installation,
   serviceRange: string,

@@ -32,6 +32,7 @@ import type { InstallHost } from '#install/context.ts';
 import { tryTool } from '#install/machine/facts.ts';
 import { requireRelease, requireRoot } from '#install/machine/machine.ts';
 
+/** Removes PhotonCloud from this machine after a confirmation, and with `purge` its data too. */
 export async function uninstall(
   { terminal }: InstallHost,
   { purge, yes }: { purge: boolean; yes: boolean },

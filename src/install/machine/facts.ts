@@ -43,6 +43,7 @@ export async function enabledPrograms(): Promise<UnitProgram[]> {
     : [];
 }
 
+/** Gathers the facts of this machine from which an installation is planned. */
 export async function readMachine(): Promise<MachineFacts> {
   const hasRelease = (await currentRelease()) !== undefined;
   const { bavail, bsize } = await statfs('/var/lib');
@@ -126,6 +127,7 @@ async function ownerOf(port: number, inode: string): Promise<{ port: number; own
   return { port, owner: isUnit ? unit : `${basename(line.split('\0')[0] ?? '')} (process ${found.pid})` };
 }
 
+/** Returns the version and the settings of Docker, without starting it; undefined if it is not installed. */
 async function readDocker(): Promise<DockerFacts | undefined> {
   // Its dockerd has a unit of another name, and takes the socket even if a package is installed too.
   if (existsSync(dockerSnapUnit)) return { version: 'unknown', isSnap: true };

@@ -74,6 +74,7 @@ export async function prepare({ terminal }: InstallHost, isIngress: boolean, isI
   return exitCodes.done;
 }
 
+/** Carries out one planned change of the machine, such as starting Docker or opening the firewall. */
 export async function changeMachine(change: MachineChange, release: Release): Promise<void> {
   switch (change.change) {
     case 'link_release':

@@ -75,6 +75,7 @@ async function readState<T>(file: string): Promise<T | undefined> {
 
 type ProcessState = Partial<Pick<ObservedProcess, 'pid' | 'spec' | 'startTime'>>;
 
+/** Returns why the sidecars of this machine do not run this release yet, or undefined if they do. */
 async function whySidecarsPending({ id }: Release): Promise<string | undefined> {
   const dir = (await agentPaths())?.processes;
   if (dir === undefined) return undefined;

@@ -74,6 +74,7 @@ async function runStep(shell: RootShell, clusterId: string, args: string): Promi
   }
 }
 
+/** Points the other nodes at this machine's store over SSH, and returns which have failed and what is left to do. */
 async function reconnectNodes(
   context: InstallContext,
   hosts: readonly string[],

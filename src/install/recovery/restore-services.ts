@@ -139,6 +139,7 @@ export async function renewTarget(
   }
 }
 
+/** Records that the other machines of a restored cluster are lost. Throws `conflict` if an agent still runs on one. */
 async function recordLoss(
   context: InstallContext,
   successor: Successor,

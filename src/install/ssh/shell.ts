@@ -97,6 +97,7 @@ export async function openShell(context: ShellContext, destination?: string): Pr
   }
 }
 
+/** Returns a shell that runs scripts as root: directly, or through sudo, for which it may ask for the password. */
 async function asRoot(terminal: Terminal, name: string, login: Login, close: RootShell['close']): Promise<RootShell> {
   const answer = await login(
     `sh -c 'if [ "$(id -u)" = 0 ]; then echo root; elif sudo -n -k true 2>/dev/null; then echo sudo; fi'`,

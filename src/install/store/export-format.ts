@@ -57,6 +57,7 @@ export async function readAccess(path: string): Promise<SavedUsers | undefined> 
   throw cutOff(path);
 }
 
+/** Checks whether a value has the form of the users and roles in an export. */
 function isSaved(value: unknown): value is SavedUsers {
   const isTable = (table: unknown, isGood: (row: unknown) => boolean): boolean =>
     typeof table === 'object' && table !== null && Object.values(table).every(isGood);

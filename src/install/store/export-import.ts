@@ -143,6 +143,10 @@ interface FillOptions {
   force: boolean;
 }
 
+/**
+ * Writes items to a store, which must be empty unless `force` is set, and raises the epoch of each cluster. Verifies a
+ * store that was empty.
+ */
 async function fill(
   target: Transfer,
   items: AsyncIterable<Item>,

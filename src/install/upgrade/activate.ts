@@ -67,6 +67,7 @@ export async function activate(host: InstallHost): Promise<number> {
   return exitCodes.done;
 }
 
+/** Switches this machine to a release, and rolls back to `previous` unless its programs become ready. */
 async function tryRelease(
   { signal, terminal }: InstallHost,
   release: Release,

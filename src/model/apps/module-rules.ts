@@ -46,6 +46,9 @@ export function checkModule(run: Run, service: Service, refuse: Refuse): void {
   checkDirectories(run, refuse);
 }
 
+/**
+ * Refuses the mounts that a WebAssembly module cannot have: named volumes, and targets that overlap or are malformed.
+ */
 function checkDirectories({ secrets, volumes = [] }: Run, refuse: Refuse): void {
   const earlier = secrets?.length ? [secretsDirectory] : [];
   for (const [at, { source, target }] of volumes.entries()) {

@@ -23,6 +23,7 @@ function canaryObstacle(service: Service): string | undefined {
   return update?.order === 'stop-first' ? 'the order is stop-first' : undefined;
 }
 
+/** Refuses update settings that contradict each other or the service. */
 export function checkUpdate(service: Service, refuse: Refuse): void {
   const { update } = service;
   if (!update) return;
@@ -114,6 +115,7 @@ export function checkManagedOnly(service: Service, refuse: Refuse): void {
     refuse('$.health.restart_after_s', health.restart_after_s, 'probe', 'needs a probe; found type none');
 }
 
+/** Refuses a health check whose fields do not fit its type, or whose type does not fit the app. */
 export function checkHealth(service: Service, refuse: Refuse): void {
   const { health, run } = service;
   if (!health) return;

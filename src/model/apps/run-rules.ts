@@ -14,6 +14,7 @@ import { isNetworkFile } from './joins.ts';
 import { checkModule } from './module-rules.ts';
 import { checkUnit } from './unit-rules.ts';
 
+/** Refuses a `run` that lacks what its driver needs, or has a field of another driver. */
 function checkDriver(run: Run, refuse: Refuse): void {
   const driver = driverOfRun(run);
   const { fields, hasImage } = abilitiesOf(run);
@@ -36,6 +37,7 @@ function checkDriver(run: Run, refuse: Refuse): void {
 /** The helper that waits for a process survives only these, and SIGKILL ends both anyway. */
 const processSignals = ['SIGTERM', 'SIGINT', 'SIGQUIT', 'SIGHUP', 'SIGUSR1', 'SIGUSR2', 'SIGKILL'];
 
+/** Refuses a join of a service outside the stack, and settings that belong to the joined service. */
 function checkJoin(run: Run, { mesh_mode: mode, name, ports, stack }: Service, refuse: Refuse): void {
   if (!run.join) return;
   const { network, pid, service } = run.join;
@@ -86,6 +88,7 @@ function checkExternalNetworks(run: Run, { replicas = 1 }: Service, refuse: Refu
     );
 }
 
+/** Applies all rules for the `run` of a service. */
 export function checkRun(run: Run, service: Service, refuse: Refuse): void {
   checkDriver(run, refuse);
   checkJoin(run, service, refuse);

@@ -44,6 +44,7 @@ export function checkStartable(service: Service): Problem[] {
   return problems;
 }
 
+/** Refuses texts that no process can get: those with a null byte, and those beyond the size limits. */
 function checkTexts(run: Run, health: Service['health'], refuse: Refuse): void {
   for (const [path, text] of [...textsOf('$.run', run), ...textsOf('$.health.command', health?.command)]) {
     if (text.includes('\0')) refuse(path, text, 'must not contain a null byte; remove it');

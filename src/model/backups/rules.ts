@@ -4,6 +4,7 @@ import { abilitiesOf } from '#model/core/drivers.ts';
 import type { ClusterMeta, Service, Stack } from '#model/core/generated.ts';
 import type { Refuse } from '#model/core/problem.ts';
 
+/** Refuses backup commands without a container, and `stop` together with `dump`. */
 export function checkBackup(record: ClusterMeta | Service | Stack, refuse: Refuse): void {
   const { dump = [], stop } = record.backup ?? {};
   const run = 'run' in record ? record.run : undefined;

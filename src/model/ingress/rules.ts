@@ -5,6 +5,7 @@ import type { IngressTable, Service } from '#model/core/generated.ts';
 import { type Refuse, refuseDuplicates } from '#model/core/problem.ts';
 import { isHttpRoute, streamName, streamsOf } from './routes.ts';
 
+/** Refuses routes that lead to no HTTP port, and duplicate ones. */
 export function checkRoutes(service: Service, refuse: Refuse): void {
   const routes = service.routes ?? [];
   if (service.protocol === 'tcp' && routes.some((route) => isHttpRoute(route) && route.port === undefined)) {
@@ -36,6 +37,7 @@ export function checkRoutes(service: Service, refuse: Refuse): void {
   refuseDuplicates(streams, streamName, refuse, 'listens at the same port');
 }
 
+/** Refuses TLS settings that differ between the routes of one host, or do not fit that host. */
 export function checkTls({ routes = [] }: Service, refuse: Refuse): void {
   for (const [at, { host, tls, tls_secret: secret }] of routes.entries()) {
     if (host === undefined) continue;

@@ -66,6 +66,7 @@ export function checkExtraPorts(service: Service, refuse: Refuse): void {
   refuseDuplicates(onNode, ({ port }) => String(port), refuse, 'is the same port of the node');
 }
 
+/** Refuses published ports that have no effect, or that collide with each other or with other ports of the service. */
 export function checkPublish({ host_port: main, network, publish = [] }: Run, service: Service, refuse: Refuse): void {
   if (publish.length > 0 && network !== undefined)
     refuse('$.run.publish', publish, 'network', `has no effect with network ${network}; leave it out`);
@@ -108,6 +109,7 @@ export function checkUpstreams(service: Service, refuse: Refuse): void {
   );
 }
 
+/** Refuses address ranges of the cluster that are malformed, too small, or overlap the WireGuard mesh. */
 export function checkCluster(meta: ClusterMeta, refuse: Refuse): void {
   const form = 'must be an IPv4 network with a prefix of 8 to 28 bits, such as 10.211.0.0/16';
   for (const field of ['service_range', 'wireguard_range'] as const) {

@@ -28,6 +28,7 @@ export function checkSecrets(run: Run, others: readonly Mount[], refuse: Refuse)
   return files;
 }
 
+/** Refuses the fields of a secret's use that do not fit its form, as environment variables or as a file. */
 function checkUse(use: SecretUse, path: string, run: Run, refuse: Refuse): void {
   const { env, on_change: onChange, signal, target = '' } = use;
   if (signal !== undefined && onChange !== 'signal')

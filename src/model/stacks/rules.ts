@@ -6,6 +6,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { Service } from '#model/core/generated.ts';
 import type { Refuse } from '#model/core/problem.ts';
 
+/** Refuses a name, aliases, networks and fixed addresses that do not fit the service's stack. */
 export function checkStack(service: Service, refuse: Refuse): void {
   const { aliases, fixed_addresses: fixed = {}, name, networks, stack } = service;
   if (networks && stack === undefined)

@@ -77,6 +77,7 @@ function objectHint(list: readonly unknown[]): string {
   return `; write an object, such as {${first?.[1]}: ${JSON.stringify(first?.[2])}}`;
 }
 
+/** Returns advice for a port in the notation of Docker, such as `8080:80`; empty for any other value. */
 function portHint(found: unknown, expected: string, protocol: string): string {
   const first: unknown = Array.isArray(found) ? found[0] : found;
   if (typeof first !== 'string' && typeof first !== 'number') return '';

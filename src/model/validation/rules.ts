@@ -90,6 +90,7 @@ export function checkRules(kind: Kind, record: AnyRecord): Problem[] {
   return problems;
 }
 
+/** Applies all rules for a service that its schema cannot express. */
 function checkService(service: Service, refuse: Refuse): void {
   if (service.name === reservedService) {
     refuse(

@@ -12,6 +12,7 @@ export function withoutDefaults(kind: Kind, record: AnyRecord): unknown {
   return strip(schemaOf(kind), record);
 }
 
+/** Returns a value without the optional fields that equal their default in the schema, at any depth. */
 function strip(reference: Schema, value: unknown): unknown {
   const schema = resolveSchema(reference);
   if (Array.isArray(value)) return value.map((item) => strip(schema.items ?? {}, item));

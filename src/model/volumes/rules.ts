@@ -5,6 +5,7 @@ import type { Run, Service } from '#model/core/generated.ts';
 import { isRuntimePath } from '#model/core/path.ts';
 import { type Refuse, show } from '#model/core/problem.ts';
 
+/** Refuses volumes whose source, target or options are invalid, or do not fit the driver. */
 export function checkVolumes(run: Run, refuse: Refuse): void {
   for (const [at, volume] of (run.volumes ?? []).entries()) {
     if (!abilitiesOf(run).isContainer && !abilitiesOf(run).isModule && volume.source !== volume.target)

@@ -149,6 +149,7 @@ async function removeFromNftables({ id, network_interface: bridge, subnets = [] 
   if (chains.length > 0) await runTool('nft', ['--file', '-'], `${[...rules, ...chains].join('\n')}\n`);
 }
 
+/** Deletes the rules and chains that Podman's netavark has created in iptables for the subnets of a network. */
 async function removeFromIptables({ subnets = [] }: Network): Promise<void> {
   for (const { subnet } of subnets) {
     const iptables = (...args: string[]) =>

@@ -34,6 +34,10 @@ export function openLogFile(path: string, isTerminal: boolean, query: LogsQuery,
 
 type Format = LogsQuery & { isRaw: boolean };
 
+/**
+ * Reads Podman's log file, and yields its lines as frames of Docker's API. With `follow`, it continues in a replaced
+ * file.
+ */
 async function* framesOf(path: string, format: Format, isClosed: () => boolean): AsyncGenerator<Buffer> {
   for (let { tail } = format; ; tail = undefined) {
     const file = await unlessMissing(open(path), undefined);
@@ -105,6 +109,9 @@ class LogLines {
     return Buffer.concat(frames);
   }
 
+  /**
+   * Converts a line of Podman's log file to a frame of Docker's API. Lines with the same time get distinct nanoseconds.
+   */
   #frameOf(line: string, isRequested: boolean): Buffer | undefined {
     const [prefix, second, nanos, zone, stream, kind] = head.exec(line) ?? [];
     if (prefix === undefined) return undefined;

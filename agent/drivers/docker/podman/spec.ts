@@ -283,6 +283,7 @@ export function isOnBridge({ NetworkMode: mode = '' }: HostConfig): boolean {
   return !/^(host$|none$|container:)/.test(mode);
 }
 
+/** Converts the namespaces, ports and DNS settings of a request for Docker to the fields of Podman's API. */
 function namespacesOf({
   Domainname: domain,
   HostConfig: host = {},

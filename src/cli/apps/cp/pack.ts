@@ -24,6 +24,7 @@ export async function pack(path: string, name: string, target: Writable, skip: U
   await Promise.all([pipeline(archive, target), fill()]);
 }
 
+/** Adds a file, a symlink, or a directory with all below it to a tar archive. Reports other types to `skip`. */
 async function add(archive: Pack, path: string, name: string, skip: UnpackOptions['skip']): Promise<void> {
   const stats = await lstat(path);
   const header = { name, mode: stats.mode & 0o7777, mtime: stats.mtime };

@@ -77,6 +77,9 @@ class Tree {
     this.#options = options;
   }
 
+  /**
+   * Writes one entry of a tar archive below the target. It skips special files, and symlinks that lead out of the copy.
+   */
   async add(header: Header, content: Readable): Promise<void> {
     const { name, type } = header;
     if (this.#options.filter?.(header) === false) return void content.resume();

@@ -102,6 +102,9 @@ async function localFacts(
   return { agent, ...(authorities && { authorities }), isOwn: await servesOneUser(endpoints) };
 }
 
+/**
+ * Gathers the facts about this machine's agent for `doctor`. Throws if there is none, or it belongs to another cluster.
+ */
 async function agentFacts(
   { clock, clusterId, terminal }: Context,
   requested: readonly Topic[],

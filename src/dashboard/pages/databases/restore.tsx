@@ -89,6 +89,7 @@ export function KeptDatabases({ members, restore, server, windows }: Server) {
 const whole = '*';
 const copy = '+';
 
+/** Describes what a restore changes: it creates a copy of the server, or replaces the server or one database. */
 function changeFor(server: Server, scope: string, as: string): Change {
   const target = server.stack === undefined ? as : `${server.stack}-${as}`;
   if (scope === copy)
@@ -118,6 +119,7 @@ const outsideWindows = (
   </div>
 );
 
+/** Shows the action that restores a database server to a point in time. */
 function Restore(listed: Server) {
   const { databases, server, state, windows } = listed;
   const [, navigate] = useLocation();

@@ -21,6 +21,7 @@ interface EditorProps {
   onChange: (files: ComposeFile[]) => void;
 }
 
+/** Shows an editor for the files of a stack, in which the user can add, drop and remove files. */
 export function Editor({ files, dryRun, onChange }: EditorProps) {
   const [selected, select] = useState(0);
   const [isTarget, setTarget] = useState(false);

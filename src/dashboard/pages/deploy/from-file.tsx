@@ -23,6 +23,7 @@ const hints = {
 let draft: ComposeFile[] | undefined;
 addEventListener('beforeunload', (event) => draft?.some(({ text }) => text !== '') && event.preventDefault());
 
+/** Shows the page that deploys pasted or dropped files, with a review of the changes. */
 export function FromFile() {
   const [typed, setTyped] = useState(useSearchParams()[0].get('stack'));
   const [files, setFiles] = useState(draft ?? [{ path: 'compose.yaml', text: '' }]);

@@ -48,6 +48,7 @@ function textsOf(stack: string, git: Git) {
   };
 }
 
+/** Shows the form that connects a stack to a git repository, or changes its source. */
 function Form({ name, isDefault, stacks }: { name: string; isDefault: boolean; stacks: readonly RecordOf<'stack'>[] }) {
   const gitOf = (stack: string): Git => stacks.find((candidate) => candidate.stack === stack)?.source?.git;
   const git = gitOf(name);

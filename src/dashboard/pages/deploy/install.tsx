@@ -12,6 +12,7 @@ import { useProgress } from './progress.tsx';
 
 type Shown = ResultOf<'showApp'>;
 
+/** Shows the page that installs an app of a catalog as a stack. */
 export default function Install({ template }: { template: string }) {
   const shown = useOperation('showApp', { template }, { watch: ['catalog'], everyMs: Infinity });
   const name = template.replace(/^.*\//, '');

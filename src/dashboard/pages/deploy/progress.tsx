@@ -46,6 +46,7 @@ export function useProgress(stack: string, backLabel?: string) {
   };
 }
 
+/** Follows a deployment, and shows the state of each of its services. */
 function Progress({ deployment: { stack, deployed, events }, back }: { deployment: Deployment; back: ReactNode }) {
   const { data: urls } = useOperation('stackUrls', { stack }, { watch: ['service'] });
   const [rows, setRows] = useState<Rows>();

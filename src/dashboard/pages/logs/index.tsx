@@ -45,6 +45,7 @@ export function NodeLogs() {
   );
 }
 
+/** Shows the logs of a subject, with the filters that the address has. */
 function Logs({ name, subject, parts }: LogsProps) {
   const { kind = '', label, ids = [] } = parts ?? {};
   const [parameters, setParameters] = useSearchParams();
@@ -103,6 +104,7 @@ function Logs({ name, subject, parts }: LogsProps) {
   );
 }
 
+/** Shows the selected log lines, and scrolls with new ones while the user is at the end. */
 function Lines({ selection, prefix }: { selection: Selection; prefix: string }) {
   const { grep = '', previous, since, until } = selection;
   const follow = until === undefined && !previous;
@@ -150,6 +152,7 @@ function Lines({ selection, prefix }: { selection: Selection; prefix: string }) 
   );
 }
 
+/** Shows the button that downloads the selected logs as a file, and its progress. */
 function Download({ selection, name }: { selection: Selection; name: string }) {
   const [lines, setLines] = useState(0);
   const stop = useRef<AbortController>(undefined);

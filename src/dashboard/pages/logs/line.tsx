@@ -19,6 +19,7 @@ function Marked({ text, search }: { text: string; search: string }) {
     : parts.flatMap((part, at) => (at === 0 ? [part] : [<mark key={at}>{search}</mark>, part]));
 }
 
+/** Shows a log line with its ANSI colours, and marks the search text. A line with too many colours is shown plain. */
 function Coloured({ text, search }: { text: string; search: string }) {
   const parts = text.split(colourSequence, 2 * maxParts + 1);
   if (parts.length === 1 || parts.length > 2 * maxParts) return <Marked text={printable(text)} search={search} />;

@@ -38,6 +38,9 @@ function lineOf(event: ProgressOf<'readLogs'>): Omit<Line, 'number'> | undefined
   return 'message' in event && event.type !== 'empty' ? { text: event.message } : undefined;
 }
 
+/**
+ * Reads the selected log lines, and returns the last `maxLines` of them. It redraws at an interval, not for each line.
+ */
 export function useLines(input: Selection): Reading {
   const [state, setState] = useState<Reading>({ lines: [], missing: [] });
   useEffect(() => {

@@ -29,6 +29,7 @@ const certificateStates = {
   unknown: ['idle', 'Certificate unknown'],
 } as const;
 
+/** Shows the domains of a service with their certificates, and its TCP and UDP routes. */
 export function Domains({ service }: OfService) {
   const { name, routes = [] } = service;
   const record = useStackOf(service);

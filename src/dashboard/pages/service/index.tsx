@@ -28,6 +28,7 @@ const tabs: readonly { path: string; label: string; content: ComponentType<OfSer
   { path: '/terminal', label: 'Terminal', content: Terminal, isFor: hasShell },
 ];
 
+/** Shows the page of the service in the address, with its tabs. */
 export function Service() {
   const { name = '', tab } = useParams();
   const records = useRecords('service', name);

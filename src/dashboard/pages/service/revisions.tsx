@@ -11,6 +11,10 @@ import { type OfService, recordsOf } from './service.ts';
 
 type Revision = ResultOf<'compareRevisions'>[number];
 
+/**
+ * Shows the revisions of a service with their differences. It reads the values of environment variables only on
+ * request.
+ */
 export function Revisions({ service }: OfService) {
   const { name, stack } = service;
   const [showValues, setShowValues] = useState(false);
@@ -53,6 +57,7 @@ export function Revisions({ service }: OfService) {
   );
 }
 
+/** Shows one revision: its state, what it changed, and the button that rolls back to it. */
 function Row({ service, revision, changed }: OfService & { revision: Revision; changed: Revision['from_previous'] }) {
   return (
     <li aria-label={`Revision ${revision.number ?? revision.revision}`}>

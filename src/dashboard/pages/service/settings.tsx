@@ -27,6 +27,7 @@ const code = (lines: readonly string[]): ReactNode =>
     </div>
   ));
 
+/** Shows the settings of a service, and its whole record. */
 export default function Settings({ service }: OfService) {
   const { name, stack, run, ports, extra_ports: extra = [], after = [], mod_revision: _revision, ...others } = service;
   const facts = {
@@ -67,6 +68,7 @@ export default function Settings({ service }: OfService) {
   );
 }
 
+/** Shows the environment variables of a service, each with its origin. */
 function Environment({ service }: OfService) {
   const { name, stack, run: { env = {}, secrets = [] } = {} } = service;
   const record = useStackOf(service);

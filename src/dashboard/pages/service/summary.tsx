@@ -28,6 +28,7 @@ function Role({ health_note: note, node_id: node, state, subset }: Instance) {
   return useIsSilent(node) === false && state === 'ready' ? [subset ?? [], note ?? []].flat().join(', ') : '';
 }
 
+/** Shows the first tab of a service: its rollout, crashes, instances, domains and databases. */
 export function Summary({ service }: OfService) {
   const instances = useRecords('instance', service.name);
   const revisions = useRecords('revision', service.name).data;
@@ -76,6 +77,7 @@ export function Summary({ service }: OfService) {
 
 const maxMarks = 60;
 
+/** Shows the progress of a service's rollout, and its canaries. */
 function Rollout({ service, instances, nameOf }: OfService & { instances: readonly Instance[]; nameOf: NameOf }) {
   const [status] = useRecords('service-status', service.name).data ?? [];
   if (!status?.rollout) return null;

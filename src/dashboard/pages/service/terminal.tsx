@@ -7,6 +7,7 @@ import { Command, ctl, Sentence } from '#dashboard/ui/text.tsx';
 import type { OfService } from './service.ts';
 import { openShell, type Shell } from './shell.ts';
 
+/** Shows a terminal in or beside an instance that the user chooses. */
 export function Terminal({ service: { name, run } }: OfService) {
   const instances = useRecords('instance', name);
   const [chosen, choose] = useState<string>();

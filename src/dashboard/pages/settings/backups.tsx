@@ -237,6 +237,7 @@ function Recovery({ targets }: { targets: readonly Target[] }) {
 /** Backups are daily. */
 const oldestMs = 26 * 3_600_000;
 
+/** Shows when the cluster itself was last backed up to another machine, or why it was not. */
 function ClusterBackup({
   controllers,
   targets,

@@ -40,6 +40,7 @@ export function LogForwarding() {
   );
 }
 
+/** Shows the action that turns on log forwarding, or changes its receiver. */
 function Enable({ host }: { host: string | undefined }) {
   const { values, bind, reset } = useFields({ url: '', user: '', password: '', tenant: '' });
   const { url, user, password, tenant } = values;

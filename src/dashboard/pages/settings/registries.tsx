@@ -83,6 +83,7 @@ function LoginActions({ registry, stack }: Login) {
   );
 }
 
+/** Shows the action that adds or replaces the login for a registry. */
 function AddLogin({ logins }: { logins: readonly Login[] }) {
   const own = useOwnStack();
   const { bind, reset, values } = useFields({ registry: '', stack: own ?? '', username: '', password: '' });

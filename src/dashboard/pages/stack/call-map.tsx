@@ -44,6 +44,7 @@ function curveOf(edge: Point & { points: Point[] }, from: Point, to: Point): str
     .join('');
 }
 
+/** Draws the services of a stack as a graph of their calls. */
 export default function CallMap({
   stack,
   services,

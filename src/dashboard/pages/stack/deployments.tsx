@@ -55,6 +55,7 @@ interface RowProps extends Omit<OfStack, 'services'> {
   later: readonly Deployment[];
 }
 
+/** Shows one deployment of a stack, with its changes or its build log on request. */
 function Row(props: RowProps) {
   const { stack, deployment } = props;
   const { number, origin, state, changed: services = [], version, has_built_images: built } = deployment;

@@ -65,6 +65,10 @@ function useDraft(stack: string, { file, text = '' }: StackFile): [Draft | undef
   return [kept?.text === text ? undefined : kept, keep];
 }
 
+/**
+ * Shows the editor for a file of a stack, with a review of the changes. Warns if another deployment has changed the
+ * file.
+ */
 function Form({ stack, record, stored }: Omit<OfStack, 'services'> & { stored: StackFile }) {
   const { file, files, number } = stored;
   const [draft, keep] = useDraft(stack, stored);

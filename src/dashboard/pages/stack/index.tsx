@@ -31,6 +31,7 @@ const tabs: readonly { path: string; label: string; content: ComponentType<OfSta
   { path: '/usage', label: 'Usage', content: ({ stack }) => <UsageHistory kind="stack" name={stack} /> },
 ];
 
+/** Shows the page of the stack in the address, with its problems and tabs. */
 export function Stack() {
   const { stack = '', tab } = useParams();
   const services = useOperation('listServices', { stack }, { watch: serviceKinds });

@@ -29,6 +29,7 @@ export default function Source({ record: { source, stack } }: { record: RecordOf
   return source?.template && <Template stack={stack} template={source.template} />;
 }
 
+/** Shows the git repository that a stack follows, and the state of its latest commit. */
 function Repository({ stack, git }: { stack: string; git: Sources['git'] }) {
   const statuses = useRecords('stack-status', stack);
   const status = statuses.data?.find((status) => status.stack === stack);
@@ -65,6 +66,7 @@ function Repository({ stack, git }: { stack: string; git: Sources['git'] }) {
   );
 }
 
+/** Shows the attempt to deploy a commit, with its build log, and the approval if it needs a grant. */
 function Commit({ stack, attempt }: { stack: string; attempt: Attempt }) {
   const { commit, state, since, message, retry, has_build_log: hasLog, notes_version: version } = attempt;
   const isDeployer = useMay('buildLog', stack);
@@ -113,6 +115,7 @@ function Notes({ stack }: { stack: string }) {
   return <Loaded query={notes}>{(lines) => <Output label="Notes of the commit" text={lines.join('\n')} />}</Loaded>;
 }
 
+/** Shows the actions on a stack's repository, such as pause, resume and disconnect. */
 function RepositoryActions({ stack, isPaused, hasFailed }: { stack: string; isPaused: boolean; hasFailed: boolean }) {
   const [rotate, setRotate] = useState(false);
   const common = (verb: string, note: string) =>
@@ -185,6 +188,7 @@ const sides = [
   { value: 'template', label: "Take the template's lines" },
 ];
 
+/** Shows the template from which a stack was installed, and the action that updates it. */
 function Template({
   stack,
   template: { catalog, name, commit, hosts },

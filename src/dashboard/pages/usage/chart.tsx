@@ -106,6 +106,7 @@ interface ChartProps {
   onSelect: (sinceMs: number, untilMs: number) => void;
 }
 
+/** Draws one chart of the usage history, with marks for events. Selecting a range calls `onSelect`. */
 export function Chart({ kind, history: { points, step_s: stepS }, marks, onSelect }: ChartProps) {
   const { format, isCount, label, lines, names } = kind;
   const element = useRef<HTMLDivElement>(null);

@@ -66,6 +66,7 @@ const markKinds = [
 
 const subjects = { service: 'routes', stack: 'services', node: 'nodes' } as const;
 
+/** Shows the usage of a subject over a time range, as charts and totals. */
 export default function UsageHistory({ kind, name }: UsageProps) {
   const [range, setRange] = useTimeRange(fallback);
   const [search] = useSearchParams();
@@ -132,6 +133,7 @@ export default function UsageHistory({ kind, name }: UsageProps) {
   );
 }
 
+/** Shows a chart for each figure that the history has, and a note if nodes have not responded. */
 function Charts({
   hasEnd,
   history,

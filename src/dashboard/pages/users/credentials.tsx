@@ -41,6 +41,7 @@ interface CredentialsProps {
   children?: ReactNode;
 }
 
+/** Lists the credentials of one type, of one user or of all, each with the action that ends it. */
 export function Credentials({ type, user, actions, children }: CredentialsProps) {
   const { title, name, list, verb, end } = types[type];
   // The stream of changes has no credentials.
@@ -127,6 +128,7 @@ export function Credentials({ type, user, actions, children }: CredentialsProps)
   );
 }
 
+/** Shows the action that creates a personal token, or one for a pipeline. */
 export function CreateToken({ isPersonal = false }) {
   const { values, bind, reset } = useFields({ name: '', role: isPersonal ? '' : 'deployer', stacks: '', days: '90' });
   const { name, role, days } = values;

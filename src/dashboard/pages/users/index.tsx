@@ -108,6 +108,7 @@ function Invite() {
   );
 }
 
+/** Shows the actions on a user, such as changing the roles, disabling and deleting. */
 function UserActions({ user, isOwn }: { user: User; isOwn: boolean }) {
   const { name } = user;
   const [roles, setRoles] = useState(user.roles);

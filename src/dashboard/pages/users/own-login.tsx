@@ -70,6 +70,7 @@ export function AddPasskey({ invitation, onDone }: ChangeProps) {
   );
 }
 
+/** Shows the form in which users set their password and their authenticator app. */
 export function PasswordForm({ account, invitation, onDone }: ChangeProps & { account: Account }) {
   const { values, bind, reset } = useFields({ password: '', repeated: '', code: '' });
   const [usesTotp, setUsesTotp] = useState(account.has_totp);

@@ -54,6 +54,7 @@ export function Backups({ service: only, warning }: { service?: string; warning?
 
 const slotOf = ({ service, slot }: Backups): string => `${service}/${slot}`;
 
+/** Shows the state of a slot's backups: running, failed, or how far the last one was checked. */
 function State({
   backup_at: last,
   has_backup_failed: hasFailed,
@@ -93,6 +94,7 @@ const started = (title: string, progress: string) => () => (
   </Notice>
 );
 
+/** Shows the actions on a slot's backups, such as the restore of a chosen one. */
 function Actions({ backups, warning }: { backups: Backups; warning: string | undefined }) {
   const [chosen, setChosen] = useState<string>();
   const { damaged = [], incomplete, snapshots, stack } = backups;

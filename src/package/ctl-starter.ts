@@ -63,6 +63,9 @@ function writeCache(file: string, data: Buffer): void {
   }
 }
 
+/**
+ * Runs the bundled CLI, with a cache of its compiled code for each command. A successful run writes a missing cache.
+ */
 function runCtl(args: readonly string[]): void {
   // The help of a command needs none of its functions.
   const key = args.includes('--help') || args.includes('-h') ? 'help' : args[0];

@@ -64,6 +64,7 @@ export function parseSpiffeId(text: string): ParsedSpiffeId {
   return { ok: true, identity };
 }
 
+/** Returns why an identity cannot be a SPIFFE id, or undefined. */
 function problemOf({ clusterId, kind, name }: SpiffeIdentity): string | undefined {
   if (!named(label, clusterId)) return `the cluster ${quote(clusterId)} is not a DNS label`;
   if (kind !== 'service' && kind !== 'node') return `the kind ${quote(kind)} is neither service nor node`;

@@ -257,6 +257,9 @@ const knownExtensions: ReadonlySet<string> = new Set([
   oids.subjectAltName,
 ]);
 
+/**
+ * Returns the identity in a peer's certificate, or a refusal if it is not the expected one, not valid now, or revoked.
+ */
 function checkIdentity(facts: CertificateFacts, rules: PeerRules, fingerprint: string): PeerVerdict {
   const { uris } = facts.names;
   const [uri] = uris;

@@ -199,6 +199,7 @@ function pathOf(pointer: string): string {
     .join('');
 }
 
+/** Words an error of the validator for the operator, with the path of the key and what is allowed. */
 function describe(error: ErrorObject): string {
   const path = `$${pathOf(error.instancePath)}`;
   const params = error.params as Record<string, unknown>;

@@ -117,6 +117,7 @@ function checkPayload(
   return isSignedBy(keys, Buffer.from(payload), signature) ? 'signed' : 'other_key';
 }
 
+/** Checks whether a Sigstore bundle is a signature of this image by one of the keys, and otherwise says what it is. */
 function checkBundle(keys: readonly KeyObject[], digest: string, text: string): Finding {
   const { dsseEnvelope, mediaType } = parsedObject(text) ?? {};
   const { payload, payloadType, signatures } = fieldsOf(dsseEnvelope);

@@ -161,6 +161,10 @@ class Batch {
     this.#outcomes = outcomes;
   }
 
+  /**
+   * Sends the transaction until each group is settled. It retries after a conflict or a lost response, a limited number
+   * of times.
+   */
   async send(): Promise<void> {
     for (let attempt = 1; this.#groups.length > 0; attempt++) {
       try {

@@ -79,6 +79,7 @@ export class Election {
     await this.#lease.close({ revoke: true });
   }
 
+  /** Campaigns until it is closed: tries to take the leader key, and then waits for that key to change. */
   async #run(): Promise<void> {
     const { clock, random, log } = this.#options;
     while (!this.#closed.signal.aborted) {

@@ -96,6 +96,7 @@ export class EndpointDiscovery {
     return search;
   }
 
+  /** Asks with growing pauses where the store is, and adopts and saves new endpoints, until the signal fires. */
   async #ask(signal: AbortSignal): Promise<never> {
     const { clock, random, find, save, tls, log } = this.#options;
     let lastLogged = '';

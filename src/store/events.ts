@@ -91,6 +91,7 @@ export class EventRecorder {
     this.#options = options;
   }
 
+  /** Queues events for a later write, and merges repeats of the same event. Drops them if the queue is full. */
   note(notes: readonly EventNote[]): void {
     if (notes.length === 0 || this.#closed) return;
     const { clock, clusterId, nodeId } = this.#options;
@@ -265,6 +266,7 @@ export class EventRecorder {
     if (oldest !== undefined) this.#known.delete(oldest);
   }
 
+  /** Returns the record for a pending event, whose count and first time continue those of the stored one. */
   #eventOf(key: string, { note, count, firstMs, lastMs }: Pending): Event {
     const before = this.#known.get(key)?.event;
     // Ids of instances are unique within a service only.

@@ -103,6 +103,10 @@ export class Follower {
     this.#live = false;
   }
 
+  /**
+   * Watches the prefix again whenever the watch ends, with growing pauses. If changes may be lost, it first lists all
+   * keys again.
+   */
   async #follow(): Promise<never> {
     const { clock, random, log } = this.#options;
     let pauseMs = retryMs.first;
@@ -186,6 +190,7 @@ export class Follower {
     });
   }
 
+  /** Applies the events of the watch that are newer than the copy, and reports the changes. */
   #apply(events: readonly WatchEvent[], revision: number): void {
     const changes: Change[] = [];
     for (const { type, key, kv } of events) {
@@ -239,6 +244,10 @@ export class Follower {
     }
   }
 
+  /**
+   * Replaces the copy with a new list, except the `touched` keys, which the watch has changed meanwhile. Reports the
+   * changes.
+   */
   #applyList(
     list: { kvs: readonly KeyValue[]; revision: number },
     rewound: boolean,

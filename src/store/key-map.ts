@@ -42,6 +42,7 @@ export class KeyMap {
     }
   }
 
+  /** Returns the sorted keys, after merging in those that were added or removed since the last call. */
   #order(): readonly string[] {
     if (this.#added.size === 0 && this.#removed === 0) return this.#sorted;
     const added = [...this.#added].sort(compareTexts);

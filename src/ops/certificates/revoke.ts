@@ -95,6 +95,9 @@ export function revokeCertificates(
   });
 }
 
+/**
+ * Validates which certificates a user has selected: by holder, by node, or by fingerprint. Throws `invalid_argument`.
+ */
 function checkedSelector({ holder, node, fingerprint }: CertificateSelector): CertificateSelector {
   const [kind = '', id = '', ...more] = holder?.split('/') ?? [];
   const isHolder = (kind === 'service' || kind === 'node') && id !== '' && more.length === 0;

@@ -192,6 +192,7 @@ async function partFor(
   );
 }
 
+/** Returns the server for a database that an app asks for. Throws if it is missing, or cannot take that database. */
 function usableServer({ services }: Part, app: Service, database: Database, isShared: boolean): Server {
   const refusal = (why: string, next: string): PhotonError => invalidDatabaseError(app, why, next);
   const { server: name, stack } = database;

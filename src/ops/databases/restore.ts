@@ -150,6 +150,9 @@ function refusalOf(name: string, at: string, why: string, next: string): PhotonE
   });
 }
 
+/**
+ * Returns the point of an archive from which a time is restored. Throws, with advice, if that restore is not possible.
+ */
 function checkedPoint(context: PlanContext, server: Server, at: string, { as, database }: DatabaseRestoreInput): Point {
   const { tables } = context.snapshot;
   const { image, service } = server;

@@ -56,6 +56,7 @@ export async function startDatabaseUpgrade(
   return { image, ...(await requestChange(context, server.service, last, { request_id: id, upgrade: { image } })) };
 }
 
+/** Checks that a server can be upgraded to an image, and writes the jobs that dump and load its data. */
 async function writeUpgradeJobs(
   context: OpContext,
   from: Server,

@@ -36,6 +36,7 @@ export async function describeRecords(context: OpContext, { kind: name, ids = []
   return descriptions;
 }
 
+/** Reads the records that `describe` shows beside one, such as the instances of a service, and its events. */
 async function relatedTo(context: OpContext, found: Found): Promise<Found[]> {
   const kind = entryKindOf(found);
   const ids = keyIdsOf(found);

@@ -113,6 +113,7 @@ function stackIn(subject = ''): string | undefined {
   return /^stacks?\/([^/]+)$/.exec(subject)?.[1];
 }
 
+/** Parses a user's filter for past events or problems. Throws `invalid_argument` for a wrong range or limit. */
 function queryOf(
   { clock, clusterId, stacks }: OpContext,
   { limit = 1000, since, subject, until }: PastFilter,

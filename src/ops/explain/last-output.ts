@@ -123,6 +123,7 @@ async function readOutputs(
   return { outputs: outputs.filter(({ lines }) => lines.length > 0), unanswered };
 }
 
+/** Reads the last lines of an instance's output, and retries if its agent is unreachable. */
 async function readLines(agents: Agents, instance: PlacedInstance, signal: AbortSignal): Promise<string[]> {
   for (let attempt = 1; ; attempt++) {
     let lines: string[] = [];

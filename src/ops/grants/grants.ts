@@ -31,6 +31,9 @@ export interface ListedGrant extends Grant {
   mod_revision: number;
 }
 
+/**
+ * Returns a grant with the instances that use it, and its state: invalid, unused, outdated, or covering its service.
+ */
 async function listedGrant(records: GrantRecords, found: Found<'grant'>): Promise<ListedGrant> {
   const [name = ''] = keyIdsOf(found);
   const grant = recordIn(found);

@@ -91,6 +91,7 @@ const validForms: Readonly<Record<string, string>> = {
   tail: `a whole number up to ${maxTail}`,
 };
 
+/** Converts the input of `logs` to a query for the agents. Throws `invalid_argument`. */
 function queryOf({ after = {}, follow, grep, since, tail, until }: LogsInput, nowMs: number): LogQuery {
   if (Object.values(after).some((at) => invalidParameterOf({ follow: false, after: at })))
     throw new PhotonError('invalid_argument', 'after is invalid', { expected: 'the at of a line for each instance' });

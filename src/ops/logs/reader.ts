@@ -202,6 +202,9 @@ export class LogReader {
     );
   }
 
+  /**
+   * Starts to read the output of an instance in the background, unless that is under way. A failure becomes an event.
+   */
   #begin({ instance_id, node_id, service, stack, started_at: startedAt }: Found, query: LogQuery): void {
     const { after, context, merger } = this.#options;
     const instance = { service, instance_id, node_id };
@@ -232,6 +235,10 @@ export class LogReader {
     this.#reading.set(name, read().catch(fail).finally(source.close));
   }
 
+  /**
+   * Passes the output of an instance to the merger. With `follow`, it reconnects until the instance is deleted and read
+   * to its end.
+   */
   async #read(instance: PlacedInstance, key: string, first: LogQuery, source: MergerInput): Promise<void> {
     const { agents, context, merger, mirror } = this.#options;
     const { clock, signal } = context;

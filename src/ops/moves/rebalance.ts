@@ -38,6 +38,7 @@ export async function previewRebalance(context: OpContext, input: RebalanceInput
   return (await prepare(context, input)).result;
 }
 
+/** Returns the steps of a rebalance: the open ones of a rebalance that is under way, or else those of a new plan. */
 async function prepare(
   context: OpContext,
   input: RebalanceInput,

@@ -234,6 +234,7 @@ function slotsOf(
   });
 }
 
+/** Checks whether a move is the restore that this request asks for, so that a repeated request starts no second one. */
 function isSame({ desired, restore, service, slot, to }: Move, request: RestoreRequest): boolean {
   if (
     !restore ||

@@ -59,6 +59,7 @@ export async function listCalls(context: OpContext, { stack }: { stack: string }
   return calls;
 }
 
+/** Sums up how a call is secured. For a refused call, it adds a policy that would allow it. */
 function summarize(call: CallExplanation, isLocal: boolean): StackCall {
   const { source, target, environment, access, access_rule: rule, enforced, speaks } = call;
   if (!enforced) return { source, target, security: 'plain', rule: `${target} has no sidecar` };

@@ -108,6 +108,7 @@ async function warnOfData(context: AgentsContext, node: string): Promise<string[
   }
 }
 
+/** Tries once to delete a node and revoke its certificates. Without `force`, it refuses a node that is in use. */
 async function deleteOnce(
   context: OpContext,
   node: string,

@@ -60,6 +60,7 @@ export async function setSecret(context: SecretsContext, input: SetInput): Promi
   });
 }
 
+/** Returns how a new version of a secret reaches a service: by a restart, a signal or its file, or only later. */
 function effectOn(service: Service, { name }: SecretId): Effect {
   const uses = service.run?.secrets?.filter((use) => use.name === name) ?? [];
   const has = (mode: string): boolean => uses.some(({ on_change: onChange = 'restart' }) => onChange === mode);

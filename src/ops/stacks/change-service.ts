@@ -154,6 +154,9 @@ async function isInFiles(
   return project.services.has(service.name) || findings.some(({ effect }) => effect === 'refused');
 }
 
+/**
+ * Stores changed environment variables, domains and databases of one service in its stack, and deploys the stack again.
+ */
 async function* changeInStack(
   context: ChangeContext,
   { content, deployment, record }: { record: Stack; content: Content; deployment: Deployment },

@@ -191,6 +191,10 @@ async function* openSource(context: StackContext, input: ConnectInput, isDryRun:
   return { before, commit, git: { ...git, ref }, repository };
 }
 
+/**
+ * Returns the SSH host key of a repository's server. Throws `host_key_changed` unless it is the expected or the pinned
+ * one.
+ */
 async function* pinHostKey(
   context: StackContext,
   { fingerprint: expected, stack, url }: ConnectInput,

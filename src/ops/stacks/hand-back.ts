@@ -34,6 +34,10 @@ export async function handBackStack(
   return requestReturn(context, stack);
 }
 
+/**
+ * Throws if the containers of Docker Compose cannot start again, or, without `force`, if the stack has changed since
+ * the takeover.
+ */
 async function checkReturn(context: AgentsContext, takeover: Takeover, force: boolean): Promise<void> {
   const { containers, node_id: node, project, stack } = takeover;
   const query = { projects: [project], directory: '/' };

@@ -52,6 +52,10 @@ export async function* withRebuiltImages(
   });
 }
 
+/**
+ * Returns the changed services whose instances would keep running an image with a local tag, with those instances by
+ * node.
+ */
 async function readCandidates(context: AgentsContext, changes: readonly Change[]): Promise<Candidate[]> {
   const candidates: Candidate[] = [];
   for (const change of changes.filter(({ isValid, manifest }) => manifest.kind === 'service' && isValid)) {

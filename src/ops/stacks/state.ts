@@ -99,6 +99,7 @@ function stateOfJob(job: Service, runs: readonly JobRun[]): ServiceState {
   };
 }
 
+/** Returns the state of a job with a schedule, from its last finished run and its active one. */
 function stateOfCronJob(
   entry: Entry<Service>,
   status: ServiceStatus | undefined,
@@ -122,6 +123,7 @@ function stateOfCronJob(
   return { ...common, state: 'scheduled', reason: reason ?? `not tested by a run yet; ${text}` };
 }
 
+/** Returns the state of a service of a stack, with its main obstacle as the reason. */
 function stateOfService(
   { modRevision, record }: Entry<Service>,
   status: ServiceStatus | undefined,

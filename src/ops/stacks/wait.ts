@@ -69,6 +69,7 @@ async function* followDeployment(context: OpContext, [stack = '', number = '']: 
   return service === undefined ? result : { ...result, unfinished: [service] };
 }
 
+/** Converts the status of a deployment to the progress of a wait: waiting, done or failed. */
 function progressOfDeployment(status: DeploymentStatus | undefined): Progress {
   const text = describeStatus(status);
   if (status?.state === 'succeeded' || status?.state === 'paused') return { state: 'done', text };

@@ -11,6 +11,7 @@ export async function known<T>(ask: () => Promise<T> | T): Promise<Known<T>> {
   }
 }
 
+/** Converts an error to the reason why a fact is unknown, with advice. Throws a bug of the program again. */
 function unknownFrom(thrown: unknown): Unknown {
   const { code = '', path } = thrown as NodeJS.ErrnoException;
   if (code === 'EACCES' || code === 'EPERM')

@@ -73,6 +73,7 @@ function explainFailure(thrown: unknown): unknown {
   });
 }
 
+/** Evaluates the rows after each change of the mirror, and emits their progress, until the wait ends or times out. */
 async function evaluateRows(
   context: OpContext,
   mirror: Mirror,

@@ -46,6 +46,9 @@ export async function deleteVolume(context: AgentsContext, input: DeleteVolumeIn
   return withAgents(context, (agents) => deleteThrough(context, agents, input));
 }
 
+/**
+ * Deletes the copies of a volume through the agents, on one node or on all. Throws unless the user has confirmed it.
+ */
 async function deleteThrough(
   context: OpContext,
   agents: Agents,

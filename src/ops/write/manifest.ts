@@ -155,6 +155,7 @@ function parseSource(source: Source, options: ReadOptions, problems: string[]): 
   });
 }
 
+/** Splits a YAML document into its records, of which a list has several. Each can name the line of a path. */
 function piecesOf(document: Document.Parsed, label: string, lines: LineCounter): Piece[] {
   const value = toValue(document);
   const lineOf = (path: readonly (string | number)[]): number => {
@@ -184,6 +185,7 @@ function toValue(document: Document.Parsed): unknown {
   }
 }
 
+/** Converts one record of a file to a manifest. If it is invalid, adds to `problems` and returns undefined. */
 function parsePiece(
   file: string,
   piece: Piece,

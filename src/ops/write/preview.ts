@@ -85,6 +85,7 @@ export async function previewChanges(
   return { ...preview, refusal: { code, message, ...(next !== undefined && { next }) } };
 }
 
+/** Plans the cluster with and without the changes, and returns what the controller would do because of them. */
 async function comparePlans(
   context: OpContext,
   changes: readonly Change[],

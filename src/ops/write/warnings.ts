@@ -520,6 +520,10 @@ async function servicesWith(
   return new Map([...there, ...changed.map((service) => [service.name, service] as const)]);
 }
 
+/**
+ * Throws if the changes make a cycle of dependencies, and adds a note for each dependency or upstream that does not
+ * exist.
+ */
 async function checkDependencies(
   context: OpContext,
   changes: readonly Change[],

@@ -121,6 +121,10 @@ async function recordBefore(context: OpContext, kv: KeyValue): Promise<AnyRecord
     : (await lastReadable(context, kv.key, kv.modRevision))?.entry.record;
 }
 
+/**
+ * Merges a document with the stored record, and returns the change: the record to write, its verdict and its
+ * differences.
+ */
 function decide(
   context: OpContext,
   manifest: Manifest,

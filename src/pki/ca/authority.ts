@@ -226,6 +226,7 @@ export async function writeNew(path: string, content: string, mode: number): Pro
   await file.sync();
 }
 
+/** Reads the certificate of a CA from a file. Throws unless that has exactly one, of an authority with a P-256 key. */
 async function loadCertificate(path: string): Promise<{ certPem: string; certificate: X509Certificate; caId: string }> {
   const pem = await readFile(path, 'utf8').catch((error: unknown) => {
     throw refused(path, `could not be read: ${(error as NodeJS.ErrnoException).code ?? String(error)}`);

@@ -69,6 +69,7 @@ export function readCsr(pem: string): CertificateRequest {
   return { publicKey, askedNames: readAttributes(fields[3]) };
 }
 
+/** Returns the names that a certificate request asks for. Throws for a duplicate attribute, or a request to be a CA. */
 function readAttributes(node: der.Asn1 | undefined): CertificateRequest['askedNames'] {
   const names: CertificateRequest['askedNames'] = { uris: [], dns: [], ips: [], others: 0 };
   const seen = new Set<string>();

@@ -123,6 +123,7 @@ function isInReportsOfNode({ end, key }: { key: string; end: string }, { cluster
   return key.startsWith(prefix) && (end.startsWith(prefix) || end === `${prefix.slice(0, -1)}0`);
 }
 
+/** Returns a sentence about the role that a user lacks, for the cluster or a stack; undefined if the user has it. */
 function lackOf(principal: Principal, needed: UserRole, stack?: string): string | undefined {
   if (hasRole(principal, needed, stack)) return undefined;
   const where =
@@ -157,6 +158,7 @@ export function isOfViewers(clusterId: string, prefix: string): boolean {
   return [clusterPrefix, deployerPrefix].some((prefixFor) => prefix.startsWith(prefixFor(clusterId)));
 }
 
+/** Checks whether a user may read a key. With roles only for stacks, the record must belong to one of them. */
 function mayRead(
   principal: Principal,
   { key, value }: { key: string; value?: string | undefined },

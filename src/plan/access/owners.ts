@@ -25,6 +25,7 @@ export class Owners {
   /** The name of a deleted service stays with the stack that has its backups. By service, and by key. */
   readonly #withBackups = new Map<string, Map<string, string | undefined>>();
 
+  /** Indexes a record by what it says about the ownership of stacks, services and volumes. */
   put(parsed: ParsedEntry): void {
     if (!parsed.ok) {
       const { ids, key, kind } = parsed.invalid;

@@ -28,6 +28,7 @@ export function revocationIn(change: RecordChange): { revocation?: Revocation } 
   return mayTakeAccess(change) ? { revocation: { keys: [change.key] } } : {};
 }
 
+/** Checks whether a change of a record may take access away from a caller, a peer or an app. */
 function mayTakeAccess({ after, before, kind }: RecordChange): boolean {
   switch (kind) {
     case 'peer':

@@ -71,6 +71,7 @@ export class StackScope {
     return undefined;
   }
 
+  /** Returns why the user's stacks must not claim a port, volume or network, or undefined. */
   #claimRefusal(claim: Claim): string | undefined {
     const { network, type, value } = claim;
     // Other stacks are guests on a network that is named after one of these.

@@ -165,6 +165,7 @@ export class StoreUsage {
     else this.#groups.set(word, group);
   }
 
+  /** Returns who pays for a record in the store, and how many bytes; undefined if it is not counted. */
   #chargeOf(key: string, value: string | undefined): Charge | undefined {
     const parsed = parseKey(this.#clusterId, key);
     if (!value || !parsed || !countedKinds.includes(parsed.kind)) return undefined;

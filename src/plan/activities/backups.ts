@@ -23,6 +23,7 @@ export function requestActivity(tables: ClusterTables, request: BackupRequest): 
   };
 }
 
+/** Returns the status of a request for a backup: its results, or that of the first slot without one. */
 function requestStatus(tables: ClusterTables, request: BackupRequest): ActivityStatus {
   const { ended_at: endedAt, results = [], service, slot: only } = request;
   if (endedAt !== undefined && results.length > 0) {

@@ -35,6 +35,7 @@ function commonFields(takeover: Takeover) {
   return { name: stack, stack, since, ...(isUnderWay(takeover) && { step: phase }) };
 }
 
+/** Converts the phase of a takeover to the status of an activity. */
 function takeoverStatus(takeover: Takeover): ActivityStatus {
   const { phase, problem, stack } = takeover;
   if (isUnderWay(takeover))

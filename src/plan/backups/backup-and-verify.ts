@@ -32,6 +32,10 @@ interface Attempt {
   order: Entry<VolumeOrder> | undefined;
 }
 
+/**
+ * Takes the next step of a running backup or verification, by the status of its order. Ends it after a failure or a
+ * timeout.
+ */
 export function advanceAttempt(context: PlanContext, entry: Entry<Backup>, running: Attempt['running']): void {
   const { nowMs, tables } = context.snapshot;
   const { record } = entry;
@@ -98,6 +102,7 @@ function stopUsers(attempt: Attempt, order: Entry<VolumeOrder>): void {
     ]);
 }
 
+/** Records a successful backup or verification. If the backup has stopped its consumers, it lets them start again. */
 function succeed(attempt: Attempt, order: Entry<VolumeOrder>, status: OrderStatus): void {
   const { context, entry, running } = attempt;
   const now = timestamp(context.snapshot.nowMs);
@@ -240,6 +245,7 @@ function cancel(attempt: Attempt, reason: string): void {
   write(attempt, reason, record, attempt.order ? [remove(attempt.order)] : []);
 }
 
+/** Ends an attempt: records its outcome, answers its requests, and deletes its order. */
 function end(
   attempt: Attempt,
   { running: _running, ...record }: Backup,

@@ -28,6 +28,7 @@ export interface BackupAges {
   verified_backup_at?: string;
 }
 
+/** Returns the times of the newest backup, of the newest readable one, and of the newest verified one. */
 export function agesOf(backups: readonly Backup[]): BackupAges {
   const all = backups.flatMap(({ snapshots }) => snapshots).sort((a, b) => (a.at < b.at ? 1 : -1));
   const last = all[0];

@@ -36,6 +36,7 @@ const maxListed = 200;
 
 const byKey = (a: { key: string }, b: { key: string }): number => (a.key < b.key ? -1 : 1);
 
+/** Plans the maintenance of repositories that is due, and deletes obsolete work and ended orders. */
 export function planMaintenance(context: PlanContext): void {
   const { nowMs, tables } = context.snapshot;
   const turns: Turn[] = [];
@@ -146,6 +147,7 @@ function resultOf(turn: Turn, target: BackupTarget): Result | undefined {
   return memory.maintained?.get(id);
 }
 
+/** Has a live node do maintenance work: writes its order, and returns its result. Undefined while that is pending. */
 function resultOfNode(
   { context, entry, id, work }: Turn,
   fields: Pick<VolumeOrder, 'maintenance' | 'repository'>,
@@ -177,6 +179,9 @@ function resultOfNode(
     : { problem: problem ?? 'the agent reported no result' };
 }
 
+/**
+ * Returns the record of a backup or an archive after successful maintenance, with its damaged and deleted snapshots.
+ */
 function recordAfter(record: Catalog, work: Work, result: Success, nowMs: number): Catalog {
   if (work.work === 'delete_inherited') return withoutPlace(record, work);
   if (work.work === 'list')

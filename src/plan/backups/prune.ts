@@ -17,6 +17,7 @@ import { isMoving } from './slot-data.ts';
 
 export const maxPruneMs = 6 * 3_600_000;
 
+/** Asks for the pending prunes of repositories, one for each node at a time, and records their results. */
 export function planPrunes(context: PlanContext, entries: readonly Entry<Backup>[]): void {
   const { memory, nowMs, tables } = context.snapshot;
   const busy = new Set<string>();

@@ -45,6 +45,10 @@ export function surplusSnapshots(
   return [...surplus, ...found];
 }
 
+/**
+ * Returns the snapshots that no rule of the retention keeps. The rules count as if a new backup were made now, at index
+ * 0.
+ */
 function surplusByTime(
   snapshots: readonly Snapshot[],
   { keep, minDays }: Retention,

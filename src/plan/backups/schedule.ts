@@ -44,6 +44,7 @@ const afterDamageMs = 600_000;
 
 const byKey = (a: { key: string }, b: { key: string }): number => (a.key < b.key ? -1 : 1);
 
+/** Plans all backups: advances the running attempts, starts those that are due, and cleans up requests and orders. */
 export function planBackups(context: PlanContext): void {
   const { tables } = context.snapshot;
   // An invalid target may be the default one.
@@ -122,6 +123,7 @@ function planRecord(context: PlanContext, key: string, entry: Entry<Backup> | un
   planAction(context, 'backup_schedule', key, reason, [{ key, record, expect: entry?.modRevision ?? 0 }]);
 }
 
+/** Plans the backups of one slot: starts the work that is due or requested, or else records what prevents it. */
 function planSlot(context: PlanContext, key: string, subject: Subject, busy: Set<string>): void {
   const { nowMs, tables } = context.snapshot;
   const entry = tables.backups.get(subject.service.name)?.get(subject.volume.slot);
@@ -311,6 +313,7 @@ interface Start extends Approach {
   snapshot: Snapshot | undefined;
 }
 
+/** Returns how a backup or a verification starts now, with its target, or what prevents that. */
 function startOf(
   context: PlanContext,
   subject: Subject,
@@ -340,6 +343,7 @@ function startOf(
   return problem === undefined ? { ...approach, target, snapshot } : { problem };
 }
 
+/** Plans the transaction that starts a backup or a verification: its order, and the record that notes it as running. */
 function planStart(
   context: PlanContext,
   { expect, key, record }: { key: string; expect: number; record: Backup },

@@ -43,6 +43,7 @@ export function ownSettingsOf(
   return stackSettings ? { ...stackSettings, ...backup } : backup;
 }
 
+/** Returns the backup settings in effect for a service: its own, over those of the cluster, over the defaults. */
 export function backupSettingsOf(
   service: Pick<Service, 'backup' | 'metadata' | 'stack'>,
   tables: SettingsTables,

@@ -147,6 +147,9 @@ function storeTlsProblems(
   return [];
 }
 
+/**
+ * Lists the nodes that do not trust a root yet, and for which a rotation waits. With `finish`, only live ones count.
+ */
 function withoutTrust({ invalid, nodes }: CoreContext, rootId: string, finish: boolean): Waiting[] {
   const waits: Waiting[] = [];
   for (const { id, health, entry } of nodes.known) {
@@ -235,6 +238,7 @@ function holdersOfOldCertificates(context: CoreContext, existing: ReadonlySet<st
   return waits;
 }
 
+/** Lists each node, and each service on a node, with its current and its previous certificates. */
 function holdings({ snapshot }: CoreContext): Holding[] {
   const { nodeBindings, issued } = snapshot.tables;
   const found: Holding[] = [];

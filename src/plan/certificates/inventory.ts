@@ -79,6 +79,7 @@ function holderOf(subject: string): string {
   return subject.split('/').slice(-2).join('/');
 }
 
+/** Returns whether a certificate is expired, revoked, due for renewal, or valid. */
 function stateOf(
   { expires_at, issued_at, ca_id, previous }: Omit<InventoryEntry, 'state' | 'revocation'>,
   revocation: RevokedCertificate | undefined,

@@ -114,6 +114,9 @@ function evaluate(
   if (monotonicMs - sinceMs >= ownerless.afterMs) revoke(look, entry, ownerless.reason);
 }
 
+/**
+ * Plans to revoke the certificates of a deleted node, or of a service that has left a node, and to delete their record.
+ */
 function revoke(
   look: Look,
   entry: Entry<CertificateBinding> | Entry<IssuedCertificate>,

@@ -37,6 +37,7 @@ export function advanceDatabaseChanges(context: PlanContext): void {
   }
 }
 
+/** Plans the next step of a database change, and writes its record if that has changed. */
 function advance(context: PlanContext, entry: Entry<DatabaseChange>): void {
   const { key, record: before } = entry;
   const { change, retryAt, writes = [] } = validStep(context, before, nextStep(context, before));
@@ -52,6 +53,7 @@ function advance(context: PlanContext, entry: Entry<DatabaseChange>): void {
   ]);
 }
 
+/** Returns the next step of an upgrade, a restore or a rotation. It ends the change if the server is gone. */
 function nextStep(context: PlanContext, change: DatabaseChange): Step {
   const { invalid, snapshot } = context;
   const { restore, rotation, service: name, stack, upgrade } = change;

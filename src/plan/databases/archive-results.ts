@@ -135,6 +135,10 @@ function afterBase({ prune: _due, ...record }: Archive, { nowMs, order, status, 
   return { ...rest, bases, last_order: order.order_id };
 }
 
+/**
+ * Returns an archive after an order has saved WAL. If it saved none, the open base backups are sealed, and a gap may be
+ * recorded.
+ */
 function afterWal({ is_large: _wasLarge, ...before }: Archive, { nowMs, order, status, work }: Done): Archive {
   const record = { ...before, wal: { at: work.since } };
   const id = status.snapshot?.id;

@@ -130,6 +130,9 @@ export function hasInvalidTarget({ invalid }: ClusterTables): boolean {
 const searchingMoveOf = (tables: ClusterTables, service: string): Move | undefined =>
   searchingMoves(tables).find(({ record }) => record.service === service)?.record;
 
+/**
+ * Plans the archive of each database server that needs one, retires those without a server, and deletes stray orders.
+ */
 export function planArchives(context: PlanContext): void {
   const { tables } = context.snapshot;
   if (tables.meta?.record.uid === undefined || hasInvalidTarget(tables)) return;
@@ -201,6 +204,7 @@ function firstPathOf(meta: ClusterMeta, volume: Volume, ids: Pick<Archive, 'serv
   return (isOlder ? previousPathsOf(meta, ids)[0] : undefined) ?? repositoryPathOf(meta, ids);
 }
 
+/** Plans the archive of one slot: takes the results of its orders, starts the next work, and writes its record. */
 function planSlot(context: PlanContext, slot: ArchivedSlot, all: readonly Entry<VolumeOrder>[]): void {
   const { nowMs, tables } = context.snapshot;
   const { server, service, settings, volume } = slot;
@@ -407,6 +411,7 @@ function nextRunMs({ context }: Turn, schedule: Schedule | undefined, afterMs: n
   return (schedule && context.snapshot.schedules.nextRun(schedule, afterMs)) ?? afterMs + dayMs;
 }
 
+/** Orders a base backup or the saving of WAL, whichever is due. */
 function save(turn: Turn, target: BackupTarget, approach: Approach): void {
   const { record, slot } = turn;
   const open = record.bases.filter(isOpen);

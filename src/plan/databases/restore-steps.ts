@@ -107,6 +107,7 @@ export function nextOfRestore(context: PlanContext, at: Restoring): Step {
   return restoredAt === undefined ? followMove(context, at) : setPasswords(context, at, restoredAt);
 }
 
+/** Follows the move that restores a whole server, and passes on a cancellation, a failure or its end. */
 function followMove(context: PlanContext, at: Restoring): Step {
   const { change, entry, restore } = at;
   const { revision, tables } = context.snapshot;
@@ -160,6 +161,7 @@ function primarySlotOf({ snapshot }: PlanContext, { service }: Server): string |
   return primary && String(primary.slot ?? 0);
 }
 
+/** Writes and follows the order that restores one database to a point in time. */
 function followOrder(context: PlanContext, at: Restoring, database: string): Step {
   const { change, restore, server } = at;
   const { tables } = context.snapshot;

@@ -53,6 +53,7 @@ interface Turn {
   consumers: Entry<Service>[];
 }
 
+/** Returns the next step in replacing the passwords of a server's databases, one database at a time. */
 export function nextOfRotation(context: PlanContext, change: DatabaseChange, rotation: Rotation, server: Server): Step {
   const { services } = context.snapshot.tables;
   const current = rotation.databases[rotation.done];

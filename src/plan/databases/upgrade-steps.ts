@@ -32,6 +32,7 @@ interface Upgrading {
 const stopWithinMs = 180_000;
 const cancelled = 'it was cancelled';
 
+/** Returns the next step of a server's upgrade, by its phase. */
 export function nextOfUpgrade(context: PlanContext, at: Upgrading): Step {
   const { change, entry } = at;
   if (change.phase === 'settling') return settle(context, at);
@@ -126,6 +127,10 @@ function plannedOf(
   return { ...planned, server: withAuthor(planned.server, server.service, isByDeployer ? 'deployer' : 'stored') };
 }
 
+/**
+ * Stops a server for its upgrade, and then starts the jobs that dump and load. It gives up if that is no longer
+ * possible.
+ */
 function stopServer(context: PlanContext, at: Upgrading): Step {
   const { change, entry } = at;
   const { nowMs, tables } = context.snapshot;
@@ -163,6 +168,7 @@ function stopServer(context: PlanContext, at: Upgrading): Step {
   };
 }
 
+/** Waits for the dump, the load and the new server. If one of them fails, it rolls back. */
 function followJobs(context: PlanContext, at: Upgrading, begun: Upgrade): Step {
   const { change, entry, server, upgrade } = at;
   const { tables } = context.snapshot;
@@ -234,6 +240,7 @@ function finish(context: PlanContext, { change, entry, upgrade }: Upgrading, beg
   };
 }
 
+/** Waits until the server is ready after an upgrade or its rollback, and then ends the change. */
 function settle(context: PlanContext, { change, entry, server, upgrade }: Upgrading): Step {
   if (change.problem === undefined && server.image !== upgrade.image)
     return ending(

@@ -63,6 +63,7 @@ function overlaps(path: string, other: string): boolean {
   return path === '/' || `${path}/`.startsWith(`${other}/`) || `${other}/`.startsWith(`${path}/`);
 }
 
+/** Describes the access to a path of the machine: what it is, and what it allows. */
 function describePath(path: string, isWritable: boolean): [string, string] {
   const readOnly = isWritable ? '' : ', even read-only';
   const subject = path.endsWith('/docker.sock') ? `the Docker socket ${path}` : path;
@@ -78,6 +79,7 @@ function describeUser(user: string): string {
   return 'uses all files and processes of this user and group';
 }
 
+/** Describes one kind of host access: what it is, and what it allows. */
 function partsOf(access: string): [string, string] {
   const { kind, value } = parseAccess(access);
   switch (kind) {

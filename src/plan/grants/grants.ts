@@ -200,6 +200,7 @@ type Terms = Pick<Grant, 'access' | 'image' | 'later_revisions' | 'spec_sha256'>
 /** The digest of registered instances among the previous terms of a grant. */
 export const withoutSpec = sha256Hex('');
 
+/** Returns what a grant lacks to cover a workload: access, its spec or its image. Undefined if it covers it. */
 function gapIn(terms: Terms, workload: Workload): GrantGap | undefined {
   const { access, image, spec } = workload;
   const beyond = accessBeyond(terms.access, terms.later_revisions ? accessForLater(workload) : access);

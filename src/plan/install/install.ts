@@ -37,6 +37,7 @@ export interface InstallRequest {
   backupAt?: string | undefined;
 }
 
+/** Plans the changes that make this machine a new, restored or repaired installation, and lists what prevents them. */
 export function planInstall(facts: MachineFacts, files: ClusterFiles, request: InstallRequest): Planned<InstallChange> {
   const { configured } = facts;
   const isRestore = request.backupAt !== undefined;

@@ -96,6 +96,7 @@ export function planIngressNode(
   return { missing, troubles, changes: [...changes, ...(planFirewall(facts, role).changes ?? [])] };
 }
 
+/** Returns what is wrong with this machine for a node, such as its kernel, tools, free space and address ranges. */
 function checkSystem(facts: MachineFacts): Trouble[] {
   const { configured, docker, freeBytes, isClockSynchronized, kernel, lxc, missingTools, networks, podman } = facts;
   // A machine that is a node already must still get its other changes.
@@ -182,6 +183,7 @@ function lxcSettingFor(dockerError: string): string {
   return 'check that nesting is on: lxc.apparmor.profile = generated and lxc.apparmor.allow_nesting = 1 (Proxmox VE: the feature nesting)';
 }
 
+/** Checks that the ports of the daemons and of routes are free, and plans to disable the unit of Caddy's package. */
 function planPorts(facts: MachineFacts, { isIngress, programs }: MachineRole): Planned<MachineChange> {
   const { caddyUnit, listeners, missingTools } = facts;
   const ownerOf = (port: number): string | undefined => listeners.find((listener) => listener.port === port)?.owner;
@@ -242,6 +244,7 @@ const snapProblem = {
     'copy the data of its volumes elsewhere, because snap remove docker deletes them. Then remove it, and install the package docker.io or docker-ce',
 };
 
+/** Checks that Docker is fit, and plans to start it and to turn on live restore. */
 function planDocker({ configured, docker }: MachineFacts): Partial<Planned<MachineChange>> {
   if (!docker)
     return {
@@ -297,6 +300,7 @@ function withLiveRestore(text: string, isEmpty: boolean): string {
   return text.replace(/\{(\s*)/, '{$1"live-restore": true,$1');
 }
 
+/** Plans the rules of ufw that this machine needs. For another firewall, it only gives advice. */
 function planFirewall(
   { firewall, networks, node, configured }: MachineFacts,
   { isIngress, isInMesh, programs }: MachineRole,

@@ -61,6 +61,7 @@ export function advanceAttempt(step: Step, task: Task): void {
 
 // ---------------------------------------------------------------- state
 
+/** Returns the state of a task's current attempt, from its instance and its node. */
 function classifyAttempt({ pass, run }: Step, { instance_id: id, node_id: nodeId }: Task): Attempt {
   const { context, parts, views } = pass;
   const deleted = (): Attempt => ({
@@ -155,6 +156,7 @@ function checkStart(step: Step, task: Task, view: InstanceView): void {
   );
 }
 
+/** Returns since when the instance of a task has been unable to start, or undefined. */
 function failingSinceMs({ record }: InstanceView): number | undefined {
   const waits = startWaits.some((code) => hasReason(record, code));
   if (!waits && !startFailures.some((code) => hasReason(record, code))) return undefined;
@@ -168,6 +170,10 @@ function failingSinceMs({ record }: InstanceView): number | undefined {
 /** Prevents immediate retries of a task that fails at once. */
 const retryBackoff: BackoffRule = { firstMs: 2000, capMs: 300_000, factor: 2, forgetAfterMs: Number.POSITIVE_INFINITY };
 
+/**
+ * Records the end of a task's attempt: as a success, or as a failure that may be retried. A plan handles only a limited
+ * number.
+ */
 function noteEnd(step: Step, task: Task, end: End): void {
   if (step.left-- <= 0) return;
   const { exitCode, guards = [], isStopped = false, writes } = end;

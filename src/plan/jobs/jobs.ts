@@ -97,6 +97,7 @@ function runsOf(context: PlanContext, name: string): Entry<JobRun>[] {
   return runs.sort((a, b) => a.createRevision - b.createRevision || (a.key < b.key ? -1 : 1));
 }
 
+/** Adds the pending and the running tasks of a job to the counts in its report. */
 function count({ active, views }: JobPass, report: ServiceReport): void {
   for (const { record } of active) {
     for (const task of record.tasks ?? []) {

@@ -116,6 +116,9 @@ function withoutVariables(secrets: readonly SecretUse[], names: readonly string[
     );
 }
 
+/**
+ * Returns the command and the arguments of a one-off job. For a container, the user's words replace only the arguments.
+ */
 function commandOf(run: Run, { command: words, entrypoint }: OneOff): Pick<Run, 'command' | 'args'> {
   const isWhole = entrypoint !== undefined || (words.length > 0 && !abilitiesOf(run).isContainer);
   if (isWhole) return { command: [...(entrypoint ?? []), ...words] };

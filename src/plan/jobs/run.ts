@@ -99,6 +99,7 @@ function waitsForRun({ entry, pass }: Step): Explained | undefined {
 
 // ---------------------------------------------------------------- end
 
+/** Returns why a run must end early: it was stopped or replaced, its job was deleted, or its deadline has passed. */
 function whyEnding({ entry, pass, run }: Step): Ending | undefined {
   const { nowMs, tables } = pass.context.snapshot;
   if (run.desired === 'stopped' || (pass.service.stopped && run.trigger === 'schedule')) return 'stopped';
@@ -164,6 +165,7 @@ function stopPending(tasks: readonly Task[]): void {
   }
 }
 
+/** Returns the message of a run: what it waits for, or why it ends. Empty if there is nothing to say. */
 function messageOf({ run, tasks, waits }: Step, running: number): string {
   if (run.ending === undefined) {
     const [wait] = waits;
@@ -183,6 +185,7 @@ function messageOf({ run, tasks, waits }: Step, running: number): string {
 
 // ---------------------------------------------------------------- transaction
 
+/** Plans the write of a run if it has changed, and asks for another plan at its deadline. */
 function write(step: Step): void {
   const { entry, guards, pass, run, waits, writes } = step;
   const deadlineMs = run.deadline === undefined ? undefined : parseTimestamp(run.deadline);

@@ -31,6 +31,7 @@ interface Member {
   job?: Service;
 }
 
+/** Lists the slots that have data or instances on a node, and the jobs, each with its mounts. */
 function membersOn(tables: ClusterTables, node: string): Member[] {
   const slots = new Map<string, Member>();
   const memberOf = (slot: SlotId): Member => {

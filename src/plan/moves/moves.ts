@@ -48,6 +48,7 @@ export function planMoves(context: PlanContext): void {
   for (const entry of owned.sort((a, b) => (a.key < b.key ? -1 : 1))) closeOrder(context, entry);
 }
 
+/** Deletes the order of a move once its last step has ended, and aborts one whose move is over. */
 function closeOrder(context: PlanContext, entry: Entry<VolumeOrder>): void {
   const { invalid, moves } = context.snapshot.tables;
   const { owner, step } = entry.record;

@@ -164,6 +164,7 @@ interface DataLocation {
   changesNode: boolean;
 }
 
+/** Finds where the data of a slot is, and whether its restore changes the node. */
 function locateData(context: PlanContext, request: RestoreRequest): DataLocation {
   const { tables } = context.snapshot;
   const recorded = tables.volumes.get(request.service)?.get(String(request.slot))?.record.node_id;

@@ -35,6 +35,9 @@ export function viewNodes(snapshot: HealthFacts, invalid: InvalidIndex, timings:
   return { get, known, massLoss, lostCount: lost.length };
 }
 
+/**
+ * Returns a node with its health, which follows from its record, its liveness key, and how long that has been absent.
+ */
 function viewNode(snapshot: HealthFacts, invalid: InvalidIndex, timings: Timings, id: string): NodeView {
   const entry = snapshot.tables.nodes.get(id);
   const liveness = snapshot.tables.liveness.get(id);
@@ -76,6 +79,10 @@ function stateAndIntentOf(node: Node | undefined): Pick<NodeView, 'intent' | 'st
   return { state, intent: state === 'draining' && !ours ? 'draining' : intentOf(node) };
 }
 
+/**
+ * Sets the health of a node without a liveness key, and when that changes. A new leader first gives agents two leases
+ * to return.
+ */
 function evaluateAbsent(snapshot: HealthFacts, invalid: InvalidIndex, timings: Timings, view: NodeView): void {
   const { memory, monotonicMs } = snapshot;
   const settledMs = memory.leaderSinceMs + 2000 * timings.lease_s;

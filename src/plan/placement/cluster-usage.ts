@@ -248,6 +248,7 @@ function shareLocal(
   }
 }
 
+/** Calls `each` for every address and port that an assignment occupies on its node. */
 function eachPort(
   { app, extra_ports: extra = [], mesh, run }: Assignment,
   each: (addr: string, port: number) => void,

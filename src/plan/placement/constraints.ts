@@ -34,6 +34,7 @@ function ruleOf(text: string): NodeTest | Affinity {
   return constraint.form === 'affinity' ? constraint : nodeTestOf(constraint);
 }
 
+/** Compiles the constraints, affinities and preferences of a placement, and caches the result. */
 function rulesOf(placement: PlacementSpec | undefined): Rules {
   if (!placement?.constraints && !placement?.preferences) return noRules;
   let rules = compiled.get(placement);

@@ -36,6 +36,7 @@ export function portUser({ nodes, snapshot }: PlanContext, { view }: NodeUse, at
   return undefined;
 }
 
+/** Names the part of an assignment that uses a port, such as its app or its sidecar; undefined if none does. */
 function useText(record: Assignment, node: Node, { addr, port, protocol = 'tcp' }: PortAt): string | undefined {
   const { app, extra_ports: extra = [], instance_id: id, mesh, service } = record;
   if (machinePortsOf(record.run).some((candidate) => isSamePort(candidate, { addr, port, protocol }))) return id;

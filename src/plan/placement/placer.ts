@@ -235,6 +235,7 @@ export class Placer {
     return own;
   }
 
+  /** Takes the best node that passes the filters out of the heaps; undefined if none is left. */
   #best(request: PlacementRequest): Candidate | undefined {
     const order = this.#orderFor(request);
     const { heaps } = order;

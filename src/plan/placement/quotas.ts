@@ -71,6 +71,7 @@ export class StackQuotas {
       this.#allocationOf(stack, resource).add(name, slot, resources?.[resource] ?? 0);
   }
 
+  /** Returns how much of a resource the assignments of a stack use. The result is cached. */
   #allocationOf(stack: string, resource: Resource): Allocation {
     const known = this.#allocations.get(`${stack} ${resource}`);
     if (known) return known;

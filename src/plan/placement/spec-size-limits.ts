@@ -128,6 +128,7 @@ export class InstanceSizes {
     for (const [scope, name] of scopesOf(start.service)) count(this.#usageOf(scope, name), startBytes(start));
   }
 
+  /** Returns the number and the size of the instances of a service or a stack. The result is cached. */
   #usageOf(scope: Scope, name: string): Usage {
     const known = this.#usages.get(`${scope} ${name}`);
     if (known) return known;

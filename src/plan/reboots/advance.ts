@@ -59,6 +59,9 @@ export function advanceRollingReboot(context: PlanContext): void {
   planAction(context, 'reboot_advance', key, `${step.node_id}: ${progress.text}`, [replace(entry, next), ...writes]);
 }
 
+/**
+ * Returns the progress of one node's reboot. Before the order, it waits until the store has a quorum without that node.
+ */
 function progressOf(
   context: PlanContext,
   run: RollingReboot,
@@ -74,6 +77,7 @@ function progressOf(
   return { state: 'waiting', text: 'drained; checking that the store has a quorum without it' };
 }
 
+/** Returns the record of a node after the action that a step of its reboot asks for. */
 function nodeAfter(node: Node, step: RebootStep, { act, state }: RebootProgress, now: string): Node {
   const reboot = rebootOf(node, step);
   if (state === 'done' || (act && 'cancel' in act)) return reboot ? withoutReboot(node) : node;
@@ -102,6 +106,7 @@ function nodeAfter(node: Node, step: RebootStep, { act, state }: RebootProgress,
   };
 }
 
+/** Returns the record of a rolling reboot with this progress. After a finished step, it goes on to the next. */
 function runAfter(
   { advice: _advice, begun, message: _message, ...run }: RollingReboot,
   { advice, state, text }: Omit<RebootProgress, 'state'> & { state: RebootProgress['state'] | 'timed_out' },

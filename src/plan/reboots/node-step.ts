@@ -141,6 +141,10 @@ function drain(tables: ClusterTables, node: Node): RebootProgress {
   return { ...waiting('draining'), act: { drain: Object.fromEntries(ready) } };
 }
 
+/**
+ * Waits until a node is drained, and then orders its reboot or update. Fails if a service would be down that the user
+ * has not accepted.
+ */
 function whileDraining(
   tables: ClusterTables,
   node: Node,
@@ -179,6 +183,7 @@ function afterOrder(node: Node, { requested_at: at }: Reboot): RebootProgress {
   return waiting('rebooting', adviceOn('reboot_ordered', { node: node.node_id }));
 }
 
+/** Waits until a rebooted node is healthy, and its services have as many ready instances as before. */
 function afterReturn(tables: ClusterTables, node: Node, { intent, ready = {} }: Reboot): RebootProgress {
   if (!tables.liveness.has(node.node_id)) return waiting('waiting for its agent');
   const fault = faultAfterReboot(node);

@@ -104,6 +104,10 @@ export function nextOfUpdate(saved: SavedUpdate | undefined, facts: UpdateFacts)
   return { save: withState(saved, 'done', `${saved.message}${saved.state === 'needs_reboot' ? rebooted : ''}`) };
 }
 
+/**
+ * Returns why an update of the operating system has failed, from what the agent finds afterwards; undefined if it has
+ * not.
+ */
 function failureOf(
   { from_slot: from, message, state, waits_for: cause }: SavedUpdate,
   { newerKernel, slot }: UpdateFacts,

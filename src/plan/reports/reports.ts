@@ -90,6 +90,10 @@ function copyNode(
   return [{ ...copy, kind: 'node_move', reason: 'its agent answers at the new address', acts: [act] }];
 }
 
+/**
+ * Plans to copy an agent's report into the record of its instance, if the instance is assigned to that node and has
+ * changed.
+ */
 function copyInstance(
   tables: ClusterTables,
   nodeId: string,

@@ -201,6 +201,7 @@ function cut(text: string): string {
   return text.length > maxTextLength ? `${text.slice(0, maxTextLength).toWellFormed()}…` : text;
 }
 
+/** Lists the fields of a service as settings to compare, under their names in a compose file. */
 function settingsOf(service: Service): Setting[] {
   const fields = withoutDefaults('service', service) as Service;
   // Their defaults are worth a line such as `1 → 3`, and the record has another default for `restart` than Compose.
@@ -253,6 +254,7 @@ function contentOf(key: string, text: string, hidden: unknown): Setting {
   return { key, text, hidden, words: 'has new content or settings' };
 }
 
+/** Lists the settings to compare for one secret of a service. The URL of a managed database has none. */
 function secretOf(use: SecretUse, service: Service): Setting[] {
   const { env, name, target = name, variables } = use;
   if (variables) return variablesOf(variables);

@@ -45,6 +45,7 @@ function releaseOf(image = ''): Release | undefined {
   return (version[0] ?? 0) < oldestPostgres ? undefined : { product, version: version.slice(0, 1) };
 }
 
+/** Checks whether a database server of this product and version can open the data of another. */
 function canOpen(server: Release, data: Release): boolean {
   const [major = 0, minor] = server.version;
   const [dataMajor = 0, dataMinor] = data.version;

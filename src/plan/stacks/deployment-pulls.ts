@@ -36,6 +36,10 @@ export function pullsBefore(changed: readonly Service[], facts: PullFacts): Depl
   return [...new Map(pulls.map((pull) => [`${pull.image_digest ?? pull.image} ${pull.nodes.join()}`, pull])).values()];
 }
 
+/**
+ * Returns the pulls that a new image of a service needs: one on each node that runs it, or else one on any eligible
+ * node.
+ */
 function pullsOf(service: Service, { instances, nodes, services }: PullFacts): DeploymentPull[] {
   const { name, run } = service;
   // The operation has sent the images that were built.
@@ -79,6 +83,7 @@ export function prepareDeployments(context: PlanContext): void {
   for (const entry of preparing.sort((a, b) => (a.key < b.key ? -1 : 1))) prepare(context, entry);
 }
 
+/** Orders and follows the pulls of a deployment, and lets it roll out when all have succeeded. */
 function prepare(context: PlanContext, entry: Entry<DeploymentStatus>): void {
   const { key, record: status } = entry;
   const { nowMs } = context.snapshot;

@@ -253,6 +253,9 @@ function pinCompanions(homes: Map<Service, Node>, taken: Existing['taken'], fact
     }
 }
 
+/**
+ * Lets a mount use existing data on a node: records its place in `existing` and `taken`, and adds a note for the user.
+ */
 function take(
   mount: Mount,
   { data, node }: Finding,
@@ -418,6 +421,10 @@ function preferring(findings: Finding[], isPreferred: (finding: Finding) => bool
   return findings.some(isPreferred) ? findings.filter(isPreferred) : findings;
 }
 
+/**
+ * Returns the data that the nodes report and that may belong to a mount. On each node, an exact match with content is
+ * preferred.
+ */
 function reported(mount: Mount, facts: ExistingFacts, answers: Answers): Finding[] {
   const { relative, source } = mount;
   return facts.nodes.flatMap((node) => {
@@ -474,6 +481,10 @@ function candidatesFor(mount: Mount, facts: ExistingFacts, findings: readonly Fi
   );
 }
 
+/**
+ * Chooses the existing data for a mount, or undefined if there is none. Throws if the user must decide, or a container
+ * writes to it.
+ */
 function choose(mount: Mount, facts: ExistingFacts, answers: Answers): Finding | undefined {
   const { service, source, target } = mount;
   const all = candidatesFor(

@@ -156,6 +156,7 @@ export function withAttachment(service: Service, attachment: Attachment | undefi
     : service;
 }
 
+/** Decides to which external networks of Docker a service is attached, and on which nodes it can then run. */
 function decideFor(
   service: Service,
   facts: NetworkFacts,

@@ -79,6 +79,7 @@ export function newDeployment(draft: Draft, facts: RecordFacts): Deployment | un
   return changesNothing(draft, deployment) ? undefined : deployment;
 }
 
+/** Builds the record of a new deployment from its draft. */
 function recordOf(draft: Draft, facts: RecordFacts): Deployment {
   const { changes, files, grants, origin, plan, state } = draft;
   const { history, lineage, record } = state;
@@ -176,6 +177,7 @@ function previousImages(draft: Draft, { revisions }: RecordFacts): Record<string
   return images;
 }
 
+/** Checks whether a new deployment would repeat the current one, so that it need not be stored. */
 function changesNothing({ changes, files, grants, state }: Draft, next: Deployment): boolean {
   const { lineage, record } = state;
   const [current] = lineage;

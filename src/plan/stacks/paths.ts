@@ -70,6 +70,9 @@ export type Decision =
 /** A machine that lacks the path sees by the name of its volume that it is a file. */
 const fileSuffix = '.file';
 
+/**
+ * Decides where a relative path of a compose file goes: to its recorded place, this machine, a copy, or a new volume.
+ */
 export function decidePlace(relative: RelativePath, facts: PlaceFacts): Decision {
   const { kind = 'directory', name, path } = relative;
   const origin = `${facts.stack}:${name}`;

@@ -69,6 +69,7 @@ export function takeoverFailure(takeover: Takeover, nowMs: number): Explained | 
 
 const byKey = (a: { key: string }, b: { key: string }): number => (a.key < b.key ? -1 : 1);
 
+/** Plans the next step of a takeover, and writes its record if that has changed. */
 function advance(context: PlanContext, entry: Entry<Takeover>): void {
   const { key, record } = entry;
   const { message: _previous, ...kept } = record;
@@ -190,6 +191,7 @@ function progressOfEntry(context: PlanContext, entry: Entry<Service>): Progress 
   return run ? progressOfRun(tables, name, run) : { state: 'waiting', text: 'the job has not run yet' };
 }
 
+/** Waits until the services of a takeover are ready, and then until they have stayed so. */
 function awaitReadiness(context: PlanContext, takeover: Takeover): Step {
   const { memory, monotonicMs, tables } = context.snapshot;
   const names = Object.keys(takeover.services);

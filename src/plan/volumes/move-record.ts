@@ -98,6 +98,7 @@ export function viewMove(tables: Tables, move: Move): MoveView {
   };
 }
 
+/** Returns the figures of a move: the progress of its copy, or its downtime once the consumers are ready again. */
 function figuresOf(tables: Tables, move: Move): Partial<MoveView> {
   const stoppedMs = parseTimestamp(move.stopped_at ?? '');
   const readyMs = parseTimestamp(move.ready_at ?? '');

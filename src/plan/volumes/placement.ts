@@ -92,6 +92,7 @@ export function tiesOf(context: VolumeContext, assignment: Assignment | undefine
   ];
 }
 
+/** Returns the slots whose data ties an assignment to its node: its own, and those of the volumes that it shares. */
 function ownTiesOf(context: VolumeContext, assignment: Assignment): string[] {
   if (assignment.job || assignment.slot === undefined) return [];
   const { node_id: node, run, service, slot } = assignment;

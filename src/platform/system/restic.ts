@@ -467,6 +467,10 @@ export class Restic {
     return ended;
   }
 
+  /**
+   * Converts the output of a failed restic to an error, whose class says whether the repository is locked, damaged or
+   * unreachable.
+   */
   #explain(verb: string, { code, isDamaged, lines }: Ended): PhotonError {
     const said = lines.join('\n');
     const [, holder, since] =
@@ -629,6 +633,7 @@ function patternOfQuoted(path: string): string {
   });
 }
 
+/** Handles one line of restic's output: reports progress, or notes in `ended` its summary, errors and damage. */
 function readLine(line: string, ended: Ended, onProgress: FileOptions['onProgress']): void {
   const message = messageIn(line);
   const {

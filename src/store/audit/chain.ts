@@ -227,6 +227,7 @@ class Chain implements AuditChain {
     return { key: this.#headKey, value: encodeRecord(head), expect };
   }
 
+  /** Reads the end of this writer's audit chain: from its signed head, or else from the keys of its records. */
   async #readTip(): Promise<Tip> {
     const { store, clusterId } = this.#options;
     const { kv } = await store.get(this.#headKey);

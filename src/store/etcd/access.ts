@@ -242,6 +242,7 @@ export class StoreAccess {
     );
   }
 
+  /** Carries out one change of etcd's users or roles. A change that has been made already is no error. */
   #apply(step: StoreUserStep): Promise<unknown> {
     const name = 'role' in step ? step.role : step.user;
     return this.#call(step.step.replace('_', ' a '), name, async ({ auth }, limit): Promise<unknown> => {

@@ -142,6 +142,7 @@ export class EtcdConnection {
     for (const { client } of this.#clients) client.close();
   }
 
+  /** Runs a call once at the current endpoint. After a transient failure, the next attempt uses another one. */
   async #attempt<T>(options: CallOptions, run: Call<T>): Promise<T> {
     this.#checkOpen();
     this.#renew();

@@ -73,6 +73,10 @@ function checkEndpoints(endpoints: readonly string[]): boolean {
   return schemes.has('https:');
 }
 
+/**
+ * Returns the CA and the client certificate for gRPC: from the configured files, or else from the program's own
+ * identity.
+ */
 function readCredentials(options: StoreOptions): NonNullable<IOptions['credentials']> {
   const { caFile, certFile, keyFile } = options;
   if ((certFile === undefined) !== (keyFile === undefined)) {

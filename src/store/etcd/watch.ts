@@ -111,6 +111,7 @@ export class EtcdWatch {
     });
   }
 
+  /** Handles one response of the watch stream. It collects fragments until the response is complete. */
   #read(response: IWatchResponse): void {
     if (this.#over) return;
     this.#silent = 0;

@@ -195,6 +195,7 @@ export class Vault {
     return this.value({ ...id, version: (await this.current(id)) ?? 'none' });
   }
 
+  /** Stores a version of a secret, and drops old ones. Returns whether the value has changed. */
   async #put(
     content: SecretContent & SecretVersionId,
     actor: string,

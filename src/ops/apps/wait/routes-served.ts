@@ -138,6 +138,9 @@ function missingStream({ missing, refused }: StreamStates): { text: string; advi
   };
 }
 
+/**
+ * Returns the first of these routes that an ingress node does not serve yet, with advice; undefined if all are served.
+ */
 function missingRoute(
   claims: readonly Claim[],
   ingress: readonly { node: Node; table: IngressTable }[],

@@ -53,6 +53,7 @@ export async function askFloatingAddress(
   return fetchRoute({ address, port, isSecure: false, host: unroutedHost, path: '/' });
 }
 
+/** Fetches each route from an ingress node, after a request for an unknown host has shown that Caddy responds there. */
 async function askNode(
   node: Node,
   { routes }: IngressTable,

@@ -64,6 +64,10 @@ function dependencyWait(
   return services.length === 0 ? undefined : reasonOf('waiting_for_dependency', { services, problems });
 }
 
+/**
+ * Checks whether a dependency lets an app start after a boot: one of its instances is ready or has started, or it has
+ * none.
+ */
 function isMet(
   snapshot: NodeSnapshot,
   all: readonly LocalInstance[],

@@ -95,6 +95,7 @@ interface Shared {
   minReadyMs: number;
 }
 
+/** Returns an instance with what follows from its node and its assignment, such as whether it is ready or may serve. */
 function viewInstance(
   context: PlanContext,
   entry: Entry<ServiceInstance>,

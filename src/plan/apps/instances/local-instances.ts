@@ -88,6 +88,10 @@ function takenGateway({ networks }: NodeSnapshot, { run }: Assignment): Reason |
   return undefined;
 }
 
+/**
+ * Checks an assignment against the node's policy, grants, ports and marks. A refused one comes back without its
+ * forbidden ports.
+ */
 function admitted(snapshot: NodeSnapshot, assignment: Assignment): Pick<LocalInstance, 'assignment' | 'refusal'> {
   const refused = assignmentRefusal(snapshot.policy, assignment);
   const port = portNeededByCluster(snapshot, assignment);

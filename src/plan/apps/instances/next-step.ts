@@ -386,6 +386,9 @@ function runHere(snapshot: NodeSnapshot, assignment: Assignment): ResolvedRun {
   return resolveRun({ ...assignment.run, ...(user !== undefined && { user }) });
 }
 
+/**
+ * Returns the environment variables of an app: its own, its ports, and those that name its instance and its sidecar.
+ */
 function environmentOf(snapshot: NodeSnapshot, assignment: Assignment): Record<string, string> {
   const { app, extra_ports: extra = [], run } = assignment;
   const { isContainer } = abilitiesOf(run ?? {});
@@ -437,6 +440,7 @@ function publishedExtra(
     .map(({ app_port: port, port: inside }) => ({ addr: app.addr, port, containerPort: inside }));
 }
 
+/** Converts the volumes of a slot to the mounts of its unit. */
 export function volumesOf(
   run: ResolvedRun,
   { service, slot }: Pick<Assignment, 'service' | 'slot'>,

@@ -135,6 +135,10 @@ function dueSignals({ unit, written }: Position): string[] {
   return unit?.state === 'running' && written?.due?.run === runKey(unit) ? written.due.signals : [];
 }
 
+/**
+ * Returns the fields of the action that writes these versions of an app's secrets: the changed files, and the signals
+ * that follow.
+ */
 function writeOf(at: Position, versions: string[]) {
   const { run, snapshot, unit, work, written } = at;
   const { revision = '', stack } = work.assignment;

@@ -196,6 +196,7 @@ function makeRoom({ budget, managed }: Pass, slot: number, living: readonly Occu
     for (const { cause, view } of slow) endInstance(context, view, cause, drainSecondsOf(service));
 }
 
+/** Checks whether the instances of a slot must stop before their successor starts. */
 function mustStopFirst(managed: ManagedService, living: readonly Occupant[]): boolean {
   if (living.some(({ view }) => sharesData(managed, view))) return true;
   // An app that gets no calls may still work, and its successor has no calls to take over.

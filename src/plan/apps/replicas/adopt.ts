@@ -91,6 +91,7 @@ function whyNotAdopted(
   return isShared ? explain('port_conflict', { instance: id, node: node.id, port: record.port }) : undefined;
 }
 
+/** Returns the record and the writes with which the controller takes over an instance that was written by hand. */
 function adopt(
   context: PlanContext,
   target: InstanceSpec,

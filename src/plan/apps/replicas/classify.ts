@@ -104,6 +104,7 @@ function blocked(
 
 // ---------------------------------------------------------------- its revision
 
+/** Returns why an instance must be replaced although it may stay on its node, or undefined if it is up to date. */
 function whyOutdated(managed: ManagedService, view: InstanceView, node: Node): string | undefined {
   const { decision, service } = managed;
   const { assignment, mayServe, record, restored } = view;

@@ -35,6 +35,10 @@ export function evictionOf(
   return { atMs: sinceMs + 1000 * managed.context.timings.unfit_after_s, problem: fault.text };
 }
 
+/**
+ * Checks whether an instance must stay on a node with a problem: it is bound there, or a successor must not run beside
+ * it.
+ */
 function mustStay(managed: ManagedService, view: InstanceView, node: Node): boolean {
   const { service, update } = managed;
   const { assignment, mayServe, record } = view;

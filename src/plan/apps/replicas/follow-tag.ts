@@ -67,6 +67,7 @@ function newestRevisionOf({ base, context, service }: ManagedService): ServiceRe
   return revisions.sort((a, b) => (a.created_at < b.created_at ? 1 : -1))[0];
 }
 
+/** Returns the condition for an automatic update of the image that has failed or was rolled back, if there is one. */
 function failuresOf(managed: ManagedService): ReportedCondition[] {
   const { context, decision, service } = managed;
   const { followed, image_digest: image = '' } =
@@ -83,6 +84,10 @@ function failuresOf(managed: ManagedService): ReportedCondition[] {
     : [];
 }
 
+/**
+ * Asks the registry whether a followed tag has moved, and if so plans the update. It waits while a rollout is
+ * unfinished.
+ */
 function check(managed: ManagedService, due: string): Outcome {
   const { context, decision, image, replicas, service, update } = managed;
   if (decision.rollout.state !== 'complete' || replicas === 0 || update.paused) return 'waits';
@@ -109,6 +114,7 @@ function check(managed: ManagedService, due: string): Outcome {
   return updateTo(managed, answer, sha256Hex(`${decision.revision} ${digest} ${due}`).slice(0, 16));
 }
 
+/** Records a new revision with the image that the tag now names, after a backup of the data if one is needed. */
 function updateTo(
   managed: ManagedService,
   answer: Extract<ImageAnswer, { digest: string }>,

@@ -60,6 +60,9 @@ export function lastNodesOf(
   return replicas === 0 ? found : renumbered(found, replicas);
 }
 
+/**
+ * Returns the node that a slot remembers for its instance, whether the slot is bound to it, and which node it has left.
+ */
 function nodeOfInstance(
   context: PlanContext,
   service: Service,

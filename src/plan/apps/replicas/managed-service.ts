@@ -189,6 +189,7 @@ function once<T>(evaluate: () => T): () => T {
   return () => (found ??= { value: evaluate() }).value;
 }
 
+/** Checks whether a rollout is complete: enough slots are available with this revision, and no other revision runs. */
 function isComplete(
   running: readonly InstanceView[],
   revision: string,

@@ -362,6 +362,10 @@ function returningRequest(managed: ManagedService, slot: number, node: string): 
   return { ...requestFor(managed, slot, { boundTo: node, isTied: true }), ignoresIntent: true };
 }
 
+/**
+ * Chooses the node for the next instance of a slot. If there is none, records why, unless an ending instance will make
+ * room.
+ */
 function chooseNode(pass: Pass, slot: number, tie?: Tie): NodeUse | undefined {
   const { blocked, budget, managed } = pass;
   const { context, parts, update } = managed;

@@ -76,6 +76,10 @@ export function endBuilds(context: PlanContext): void {
     planAction(context, 'build_advance', entry.key, 'nothing waits for this build', [remove(entry)]);
 }
 
+/**
+ * Orders the build of a revision's image on a node, or follows the existing order. Returns why the revision waits, and
+ * its orders.
+ */
 function advanceBuild(
   context: PlanContext,
   service: Service,

@@ -82,6 +82,7 @@ export function isStarting({ instances, service, status }: ServiceRecords, calle
   return isCalled && status.ready > 0 && instances.every(({ listening_ports: ports }) => ports === undefined);
 }
 
+/** Returns an instance of the current revision that crashes again and again, if there is one. */
 function loopingIn(
   { instances, service, status }: ServiceRecords,
   { atChange, past }: CrashMemory,

@@ -107,6 +107,7 @@ interface Summary {
   advice: Progress['advice'] | undefined;
 }
 
+/** Counts the instances of a service, and gathers its obstacles. */
 function summarize(service: string, observed: Observed, status: ServiceStatus): Summary {
   const { instances, replicas } = observed;
   const { completed = 0, ready, updated } = status;

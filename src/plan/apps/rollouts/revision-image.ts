@@ -70,6 +70,10 @@ function earlierBuildOf(
   };
 }
 
+/**
+ * Returns the digest and the facts of a revision's image, from its instances or the registry. Undefined while the
+ * registry is asked.
+ */
 function pulledImageOf(
   context: PlanContext,
   service: Service,

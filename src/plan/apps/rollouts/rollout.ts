@@ -175,6 +175,7 @@ function hasBegunReplicas(
   return previous !== undefined && !isReplicated(previous) && isReplicated(revision) && running.includes(revision);
 }
 
+/** Returns the state of a rollout that begins now: paused or progressing, and with canaries if it needs a promotion. */
 function beginRollout(input: RolloutInput, previous: string | undefined): RolloutState {
   const { nowMs, revision } = input;
   const from = previous === revision || leavesDatabase(input, previous) ? undefined : previous;
@@ -246,6 +247,7 @@ function afterCanaries({ available, nowMs, replicas, service }: RolloutInput, ro
 
 // ---------------------------------------------------------------- progress
 
+/** Returns the next state of a rollout: complete, still as it is, or after its deadline rolled back or failed. */
 function afterProgress(input: RolloutInput, rollout: RolloutState): RolloutState {
   const { isComplete, nowMs, revisions, service } = input;
   const { from_revision: previous, state } = rollout;

@@ -79,6 +79,7 @@ export function upstreamsBeyondShare(context: PlanContext, name: string): Report
   return [];
 }
 
+/** Plans to update the assignment of a running instance after a change of its service or its node. */
 function refresh(context: PlanContext, entry: Entry<Service>, view: InstanceView, assignment: Entry<Assignment>): void {
   const { record } = assignment;
   const node = view.node.entry?.record;

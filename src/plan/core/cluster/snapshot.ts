@@ -415,6 +415,7 @@ function isReport(kind: Kind, ids: Readonly<Record<string, string>>): boolean {
   return kinds[kind].path.startsWith('reports/') || (isReportedKind(kind) && ids['node_id'] !== undefined);
 }
 
+/** Puts a record that an agent has written into the reports of its node, cut to the allowed size. */
 function putReport(tables: ClusterTables, parsed: ParsedEntry): void {
   const { kind, ids } = parsed.ok ? parsed : parsed.invalid;
   if (kind === 'event') return;

@@ -88,6 +88,7 @@ export function checkCaddyVersions(nodes: Known<readonly Node[]>): Finding[] {
   return checkFindings('caddy', caddyVersionFindings(nodes.value).map(troubleOfFinding), 0, '');
 }
 
+/** Returns what is wrong with an ingress node: it is unreachable or behind, its Caddy is too old, or routes fail. */
 function nodeTroubles({ answers, node: record, table, unrouted }: IngressFacts): (Trouble | undefined)[] {
   const { caddy, ingress_revision: applied, ip, node_id: node } = record;
   if (unrouted && !isUnrouted(unrouted)) {

@@ -20,6 +20,7 @@ export function checkKeyFiles(
   return checkFindings(check, troubles, count, 'only their owner can read or replace keys');
 }
 
+/** Returns a trouble if a key or its directory has the wrong owner, or a mode that gives others access. */
 function exposureOf(
   { path, directory, isForSidecars, mode, uid: owner }: FileFacts,
   uid: number,

@@ -63,6 +63,7 @@ export function choosePeers(nodes: readonly string[]): Map<string, string[]> {
 /** By node: the peers that it had to try, and its answer. */
 export type PairFacts = ReadonlyMap<string, { peers: readonly string[]; paths: Known<readonly PathFacts[]> }>;
 
+/** Returns the findings about the paths between nodes: closed ports, the MTU, and paths that were not tried. */
 export function checkPairs(nodes: PairFacts): Finding[] {
   const all = nodes.size * (nodes.size - 1);
   const gaps: Trouble[] = [];

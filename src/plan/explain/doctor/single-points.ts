@@ -74,6 +74,7 @@ function unchecked(part: SinglePoint['part'], { next, unknown }: Unknown): Singl
   return { part, message: `not checked: ${unknown}`, advice: next };
 }
 
+/** Returns a single point of failure if the store would lose its quorum with one machine, or has no quorum. */
 function storePoints(voters: Known<readonly Voter[]>): SinglePoint[] {
   if (!isKnown(voters)) return [unchecked('store', voters)];
   const all = voters.value;
@@ -125,6 +126,7 @@ const ingressNodesOf = ({ nodes }: ClusterTables): Node[] =>
 const isSpread = (tables: ClusterTables, nodes: readonly string[]): boolean =>
   new Set(nodes.map((id) => machineOf(tables, id))).size > 1;
 
+/** Returns the single points of failure among the ingress nodes: for routes, the dashboard, and certificates. */
 function ingressPoints(
   tables: ClusterTables,
   services: readonly Service[],
@@ -210,6 +212,7 @@ function adviceOnAbsent({ instances, liveness, volumes }: ClusterTables, service
     : undefined;
 }
 
+/** Lists the services that have no ready instance on a second machine, grouped by their advice. */
 function replicaPoints(tables: ClusterTables, services: readonly Service[]): SinglePoint[] {
   const usual = 'run them on two machines, such as with replicas: 2 and placement.max_per_node: 1';
   const alone = services.flatMap((service) => {

@@ -56,6 +56,7 @@ export function hostCertificates(all: readonly ParsedEntry[], nowMs: number): Ho
     .sort((a, b) => (`${a.host} ${a.node_id}` < `${b.host} ${b.node_id}` ? -1 : 1));
 }
 
+/** Returns the state of a host's certificate on one node, and its problems. */
 function stateOf(
   seen: Seen,
   tls: HostCertificate['tls'],

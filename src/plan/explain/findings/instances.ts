@@ -38,6 +38,7 @@ export function instanceFindings(facts: IndexedFacts): ClusterFinding[] {
   });
 }
 
+/** Returns why an instance is not healthy, or undefined if it is, or its node's finding explains it. */
 function causeOf(facts: IndexedFacts, record: ServiceInstance): Cause | undefined {
   const { node_id: node, reason, reason_code: code, state } = record;
   const { entry, health } = facts.nodes.get(node);

@@ -23,6 +23,7 @@ export function nodeFindings(facts: IndexedFacts): ClusterFinding[] {
   return [...perNode, ...massLossFindings(facts), ...rollingRebootFindings(facts)];
 }
 
+/** Returns the finding for a node whose agent does not report, if it is such a node. */
 function absenceFindings({ tables }: IndexedFacts, record: Node, view: NodeView): ClusterFinding[] {
   const { conditions, ip, node_id: node } = record;
   if (view.health === 'alive' || view.health === 'unknown') return [];
@@ -54,6 +55,7 @@ const caddyFaults: ReadonlySet<string> = new Set<ReasonCode>([
   'caddy_unreachable',
 ]);
 
+/** Returns a finding for each condition of a node that no other finding covers. */
 function reportedFindings(facts: IndexedFacts, { conditions = [], node_id: node }: Node): ClusterFinding[] {
   const table = facts.tables.ingress.get(node)?.record;
   const hasRoutes = table !== undefined && table.routes.length > 0;

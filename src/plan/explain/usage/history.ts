@@ -335,6 +335,7 @@ interface Step {
 const totalOf = (group: readonly { sums: Sums }[]): Sums =>
   group.reduce<Sums>((total, { sums }) => addSums(total, sums), {});
 
+/** Sums the history from the nodes into one row for each node, service or route. */
 function rowsOf(subject: HistorySubject, answers: ReadonlyMap<string, NodeHistory>, steps: readonly Step[]): PastRow[] {
   if (subject === 'nodes')
     return [...answers].map(([id, { series }]) => ({

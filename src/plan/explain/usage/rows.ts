@@ -69,6 +69,7 @@ function sumOfLoads(all: readonly Load[]): Load {
   return Object.fromEntries(sums.filter(([, sum]) => !Number.isNaN(sum)));
 }
 
+/** Returns for each resource the highest share of its limit that one of these uses, and that limit. */
 function nearestLimits(all: readonly Limited[]): Pick<Row, 'resources' | 'shares'> {
   const resources: Resources = {};
   const shares: Row['shares'] = {};

@@ -13,6 +13,7 @@ import { type Why } from './parts.ts';
 
 const maxSlots = 8;
 
+/** Adds the backups of a service to an explanation: their schedule, the last ones, and the data that has none. */
 export function explainBackups(why: Why, name: string): void {
   const { answer, tables } = why;
   const { nowMs } = why.snapshot;

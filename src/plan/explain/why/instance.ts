@@ -199,6 +199,7 @@ function blockDeleted(why: Why, record: ServiceInstance, finding: ClusterFinding
     why.follow(`${id} is replaced or removed`, `when the agent of ${node} has stopped too`);
 }
 
+/** Adds to an explanation that the node of an instance is absent, and when the instance is replaced. */
 function blockAbsentNode(why: Why, record: ServiceInstance): void {
   const { context, tables } = why;
   const node = context.nodes.get(record.node_id);

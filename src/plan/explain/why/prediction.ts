@@ -131,6 +131,7 @@ export function outlookText(
   }
 }
 
+/** Adds to an explanation what happens next to an instance that drains. */
 function followDrain(why: Why, record: ServiceInstance): void {
   const { instance_id: id, node_id: node, reason_code: code, service, state } = record;
   const assignment = assignmentOfInstance(why, service, id);

@@ -82,6 +82,7 @@ function isLargeEnough({ node: { capacity = {} } }: NodeUse, { resources: reques
   );
 }
 
+/** Returns the advice for nodes that one filter of the placer has excluded. */
 function adviceOnFilter(why: Why, filter: PlacementFilter, nodes: readonly NodeUse[], search: NodeSearch): string {
   const { leave } = search;
   const [{ id }] = nodes.map(({ view }) => view) as [NodeView];
@@ -152,6 +153,7 @@ function adviceOnPools(nodes: readonly NodeUse[], { request: { claims, disks } }
   return `add ${pool} to [pools] in node-agent.toml of ${id}, or correct the pool of the volume`;
 }
 
+/** Returns the advice for nodes that lack a port, and names what uses it. */
 function adviceOnPorts(why: Why, nodes: readonly NodeUse[], { request }: NodeSearch): string {
   const { run, service } = request;
   const missing = nodes.flatMap((use) => {

@@ -110,6 +110,7 @@ function blockRepeated(why: Why, name: string, { conditions }: ServiceStatus): v
   }
 }
 
+/** Adds a finding of a service to its obstacles, unless another part of the explanation shows it. */
 function blockOwn(why: Why, name: string, finding: ClusterFinding): void {
   const { instance, key, reason, run, service, slot, subject } = finding;
   // Other parts of the answer have these, with more detail.
@@ -192,6 +193,7 @@ function blockIngress(why: Why, name: string, node: Node): void {
   }
 }
 
+/** Returns the instances of a service: those that are not ready or are ending first, then by slot. */
 function instancesOf({ tables }: Why, name: string): ServiceInstance[] {
   const rank = (record: ServiceInstance): number =>
     record.state === 'ready' && (record.desired ?? 'running') === 'running' ? 1 : 0;
@@ -200,6 +202,7 @@ function instancesOf({ tables }: Why, name: string): ServiceInstance[] {
   );
 }
 
+/** Describes the desired state of a service, as lines. */
 function describeDesired(service: Service | undefined, broken: boolean): string[] {
   if (!service) return [broken ? 'unknown: its record is invalid' : 'deleted: its instances end'];
   const run = runOf(service);
@@ -222,6 +225,7 @@ function describeDesired(service: Service | undefined, broken: boolean): string[
   return lines;
 }
 
+/** Describes the counts of a service's instances and its unfinished rollout, as lines. */
 function statusLines(status: ServiceStatus, service: Service | undefined): string[] {
   const isJob = service !== undefined && serviceKindOf(service) === 'job';
   const lines = isJob

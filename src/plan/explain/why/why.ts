@@ -66,6 +66,7 @@ export function explain(input: WhyInput, subject: WhySubject): Explanation | und
   return { ...about, ...answer, history };
 }
 
+/** Creates an empty explanation, with the functions that add to it without duplicates. */
 function begin(input: WhyInput): Why {
   const answer: Why['answer'] = { desired: [], actual: [], blocked: [], next: [], history: [] };
   const plans = new Map<number, ClusterPlan>();

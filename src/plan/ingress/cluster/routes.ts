@@ -196,6 +196,7 @@ function settleClaims(
   return settled;
 }
 
+/** Returns the routes that nodes still serve for services whose records are invalid, so that they keep them. */
 function publishedOfBroken(context: PlanContext): Claim[] {
   if (context.invalid.services.size === 0) return [];
   const found = new Map<string, Claim>();

@@ -18,6 +18,7 @@ const maxAccounts = 100;
 /** Has the accounts of a route in the handlers after the one that `passwordChecks` returns. */
 export const accountsPlaceholder = '{http.vars.accounts}';
 
+/** Parses the accounts of a route, one `USER:HASH` on each line, into a handler for Caddy, or returns the problem. */
 function checkOf(id: string, text: string): Check {
   const accounts = new Map<string, string>();
   for (const [at, line] of text.split(/\r?\n/).entries()) {

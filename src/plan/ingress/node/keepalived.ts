@@ -51,6 +51,10 @@ export function plainPortOf(listen: readonly string[]): number | undefined {
 /** `outside`: the address is not for this node. `problem`: it is, but the operator must change something. */
 type Desired = { config: KeepalivedConfig } | { outside: true } | { problem: string };
 
+/**
+ * Returns the configuration of keepalived for the floating address, or why this node cannot hold it. Undefined if it
+ * needs none.
+ */
 function desiredOf({ caddy, keepalived }: NodeSnapshot): Desired | undefined {
   const { table } = caddy;
   if (!table?.floating || !keepalived || keepalived.isRefused || caddy.mode === 'off') return undefined;

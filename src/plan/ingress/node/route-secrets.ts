@@ -49,6 +49,10 @@ interface Need {
 
 const actionKey = (id: SecretId): string => `route-secret/${secretKey(id)}`;
 
+/**
+ * Lists the secrets to fetch and the certificates to issue for this node's routes, each with a test for a cached
+ * version.
+ */
 function needsOf({ caddy: { mode, table }, nowMs }: Cached): Need[] {
   if (!table || mode === 'off') return [];
   const hosts = loadedHosts(table);

@@ -159,6 +159,9 @@ function serviceNames(context: PlanContext): string[] {
   return [...names].sort();
 }
 
+/**
+ * Plans one service, unless the cache says that nothing has changed. A service with nothing to do enters that cache.
+ */
 function planService(context: PlanContext, cache: PlanCache | undefined, ingress: IngressPlan, name: string): void {
   const dependsOnOthers =
     ingress.conflicts.has(name) ||

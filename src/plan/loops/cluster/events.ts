@@ -216,6 +216,7 @@ function moveEvents({ action, tables }: Done): EventNote[] {
     : [];
 }
 
+/** Returns the events for a write of a node's record, such as lost, failed, draining and changed conditions. */
 function nodeEvents({ action, tables }: Done): EventNote[] {
   const after = action.writes[0]?.record as Node | undefined;
   if (!after) return [];
@@ -259,6 +260,9 @@ const rolloutCodes = {
 /** Broken records and mass loss are reported once, not for every affected service. */
 const reportedElsewhere: ReadonlySet<string> = new Set(['invalid_record', 'mass_loss']);
 
+/**
+ * Returns the events for a write of a service's status, such as scaled, a step of its rollout, and changed conditions.
+ */
 function statusEvents({ action, tables }: Done): EventNote[] {
   const after = action.writes[0]?.record as ServiceStatus | undefined;
   const id = parseKey(tables.clusterId, action.key)?.ids['service'];
@@ -310,6 +314,7 @@ function statusEvents({ action, tables }: Done): EventNote[] {
   return notes;
 }
 
+/** Returns the events for a rollout that has begun or has changed its state. */
 function rolloutEvents(
   { revisions, services }: Done['tables'],
   subject: Pick<EventNote, 'kind' | 'id'>,

@@ -59,6 +59,7 @@ function waitFor(context: PlanContext, node: NodeView, changesAtMs: number): voi
   });
 }
 
+/** Plans to update the state, the conditions and the reboot of a node, if one of them has changed. */
 function planNodeRecord(context: PlanContext, node: NodeView, entry: Entry<Node>, instanceCount: number): void {
   const { record } = entry;
   const state = stateOf(node, record);
@@ -111,6 +112,7 @@ function stateOf(node: NodeView, record: Node): Node['state'] {
   return record.state === 'draining' && node.intent !== 'draining' ? 'active' : record.state;
 }
 
+/** Describes why the record of a node is written, as the reason of that action. */
 function whyUpdated(node: NodeView, before: Node, after: Node): string {
   if (before.reboot !== after.reboot)
     return after.reboot ? 'it has returned from its reboot' : 'its reboot was cancelled';
@@ -121,6 +123,10 @@ function whyUpdated(node: NodeView, before: Node, after: Node): string {
   return before.state === 'draining' ? 'its drain was cancelled' : 'its agent is alive';
 }
 
+/**
+ * Returns the conditions that the controller sets on a node, such as lost, suspended, a wrong clock, and the progress
+ * of a drain.
+ */
 function ownConditions(
   context: PlanContext,
   node: NodeView,

@@ -105,6 +105,10 @@ function deadlineOf({ snapshot }: PlanContext, { service, since = '' }: Rebalanc
 
 // ---------------------------------------------------------------- before its start
 
+/**
+ * Starts a step of a rebalance if its services are settled and its target still suits. Otherwise it waits, fails or is
+ * skipped.
+ */
 function begin(pass: Pass, step: RebalanceStep): RebalanceStep {
   const { context } = pass;
   const { nowMs, tables } = context.snapshot;
@@ -213,6 +217,7 @@ function whyCalledOff(
     : `node ${to} ${whyNotPlaceable(target)}`;
 }
 
+/** Follows the move of a rebalance's step to its end, and cancels it if the rebalance was cancelled. */
 function followMove(pass: Pass, step: RebalanceStep, id: string): RebalanceStep {
   const { context, rebalance, writes } = pass;
   const entry = context.snapshot.tables.moves.get(context.key('move', step.service, id));

@@ -44,6 +44,7 @@ interface Search extends Survey {
   left: Map<Unit, string[]>;
 }
 
+/** Plans the steps that spread instances more evenly, and lists the services that must stay, with the reason. */
 export function planRebalance(snapshot: ClusterSnapshot, request: RebalanceRequest): RebalancePlan {
   const context = createContext(snapshot);
   const moves = movesOf(snapshot.tables).flatMap(({ record }) => (isBeforeSwitch(record) ? record : []));

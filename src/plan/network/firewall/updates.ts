@@ -221,6 +221,7 @@ export function planFirewall(snapshot: NodeSnapshot, work: readonly LocalInstanc
   return { actions, blocked: [] };
 }
 
+/** Plans to write the firewall's rules if they differ from the desired ones, or another program has changed them. */
 function stepsOfRules(
   snapshot: NodeSnapshot,
   firewall: FirewallSnapshot,

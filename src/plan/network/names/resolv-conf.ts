@@ -32,6 +32,7 @@ function contentOf(snapshot: Seen): string | undefined {
     : resolvConfOf(server, machine ?? '');
 }
 
+/** Returns the DNS server to write into the resolv.conf of containers now, or undefined if the file stays as it is. */
 function serverOf({ names, firewall }: Seen): string | undefined {
   if (!firewall) return undefined;
   const { resolvConf, view } = firewall;

@@ -112,6 +112,9 @@ export function statedAccessOf(policy: MTLSPolicy): Access | undefined {
   return policy.access ?? (namesBoth(policy) ? 'allow' : undefined);
 }
 
+/**
+ * Decides whether a source may call the target: by the most specific policy, or else by the cluster's `mesh_access`.
+ */
 function decide(query: AnonymousQuery, source: string): AccessDecision {
   // Even a wide `deny` wins over a policy that only implies its access.
   const policy = mostSpecific(query, source, hasAccess) ?? mostSpecific(query, source, statesAccess);

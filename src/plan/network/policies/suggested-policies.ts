@@ -78,6 +78,7 @@ function recentCalls({ reports, services, nowMs }: SuggestionFacts): Call[] {
   return [...calls].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, call]) => ({ ...call, nodes: call.nodes.toSorted() }));
 }
 
+/** Lists the nodes whose report of calls is silent or covers less than a day, with their services. */
 function incompleteNodes({ reports, places, nowMs }: SuggestionFacts): Suggestions['incomplete'] {
   const whole = new Set(
     reports

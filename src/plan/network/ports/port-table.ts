@@ -77,6 +77,7 @@ export function portTableOf(snapshot: NodeSnapshot): NodePort[] {
   return [...assigned, ...closingPortsOf(snapshot, assigned), ...caddyPortsOf(snapshot)];
 }
 
+/** Returns the ports of the machine that an app itself listens on, with who may reach them. */
 function appPortsOf(snapshot: NodeSnapshot, assignment: Assignment, users: ReadonlyMap<number, string>): NodePort[] {
   const { app, extra_ports: extra = [], run } = assignment;
   const isOnHost = run?.network === 'host';
@@ -103,6 +104,7 @@ function appPortsOf(snapshot: NodeSnapshot, assignment: Assignment, users: Reado
   }));
 }
 
+/** Returns the ports at which an app reaches its sidecar, with who may reach them. */
 function sidecarPortsOf(snapshot: NodeSnapshot, assignment: Assignment): NodePort[] {
   const { mesh, run, service } = assignment;
   const address = needsMesh(snapshot, assignment) ? localAddress(snapshot, service) : undefined;

@@ -165,7 +165,7 @@ export class Workers implements Serving {
     );
   }
 
-  /** Resolves when all have ended. */
+  /** Sends SIGINT to all workers, and waits until they have exited. */
   async stop(): Promise<void> {
     this.#stopping = true;
     await Promise.all(

@@ -49,8 +49,8 @@ export class Tunnels {
   }
 
   /**
-   * Resolves at the end of the tunnel. Without a request for a websocket, it only answers whether the tunnel would be
-   * allowed.
+   * Connects a user's websocket to a port of an instance, if the policies allow it. Resolves at the end of the tunnel.
+   * Without a request for a websocket, it only answers whether the tunnel would be allowed.
    */
   async answer(
     asked: TunnelRequest,

@@ -10,7 +10,10 @@ const maxBytes = 1_000_000;
 const options = { maxPayload: maxBytes, perMessageDeflate: false, autoPong: false };
 const server = new WebSocketServer({ ...options, noServer: true, clientTracking: false });
 
-/** Rejects if the request is invalid, which it answers itself, or the connection ends. */
+/**
+ * Accepts a request for a websocket, and returns that. Rejects if the request is invalid, which it answers itself, or
+ * the connection ends.
+ */
 export function grantChannel(request: IncomingMessage): Promise<WebSocket> {
   const { socket } = request;
   return new Promise((resolve, reject) => {

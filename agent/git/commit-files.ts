@@ -57,7 +57,7 @@ class Blobs {
     if (String(await this.#reader.whole(text.length)) !== text) throw lacksFile();
   }
 
-  /** Throws `too_large` if all calls together read more than one answer may have. */
+  /** Reads the whole content of a file. Throws `too_large` if all calls together read more than one answer may have. */
   async whole(entry: TreeEntry): Promise<Buffer> {
     if ((this.#left -= entry.size) < 0) throw tooLarge('the files have', maxContent);
     return buffer(this.chunks(entry));

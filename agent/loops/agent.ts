@@ -83,7 +83,7 @@ export class Agent {
     this.#list = listParts(wiring, this.#parts);
   }
 
-  /** Resolves when the agent runs. The store may still be unreachable then. */
+  /** Starts the parts of the agent and its loop. It does not wait for the store, which may be unreachable. */
   async start(): Promise<void> {
     const { clock, random, log } = this.#interfaces;
     this.#startedAtMs = clock.monotonic();

@@ -6,7 +6,8 @@ import { readPlatform } from './platform.ts';
 import { newerKernel, type OsFacts } from '#plan/reboots/needs-reboot.ts';
 
 /**
- * Rejects if a directory can't be read: a pending reboot is unknown then. `root`: the root directory of the machine.
+ * Reads the machine's operating system, its kernel, and whether it needs a reboot. Rejects if a directory can't be
+ * read: a pending reboot is unknown then. `root`: the root directory of the machine.
  */
 export async function readOs(root = '/', kernel = release()): Promise<OsFacts> {
   const list = (path: string): Promise<string[]> =>

@@ -15,8 +15,8 @@ const maxOutput = 4096;
 const checkVariable = 'PHOTONCLOUD_CHECK';
 
 /**
- * Resolves with the reason if the check fails. `launchWith`: adds a variable to all processes of the check. `groups`:
- * as for `spawnIn`.
+ * Runs the command of a health check, and returns why it failed, or undefined. `launchWith` adds a variable to all its
+ * processes. `groups` is as for `spawnIn`.
  */
 export function runCheck(
   launchWith: (mark: Record<string, string>) => Launch,

@@ -144,7 +144,7 @@ export class TransientUnits {
     };
   }
 
-  /** Resolves with the pid once the program starts. Throws `process_failed`. */
+  /** Starts a process in a transient unit of systemd, and returns its pid. Throws `process_failed`. */
   async start(run: UnitRun): Promise<number> {
     const { name } = run.spec;
     new Cgroups().requireControllers(name, run.spec);

@@ -53,7 +53,10 @@ export async function attemptUnlessFrozen(kills: Kills, work: Work, git: GitSour
   throw new PhotonError(trouble.code, trouble.message);
 }
 
-/** Throws the errors that are not the fault of the commit, after it has saved them. */
+/**
+ * Tries to deploy a commit, and saves each step in the status of its stack. Throws the errors that are not the fault of
+ * the commit, after it has saved them.
+ */
 async function attemptCommit({ context, followed, save }: Work, git: GitSource, commit: string): Promise<void> {
   const { record, revision } = followed;
   const { stack } = record;

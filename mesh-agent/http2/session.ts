@@ -69,8 +69,8 @@ export class Session {
   }
 
   /**
-   * Resolves when the peer's settings arrive. Throws if it does not speak HTTP/2, or not in time; the caller then owns
-   * the socket.
+   * Opens an HTTP/2 session on a socket. Resolves when the peer's settings arrive. Throws if it does not speak HTTP/2,
+   * or not in time; the caller then owns the socket.
    */
   static async open(socket: Duplex, options: SessionOptions): Promise<Session> {
     let giveUp: (() => void) | undefined;

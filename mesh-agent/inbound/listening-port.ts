@@ -39,13 +39,13 @@ export class ListeningPort {
     return listen(this.#server, bind);
   }
 
-  /** Resolves when the last connection has closed. */
+  /** Stops accepting connections. Resolves when the last connection has closed. */
   stopAccepting(): Promise<void> {
     if (this.#state.is === 'open') this.#state = { is: 'stopped', closed: closeServer(this.#server) };
     return this.#state.closed;
   }
 
-  /** Resolves when the last connection has closed. */
+  /** Stops accepting connections, as a successor has the port. Resolves when the last connection has closed. */
   handOver(resetAt: number): Promise<void> {
     this.#state = { is: 'handed_over', closed: this.stopAccepting(), resetAt };
     return this.#state.closed;

@@ -16,6 +16,7 @@ interface ServerSide {
 }
 
 /**
+ * Performs the server's side of a TLS handshake, and returns the connection with what TLS found about the caller.
  * Rejects if the handshake fails, with the code ECONNRESET if the caller disconnected. To stop waiting, destroy the
  * connection.
  */

@@ -91,7 +91,7 @@ export interface Joined {
   destroy(): void;
 }
 
-/** Resolves when both sides are destroyed. */
+/** Forwards bytes between two connections in both directions. Resolves when both sides are destroyed. */
 export function splice(
   a: Duplex,
   b: Duplex,

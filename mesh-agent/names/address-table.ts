@@ -49,7 +49,7 @@ export class AddressTable {
     this.#records = options.discovery.records('service-address', () => this.#changed());
   }
 
-  /** Resolves when the saved addresses are loaded. */
+  /** Loads the saved addresses, and starts to follow the store. */
   open(): Promise<void> {
     return this.#records.open();
   }

@@ -180,7 +180,7 @@ function askerOf({ caller, container }: Client): Asker | undefined {
   return container === undefined ? undefined : { service: caller, address: container };
 }
 
-/** Resolves to false if the connection has closed. */
+/** Writes bytes to a socket. Resolves to false if the connection has closed. */
 function written(socket: Socket, bytes: Buffer): Promise<boolean> {
   return new Promise((resolve) => {
     socket.write(

@@ -13,7 +13,7 @@ export class Dials {
   #underWay = 0;
   #waiting: Waiting[] = [];
 
-  /** Rejects with the error of `run`, or of an earlier caller's `run`. */
+  /** Runs a dial when fewer than `maxParallel` are under way. If one fails, all waiting callers get its error. */
   async take<T>(run: () => Promise<T>): Promise<T> {
     if (this.#underWay < maxParallel) this.#underWay++;
     // The finished caller passes its slot on.

@@ -109,7 +109,7 @@ class Watch {
     this.#stream?.destroy();
   }
 
-  /** Resolves when the connection has closed. */
+  /** Reads the membership that a peer announces, line by line, until the connection has closed. */
   #read(stream: Socket): Promise<void> {
     const { clock, limits } = this.#options;
     const resume = contain(what, stream, () => stream.resume());

@@ -64,7 +64,7 @@ export class Streams {
     this.#refusals = new RefusalLog(options);
   }
 
-  /** Resolves when each new port was tried. */
+  /** Starts and ends routes to match the configuration. Resolves when each new port was tried. */
   apply(configs: readonly StreamConfig[]): Promise<void> {
     const desired = new Map(configs.map((config) => [JSON.stringify(config), config]));
     for (const [key, route] of this.#routes) if (!desired.has(key)) this.#end(key, route, this.#options.limits.drainMs);

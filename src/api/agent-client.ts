@@ -100,7 +100,10 @@ function isName(value: unknown): value is string {
   return typeof value === 'string' && /^[a-z0-9-]{1,100}$/.test(value);
 }
 
-/** Resolves if the server has the key of one of the node's certificates. Sends no request. Throws `api_unreachable`. */
+/**
+ * Checks that a node's agent is reachable, and has the key of one of the node's certificates. Sends no request. Throws
+ * `api_unreachable`.
+ */
 export async function reachAgent(server: AgentServer): Promise<void> {
   const socket = await openSocket(server, undefined, new AbortController().signal).catch((error: unknown) => {
     throw unreachable(server, error);

@@ -30,7 +30,10 @@ export interface ApiAnswer {
   fields: Record<string, unknown>;
 }
 
-/** Rejects with `api_unreachable` if no complete response arrives. */
+/**
+ * Sends one request to a controller's API, and returns the status and the fields of its response. Rejects with
+ * `api_unreachable` if no complete response arrives.
+ */
 export async function callApi(api: string, call: ApiCall): Promise<ApiAnswer> {
   const { method, path, roots, own, body, timeoutMs = 15_000, maxAnswerBytes = defaultMaxAnswerBytes } = call;
   try {

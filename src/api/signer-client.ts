@@ -86,7 +86,7 @@ export function createSigner(options: SignerOptions): Signer {
   };
 }
 
-/** Resolves when the report is in the audit log. */
+/** Reports a terminal or a command to a controller, and resolves when that is in the audit log. */
 export function reportDebug(options: SignerOptions, report: DebugReport): Promise<void> {
   return ask(options, paths.debug, report, checkAccepted);
 }
@@ -132,12 +132,12 @@ function askForRoute(options: SignerOptions, body: RouteSecretRequest): Promise<
   });
 }
 
-/** Resolves when the deletion of a volume is in the audit log. */
+/** Reports the deletion of a volume to a controller, and resolves when that is in the audit log. */
 export function reportVolume(options: SignerOptions, report: VolumeReport): Promise<void> {
   return ask(options, paths.volumes, report, checkAccepted);
 }
 
-/** Resolves when the push of an image is in the audit log. */
+/** Reports the push of an image to a controller, and resolves when that is in the audit log. */
 export function reportPush(options: SignerOptions, report: PushReport): Promise<void> {
   return ask(options, paths.pushes, report, checkAccepted);
 }

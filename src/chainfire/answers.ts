@@ -103,7 +103,10 @@ async function made<T>(call: Call, steps: Steps<T>): Promise<T | undefined> {
   }
 }
 
-/** Throws StatusError, with gRPC's text, if the message is longer than clients accept. */
+/**
+ * Encodes a response as a gRPC message, in parts. Throws StatusError, with gRPC's text, if the message is longer than
+ * clients accept.
+ */
 function partsOf<T>(type: Message<T>, answer: Draft<T>): Part[] {
   const { length, parts } = framed(type, answer);
   if (length <= maxBytes) return parts;

@@ -131,7 +131,7 @@ export class HeaderReader {
     this.#maxBytes = maxBytes;
   }
 
-  /** Throws Http2Error. */
+  /** Decodes a header block. Returns undefined if its fields are too large. Throws Http2Error. */
   read(block: Buffer): Fields {
     this.#block = block;
     this.#at = 0;

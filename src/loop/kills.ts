@@ -128,7 +128,7 @@ export class Kills {
     await this.#save();
   }
 
-  /** Resolves when the present state is in the file, or after a short time. Never rejects. */
+  /** Saves the present state in the file, but waits only briefly for the disk. Never rejects. */
   async #save(): Promise<void> {
     const file = this.#file;
     if (!file) return;

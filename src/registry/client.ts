@@ -343,7 +343,7 @@ class Repository {
     return challenge?.scheme === 'bearer' && !nextAddress(address, challenge.realm);
   }
 
-  /** Rejects unless the answer has status 200; with `not_found` for 404. */
+  /** Requests a path of the repository. Rejects unless the answer has status 200; with `not_found` for 404. */
   async read(method: 'GET' | 'HEAD', what: string): Promise<Answer> {
     const answer = await this.#follow(method, what);
     if (answer.status !== 200) throw this.#refusal(answer.status);

@@ -146,8 +146,8 @@ export class Election {
   }
 
   /**
-   * Resolves to true when the key changes its holder, and to false when the caller should check it: after a while, or
-   * if the watch ended.
+   * Waits for a change of the leader key. Resolves to true if it has another holder, and to false if the caller should
+   * check it: after a while, or if the watch ended.
    */
   #changed(kv: KeyValue, revision: number): Promise<boolean> {
     const { clock, random, key, ttlS } = this.#options;

@@ -133,7 +133,7 @@ export class Follower {
     }
   }
 
-  /** Resolves when the watch has ended; `confirmed`: whether it was ever confirmed. */
+  /** Watches the prefix until the watch ends, and returns why. `confirmed` says whether the store ever confirmed it. */
   #watchOnce(): Promise<{ reason: string; message: string; confirmed: boolean }> {
     const { clock } = this.#options;
     // Until the store repeats this event, its history may be another one.

@@ -130,7 +130,7 @@ export class LeaseHolder {
     return lease;
   }
 
-  /** Resolves when the store reports that the lease is gone. */
+  /** Renews a lease regularly, until the store reports that it is gone. */
   async #keepAlive(lease: string): Promise<void> {
     const { clock, random } = this.#options;
     do {

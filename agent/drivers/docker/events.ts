@@ -109,7 +109,7 @@ export class DockerEvents {
     }
   }
 
-  /** Resolves when the stream ends. */
+  /** Opens the engine's event stream, and reads it until it ends. */
   async #follow(abort: AbortController): Promise<void> {
     const { stream, clock, onLive, onChange, onForeignStart } = this.#options;
     const filters = { type: ['container'] };

@@ -62,7 +62,10 @@ export class HistoryFile {
     });
   }
 
-  /** Rejects if the file can't be read, or the signal fires. */
+  /**
+   * Reads the history of usage that a query selects: its sums for each step, and for each series. Rejects if the file
+   * can't be read, or the signal fires.
+   */
   async read(query: HistoryQuery, signal?: AbortSignal): Promise<NodeHistory> {
     const names = (['stack', 'service', 'route'] as const).filter((name) => query[name] !== undefined);
     const values = names.map((name) => query[name] ?? '');

@@ -195,7 +195,10 @@ export class Orders implements Part {
     });
   }
 
-  /** Rejects only after `stop`. */
+  /**
+   * Runs the step of an order, and writes its status to the store until the final one is there. Rejects only after
+   * `stop`.
+   */
   async #run(work: Work): Promise<void> {
     const { clock, log, nodeId, onChange } = this.#options;
     const { order_id: id, step, task } = work.order;

@@ -44,7 +44,7 @@ export interface Listener extends Pick<HttpsListener, 'address' | 'know'> {
   close(): Promise<void>;
 }
 
-/** Rejects with `port_taken` if it cannot listen. */
+/** Serves the API over TLS, and renews its certificate. Rejects with `port_taken` if it cannot listen. */
 export async function openListener(options: ListenerOptions): Promise<Listener> {
   const { listen, log, nodeOf: clientOf, onDropped, onRequest, requestTimeoutMs: timeoutMs } = options;
   const { context, renewAt } = credentialsOf(options);

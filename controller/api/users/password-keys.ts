@@ -28,7 +28,9 @@ export class PasswordKeys {
     this.#options = options;
   }
 
-  /** Throws as `Vault.own`, such as while the cluster is sealed. */
+  /**
+   * Loads the key for logins from the vault, or creates it. Throws as `Vault.own`, such as while the cluster is sealed.
+   */
   static async open(options: LoginOptions): Promise<PasswordKeys> {
     return new PasswordKeys(await options.vault.own('login-key', () => randomBytes(32)), options);
   }

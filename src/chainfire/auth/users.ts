@@ -94,7 +94,7 @@ export class Users {
     return this.actorNamed(name);
   }
 
-  /** Throws if the user no longer exists. */
+  /** Returns a user with its permissions, which are cached. Throws if the user no longer exists. */
   actorNamed(name: string): Actor {
     if (!this.enabled) return unrestricted;
     const known = this.#actors.get(name) ?? this.#actorOf(name);

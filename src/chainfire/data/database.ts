@@ -55,7 +55,10 @@ function openTrees(file: string): Opened {
   return { root, ...trees } as Opened;
 }
 
-/** Throws PhotonError `invalid_config` if the file cannot be used, `conflict` if another process uses it. */
+/**
+ * Locks a data directory, and opens its database file. Throws PhotonError `invalid_config` if the file cannot be used,
+ * `conflict` if another process uses it.
+ */
 export async function openDatabase(dir: string): Promise<Data> {
   makeDirectory(dir);
   if (existsSync(join(dir, 'member'))) {

@@ -64,7 +64,7 @@ export class Writes {
     this.#options = options;
   }
 
-  /** Rejects with what `run` throws. */
+  /** Queues a write, and resolves with its result. Rejects with what `run` throws. */
   run<T>(run: () => T, client?: object): Promise<T> {
     return this.#add(() => ({ next: () => ({ done: true, value: run() }) }), client);
   }

@@ -44,7 +44,10 @@ export class LocalDocker {
     );
   }
 
-  /** Throws `invalid_argument`, and `process_failed` with Docker's message. */
+  /**
+   * Finds an image in the Docker of this machine. Throws `invalid_argument`, and `process_failed` with Docker's
+   * message.
+   */
   readonly find = async (name: string): Promise<LocalImage> => {
     if (!imageReference.test(name))
       throw new PhotonError('invalid_argument', `${JSON.stringify(name)} is not the name of an image`);

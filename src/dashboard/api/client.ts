@@ -46,7 +46,7 @@ export function request(path: string, init: RequestInit = {}): Promise<Response>
   return fetch(path, { ...init, headers });
 }
 
-/** Throws `RequestError` unless the status is 2xx. */
+/** Sends a request with the session. Throws `RequestError` unless the status is 2xx. */
 export async function send(path: string, init: RequestInit = {}): Promise<Response> {
   const response = await request(path, init).catch((error: unknown) => {
     throw init.signal?.aborted ? error : unanswered();

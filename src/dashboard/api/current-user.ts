@@ -12,7 +12,7 @@ export function describeRoles(roles: Readonly<Roles>): string {
   return roles.map(({ role, stack }) => (stack ? `${role} of ${stack}` : role)).join(', ');
 }
 
-/** Fails with the status 401 without a session. */
+/** Returns the query for the user who is logged in. Fails with the status 401 without a session. */
 export function useCurrentUser() {
   return useQuery({
     queryKey: ['whoAmI'],

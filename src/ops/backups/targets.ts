@@ -153,7 +153,10 @@ async function testRemote(context: SecretsContext, name: string, trial?: Trial):
   };
 }
 
-/** Throws `api_unreachable` unless some node has the directory, and no node that responds lacks it. */
+/**
+ * Asks each node whether it has the directory of a backup target. Throws `api_unreachable` unless some node has the
+ * directory, and no node that responds lacks it.
+ */
 async function findDirectory(context: AgentsContext, path: string): Promise<Omit<TestedBackupTarget, 'name'>> {
   const nodes = (await readRecords(context, 'node')).map(({ node_id: id }) => id);
   const query = { sources: [path], projects: [], directory: path };

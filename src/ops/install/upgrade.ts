@@ -17,7 +17,10 @@ export interface UpgradeState {
   versions: VersionInUse[];
 }
 
-/** Throws `invalid_record` if a node's record is invalid: its machine would be left out. @role viewer */
+/**
+ * Returns the format of the cluster, its nodes, and the versions of its daemons. Throws `invalid_record` if a node's
+ * record is invalid: its machine would be left out. @role viewer
+ */
 export async function readUpgradeState(context: OpContext): Promise<UpgradeState> {
   const { format = oldestFormat } = await readMeta(context);
   const liveness = await listKind(context, 'liveness');

@@ -79,7 +79,8 @@ export class LogReader {
   }
 
   /**
-   * Resolves at the end of all output, or when the signal fires, with whether every instance could be found and read.
+   * Reads the output of all selected instances to its end, or until the signal fires. Returns whether every instance
+   * could be found and read.
    */
   async run(): Promise<boolean> {
     const { context, merger, mirror, previous, query, subjects } = this.#options;

@@ -15,7 +15,7 @@ export interface BackupKeys {
 
 export const recoveryFileIn = (caDir: string): string => join(caDir, 'recovery.key');
 
-/** Throws `invalid_config`, without a part of the text. */
+/** Parses the file with the keys for backups. Throws `invalid_config`, without a part of the text. */
 export function parseBackupKeys(text: string, where: string): BackupKeys {
   const [, recipient, macKey] = /^(age1[a-z0-9]{58}) ([0-9a-f]{64})\n$/.exec(text) ?? [];
   if (recipient !== undefined && macKey !== undefined) return { recipient, macKey };

@@ -106,7 +106,7 @@ export function encodeDer(node: Asn1): Buffer {
 
 // ---------------------------------------------------------------- reading
 
-/** Throws `certificate_invalid` unless the bytes are exactly one element in canonical DER. */
+/** Parses DER. Throws `certificate_invalid` unless the bytes are exactly one element in canonical DER. */
 export function parseDer(bytes: Uint8Array): Asn1 {
   const input = text(bytes);
   let node: Asn1;

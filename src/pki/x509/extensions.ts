@@ -156,7 +156,7 @@ export function readExtendedKeyUsage(value: Uint8Array): Set<string> {
   return new Set(purposes.map((purpose) => der.oidOf(purpose, 'a purpose of extendedKeyUsage')));
 }
 
-/** Throws `certificate_invalid`, also for a name that is not ASCII. */
+/** Parses the extension subjectAltName. Throws `certificate_invalid`, also for a name that is not ASCII. */
 export function readSubjectAltNames(value: Uint8Array): SubjectAltNames {
   const names: SubjectAltNames = { uris: [], dns: [], ips: [], others: 0 };
   for (const name of der.elementsOf(der.parseDer(value), der.tags.sequence, 'subjectAltName')) {
@@ -169,7 +169,7 @@ export function readSubjectAltNames(value: Uint8Array): SubjectAltNames {
   return names;
 }
 
-/** Throws `certificate_invalid`. */
+/** Parses the extension subjectKeyIdentifier. Throws `certificate_invalid`. */
 export function readSubjectKeyId(value: Uint8Array): Buffer {
   return der.bytesOf(der.parseDer(value), der.tags.octetString, 'subjectKeyIdentifier');
 }

@@ -6,7 +6,7 @@ import { Duplex } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import type { WebSocket } from 'ws';
 
-/** Resolves when both connections have ended. Never rejects. */
+/** Forwards bytes between a socket and a websocket. Resolves when both connections have ended. Never rejects. */
 export async function carry(socket: Socket, channel: WebSocket): Promise<void> {
   const stream = new ChannelStream(channel);
   stream.once('error', () => socket.resetAndDestroy());

@@ -61,7 +61,10 @@ export interface HttpsListener {
 
 const maxHeaderBytes = 8192;
 
-/** Rejects with `port_taken` if it cannot listen. */
+/**
+ * Starts an HTTPS server that asks for client certificates, and limits its connections. Rejects with `port_taken` if it
+ * cannot listen.
+ */
 export async function openHttpsListener(options: HttpsOptions): Promise<HttpsListener> {
   const { listen, most, next, onRequest, onDropped, timeoutMs } = options;
   const server = createServer(

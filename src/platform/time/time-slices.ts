@@ -9,7 +9,7 @@ export class Slices {
   #waiting: (() => void)[] = [];
   #armed = false;
 
-  /** Resolves to the task's result. */
+  /** Queues work for a time slice, and resolves to its result. */
   run<T>(work: () => T): Promise<T> {
     return new Promise((resolve, reject) => {
       this.#waiting.push(() => {
@@ -47,7 +47,7 @@ export class Turns {
   readonly #waiting: (() => void)[] = [];
   #begin: number | undefined;
 
-  /** Resolves at once while the current slice lasts. */
+  /** Lets other work run if the current slice is used up, and otherwise resolves at once. */
   readonly giveWay = (): Promise<void> =>
     new Promise((resolve) => {
       if (performance.now() - (this.#begin ?? this.#start()) < sliceMs) resolve();

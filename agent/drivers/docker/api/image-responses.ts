@@ -17,7 +17,7 @@ export function imageReaderOf({ method, path }: EngineRequest): ((response: Chun
   return /^(\/v[\d.]+)?(\/libpod)?\/images\/.+\/json\??$/.test(path) ? readImage : undefined;
 }
 
-/** Throws `too_large`. */
+/** Reads and parses the engine's description of an image. Throws `too_large` beyond `maxImageBytes`. */
 async function readImage(response: Chunks): Promise<unknown> {
   const chunks: Buffer[] = [];
   let bytes = 0;

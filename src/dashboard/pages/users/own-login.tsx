@@ -41,7 +41,10 @@ async function save(path: string, invitation: string | undefined, body: unknown)
   if (session) sessionKey.save(session.key);
 }
 
-/** Fails with the status 404 for a login that is no user. */
+/**
+ * Returns the query for the user's own account, or for that of an invitation. Fails with the status 404 for a login
+ * that is no user.
+ */
 export function useAccount(invitation?: string) {
   return useQuery({
     queryKey: ['account', invitation],

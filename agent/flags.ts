@@ -61,6 +61,7 @@ export async function readFlags(args: readonly string[]): Promise<Flags | undefi
   return parseCommandLine(agent, args, next) ? agent.opts<Flags>() : undefined;
 }
 
+/** Parses the command line of `photoncloud-agent join`. */
 async function readJoin(args: readonly string[]): Promise<Flags | undefined> {
   const join = command('photoncloud-agent join', 'join this machine to a cluster, then start its agent')
     .argument('<url...>', 'one or more controllers: https://HOST:PORT')

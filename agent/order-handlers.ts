@@ -37,6 +37,7 @@ export interface HandlerParts extends BackupParts, PeerOptions, TakeoverParts {
   queue: BuildQueue;
 }
 
+/** Creates the handlers of all kinds of orders. */
 export function openHandlers(parts: HandlerParts, tools: OrderTools): OrderHandlers {
   const copies = new Copies({
     ...parts,

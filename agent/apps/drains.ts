@@ -75,6 +75,7 @@ export class Drains implements Part {
     };
   }
 
+  /** Counts the open connections of each draining instance, and reports when a count reaches or leaves zero. */
   async #count(): Promise<void> {
     const { inSidecar, localCalls, onChange } = this.#options;
     const inKernel = this.#pass && localCalls.counter(this.#pass.snapshot);

@@ -36,6 +36,7 @@ interface Attempt extends BackupContext {
   volume: OrderVolume;
 }
 
+/** Opens the repository for an order on an archive, and returns the context in which the order runs. */
 async function attemptOf(context: BackupContext, run: OrderRun): Promise<Attempt> {
   const { archive: work, task, volumes } = run.order;
   if (!work) throw new PhotonError('invalid_record', `an order of the task ${task} needs the field archive`);
@@ -142,6 +143,7 @@ async function save(
   return { id, at: timestamp(clock.now()), content: 'files' } as const;
 }
 
+/** Makes a base backup in a scratch directory and saves it. Returns its snapshot and its first WAL segment. */
 async function saveBase(at: Attempt): Promise<Progress> {
   const { clock, config, run, scratch, work } = at;
   // Before version 0.17.1, restic keeps each snapshot in its cache, even after a controller has deleted it.

@@ -85,6 +85,7 @@ export async function directoriesAmong(volumes: readonly OrderVolume[]): Promise
 
 const orderTag = ({ order }: OrderRun): string => `order=${order.order_id}`;
 
+/** Runs `work` between the app's hooks `before` and `after`. The hook `after` also runs after a failure. */
 async function betweenHooks(at: Attempt, work: () => Promise<number>): Promise<number> {
   const { after, before } = at.session.app.backup ?? {};
   let bytes = 0;
@@ -363,6 +364,7 @@ export async function volumesToSave(
   return existing;
 }
 
+/** Saves the app's volumes and the additions as one snapshot, and returns its size in bytes. */
 async function save(at: Attempt, additions: Addition[]): Promise<number> {
   const { run, session } = at;
   const own = additions.flatMap((addition) => addition.tags ?? []);

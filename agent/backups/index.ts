@@ -18,6 +18,7 @@ function verifyOrMaintain(context: BackupContext, run: OrderRun): Promise<Progre
   return maintenance ? maintainRepository(context, run, maintenance) : verify(context, run);
 }
 
+/** Creates the handlers of the orders that back up, verify, restore and archive. */
 export function backupHandlers(parts: BackupParts, tools: OrderTools, copies: Copies): OrderHandlers {
   const context: BackupContext = { ...parts, ...tools, copies, scratch: new Scratch(copies, tools.marks, parts.named) };
   const remove = async (isSelected: (orderId: string) => boolean): Promise<void> => {

@@ -91,6 +91,7 @@ export async function reportingCause(run: OrderRun, check: () => Promise<Progres
 const isInconclusive = (thrown: unknown): boolean =>
   thrown instanceof ResticUnfinished || nodeErrorCodes.includes(asPhotonError(thrown).code);
 
+/** Verifies a backup: checks the repository, and restores the backup into scratch volumes. */
 async function checkBackup(context: BackupContext, run: OrderRun): Promise<Progress> {
   const session = await Session.open(context, run, 'read');
   await session.restic.check().catch((thrown: unknown) => {

@@ -228,6 +228,7 @@ export class Session {
     return { spec, described: await this.#oneShots().describe(spec) };
   }
 
+  /** Writes the app's secrets as files in memory, and notes their values, to hide them in output. */
   async #writeSecrets(memory: MemoryFiles): Promise<void> {
     const run = resolveRun(this.app.run);
     const uses = (run.secrets ?? []).map((use) => ({ ...use, version: use.version ?? '' }));

@@ -21,6 +21,7 @@ export interface LocalPolicy {
   readonly admitImage: (digest: string, askLogin?: AskLogin) => Promise<void>;
 }
 
+/** Reads the keys of the node's policy, and returns the policy, which can then check the signatures of images. */
 export async function openPolicy(
   { policy }: AgentConfig,
   registry: Pick<RegistryClient, 'signaturesOf'> = new RegistryClient({ timeoutMs: 30_000 }),

@@ -117,6 +117,7 @@ export class Repositories {
     return cached;
   }
 
+  /** Fetches a commit into a new directory and adds it to the cache, which it then shrinks to its limit. */
   async #fetch(key: string, remote: GitRemote, commit: string, signal: AbortSignal): Promise<Cached> {
     await this.#emptied;
     const { clock, directory: path } = this.#options;

@@ -11,6 +11,7 @@ import { type GitRun, runGit, type Server } from './program.ts';
 /** A name server that never answers must leave a thread for the agent's other lookups. */
 const lookups = new PQueue({ concurrency: 1 });
 
+/** Resolves the host of a Git remote. Refuses a host with only loopback, link-local or metadata addresses. */
 async function findServer(remote: GitRemote): Promise<Server> {
   const url = parseGitUrl(remote.url);
   const { host, scheme } = url;

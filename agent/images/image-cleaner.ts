@@ -139,6 +139,7 @@ export class ImageCleaner implements Part {
     }
   }
 
+  /** Returns the next image to remove, if any. It also updates the list of the images that the agent has pulled. */
   async #find(): Promise<UnusedImage | undefined> {
     const { interfaces, settings } = this.#options;
     const { clock, engines, signer } = interfaces;

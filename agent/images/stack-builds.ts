@@ -267,6 +267,7 @@ export class StackBuilds {
     }
   }
 
+  /** Builds the images of a request one after another, and returns them by name. */
   async #buildAll(job: Job): Promise<BuiltImages> {
     const { builder, limits, queue, withCommit } = this.#options;
     const { request, stack, stop } = job;

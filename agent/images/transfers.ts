@@ -53,6 +53,7 @@ export class ImageTransfers {
     return running;
   }
 
+  /** Gets an image from another node, and tries the sources in random order. Returns false if none offers it. */
   async #fetch(image: string, signal: AbortSignal): Promise<boolean> {
     const { askSources, nodeId, policy, random } = this.#options;
     if (functionRefusal('push', policy()) !== undefined) return false;
@@ -75,6 +76,7 @@ export class ImageTransfers {
     );
   }
 
+  /** Downloads an image from one node and loads it into the engine. */
   async #receive(id: string, source: ImageSource, stop: AbortSignal): Promise<true> {
     const { nodeId, pushed } = this.#options;
     const signal = AbortSignal.any([stop, AbortSignal.timeout(transferMs)]);

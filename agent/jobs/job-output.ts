@@ -82,6 +82,7 @@ export class TaskOutputs implements Part {
     this.#followed.delete(name);
   }
 
+  /** Starts to follow the output of a job's instance, or updates it. When the job ends, its output is read at once. */
   #see(name: string, assignment: Assignment, unit: string, ended: boolean): void {
     const known = this.#followed.get(name);
     if (known) {

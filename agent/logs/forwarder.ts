@@ -152,6 +152,7 @@ class Forwarder {
     this.since = since;
   }
 
+  /** Loads the saved positions in the logs, and starts the timers that send lines and save positions. */
   async start(): Promise<this> {
     const { clock, files, paths } = this.#options;
     const parse = (text: string): { sources: Source[]; loss?: Saved['loss'] } => {

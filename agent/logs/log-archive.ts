@@ -127,6 +127,7 @@ export class LogArchive {
     }
   }
 
+  /** Writes the output of an instance to a compressed file that is named by its first time, then prunes the archive. */
   async #write(
     pathOf: (startedMs: number) => string,
     endedMs: number,
@@ -191,6 +192,7 @@ export class LogArchive {
     }
   }
 
+  /** Yields the lines of archived files in batches. A damaged file ends with an item that marks dropped lines. */
   async *#read(files: readonly ArchivedFile[], signal: AbortSignal): AsyncGenerator<LogItem[]> {
     for (const { path } of files) {
       const source = createReadStream(path);

@@ -264,6 +264,7 @@ function unitHandlers(context: ApplyContext) {
   } satisfies SomeHandlers;
 }
 
+/** Returns the handlers of the actions for Caddy, the certificates of routes, and keepalived. */
 function ingressHandlers({ config, interfaces, keepalived, paths, secretCache }: ApplyContext) {
   return {
     fetch_route_secret: async ({ id, rootsPem, secret }) => {
@@ -293,6 +294,7 @@ function ingressHandlers({ config, interfaces, keepalived, paths, secretCache }:
   } satisfies SomeHandlers;
 }
 
+/** Returns the handlers of the actions for the packet filter and the sidecars. */
 function networkHandlers(context: ApplyContext) {
   const { interfaces, config, filter, localCalls, paths, identity, bundle, mesh, sidecarNames } = context;
   const sidecarOf = (service: string) => interfaces.sidecar(adminSocket(config, paths, service));

@@ -58,6 +58,7 @@ export class GuardedPasses {
     this.#clusterId = clusterId;
   }
 
+  /** Runs one pass with limits on its planning time, and without the assignments that have exceeded them. */
   async run(reading: StoreReading, work: (pass: GuardedPass) => Promise<void>): Promise<void> {
     const guard = this.#guard;
     const { desired } = reading;

@@ -79,6 +79,7 @@ export class HangWatch implements Part {
     for (const watch of this.#watches.values()) watch.cancel();
   }
 
+  /** Lists the daemons to watch for hangs, each with its process id and a test of whether it responds. */
   #daemonsOf({ caddy, keepalived, mesh }: NodeSnapshot, sidecars: ReadonlyMap<string, ProcessView>): Daemon[] {
     const { config } = this.#options;
     const paths = pathsOf(config.data_dir);

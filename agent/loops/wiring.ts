@@ -244,6 +244,7 @@ function createApplyContext({ interfaces, config, common, mark }: Wiring): Apply
   };
 }
 
+/** Creates the object that keeps the node's desired state on disk and times outages of the store. */
 function createSavedState({ config, common }: Wiring, identity: NodeIdentity, revocations: Revocations): SavedState {
   const { clock, facts, files, log, paths } = common;
   const { bootId } = facts;

@@ -108,6 +108,10 @@ export class Peer {
     return (await this.#request('GET', '', signal, timeoutMs)).response;
   }
 
+  /**
+   * Sends a request to the agent of the other node over mutual TLS. Throws if that agent refuses or is not the expected
+   * one.
+   */
   async #request(method: string, below: string, signal: AbortSignal, timeoutMs = answerMs): Promise<OpenResponse> {
     const { api_port: port, ip: host } = this.#node;
     const { bundlePem: ca, certPem: cert, keyPem: key } = await this.#options.credentials();

@@ -122,6 +122,7 @@ export class Receiver implements OrderHandler {
     );
   }
 
+  /** Throws unless the disks that will receive the volumes have space for the move. */
   async #requireSpace(order: VolumeOrder, occupied: readonly OrderVolume[]): Promise<void> {
     const { copies, scratch } = this.#options;
     const { needed_bytes: needed = 0, order_id: id, volumes } = order;

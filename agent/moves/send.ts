@@ -282,6 +282,7 @@ class Transfer {
     return difference;
   }
 
+  /** Sends one volume with rsync: first the files that are known to have changed, then all that still differs. */
   async #send(
     volume: OrderVolume,
     copy: OpenCopy,

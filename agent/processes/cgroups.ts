@@ -148,6 +148,7 @@ export class Cgroups {
       });
   }
 
+  /** Creates the cgroups that enforce the limits of a process, and returns their paths. Returns none without limits. */
   #limited(name: string, limits: Limits): string[] {
     if (limits.cpuMillicores === undefined && limits.memoryBytes === undefined) return [];
     const parents = this.#parents(limits);

@@ -110,6 +110,7 @@ export async function* readJournal(
   }
 }
 
+/** Runs journalctl for a unit, and yields its entries in batches. */
 async function* entriesOf(
   { namespace, unit }: JournalSource,
   flags: readonly string[],

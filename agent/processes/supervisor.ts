@@ -248,6 +248,7 @@ export class LocalStarter implements ProcessStarter {
     });
   }
 
+  /** Replaces a running process with a successor that `handOver` launches. After a failure, the previous one stays. */
   async replace(spec: ProcessSpec, handOver: (launch: Launch) => Promise<void>): Promise<ObservedProcess> {
     return this.#turns.take(spec.name, async () => {
       const previous = await this.#read(spec.name);
@@ -324,6 +325,7 @@ export class LocalStarter implements ProcessStarter {
     this.#tell(name);
   }
 
+  /** Removes the state, cgroup and output of a process that has ended. Throws if it is running. */
   async remove(name: string): Promise<void> {
     await this.#turns.take(name, async () => {
       const state = await this.#read(name);
@@ -560,6 +562,7 @@ export class LocalStarter implements ProcessStarter {
     return { intent: { name, token, spec, boot: bootId() }, launch, groups };
   }
 
+  /** Starts a process, as a systemd unit or detached. It saves the intent first, and cleans up after a failure. */
   async #launch(spec: ProcessSpec, secretEnv: Record<string, string>): Promise<ObservedProcess> {
     const { name } = spec;
     // A group left by a crash has an old count of killed processes.

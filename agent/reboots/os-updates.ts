@@ -140,6 +140,7 @@ export class OsUpdates implements Part {
     }
   }
 
+  /** Carries out one action of an OS update: saves its state, starts the updater, or marks the booted slot as good. */
   async #apply(action: UpdateAction): Promise<void> {
     const { facts, log, updater } = this.#options;
     if ('save' in action) return this.#save(action.save);

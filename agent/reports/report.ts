@@ -162,6 +162,7 @@ export class Reporter {
     this.#timer?.cancel();
   }
 
+  /** Reports the newest view until no newer one waits. After a failure, it schedules a retry. */
   async #drain(): Promise<void> {
     const { clock, log } = this.#options;
     for (let view = this.#view; view; view = this.#view) {

@@ -13,6 +13,7 @@ export interface TakeoverParts {
   pushed: Pick<PushedImages, 'adopt'> | undefined;
 }
 
+/** Returns the handlers of the orders that stop the containers of Compose for a takeover, and start them again. */
 export function takeoverHandlers({ config: { policy }, oldContainers, pushed }: TakeoverParts): OrderHandlers {
   if (!oldContainers) return {};
   const check = (asked: 'push' | 'takeover'): void => {

@@ -31,6 +31,7 @@ export class NodeRecords implements Part {
     return this.#mirror;
   }
 
+  /** Starts to mirror the records that concern this node. */
   start(): void {
     const { store, clock, random, log, clusterId, nodeId } = this.#options;
     const liveness = keyOf(clusterId, 'liveness', nodeId);

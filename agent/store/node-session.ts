@@ -67,6 +67,7 @@ export class NodeSession implements Part {
     void session?.close({ revoke: true });
   }
 
+  /** Creates the session that holds the node's liveness key with a lease of this duration. */
   #open(ttlS: number): Session {
     const { store, clock, random, log, files, clusterId, nodeId, paths, identity, events, onChange, onRefused } =
       this.#options;

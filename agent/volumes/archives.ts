@@ -75,6 +75,7 @@ export class Archives {
   }
 }
 
+/** Writes an uploaded archive to a new file, and checks its size, its hash, and that it is a plain tar file. */
 async function receive(path: string, { bytes, sha256 }: VolumeArchive, chunks: AsyncIterable<Buffer>): Promise<void> {
   const hash = createHash('sha256');
   await using file = await open(path, 'wx+', 0o600);

@@ -36,6 +36,7 @@ export class WrittenVolumes {
     return work.filter((instance) => !(changed.includes(instance) && isRemoved(instance)));
   }
 
+  /** Finds the volumes of images into which these instances have written, and schedules the next check. */
   async #check(watched: readonly LocalInstance[]): Promise<void> {
     const { clock, log, onFound, store } = this.#options;
     this.#isRunning = true;

@@ -132,6 +132,7 @@ export class Alerts {
     await this.#recordAttempt(progress, problem, monotonicMs);
   }
 
+  /** Plans the alert of a channel for the current problems, sends it if one is due, and records the attempt. */
   async #sendAlerts(progress: Progress, channel: AlertChannel, problems: readonly ClusterProblem[]): Promise<void> {
     const { clock, log, random } = this.#options;
     const nowMs = clock.now();

@@ -121,6 +121,7 @@ export class MachineCallers {
     return this.#options.log.child({ request_id: request.id, remote: remoteOf(request) });
   }
 
+  /** Converts the error of a machine's request into a response, and logs and counts it. */
   refusal(thrown: unknown, request: FastifyRequest): Answer {
     const requestId = request.id;
     const remote = remoteOf(request);

@@ -177,6 +177,7 @@ export class MachineRoutes {
     await Promise.all([this.#certificates.onIdle(), this.#joins.onIdle()]);
   }
 
+  /** Handles the request of a machine to join, and responds with its certificate and the facts of the cluster. */
   async #join(request: FastifyRequest): Promise<Answer> {
     const { joining, authorities, endpoints, listen, names = [], onOutcome } = this.#options;
     const asked = bodies.readJoinRequest(request.body);
@@ -228,6 +229,7 @@ export class MachineRoutes {
     );
   }
 
+  /** Signs a node's request for its own certificate or for that of a service, within a rate limit. */
   async #certificate(caller: NodeCaller, body: unknown, log: Log): Promise<Answer> {
     const { service, csr_pem: csrPem, in_use_sha256: inUse } = bodies.readCertificateRequest(body);
     const counted = this.#asked.fail(caller.nodeId);

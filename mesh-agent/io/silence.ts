@@ -56,7 +56,7 @@ export class Silence {
     );
   }
 
-  /** Tests an endpoint that has answered none of the waiting requests. If it is unreachable, tells each of them. */
+  /** Tests an endpoint that has answered none of the waiting requests. If it is unreachable, notifies each of them. */
   async #check(): Promise<void> {
     if (this.#waiting.length > 0 && !this.#hasAnswered) {
       this.#hasSent = false;

@@ -618,7 +618,7 @@ export class Connection implements Carrier {
     this.#receivedAll(stream);
   }
 
-  /** Handles RST_STREAM: ends the stream, and tells its user whether the peer has left the request unprocessed. */
+  /** Handles RST_STREAM: ends the stream, and reports whether the peer has left the request unprocessed. */
   #onReset(id: number, payload: Buffer): void {
     if (payload.length !== 4) throw new Http2Error(errors.frameSize, 'RST_STREAM must have 4 bytes');
     const stream = this.#streamOf(id);

@@ -116,7 +116,7 @@ export class Stream {
     this.#carrier.keep(this, bytes);
   }
 
-  /** Tells the client to stop sending its request, once the response is sent (RFC 9113 §8.1). For the server side. */
+  /** Asks the client to stop sending its request, once the response is sent (RFC 9113 §8.1). For the server side. */
   stopAfterEnd(code: number = errors.none): void {
     this.stopCode = code;
     if (this.isSent) this.reset(code);

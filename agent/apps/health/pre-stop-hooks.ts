@@ -67,6 +67,7 @@ export class Hooks implements Part {
     for (const [name, call] of this.#calls) if (call.over && !units.has(name)) this.#calls.delete(name);
   }
 
+  /** Calls the pre-stop hook of an instance, and saves that the call is over, whether it succeeded or not. */
   async #call(name: string, call: HookCall, target: HookTarget): Promise<void> {
     const { prober, log, onChange } = this.#options;
     const running = { name, run: call.unit, ended: new AbortController() };

@@ -125,6 +125,7 @@ export class Probes implements Part {
     this.#probed.delete(name);
   }
 
+  /** Runs one probe: over the network, as a command in the instance, or as a command beside it. */
   async #ask({ ended, target }: Probed): Promise<ProbeResult> {
     const { engines, prober } = this.#options;
     if (target.type === 'beside') return this.#checkBeside(target, ended.signal);

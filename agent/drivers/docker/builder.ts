@@ -192,6 +192,7 @@ export class DockerBuilder implements ImageBuilder {
     });
   }
 
+  /** Returns the spec of the container that runs a build. */
   #specOf({ cache, limits, network, stack, work }: BuilderTask, hosts: Record<string, string>): UnitSpec {
     const { clusterId, nodeId } = this.#options;
     const name = buildNameOf(nodeId);
@@ -246,6 +247,7 @@ export class DockerBuilder implements ImageBuilder {
   }
 }
 
+/** Returns Docker's request to create the builder's container, with the settings that only a builder gets. */
 function bodyOf(spec: UnitSpec, info: BuilderInfo): Docker.ContainerCreateOptions {
   const body = containerBody(
     spec,

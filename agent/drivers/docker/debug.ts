@@ -129,6 +129,7 @@ export class DebugContainers {
     return this.#startBeside(unit, app, { command: copyCommand(copy, '/proc/1/root') }, signal);
   }
 
+  /** Starts a debug container beside a running instance, if the node's policy allows its image. */
   async #startBeside(
     { id: target, labels }: Unit,
     app: DebugSpec['app'],
@@ -178,6 +179,7 @@ export class DebugContainers {
     );
   }
 
+  /** Attaches to a container and then starts it, so that none of its output is lost. */
   async #attach(id: string, terminal: TerminalSize | undefined, start: () => Promise<unknown>): Promise<DebugRun> {
     const attached = this.#stream.getContainer(id);
     const socket = (await attached.attach({

@@ -427,6 +427,7 @@ export class DockerEngine implements ContainerEngine {
     }
   }
 
+  /** Creates the container of a unit, with its volumes and files, and returns its id. Does not start it. */
   async create(spec: UnitSpec): Promise<string> {
     const { clusterId, nodeId } = this.#options;
     if (spec.labels.cluster !== clusterId || spec.labels.node !== nodeId) {
@@ -770,6 +771,7 @@ export class DockerEngine implements ContainerEngine {
     }
   }
 
+  /** Removes a container, even a running one, and keeps its volumes. Does nothing if it is gone. */
   async remove(id: string): Promise<void> {
     if (!(await this.#present(id))) return;
     this.#changing.add(id);

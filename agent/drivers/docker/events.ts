@@ -89,6 +89,7 @@ export class DockerEvents {
     this.#timers = [];
   }
 
+  /** Follows the engine's events until this object is closed, and reconnects with a growing delay. */
   async #run(): Promise<void> {
     const { clock, log, onLive, onSilence } = this.#options;
     while (!this.#closing.signal.aborted) {

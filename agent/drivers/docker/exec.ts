@@ -64,6 +64,7 @@ export function startExec(target: ExecTarget, request: DebugRequest): Promise<De
   });
 }
 
+/** Starts a command in a running container, and returns its streams and its exit code. */
 async function attach(
   { clock, container, signal }: ExecTarget,
   { command = [], exec = {}, terminal }: DebugRequest,

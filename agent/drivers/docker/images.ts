@@ -157,6 +157,7 @@ export class DockerImages implements ImageStore, PushStore {
     });
   }
 
+  /** Starts a pull that several callers can share, and registers it under `key` until it ends. */
   #begin(key: string, image: string, clusterLogin: ClusterLogin): Pull {
     const abort = new AbortController();
     const listeners = new Set<OnProgress>();
@@ -361,6 +362,7 @@ export class DockerImages implements ImageStore, PushStore {
     }
   }
 
+  /** Pulls an image with the login that fits its registry. Adds advice on logins to an error of the registry. */
   async #pull(image: string, ofCluster: ClusterLogin, abort: AbortController, report: OnProgress): Promise<Found> {
     const { configDirectory } = this.#options;
     const registry = registryHostOf(image);

@@ -117,6 +117,7 @@ export class MountTargets {
     }
   }
 
+  /** Lists all that is mounted in a container: its volumes and paths, its tmpfs, and the files that Docker adds. */
   #mountsOf({ HostConfig: host, Mounts: mounts }: Docker.ContainerInspectInfo): Mount[] {
     const own = [
       ...mounts.map(({ Destination: target, Name: name, Source: source }) => {

@@ -33,6 +33,10 @@ export class DockerOldContainers implements OldContainers {
     this.#patient = dockerClient(options);
   }
 
+  /**
+   * Stops the containers of Compose for a takeover, in reverse order of their stages. It first renames them and turns
+   * off their restarts.
+   */
   async stop(containers: readonly OldContainer[], signal: AbortSignal): Promise<void> {
     const listed = await this.#list();
     const replaced = containers.flatMap((container) => {

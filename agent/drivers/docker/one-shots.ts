@@ -83,6 +83,7 @@ export class DockerOneShots implements OneShots {
     }
   }
 
+  /** Runs a container for as long as `observe` examines it, and then removes it. */
   async runTrial(spec: UnitSpec, observe: (trial: RunningTrial) => Promise<void>): Promise<void> {
     const remove = (): Promise<void> => this.#remove((order) => order === spec.order);
     const exited = new AbortController();
@@ -111,6 +112,7 @@ export class DockerOneShots implements OneShots {
     }
   }
 
+  /** Runs a container and commits it as a temporary image, which exists while `use` runs. */
   async build(
     spec: UnitSpec,
     streams: OneShotStreams,
@@ -200,6 +202,7 @@ export class DockerOneShots implements OneShots {
     }
   }
 
+  /** Creates a container, attaches to its streams, and starts it. */
   async #start(spec: UnitSpec, { create, start }: Starter): Promise<{ container: Docker.Container; socket: Duplex }> {
     const { stream } = this.#options;
     this.#starting++;

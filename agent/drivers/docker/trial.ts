@@ -169,6 +169,7 @@ class NetworkTrial {
     return `${repo}:${tag}`;
   }
 
+  /** Creates a container that runs a Node.js script on a network, and registers its removal. */
   async #create(image: string, { name: network, service }: UnitNetwork, script: string[]): Promise<Docker.Container> {
     this.#signal.throwIfAborted();
     const { cluster, data_dir: dataDir, node } = this.#config;

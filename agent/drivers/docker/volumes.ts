@@ -108,6 +108,7 @@ export class DockerVolumes implements VolumeStore {
     return this.#select(({ isOwn, name }) => isOwn || names.has(name));
   }
 
+  /** Lists the engine's volumes that `isSelected` accepts. They have a path only if the engine is on this machine. */
   async #select(isSelected: (volume: EngineVolume) => boolean): Promise<EngineVolume[]> {
     try {
       const [{ Volumes: volumes }, host] = await Promise.all([this.#docker.listVolumes(), this.#options.host()]);

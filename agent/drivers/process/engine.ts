@@ -167,6 +167,7 @@ export class ProcessEngine implements Engine {
     return join(this.#options.dataDir, 'units', `${instance}.json`);
   }
 
+  /** Lists this node's units: those with a saved spec, and processes of apps whose spec is missing. */
   async #stored(): Promise<Stored[]> {
     const { clusterId, nodeId, dataDir } = this.#options;
     const processes = new Map((await this.#starter.list()).map((process) => [process.name, process]));

@@ -128,6 +128,9 @@ export class ExistingUnits {
     return this.#options.files.write(this.#file(claim.labels.instance), JSON.stringify(claim), 0o600);
   }
 
+  /**
+   * Observes the systemd units that instances have claimed. It asks systemd only if the known main process has ended.
+   */
   async #list(): Promise<Unit[]> {
     const running = new Map<string, { main: KernelProcess; properties: Properties }>();
     const observe = async (claim: Claim): Promise<Unit> => {

@@ -82,6 +82,7 @@ function refuseShell(): Promise<never> {
   );
 }
 
+/** Wraps the engine for processes, so that it runs WebAssembly modules through their launcher. */
 function moduleEngine(processes: Engine, starter: LocalStarter): Engine {
   let hasEndedForgotten = false;
   return {

@@ -68,6 +68,7 @@ export class UsageMeter implements Part {
     }
   }
 
+  /** Measures the usage of the node and of each running instance, and keeps the sample before for rates. */
   async #measure(): Promise<Sample> {
     const { clock, measure } = this.#options;
     const running = [...this.#running];

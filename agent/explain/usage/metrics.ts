@@ -13,6 +13,7 @@ interface Metric {
 
 type Series = readonly [labels: Record<string, string>, value: number | undefined];
 
+/** Returns the definition of a metric that takes its values from the current sample at each scrape. */
 function metric(
   sample: () => Promise<Sample>,
   [name, help]: [string, string],
@@ -32,6 +33,7 @@ function metric(
   };
 }
 
+/** Registers the metrics of the usage of the instances and of the node's disks. */
 export function createUsageMetrics(registry: Registry, sample: () => Promise<Sample>): void {
   // Not `instance`: Prometheus sets this label to the address of the agent.
   const instanceMetric = (name: string, help: string, valueOf: (instance: InstanceReading) => number | undefined) =>

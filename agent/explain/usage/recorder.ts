@@ -36,6 +36,7 @@ export class HistoryRecorder implements Part {
     this.#options = options;
   }
 
+  /** Takes the result of a pass: notes restarts, stacks and routes, and starts the recording after the first pass. */
   follow({
     snapshot,
     work,

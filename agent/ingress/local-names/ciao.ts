@@ -17,6 +17,7 @@ interface Server {
 
 const maxLabelLength = 63;
 
+/** Opens an mDNS responder on one interface with the library ciao. A guard filters the packets that it receives. */
 export function openCiao({ address, name, subnet }: Lan): Responder {
   const responder = getResponder({ interface: name, disableIpv6: true });
   const { server } = responder as unknown as { server: Server };

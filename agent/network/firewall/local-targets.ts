@@ -105,6 +105,7 @@ export class LocalTargets implements Part {
     for (const service of services) if (!this.#watches.has(service)) this.#watches.set(service, this.#open(service));
   }
 
+  /** Starts to watch the instances of a service, or of all services, and reports when their targets change. */
   #open(service: string): Watch {
     const { clusterId, onChange, store } = this.#options;
     const prefixes =

@@ -97,6 +97,7 @@ export class PullGuard {
     return this.#isSupported;
   }
 
+  /** Writes the rules that restrict image pulls and watches their table, or removes the table if no pull needs it. */
   async #write(): Promise<void> {
     const cgroup = this.#cgroup();
     const isNeeded = cgroup !== undefined && (this.#pulls.size > 0 || this.#looksLeft > 0);

@@ -150,6 +150,7 @@ export class MeshStore {
     return made;
   }
 
+  /** Reads the sidecars' configurations and certificates from disk. */
   async #scan(): Promise<void> {
     const { files, paths } = this.#options;
     const configs = new Map<string, SidecarFile>();
@@ -260,6 +261,7 @@ const maxAnswerBytes = 16 * 1024 * 1024;
 /** The sidecar answers when its replacement serves, or has failed. */
 const handOverTimeoutMs = 90_000;
 
+/** Sends a request to the admin socket of a sidecar, and returns the parsed response. */
 async function ask(
   socketPath: string,
   method: 'GET' | 'POST',
@@ -311,6 +313,7 @@ function number(value: unknown): number {
   throw new TypeError('it sent another value than a number');
 }
 
+/** Converts a sidecar's report on a service into the planner's form. */
 const servedBy = ({
   service,
   config_digest,

@@ -278,6 +278,10 @@ export class Wireguard implements WireguardPart {
     ));
   }
 
+  /**
+   * Returns the desired state of WireGuard, with its peers and open ports. Until the peers are known, it is the saved
+   * state.
+   */
   #desired({ publicKey, state: saved }: Saved): WireguardState {
     const { controllers, storeEndpoints } = this.#options;
     const known = this.#trustedPeers();

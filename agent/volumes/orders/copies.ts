@@ -181,6 +181,7 @@ export class Copies {
     if (value !== undefined) throw refused({ rule: 'host_access', value });
   }
 
+  /** Calls `use` with the host directory of a volume, if a grant allows it. Returns undefined if it is missing. */
   async #withPath<T>(
     volume: OrderVolume,
     creates: boolean,

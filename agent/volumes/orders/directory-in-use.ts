@@ -34,6 +34,7 @@ export async function processUsing({ real }: { real: string }): Promise<string |
   return `process ${pid} (${(await readFile(`/proc/${pid}/comm`, 'utf8').catch(() => 'ended')).trim()})`;
 }
 
+/** Returns one of these processes that has mounted the directory, or a part of it, in its own mount namespace. */
 async function withMount(pids: readonly string[], real: string): Promise<string | undefined> {
   const own = await mountsOf(process.pid);
   const home = own

@@ -70,6 +70,7 @@ export class Orders implements Part {
     this.#options = options;
   }
 
+  /** Loads the marks of the volumes, and creates the handlers of orders. */
   async start(): Promise<void> {
     const { clusterId, marks, mirror, openHandlers, pullImage } = this.#options;
     await marks.load();

@@ -129,6 +129,7 @@ function advertisedHosts(listen: string, names: readonly string[], floating: str
   return [...new Set(names.length > 0 ? names : own.length > 0 ? own : ['127.0.0.1'])];
 }
 
+/** Issues the API's server certificate with a new key, and returns it with the time at which to renew it. */
 function credentialsOf({ authorities, clock, floating, listen, names, random }: ListenerOptions): {
   context: SecureContextOptions;
   renewAt: number;

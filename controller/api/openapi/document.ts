@@ -50,6 +50,7 @@ const page = [
   query('cursor', `The header \`${nextCursorHeader}\` of the previous page. All pages show the store at one revision.`),
 ];
 
+/** Returns the OpenAPI description of an operation's route. */
 function routeOf(
   name: string,
   { description = '', properties: { progress, result }, title }: Described,
@@ -105,6 +106,7 @@ function components(): Record<string, ApiSchema> {
   });
 }
 
+/** Returns the OpenAPI document of the whole API. */
 export function openApi() {
   const routes = Object.entries(operationRules).map(([name, rule]): [string, Route] => [
     `POST ${operationPath(name)}`,

@@ -62,6 +62,7 @@ function fieldOf(name: string, schema: ApiSchema, isRequired: boolean, descripti
   return `<code><b>${escape(name)}</b></code>: ${typeOf(schema, note)}`;
 }
 
+/** Renders one route of the API's reference page as HTML. */
 function routeOf(line: string, route: Route, resolve: (schema: ApiSchema) => ApiSchema): string {
   const { description, operationId: id, parameters = [], requestBody, responses, security } = route;
   const content = (types: Record<string, { schema: ApiSchema }> = {}): string =>

@@ -128,7 +128,7 @@ function refuseDeletion({ data, names, purge, record, stack }: Deletion, isConfi
   });
 }
 
-/** Tells the user what has become of the history, the variables and the secrets of a deleted stack. */
+/** Reports what has become of the history, the variables and the secrets of a deleted stack. */
 function* describeHistoryAndSecrets(
   { data, purge, record, stack }: Deletion,
   { failure, records, secrets }: { failure: Written | undefined; records: Written[]; secrets: readonly string[] },
@@ -157,7 +157,7 @@ function* describeHistoryAndSecrets(
     };
 }
 
-/** Tells the user which data of these deleted services stays, and which images a new deployment must build. */
+/** Reports which data of these deleted services stays, and which images a new deployment must build. */
 function* describeDataAndImages(
   services: Service[],
   { isFromGit, kept, volumes }: { isFromGit: boolean; kept: readonly Volume[]; volumes: readonly Volume[] },

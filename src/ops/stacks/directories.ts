@@ -166,7 +166,7 @@ const nodesAtOnce = 8;
 type PathFacts = PlaceFacts & { basis: Basis; wasCommit: boolean };
 
 /**
- * Chooses a place for each relative path that was not `found` on a node, and tells the user about it. Writes nothing.
+ * Chooses a place for each relative path that was not `found` on a node, and reports it. Writes nothing.
  * Throws `invalid_argument` if a directory or its change can't be sent.
  */
 export async function* placePaths(

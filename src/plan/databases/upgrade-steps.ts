@@ -128,7 +128,7 @@ function plannedOf(
 }
 
 /**
- * Stops a server for its upgrade, and then starts the jobs that dump and load. It gives up if that is no longer
+ * Stops a server for its upgrade, and then starts the jobs that dump and load. It cancels if that is no longer
  * possible.
  */
 function stopServer(context: PlanContext, at: Upgrading): Step {

@@ -209,7 +209,7 @@ function nextPhase(step: Step, group: Group): Partial<Move> {
 
 /**
  * Returns why the consumers of the data must keep running for now: the disruption budget, a rollout, or a task. Once
- * only tasks are in the way, it also keeps new tasks from starting.
+ * only tasks block it, it also keeps new tasks from starting.
  */
 function whyNotStopped({ context, move, others }: Step, group: Group): string | undefined {
   const { tables } = context.snapshot;

@@ -520,7 +520,7 @@ function switchVolumeRecords(step: Step, restore: Restore, group: Group, orders:
 }
 
 /**
- * Returns the writes with which the other members of a replicated server give up their copies, to clone the new one.
+ * Returns the writes with which the other members of a replicated server discard their copies, to clone the new one.
  */
 function abandonOtherMembers({ context, move }: Step): RecordWrite[] {
   const { tables } = context.snapshot;

@@ -106,7 +106,7 @@ function nodeAfter(node: Node, step: RebootStep, { act, state }: RebootProgress,
   };
 }
 
-/** Returns the record of a rolling reboot with this progress. After a finished step, it goes on to the next. */
+/** Returns the record of a rolling reboot with this progress. After a finished step, it continues with the next. */
 function runAfter(
   { advice: _advice, begun, message: _message, ...run }: RollingReboot,
   { advice, state, text }: Omit<RebootProgress, 'state'> & { state: RebootProgress['state'] | 'timed_out' },

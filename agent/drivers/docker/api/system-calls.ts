@@ -64,6 +64,7 @@ export function allowWith(names: string, firstArguments: Record<string, number>)
   return Object.values(firstArguments).map((value) => allow(names, { args: [{ index: 0, op: 'SCMP_CMP_EQ', value }] }));
 }
 
+/** Returns a seccomp profile as Docker's security option: the usual calls except `without`, and the rules `own`. */
 function profileOf(own: readonly object[], without: readonly string[] = []): string {
   const allowed = words(Object.values(usual).join(' ')).filter((name) => !without.includes(name));
   return `seccomp=${JSON.stringify({

@@ -88,6 +88,7 @@ function withBridges({ libpod }: Apis): Promise<Network[]> {
 /** Runs all commands, even after a failure: another process may do the same. */
 const ip = (commands: readonly string[]) => runTool('ip', ['-force', '-batch', '-'], `${commands.join('\n')}\n`);
 
+/** Creates the bridge of a Podman network, with its gateway addresses and a port that keeps it in existence. */
 async function addBridge(suffix: string, { name, subnets = [] }: Network): Promise<void> {
   const bridge = `br-${suffix}`;
   const keeper = keeperPrefix + suffix;

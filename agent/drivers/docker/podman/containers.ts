@@ -98,6 +98,7 @@ export function attachLater({ docker }: Apis, request: Request, id: string): Dup
   return outer;
 }
 
+/** Starts a container on Podman: initializes it, writes its hosts file, attaches a waiting client, then starts it. */
 export async function startContainer(apis: Apis, request: Request, id: string): Promise<unknown> {
   // The kernel forgets its profiles at a reboot.
   await loadAppArmorProfile();

@@ -20,6 +20,7 @@ export function requestedOf({ Config: config }: Container): Requested | undefine
   return requested?.HostConfig && (requested as Requested);
 }
 
+/** Converts Podman's description of a container into the one that Docker would give. */
 export function asDockerDescribes(found: Container, nowMs: number): Container {
   const { HostConfig = found.HostConfig, NetworkingConfig: config, StdinOnce = false } = requestedOf(found) ?? {};
   const networks = Object.entries(found.NetworkSettings.Networks ?? {}).map(([name, network]) => [

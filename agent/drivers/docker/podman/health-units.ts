@@ -13,6 +13,7 @@ import { healthLimitMs } from './described.ts';
  */
 const directoriesOf = (id: string): string[] => [id, `${id}-`].map((name) => `/run/systemd/system/${name}.service.d`);
 
+/** Limits the time and memory of the systemd unit in which Podman runs the health check of a container. */
 export async function limitHealthUnit(found: Docker.ContainerInspectInfo): Promise<void> {
   const limitMs = healthLimitMs(found);
   if (limitMs === undefined) return;

@@ -197,6 +197,7 @@ function unnamedVolumesOf(body: ContainerCreateOptions, image: PodmanImage): str
   return [...Object.keys(body.Volumes ?? {}), ...Object.keys(image.Config?.Volumes ?? {}).filter(isEtc)];
 }
 
+/** Converts Docker's mounts, volumes and devices into the fields of Podman's spec. */
 function storageOf(host: HostConfig, unnamed: readonly string[]): object {
   const { Mounts: mounts = [], Tmpfs: tmpfs = {} } = host;
   const access = ({ ReadOnly }: MountSettings): string => (ReadOnly ? 'ro' : 'rw');
@@ -321,6 +322,7 @@ function namespacesOf({
   };
 }
 
+/** Converts Docker's resource limits into the fields of Podman's spec. */
 function limitsOf(host: HostConfig): object {
   const { NanoCpus: nanoCpus, Ulimits: ulimits = [] } = host;
   const limit = (value: number | undefined): unknown => (value === -1 ? unlimited : value);

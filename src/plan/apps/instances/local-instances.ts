@@ -89,7 +89,7 @@ function takenGateway({ networks }: NodeSnapshot, { run }: Assignment): Reason |
 }
 
 /**
- * Checks an assignment against the node's policy, grants, ports and marks. A refused one comes back without its
+ * Checks an assignment against the node's policy, grants, ports and marks. A refused one is returned without its
  * forbidden ports.
  */
 function admitted(snapshot: NodeSnapshot, assignment: Assignment): Pick<LocalInstance, 'assignment' | 'refusal'> {

@@ -107,7 +107,7 @@ function massLossFindings({ nodes, tables }: IndexedFacts): ClusterFinding[] {
   return [findingOf('cluster', reason, { since, about: missing ? { node: missing.id } : {} })];
 }
 
-/** Finds the failure of the last rolling reboot. It also affects the nodes whose turn has not come. */
+/** Finds the failure of the last rolling reboot. It also affects the nodes that still wait. */
 function rollingRebootFindings({ nowMs, tables }: IndexedFacts): ClusterFinding[] {
   const run = tables.reboot?.record;
   const failure = run && rebootFailure(run, nowMs);

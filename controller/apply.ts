@@ -111,6 +111,7 @@ export class Applier {
     return outcomes;
   }
 
+  /** Counts and logs the outcome of an action. After a failure, it delays the action's next attempt. */
   #take(action: ClusterAction, outcome: Outcome, applied: Applied, named: boolean): void {
     const { clock, log, random, onOutcome } = this.#ports;
     const name = nameOf(action);

@@ -281,6 +281,7 @@ export class Controller {
     });
   }
 
+  /** Enters the election of the leader. After losing the lead, it stops all work that only a leader does. */
   #campaign(): Election {
     const { clock, leaseThread, log, random, store } = this.#ports;
     return new Election(store, {

@@ -13,6 +13,7 @@ export interface ControllerMetrics {
   watch: (controller: Controller) => void;
 }
 
+/** Registers the controller's metrics, and returns the callbacks that update them. */
 export function createControllerMetrics(registry: Registry): ControllerMetrics {
   const { counter, gauge, histogram } = metricsIn(registry, 'photoncloud_controller_');
   const passes = histogram(

@@ -343,6 +343,7 @@ export class MeshAgent implements Serving {
       this.#options.metrics.problems.set({ service: name }, this.problemsOf(name).length);
   }
 
+  /** Describes a service as a caller of names. Returns an empty list until its cluster's addresses are loaded. */
   #callerOf(service: MeshService): Caller[] {
     const { name, allow, cluster, forwardsDns } = service.config;
     const addresses = this.#ready.get(clusterKey(cluster))?.addresses;
@@ -441,6 +442,7 @@ export class MeshAgent implements Serving {
     return opened;
   }
 
+  /** Connects to the store of a service's cluster, and starts to follow its instances and addresses. */
   async #openCluster({ cluster, identity }: ServiceConfig): Promise<Cluster> {
     const { openStore, stateDir, clock, random, log } = this.#options;
     const first =

@@ -151,6 +151,9 @@ export class Handover implements AdminAnswers {
     return { pid: child.pid ?? 0 };
   }
 
+  /**
+   * Waits until the next sidecar serves every service of this one. Rejects if it exits, lacks one, or takes too long.
+   */
   #served(child: ChildProcess): Promise<void> {
     return new Promise((resolve, reject) => {
       const failed = (why: string): void =>

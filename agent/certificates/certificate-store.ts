@@ -87,7 +87,7 @@ export class Certificates {
     return this.#names.filter((name) => name !== this.#current?.fingerprint);
   }
 
-  /** Reads the directory again. */
+  /** Reads the certificates in the directory, and finds the current one. */
   async scan(): Promise<void> {
     const { files, directory } = this.#place;
     const names = (await files.list(directory)).filter((name) => /^[0-9a-f]{64}$/.test(name));

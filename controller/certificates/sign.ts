@@ -94,6 +94,7 @@ export class Signing {
     return signed;
   }
 
+  /** Saves the record of an issued certificate with its audit entry, and retries after a conflict. */
   async #record(ask: SigningRequest, identity: SpiffeIdentity, leaf: IssuedLeaf): Promise<void> {
     const { clusterId, store, audit, clock, random } = this.#options;
     const { nodeId, service } = ask;

@@ -60,6 +60,9 @@ export class AuthorityWatch {
     else await this.take(current.get(key));
   }
 
+  /**
+   * Handles an unreadable record of the authorities: the CA that signed last keeps signing. Warns once per revision.
+   */
   async #keepPrevious({ key, modRevision }: KeyValue): Promise<void> {
     const { authorities, clock, log } = this.#options;
     if (!this.#applied) {

@@ -15,6 +15,7 @@ export async function dashboardFiles(): Promise<DashboardFiles> {
   return (await bundleDashboard()).files;
 }
 
+/** Bundles the dashboard with esbuild, and returns its files, compressed with gzip and encoded as base64. */
 export async function bundleDashboard(): Promise<{ files: DashboardFiles; metafile: Metafile }> {
   const { build } = await import('esbuild');
   const { metafile, outputFiles } = await build({

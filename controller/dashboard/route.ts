@@ -21,6 +21,7 @@ const types: Record<string, string> = {
   '.svg': 'image/svg+xml',
 };
 
+/** Adds the route that serves the dashboard: its assets, and its page for every other path outside the API. */
 export function addDashboardRoute(app: FastifyInstance): void {
   let files: Promise<DashboardFiles> | undefined;
   app.get('/*', async ({ headers, url }, reply) => {

@@ -93,6 +93,7 @@ export class EventLog {
     }));
   }
 
+  /** Returns the newest entries of the log that match a query, either problems or events. */
   #select(isProblem: number, { grouped, limit, notable, sinceMs, stacks, subject, untilMs }: PastQuery): Found[] {
     const matches = `FROM entries
       WHERE is_problem = :isProblem AND last_ms >= :sinceMs AND first_ms <= :untilMs AND rank >= :rank AND (kind = 'gap' OR

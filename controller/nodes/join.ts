@@ -205,6 +205,7 @@ export class Joining {
     };
   }
 
+  /** Saves the record of a machine that waits for approval. Returns false if the write did not succeed. */
   async #putWaiting(
     { request, keySha256, ip, remote }: JoinFacts,
     kv: KeyValue | undefined,

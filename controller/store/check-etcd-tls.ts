@@ -88,6 +88,7 @@ export class EtcdTlsCheck {
     this.#reported = now;
   }
 
+  /** Tests which CAs a member of etcd accepts and which one signed its certificate, and saves the answer. */
   async #ask(endpoint: string): Promise<void> {
     const generations = this.#trusted();
     const ca = generations.map(({ root }) => root.certPem).join('');

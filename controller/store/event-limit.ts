@@ -54,6 +54,7 @@ export class EventBound {
     );
   }
 
+  /** Deletes events if the store has too many, starting with the oldest of the nodes that have the most. */
   async #trim(): Promise<void> {
     const { clusterId, fence, log, store } = this.#options;
     const guard = fence();

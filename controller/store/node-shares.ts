@@ -100,6 +100,7 @@ export class NodeShares {
     await this.#deleting;
   }
 
+  /** Deletes the keys of barred nodes, and the oldest output and events of nodes that exceed their share. */
   async #clean(fence: Guard): Promise<void> {
     const { log, store, tables, users } = this.#options;
     for (const id of this.#usages.nodeIds()) {

@@ -210,6 +210,7 @@ function checkSubnet(value: string, file: string, path: string): string {
   return value;
 }
 
+/** Throws if two listeners of a service have the same address, or two instances the same id. */
 function checkListeners(config: ServiceConfig): void {
   const seen = new Map<string, string>();
   const claim = (address: LocalAddress | undefined, path: string): void => {

@@ -341,6 +341,9 @@ export class Discovery {
     await Promise.all([this.#base.close({ keep: true }), ...all.map(({ records }) => records.close())]);
   }
 
+  /**
+   * Returns the watch of a service, and starts it if needed. Returns undefined after closing, or if there is no room.
+   */
   #watch(service: string, caller: string, always = false): Watched | undefined {
     const found = this.#watched.get(service);
     if (found) return found;

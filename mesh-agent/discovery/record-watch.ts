@@ -279,6 +279,7 @@ export class Records {
     for (const key of this.#broken.keys()) if (!seen.has(key)) this.#broken.delete(key);
   }
 
+  /** Reads a changed record. If it is invalid, it notes the problem and logs it once. */
   #take(key: string, text: string): void {
     if (this.#known.get(key)?.text === text) {
       // Fixed by restoring the previous content.

@@ -30,6 +30,7 @@ export class Http2Front {
     this.#keepAliveMs = keepAliveMs;
   }
 
+  /** Serves HTTP/2 on an accepted socket, and closes the connection once it has been idle for long. */
   take(socket: Duplex, limits: Http2Limits): void {
     const { clock } = this.#ports;
     const idle = new Alarm(clock, 'http2_connection', { destroy: () => connection.destroy() }, () =>

@@ -59,6 +59,7 @@ export class Forwarder {
     }
   }
 
+  /** Connects to the app, and copies bytes between it and the caller. Resets the caller if the app is unreachable. */
   async #splice(connection: Connection, peer: Peer, { backlog }: Client): Promise<void> {
     const { otherPort, stream, remote } = connection;
     const { calls, clock, instance, limits, metrics, service, log } = this.#context;

@@ -110,6 +110,7 @@ export class InboundHttp {
     return connectionsToApp(this.#options, () => openTcp(clock, app(), limits.appConnectMs));
   }
 
+  /** Checks the caller's access, passes an HTTP/2 request to the app, and logs the result. */
   async #relay(request: Http2Request, connection: Duplex): Promise<void> {
     const { clock, limits } = this.#options;
     const peer = this.#options.peerOf(connection);
@@ -132,6 +133,7 @@ export class InboundHttp {
     this.#logResult(call, result);
   }
 
+  /** Checks the caller's access, passes an HTTP/1 request to the app, and logs the result. */
   async #pass(downstream: Downstream, request: RequestHead): Promise<void> {
     const { clock, closing, limits } = this.#options;
     const { method, target: path, fields } = request;
@@ -178,6 +180,7 @@ export class InboundHttp {
     if (failure) throw failure;
   }
 
+  /** Writes a call to the access log, if the log wants calls with this result. */
   #log(
     { peer: source, startedAt, ...facts }: CallFacts,
     status: number | undefined,

@@ -182,6 +182,7 @@ export class Inbound {
     this.#drain.begin();
   }
 
+  /** Creates the handler of the HTTP requests to this instance. */
   #createHttp(): InboundHttp {
     const { called, accessLog, calls, clock, random, limits, sendsPeer } = this.#context;
     const connections = this.#connections;

@@ -92,6 +92,7 @@ export class InboundTls {
     resetStream(stream);
   }
 
+  /** Identifies the caller of a TLS connection by its certificate, or returns why it is refused. */
   #check(connection: Connection, tls: TLSSocket, facts: TlsFacts, presented: string): Peer | Refusal {
     if (tls.isSessionReused()) return { reason: 'session_resumed', message: 'a resumed session skips the checks' };
     const chain = presentedLeaf(tls);

@@ -29,6 +29,7 @@ export class Callers {
   /** By prefix length, the longest first; then by network. Undefined if two services have the same subnet. */
   #subnets: [size: number, networks: Map<number, Caller | undefined>][] = [];
 
+  /** Replaces the known callers, and indexes them by name and by subnet. A subnet that two claim belongs to neither. */
   replace(all: readonly Caller[]): void {
     const named = new Map<AddressTable, Map<string, Caller>>();
     const bySize = new Map<number, Map<number, Caller | undefined>>();
@@ -46,7 +47,7 @@ export class Callers {
       }
     }
     this.#named = named;
-    this.#subnets = [...bySize].sort(([uid], [other]) => uid - other);
+    this.#subnets = [...bySize].sort(([a], [b]) => a - b);
   }
 
   /** Returns the tables of all clusters that the callers belong to. */

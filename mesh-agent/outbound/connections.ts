@@ -101,6 +101,7 @@ export class Connections {
     return kept;
   }
 
+  /** Returns the connection pools for a route to a target, and creates them at the first use. */
   #keptFor(target: string, route: Route): Kept {
     const key = this.#keyOf(target, route);
     const found = this.#kept.get(key);

@@ -107,6 +107,7 @@ const what = 'outgoing_connection';
 /** Ignores errors between two owners of a stream: the next owner finds it destroyed. */
 const ignoreError = (): void => undefined;
 
+/** Runs the TLS handshake on a TCP connection, and verifies that the server is the expected service. */
 function secure(tcp: Socket, identity: Identity, options: DialOptions): Promise<Dialled> {
   return new Promise((resolve, reject) => {
     const tls = connectTls({

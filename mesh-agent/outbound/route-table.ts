@@ -172,6 +172,7 @@ export function keyOfEndpoint({ instanceId, ip, port, meshPort }: Endpoint): str
   return `${instanceId}@${ip}:${meshPort ?? port}`;
 }
 
+/** Returns the route to an endpoint: to its sidecar or directly to its app, with the chosen transport. */
 function routeTo(
   { protocol }: Target,
   endpoint: Endpoint,

@@ -104,6 +104,7 @@ export class Streams {
     return this.#listening;
   }
 
+  /** Creates the state of a TCP or UDP route, which does not listen yet. */
   #routeOf(config: StreamConfig): Route {
     const name = streamName(config);
     const hasRoom = this.#admission.forRoute();
@@ -210,6 +211,7 @@ export class Streams {
     return () => void closeServer(server);
   }
 
+  /** Listens for the datagrams of a UDP route and carries them to its service. Returns a function that closes it. */
   async #receive({ admits, config, outbound }: Route, host: string): Promise<() => void> {
     const socket = createSocket(isIPv6(host) ? 'udp6' : 'udp4');
     const flows = new UdpFlows(socket, calledName({ ...config, udp: true }), this.#options.clock, maxFlows);

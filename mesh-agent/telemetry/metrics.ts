@@ -5,6 +5,7 @@ import { CallTally } from './call-counters.ts';
 
 export type MeshMetrics = ReturnType<typeof createMeshMetrics>;
 
+/** Registers the sidecar's metrics, and returns them. */
 export function createMeshMetrics(registry: Registry) {
   const prefix = 'photoncloud_mesh_';
   const { counter, gauge } = metricsIn(registry, prefix);

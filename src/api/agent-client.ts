@@ -230,6 +230,7 @@ function itemOf({ at, cut, dropped, live, text, time }: Fields): LogItem | undef
   return { time, text, at, ...(cut === true && { cut }) };
 }
 
+/** Opens a TLS connection to an agent, and verifies the server by its fingerprint or by the root CA. */
 function openSocket(
   { certificates, host, port }: AgentServer,
   own: AgentRequest['own'],
@@ -264,6 +265,7 @@ function openSocket(
 
 const codes = { 401: 'api_denied', 403: 'policy_refused', 404: 'not_found', 409: 'conflict' } as const;
 
+/** Converts an agent's error response into an error with its status and reason. */
 async function readAgentError(
   response: IncomingMessage,
   server: AgentServer,

@@ -149,7 +149,7 @@ async function post(api: string, call: Omit<ApiCall, 'method'>): Promise<ApiAnsw
   return answer.fields;
 }
 
-/** Implements `askAboutKey` of operations. */
+/** Sends a request about the master key to the controllers, with the certificate of the user. */
 export async function askAboutKey(
   options: UserIdentityOptions,
   body: KeyRequest,

@@ -41,6 +41,7 @@ export async function openThroughController(server: RestServer): Promise<void> {
   if (status !== 200) throw new PhotonError(status < 500 ? 'process_failed' : 'api_unreachable', reason);
 }
 
+/** Opens a connection to the backup repository of an order, through the first controller that accepts it. */
 async function connect(options: SignerOptions, orderId: string): Promise<Socket> {
   const { bundlePem: ca, certPem: cert, keyPem: key } = await options.credentials();
   const headers = { connection: 'upgrade', upgrade: repositoryProtocol.name };

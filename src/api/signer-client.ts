@@ -286,6 +286,7 @@ export function readCertificateAnswer(api: string, { fields }: ApiAnswer, expect
   return signed;
 }
 
+/** Returns what is wrong with a certificate that a controller has signed: its chain, its identity or its key. */
 function problemOf(
   { certPem, chainPem, bundlePem }: SignedCertificate,
   { identity, csrPem, now }: Expected,

@@ -66,6 +66,7 @@ export class LongAnswer<T> {
   }
 }
 
+/** Computes a long response in steps and sends it in parts. It calls `release` in any case. */
 export async function sendLong<T>(
   call: Call,
   type: Message<T>,

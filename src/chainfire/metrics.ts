@@ -5,6 +5,7 @@ import type { Store } from './store.ts';
 
 export type Metrics = ReturnType<typeof createRegistry>;
 
+/** Creates the registry with the store's metrics. */
 export function createMetrics(store: Store, connections: () => number): Metrics {
   const registry = createRegistry();
   const gauges: [name: string, help: string, read: () => number][] = [

@@ -17,6 +17,7 @@ const json = (status: number, value: object): Page => ({
 });
 const text = (status: number, body: string): Page => ({ status, type: 'text/plain; charset=utf-8', body: `${body}\n` });
 
+/** Creates the handler of the HTTP pages `/health`, `/version` and `/metrics`. */
 export function createPages({ store, metrics, onFault }: Sources): Pages {
   const pages: Readonly<Record<string, (query: URLSearchParams) => Page | Promise<Page>>> = {
     '/health': (query) => {

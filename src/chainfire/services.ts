@@ -101,6 +101,7 @@ function headed<T extends wire.Done>(store: Store, answers: Answers<T>): Answers
 
 // ---------------------------------------------------------------- keys and values
 
+/** Returns the methods of etcd's service KV. */
 function kv(store: Store): Record<string, Method> {
   const { keyspace, leases } = store;
   return {
@@ -161,6 +162,7 @@ function opsOf({ success, failure }: wire.TxnRequest): wire.RequestOp[] {
 
 // ---------------------------------------------------------------- leases
 
+/** Returns the methods of etcd's service Lease. */
 function lease(store: Store): Record<string, Method> {
   const { leases } = store;
   return {
@@ -209,6 +211,7 @@ function lease(store: Store): Record<string, Method> {
 
 // ---------------------------------------------------------------- users and roles
 
+/** Returns the methods of etcd's service Auth. */
 function auth(store: Store): Record<string, Method> {
   const { users } = store;
   const change = <T>(type: Message<T>, run: (request: T) => void): Method =>

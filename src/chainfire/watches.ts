@@ -480,6 +480,7 @@ function readPiece(
   return { from, upTo, maxChanges, changes, next: { revision: upTo + 1, sub: 0 } };
 }
 
+/** Converts an entry of the history into a change for watches. Its event is encoded only once, when it is needed. */
 function changeOf(entry: Place & Entry, history: Keyspace['history']): Change {
   const { key } = KeyValue.decode(entry.kv);
   const type = entry.isDelete ? eventTypes.delete : eventTypes.put;

@@ -171,6 +171,7 @@ function userAt({ clock, connection, store }: StoreContext, clusterId: string, u
 
 type Open = typeof openContext;
 
+/** Opens the store directly, and returns the context in which commands use it. */
 async function openContext(
   flags: GlobalFlags,
   { env, terminal, operator, signal }: Host,

@@ -128,6 +128,7 @@ function meshUrl(mesh: string | undefined): URL {
   return url;
 }
 
+/** Sends a request for a service to the sidecar, and resolves when the head of the response arrives. */
 function send(mesh: URL, name: string, path: string, options: CallOptions): Promise<IncomingMessage> {
   const { body, signal, timeoutMs = defaultTimeoutMs } = options;
   return new Promise((resolve, reject) => {

@@ -158,6 +158,7 @@ const memswapLimit: Rule = (part, scope) => {
   return {};
 };
 
+/** Converts Compose's `logging` into limits of the log files. Other drivers and options are reported as ignored. */
 const logging: Rule = (part, scope) => {
   const keys = fieldsOf(part);
   const why = 'the engine of the machine decides; photoncloud-ctl logs shows the output';
@@ -199,6 +200,7 @@ export function pullPolicyOf({ keys }: Scope): PullPolicy | undefined {
   return policy === 'missing' && referenceOf(textOf(keys.get('image'))).tag === 'latest' ? undefined : policy;
 }
 
+/** Reports how Compose's `pull_policy` differs from what a deployment does. It sets no field. */
 const pullPolicy: Rule = (part, { keys, report }) => {
   const image = textOf(keys.get('image'));
   if (textOf(part) === 'never' && !keys.has('build') && !/^(localhost\/|sha256:)/.test(image)) {

@@ -11,6 +11,7 @@ import { type Fields, fieldsOf, isOn, itemsOf, type Part, textOf, withFields } f
 import { hasSchedule } from './lifecycle.ts';
 import { type Rule, variablesOf } from './scope.ts';
 
+/** Converts Compose's `post_start` into hooks that run in a container beside the app. */
 export const postStart: Rule = (part, scope) => {
   const hooks = itemsOf(part).map((item) => {
     const keys = fieldsOf(item);

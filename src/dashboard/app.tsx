@@ -31,6 +31,7 @@ export function App() {
   return <main className="alone">{error ? <Failure error={error} /> : <Loading />}</main>;
 }
 
+/** Renders the navigation and the current page for a user who is logged in. */
 function Frame({ name, roles }: { name: string; roles: string }) {
   const connection = useLiveUpdates();
   const [location] = useLocation();

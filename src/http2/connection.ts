@@ -145,6 +145,7 @@ export class Connection implements Carrier {
     this.#sender.send(numberFrame(frameTypes.window, 0, connectionWindowBytes - defaultWindow));
   }
 
+  /** Starts to read from the socket, and handles its end. A server also sets a deadline for the peer's settings. */
   #listen(): void {
     const { socket } = this;
     const late = (): void => {

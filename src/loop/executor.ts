@@ -142,6 +142,7 @@ export class Executor<A extends Action> {
     }
   }
 
+  /** Runs the handler of one action, and reports its outcome. Returns whether it succeeded. */
   async #runOne(action: A): Promise<boolean> {
     const { clock, log, onOutcome } = this.#options;
     const startedAt = clock.monotonic();

@@ -106,6 +106,7 @@ export class Runner {
     this.#wake = { timer, at };
   }
 
+  /** Starts a pass over what was marked since the last one, unless one is running. After it, it schedules the next. */
   #start(): void {
     if (this.#stopped || this.#running) return;
     this.#wake?.timer.cancel();

@@ -161,6 +161,9 @@ export class RegistryClient implements Registries {
     return this.#connect(registryHostOf(image), reference.path, clusterLogin);
   }
 
+  /**
+   * Returns a client of a repository at a registry, with its login and CAs. It uses plain HTTP only where Docker would.
+   */
   async #connect(host: string, path: string | undefined, clusterLogin: ClusterLogin): Promise<Repository> {
     const own = await this.#ownCas(host);
     const address = addressOf(host, own !== '');
@@ -417,6 +420,7 @@ class Repository {
     return this.#send(service, 'POST', { 'content-type': 'application/x-www-form-urlencoded' }, String(form));
   }
 
+  /** Sends one request within the remaining time. A failure becomes an error that names the registry. */
   async #send(url: URL, method: string, headers: Record<string, string>, body?: string): Promise<Answer> {
     const { context, host, timeoutMs, untilMs } = this.#options;
     const bounds = { timeoutMs: Math.max(1, untilMs - performance.now()), maxAnswerBytes };

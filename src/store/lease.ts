@@ -80,6 +80,7 @@ export class LeaseHolder {
     );
   }
 
+  /** Holds a lease for ever: resumes or grants one, keeps it alive, and gets a new one when it is lost. */
   async #run(): Promise<never> {
     // After an exception the owner must bind its keys to a new lease.
     if (this.#current !== undefined) this.#lose(this.#current);

@@ -106,6 +106,7 @@ export class Mirror {
     this.#handlers.clear();
   }
 
+  /** Lists the prefixes once, starts a follower for each, and reports the whole content as the first change. */
   async #start(store: Store, prefixes: readonly string[]): Promise<void> {
     const { revision, kvs } = await this.#firstList(store, prefixes);
     const changes = kvs.map((kv): Change => {
@@ -155,6 +156,7 @@ export class Mirror {
     }
   }
 
+  /** Passes a change to every handler. One that throws is logged, and does not stop the others. */
   #tell(change: ChangeSet): void {
     for (const handler of this.#handlers) {
       try {

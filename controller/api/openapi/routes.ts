@@ -324,6 +324,7 @@ const webhook: Row = [
   },
 ];
 
+/** Expands the rows of a table into OpenAPI routes, with the parameters in their paths and the default error. */
 function routesOf(tag: string, rows: readonly Row[], common: Partial<Route> = {}): [string, Route][] {
   return rows.map(([route, operationId, description, responses, more]) => {
     const inPath = [...route.matchAll(/\{(\w+)\}/g)].map(

@@ -78,6 +78,7 @@ function isInvited(secret: string | undefined): secret is string {
   return secret?.startsWith('photoncloud_invitation_') === true;
 }
 
+/** Finds the user whose account a request concerns, by its invitation or its login. Throws if it has neither. */
 async function findOwner({ callers, clock, credentials }: LoginOptions, request: FastifyRequest): Promise<Owner> {
   const secret = callers.secretOf(request);
   if (isInvited(secret)) {

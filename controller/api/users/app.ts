@@ -53,6 +53,7 @@ export interface UserApi {
   close(): void;
 }
 
+/** Creates the API for users, with all its routes. It does not listen: the controller's listener passes it requests. */
 export async function createUserApi(appOptions: AppOptions): Promise<UserApi> {
   const { clock, log, random } = appOptions;
   const limits = { computations: new Computations(appOptions), acts: limitOfActs(clock) };

@@ -164,6 +164,10 @@ export class Callers {
       for (const response of responses.keys()) if (response.headersSent) response.destroy();
   }
 
+  /**
+   * Returns the credential that a request shows: a cookie, a bearer token or a client certificate. `holder` verifies
+   * it.
+   */
   #credentialOf(request: FastifyRequest): Credential | undefined {
     const secret = this.secretOf(request);
     if (secret !== undefined) {

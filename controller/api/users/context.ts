@@ -48,6 +48,7 @@ export type UserContext = StackContext &
   AgentsContext<WebSocket> &
   DnsContext;
 
+/** Creates the context in which operations run for one caller, with that caller's access to the store. */
 export function contextFor(parts: ContextParts, caller: Caller): UserContext {
   const { holder, origin, principal, signal } = caller;
   const { clock, clusterId, keys, random, secrets } = parts;

@@ -21,6 +21,7 @@ export interface LoginOptions extends ClusterStore {
   log: Log;
 }
 
+/** Adds the routes that list the login methods, log in with a link, and log out. */
 export function addLoginRoutes(app: FastifyInstance, options: LoginOptions): void {
   const { callers, clusterId, credentials } = options;
   const open = { onRequest: callers.admitStranger };

@@ -33,6 +33,7 @@ type Tokens = Library.TokenEndpointResponse & Library.TokenEndpointResponseHelpe
 const freshMs = 60_000;
 const bounds = { timeoutMs: 10_000, maxAnswerBytes: 512 * 1024 };
 
+/** Adds the routes of a login with OIDC, for browsers and for the device flow. */
 export function addOidcRoutes(app: FastifyInstance, options: LoginOptions): void {
   const oidc = new OidcLogins(options);
   const open = { onRequest: options.callers.admitStranger };
@@ -81,6 +82,7 @@ class OidcLogins {
     return { url, flow: [verifier, state, nonce].join('.') };
   }
 
+  /** Finishes a browser's login: exchanges the provider's code for tokens, and starts a session. */
   async finish(request: FastifyRequest, reply: FastifyReply): Promise<BrowserSession> {
     const { callers } = this.#options;
     callers.countAttempt(request);
@@ -101,6 +103,7 @@ class OidcLogins {
     return startSession(this.#options, reply, { ...(await this.#holder(request, provider, tokens)), name: 'oidc' });
   }
 
+  /** Starts the device flow at the provider, and returns the code and the URL to show to the user. */
   async beginDevice(request: FastifyRequest): Promise<DeviceLogin> {
     this.#options.callers.countAttempt(request);
     const { config, library, scope } = await this.#provider();
@@ -120,6 +123,7 @@ class OidcLogins {
     return { device_code, user_code, url, interval_s: interval, expires_in_s: expires_in };
   }
 
+  /** Asks the provider whether the user has confirmed a device login. If so, it creates a session. */
   async pollDevice(request: FastifyRequest): Promise<DeviceSession> {
     this.#options.callers.countAttempt(request);
     const parameters = { device_code: textIn(request, 'device_code') };
@@ -179,6 +183,9 @@ class OidcLogins {
     }
   }
 
+  /**
+   * Returns the cluster's OIDC provider. Its discovery is cached for a while, unless the settings or the secret change.
+   */
   async #provider(): Promise<Provider> {
     const { clock, credentials, vault } = this.#options;
     const settings = await credentials.oidc();

@@ -46,6 +46,7 @@ const byName: Record<OperationName, Operation> = operations;
 /** Room for the bundle of a compose file. */
 const maxBodyBytes = 8 * 1024 * 1024;
 
+/** Adds a route for each operation. Each route checks the caller's role before it reads the body. */
 export function addOperationRoutes(app: FastifyInstance, options: OperationsOptions): void {
   const { callers } = options;
   const routeOptions = { ...options, questions: new Questions(app, options), reads: new ReadBudget() };
@@ -126,6 +127,7 @@ async function sendResult(
   await reply.type('application/json').send(JSON.stringify(result));
 }
 
+/** Runs an operation, and streams its progress and then its result or error as lines of JSON. */
 async function sendLines(
   name: OperationName,
   request: FastifyRequest,

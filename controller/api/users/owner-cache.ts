@@ -81,6 +81,7 @@ export class OwnerCache {
     this.#mirror?.close();
   }
 
+  /** Starts the mirror of the records that have owners, if it is not running, and waits until it is ready. */
   async #open(): Promise<void> {
     const { clusterId, store } = this.#options;
     // A mirror would wait for an unreachable store.

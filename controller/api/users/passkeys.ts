@@ -19,6 +19,7 @@ const timeout = 300_000;
 const library = () => import('@simplewebauthn/server');
 const idOf = (credentialId: string): string => sha256Hex(credentialId).slice(0, 16);
 
+/** Adds the routes that log in with a passkey, and those that add one to an account. */
 export function addPasskeyRoutes(app: FastifyInstance, options: LoginOptions): void {
   const { callers, clusterId, credentials } = options;
   const open = { onRequest: callers.admitStranger };
@@ -56,6 +57,7 @@ export function addPasskeyRoutes(app: FastifyInstance, options: LoginOptions): v
   app.post(accountPaths.passkey, known, (request, reply) => add(options, request, reply));
 }
 
+/** Verifies the registration of a passkey, and adds the passkey to the caller's account. */
 async function add(options: LoginOptions, request: FastifyRequest, reply: FastifyReply): Promise<void> {
   const expectedRPID = relyingParty(request);
   const origin = originOf(request);

@@ -153,6 +153,7 @@ async function countAttempt({ clock, clusterId, store }: LoginOptions, budgets: 
   throw tooMany(5000);
 }
 
+/** Saves the password settings of the caller's account. Without a new password, the stored one stays. */
 async function setPassword(options: LoginOptions, request: FastifyRequest, reply: FastifyReply): Promise<void> {
   const { callers, credentials } = options;
   callers.countAttempt(request);

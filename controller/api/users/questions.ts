@@ -106,6 +106,7 @@ function isRouteAnswer(value: unknown): value is RouteAnswer {
   return Object.values(texts).every(isText) && (status === undefined ? 'problem' in texts : isCount(status));
 }
 
+/** Returns the functions with which an operation reaches the caller's machine. Each sends a question to the client. */
 function askingPorts(ask: Ask): Required<Omit<CallerPorts<unknown>, 'local'>> {
   let streams = 0;
   async function* read(

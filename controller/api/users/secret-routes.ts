@@ -7,6 +7,7 @@ import { readKeyRequest, readSecretsRequest } from '#controller/api/http/request
 import { apiErrorOf, HttpError } from '#controller/api/http/errors.ts';
 import type { OperationsOptions } from './operations.ts';
 
+/** Adds the routes for secrets and for the master key, which accept only client certificates. */
 export function addSecretRoutes(app: FastifyInstance, { callers, keys, log, secrets }: OperationsOptions): void {
   const options = {
     bodyLimit: secretMessageBytes,

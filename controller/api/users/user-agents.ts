@@ -154,6 +154,7 @@ export function addRelayRoutes(app: FastifyInstance, access: AgentAccess & { cal
     });
 }
 
+/** Returns a client of the agents that acts for a user, and leaves out of lists what the user may not see. */
 export function agentsOf(access: AgentAccess, asker: Asker): Agents<WebSocket> {
   const { principal } = asker;
   const agents = ClusterAgents.inController(access, (path) => identityFor(access, asker, path, { isFiltered: true }));

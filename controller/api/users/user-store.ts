@@ -121,6 +121,7 @@ class UserStore implements StackView {
     return { kvs: keysOnly ? kvs.map((kv) => ({ ...kv, value: '' })) : kvs, revision: found.revision };
   }
 
+  /** Watches a prefix, and passes on only the events that the user may see, in their order. */
   watch(prefix: string, fromRevision: number, handlers: WatchHandlers): { cancel(): void } {
     try {
       if (this.#readsAll(prefix)) return this.#root.store.watch(prefix, fromRevision, handlers);
@@ -159,6 +160,9 @@ class UserStore implements StackView {
     return { cancel };
   }
 
+  /**
+   * Runs a transaction if the user may make its changes. It fails if a key that the decision used has changed since.
+   */
   async transact(guards: readonly Guard[], operations: readonly Operation[]): Promise<TransactionResult> {
     const { changes, current, revision } = await this.#authorize(guards, operations);
     // An empty value only tests the permission, and was not checked.

@@ -110,6 +110,7 @@ export class Users {
     return found.user;
   }
 
+  /** Returns a user's permissions, merged from those of its roles. */
   #actorOf(name: string): Actor {
     const { roles } = this.#user(name);
     const isRoot = roles.includes(root);

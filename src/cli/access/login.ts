@@ -52,6 +52,7 @@ export function addLoginCommands(program: Command<[], GlobalFlags>, users: Comma
   });
 }
 
+/** Prints the saved contexts, and marks the current one. */
 async function list({ env, terminal }: LoginHost, { output = 'table' }: GlobalFlags): Promise<void> {
   const current = await currentContext(env);
   const contexts = await Promise.all(

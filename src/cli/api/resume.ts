@@ -89,6 +89,7 @@ const followEvents: Resume<'followEvents'> = (input) => {
   };
 };
 
+/** Resumes the output of a job after a lost connection: it follows the same run, and skips what was already shown. */
 const followJobOutput: Resume<'followJobOutput'> = (input) => {
   /** By task and attempt. */
   const shown = new Map<string, string>();

@@ -67,6 +67,7 @@ export function addRestoreCommand(group: Command): void {
 const ifNotReturned =
   'Run this command again only if rollout status shows that it has not: otherwise it restores once more';
 
+/** Restores a backup together with a rollback to a revision, waits for both, and returns the exit code. */
 async function withRevision(
   context: Context,
   input: RestoreRevisionInput,

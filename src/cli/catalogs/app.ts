@@ -65,6 +65,7 @@ export function addAppCommands(program: Command): void {
     );
 }
 
+/** Adds the options that the commands for deploying an app from a catalog share. */
 function withOptions(command: Command<[string]>) {
   return deploymentFlags(command)
     .option(
@@ -139,6 +140,7 @@ async function run(context: Context, appInput: AppInput, { dryRun, ...flags }: F
   return code;
 }
 
+/** Returns the lines that describe an app of a catalog. Empty sections are left out. */
 function describe({
   access,
   app,

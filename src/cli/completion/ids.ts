@@ -29,6 +29,7 @@ const storeTimeout = '800ms';
 /** A shell would execute parts of other ids, and anyone who can write to the store can choose them. */
 const harmless = /^[\w.:@%+,/-]+$/;
 
+/** Returns the ids to complete, from a cache, the API or the store. Returns none after any failure. */
 export async function idsOf(
   records: Records,
   flags: GlobalFlags,

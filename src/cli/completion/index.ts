@@ -26,6 +26,7 @@ export function addCompletionCommands(program: Command, users: Command, completi
     .action(async (words) => out((await complete(words, completion)).map((line) => `${line}\n`).join('')));
 }
 
+/** Returns the completions of a line's last word, each with its help after a tab. For a path, it returns one marker. */
 async function complete(line: readonly string[], { env, parser, ...openers }: Completion): Promise<string[]> {
   const program = parser();
   const words = line.map((word) => word.replace(/^~(?=\/)/, env['HOME'] ?? '~'));

@@ -12,6 +12,7 @@ export function auditKeyFile(env: Environment, clusterId: string): string {
   return join(stateDirectory(env), `audit-${clusterId}.key`);
 }
 
+/** Returns the operator's audit chain, which loads its key at the first write. */
 export function openOperatorChain(
   options: Omit<AuditChainOptions, 'key'>,
   keyFile: string,

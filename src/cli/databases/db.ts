@@ -109,6 +109,7 @@ export function addDatabaseCommands(program: Command, { env, streams }: { env: E
   addRestore(db);
 }
 
+/** Adds the commands `db attach` and `db detach`. */
 function addAttach(db: Command): void {
   const command = (name: string) =>
     deploymentFlags(db.command(name))
@@ -128,6 +129,7 @@ function addAttach(db: Command): void {
     );
 }
 
+/** Adds the command `db restore`, which restores a server or one database to a point in time. */
 function addRestore(db: Command): void {
   db.command('restore <server>')
     .requiredOption('--at <time>', 'such as 2026-12-01T08:00:00Z or "10 minutes ago"; db list shows the possible times')

@@ -73,6 +73,7 @@ async function printOne(context: Context, description: Description): Promise<voi
   }
 }
 
+/** Prints the status of a service: its readiness, its rollout, what blocks it, and its conditions. */
 function printStatus(context: Context, { valid, record: document, related, status }: Description): void {
   const { terminal, clock } = context;
   const view = viewOf(clock.now(), related);

@@ -35,6 +35,7 @@ export function addProblemsCommand(program: Command): void {
     });
 }
 
+/** Prints the problems of a time range, and warns of gaps in their history. */
 async function printPast(context: Context, range: PastFilter): Promise<number> {
   const { colour, err, out } = context.terminal;
   const [problems, events] = await Promise.all([

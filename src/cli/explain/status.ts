@@ -66,6 +66,7 @@ async function renderTables(context: Context, status: ClusterStatus): Promise<st
   });
 }
 
+/** Prints the overview of the cluster, then these tables, then what needs attention. */
 function printStatus({ clusterId, terminal }: Context, status: ClusterStatus, tables: readonly string[]): void {
   const { meta, environment, leader, revision, counts, findings } = status;
   const { colour, out } = terminal;

@@ -64,6 +64,7 @@ async function add(context: Context, names: string[], flags: GrantFlags): Promis
   return exitCodeOf(written);
 }
 
+/** Shows what a service would lose, asks for confirmation, revokes its grant, and waits for the effect. */
 async function revoke(context: Context, service: string, isConfirmed: boolean, timeoutMs: number): Promise<number> {
   const { terminal } = context;
   const { access, instances } = await context.ops.readForRevocation({ service });

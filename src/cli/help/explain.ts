@@ -85,6 +85,7 @@ function pathsIn(schema: Schema, path: string): string[] {
   ];
 }
 
+/** Returns the explanation of the field at a path in a schema, with its own fields. Throws for an unknown field. */
 function fieldText(path: string, schema: Schema, [next, ...rest]: readonly string[]): string {
   const fields = fieldsOf(schema);
   if (next !== undefined) {

@@ -77,6 +77,7 @@ function withOptionsLast(help: string): string {
   return `${[...sections.filter((section) => !options.includes(section)), ...options].join('\n\n')}\n`;
 }
 
+/** Returns the help of a command: commander's text, then examples and guides. */
 function formatHelp(command: Command, help: Help): string {
   const wrap = (text: string): string => help.boxWrap(text, help.helpWidth ?? 80);
   const standard = Help.prototype.formatHelp.call(help, command, help);

@@ -101,6 +101,7 @@ function checkEndpoints(endpoints: readonly string[], { insecure, storeDir }: In
 const isSecure = (endpoints: readonly string[]): boolean =>
   endpoints.every((endpoint) => endpoint.startsWith('https:'));
 
+/** Returns the checked meta record of a new cluster. */
 function newCluster(
   { clusterId, clock, endpoints }: DirectContext,
   { allowFrom, environment, serviceRange, wireguardRange }: InitOptions,

@@ -88,6 +88,7 @@ function refuseConnectionFlags(program: Command<[], GlobalFlags>): void {
     );
 }
 
+/** Adds the hidden commands below `machine`, which packages and SSH run as root. */
 function addMachineCommands(program: Command<[], GlobalFlags>, host: InstallHost): void {
   const machine = program.command('machine', { hidden: true }).description('steps that packages and SSH run as root');
   machine

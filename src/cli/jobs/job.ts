@@ -44,6 +44,7 @@ export function exitCodeOfRun(run: JobRun): number {
   return code > 0 && code <= 255 ? code : runExitCodes.unknown;
 }
 
+/** Starts a run of a job, waits for its end unless `detach` is set, and returns the exit code. */
 async function start(context: Context, job: string, detach: boolean, timeoutMs?: number): Promise<number> {
   const { terminal } = context;
   const created = await context.ops.runJob({ job });
@@ -72,6 +73,7 @@ async function stop(context: Context, name: string, timeoutMs?: number): Promise
   return run && isOver(run) ? exitCodes.done : code;
 }
 
+/** Prints a table of the jobs, with the schedule and the last run of each. */
 async function printJobs(context: Context): Promise<void> {
   printTable(
     context,

@@ -67,6 +67,7 @@ export function addMoveCommands(volume: Command): void {
   addCopyCommands(volume);
 }
 
+/** Adds the commands `volume choose` and `volume copy`, which use a node's copy of a volume. */
 function addCopyCommands(volume: Command): void {
   volume
     .command('choose <name>')

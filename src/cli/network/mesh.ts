@@ -44,6 +44,7 @@ async function meshEndpoints(context: Context, service: string, options: AgentOp
   printResult(context, result, () => printEndpoints(context, service, result));
 }
 
+/** Prints a table of a service's endpoints and their callers, or says why there is none. */
 function printEndpoints(
   context: Context,
   service: string,
@@ -84,6 +85,7 @@ async function meshPolicies(context: Context, service: string, options: AgentOpt
   });
 }
 
+/** Prints the open connections of a service on this machine, through sidecars and in the kernel. */
 async function meshConnections(context: Context, service: string, options: AgentOptions): Promise<void> {
   const dataDir = await dataDirOf(context, options);
   const proxied = await askSidecars<ConnectionView[]>(dataDir, `/live?service=${service}`);
@@ -109,6 +111,9 @@ async function meshConnections(context: Context, service: string, options: Agent
 /** A call that stays in the kernel has no start time. */
 type LocalView = Omit<ConnectionView, 'since'> & { since?: undefined };
 
+/**
+ * Lists a service's connections that the kernel forwards without a sidecar. After a failure, it warns and lists none.
+ */
 async function localConnectionsOf({ terminal }: Context, dataDir: string, service: string): Promise<LocalView[]> {
   try {
     const networks = JSON.parse((await diskFiles.read(pathsOf(dataDir).networks)) ?? '[]') as UnitNetwork[];
@@ -146,6 +151,7 @@ export async function explainLive(
   });
 }
 
+/** Returns the data directory of this machine's agent. Throws if there is no agent of this cluster. */
 async function dataDirOf(
   { clusterId }: Context,
   { agentConfig = defaultConfigFile, env }: AgentOptions,

@@ -540,6 +540,7 @@ function cellOf(column: string | CellOf<Fields>): CellOf<Fields> {
   return typeof column === 'string' ? (record) => [record[column] ?? []].flat().join(',') : column;
 }
 
+/** Returns the table row of a record. The row of an invalid record has its ids and its first problem. */
 function rowOf(
   kind: Kind,
   { id, valid, lease = '0', record }: TableRecord,

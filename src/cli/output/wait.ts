@@ -94,6 +94,7 @@ class Board {
     this.#startedMs = clock.monotonic();
   }
 
+  /** Shows the progress of each row: redrawn on a terminal, otherwise as a new line for each change. */
   show(all: readonly (Progress & { name: string })[]): void {
     const width = Math.max(...all.map(({ name }) => name.length));
     const { interactive, colour, columns } = this.#terminal;

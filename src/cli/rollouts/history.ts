@@ -25,6 +25,7 @@ export async function printRevisions(context: Context, service: string): Promise
   ]);
 }
 
+/** Prints the history of a stack's deployments as a table. */
 export async function printDeployments(context: Context, stack: string): Promise<void> {
   printTable(
     context,

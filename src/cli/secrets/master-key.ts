@@ -73,6 +73,7 @@ async function seal(context: Context, isLost: boolean, isStolen: boolean): Promi
   );
 }
 
+/** Asks for shares of the master key until the cluster is unsealed or the input ends, and returns the exit code. */
 async function unseal(context: Context, stdin: () => Promise<Uint8Array>): Promise<number> {
   const { terminal } = context;
   let { shares_needed: needed } = await context.ops.unsealKey({ shares: [] });

@@ -54,6 +54,7 @@ async function gnuTar(path: string): Promise<string> {
   return found;
 }
 
+/** Yields a directory or a single file as a tar archive, with its entries sorted by name. */
 async function* read(path: string): AsyncGenerator<Uint8Array> {
   const real = await realpath(path).catch(() => path);
   const members = (await stat(real).catch(() => undefined))?.isFile()

@@ -152,6 +152,7 @@ async function list(context: Context): Promise<void> {
 /** Shortens digests as Docker does. */
 const shortIds = (image: string): string => image.replace(/\b([0-9a-f]{12})[0-9a-f]{52}\b/g, '$1');
 
+/** Prints the state of each service of a stack, with its published ports and any advice. */
 async function status(context: Context, stack: string): Promise<void> {
   const { terminal } = context;
   const states = await follow(context.ops.stackStatus({ stack }), (event) =>

@@ -54,6 +54,7 @@ function parseDirectRole(text: string): DirectRole {
   });
 }
 
+/** Adds the commands `store export`, `store import` and `store copy`. */
 function addMovingCommands(store: Command): void {
   const moving = () => import('#install/store/export-import.ts');
   const force = '--force';

@@ -171,6 +171,7 @@ async function applyRights(
   return { steps, limits: storeLimits(facts), checked, configFile, nodes: nodes.length, version: facts.version, store };
 }
 
+/** Tests the store's permissions as a node, a sidecar and an operator. Without a node, it grants a temporary one. */
 async function checkAll(
   { admin, access, storeCa, foreignCa }: Full,
   existing: NodeClient | undefined,

@@ -37,6 +37,7 @@ export function printExport(context: StoreContext, path: string, summary: Transf
   return code;
 }
 
+/** Copies the keys of one store into another, and prints a summary. */
 export async function copyStore(
   context: StoreContext,
   { from, to, force }: { from?: string; to: string; force: boolean },

@@ -116,6 +116,7 @@ export class Loader {
     };
   }
 
+  /** Reads and parses a compose file, substitutes its variables, and normalizes its services. */
   #documents(file: string, from: string, directory: string, variables: Variables): Part[] {
     const text = this.#text(file, from, startOf(file));
     if (text === undefined) return [];

@@ -25,6 +25,7 @@ const mergeTag = 'tag:yaml.org,2002:merge';
 /** `expand` replaces the variables in a text. */
 export type Expand = (text: string, at: Pick<Part, 'source' | 'line'>) => string;
 
+/** Parses the YAML documents of a compose file. A document with an error is reported and left out. */
 export function parseCompose(text: string, source: Source, expand: Expand, report: Report): Part[] {
   const lines = new LineCounter();
   const start = { source, line: 1 };

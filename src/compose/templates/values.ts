@@ -128,6 +128,9 @@ export class Expander {
     return `\${${name}}`;
   }
 
+  /**
+   * Returns the generator of values for a template's helper, such as `password`, or undefined for an unknown helper.
+   */
   #generator(helper: string, argument: string | undefined): Generate | undefined {
     const { nowMs } = this.#sources;
     const length = (usual: number): number => {

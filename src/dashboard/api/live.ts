@@ -47,6 +47,7 @@ export function noteChanges(notices?: readonly ChangeNotice[]): void {
   timer ??= setTimeout(refresh, gatherMs);
 }
 
+/** Reads the server's stream of changes, and passes them on until it ends or stays silent for too long. */
 async function readChanges(stop: AbortSignal, onOpen: () => void): Promise<void> {
   const silence = new AbortController();
   const watchdog = () => setTimeout(() => silence.abort(), silenceMs);

@@ -73,6 +73,7 @@ export function AddNode() {
   );
 }
 
+/** Shows the commands with which a new machine joins, and whether it has joined. */
 function JoinSteps({
   command,
   isIngress,
@@ -183,6 +184,7 @@ export function WaitingMachines() {
   );
 }
 
+/** Shows the buttons that approve or reject a waiting machine. */
 function Decide({ decision, hostname, ip, key_sha256: key, machine_id: machine, remote_ip: remote }: Machine) {
   const { fields, input, onClose, words } = useNewNode();
   const [isCompared, setCompared] = useState(false);

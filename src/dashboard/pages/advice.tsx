@@ -69,6 +69,7 @@ function Show({ columns, input, operation }: Lookup) {
   );
 }
 
+/** Shows the dialog in which an operator enters a share of the master key. */
 function Unseal({ command }: { command: string }) {
   const [share, setShare] = useState('');
   return (

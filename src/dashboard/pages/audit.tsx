@@ -82,6 +82,7 @@ export function Audit() {
   );
 }
 
+/** Shows one entry of the audit log. */
 function Act({
   entry: { at, actor, action, subject, result, reason, changes = [], more_changes: more = 0, count: times = 1 },
 }: {
@@ -113,6 +114,7 @@ function Act({
   );
 }
 
+/** Verifies the audit log, and shows whether it is intact. */
 function Verification() {
   const verification = useOperation('verifyAudit', {}, { watch: [], everyMs: 600_000 });
   return (

@@ -32,6 +32,7 @@ function Message({ text }: { text: string }) {
   );
 }
 
+/** Shows the doctor's findings on one topic, with a tab for each topic. */
 export default function Checks() {
   const { tab } = useParams();
   const [topic] = topics.find(([id]) => id === tab) ?? topics[0];

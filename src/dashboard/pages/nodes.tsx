@@ -121,6 +121,7 @@ const intents = [
   },
 ] as const;
 
+/** Shows a button for each intent that the node does not have now. */
 function NodeActions({ node: { node_id: node, intent: before = 'active' } }: { node: NodeRecord }) {
   return intents
     .filter(({ after }) => after !== before)
@@ -194,6 +195,7 @@ function NodeDetails({ node }: { node: NodeRecord }) {
   );
 }
 
+/** Shows how much of its CPU, memory and disks a node uses. */
 function Gauges({ usage: { cpu_millicores: cpu, memory_bytes: memory, resources, disks = [] } }: { usage: Usage }) {
   const gauges = [
     { label: 'CPU', of: 'cpu_millicores', used: cpu, all: resources.cpu_millicores } as const,
@@ -223,6 +225,7 @@ function Gauges({ usage: { cpu_millicores: cpu, memory_bytes: memory, resources,
   );
 }
 
+/** Lists the instances on a node, with their usage. */
 function Instances({ node }: { node: string }) {
   const instances = useRecords('instance');
   const own = instances.data?.filter(({ node_id: id }) => id === node) ?? [];

@@ -85,6 +85,7 @@ export function Overview() {
 const maxMarks = 24;
 const firstStacks = 12;
 
+/** Shows a card for each stack, the most urgent first. */
 function Stacks({ services }: { services: readonly ServiceSummary[] }) {
   const [limit, setLimit] = useState(firstStacks);
   const [search, setSearch] = useState('');

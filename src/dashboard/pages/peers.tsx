@@ -6,6 +6,7 @@ import { Section } from '#dashboard/ui/layout.tsx';
 import { Table } from '#dashboard/ui/table.tsx';
 import { ctl, Paragraph } from '#dashboard/ui/text.tsx';
 
+/** Lists the peers of the WireGuard mesh, if there are any. */
 export function Peers() {
   const { data: peers = [] } = useRecords('peer');
   if (peers.length === 0) return null;

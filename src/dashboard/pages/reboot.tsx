@@ -9,6 +9,7 @@ import { hasEnded, useActivities } from './activities.tsx';
 
 const timeoutMs = 30 * 60_000;
 
+/** Shows a notice if the node is being rebooted, or if its operating system needs attention. */
 export function SystemState({ node: { node_id: node, reboot } }: { node: RecordOf<'node'> }) {
   const { data: findings = [] } = useOperation(
     'diagnoseCluster',

@@ -44,6 +44,7 @@ interface ActionProps<N extends OperationName> {
   onDone?: (result: ResultOf<N>) => void;
 }
 
+/** Shows a button that opens the confirmation of an operation. Shows nothing if the user may not run it. */
 export function Action<N extends OperationName>(props: ActionProps<N>) {
   const [isOpen, setOpen] = useState(false);
   if (!useMay(props.operation, props.stack)) return null;
@@ -167,6 +168,7 @@ const granting = new Set<OperationName>([
   'setSecret',
 ]);
 
+/** Shows each request for host access, with its environment variables once they are loaded. */
 function Requests({
   label,
   requests,

@@ -135,6 +135,7 @@ export function Planned({ preview: { changes, actions, blocked, warnings = [] } 
   );
 }
 
+/** Shows which access to machines a service asks for, and what it would execute with it. */
 export function HostAccess({
   request,
   variables = [],

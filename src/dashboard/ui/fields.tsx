@@ -19,6 +19,7 @@ export function useFields<Values extends Record<string, string>>(blank: Values) 
   return { values, bind, set, reset: () => setValues(blank) };
 }
 
+/** Puts a label and a hint around a form control, which gets the ids that link it to them. */
 function Frame({
   label,
   hint,

@@ -42,6 +42,7 @@ export function Revocations() {
   ));
 }
 
+/** Shows a notice while a revocation waits for the nodes, or if one of them has not enforced it. */
 function Enforcement({ data, error, status, variables, onDismiss }: Wait['state'] & { onDismiss: () => void }) {
   if (status === 'pending') return <Notice tone="idle" title={`${variables?.title}: waiting for the nodes`} />;
   if (data?.outcome === 'done' && !data.unenforced) return null;

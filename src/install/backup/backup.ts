@@ -78,6 +78,10 @@ async function controllerNodes(context: InstallContext): Promise<[Node, ...Node[
   });
 }
 
+/**
+ * Makes a backup of the cluster on a controller's machine over SSH, and writes it to `file`. Returns the command that
+ * reads it from its target, if there is one.
+ */
 async function fetchBackup(
   context: InstallContext,
   file: string,

@@ -46,6 +46,9 @@ export async function findPassphraseFile(): Promise<string | undefined> {
   );
 }
 
+/**
+ * Reads what all controllers' machines share: the files of the CA, its passphrase, and the controller's configuration.
+ */
 export async function readShared(): Promise<Shared> {
   const passphrase = await readPassphrase({}, await findPassphraseFile());
   const generations: Shared['generations'] = {};

@@ -37,6 +37,7 @@ export async function untilHealthy(signal: AbortSignal, options: StoreOptions, e
   );
 }
 
+/** Moves the keys from the embedded store into a new etcd on this machine, and then retires the embedded store. */
 export function moveStore(context: InstallContext, ip: string): Promise<void> {
   return withStore(context, async ({ access, admin, storeCa }) => {
     if (!(await access.isOn()))

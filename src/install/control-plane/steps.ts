@@ -158,6 +158,7 @@ async function joinEtcd(here: Here, { isGiven, shared }: WithEtcd & { shared: fi
   }
 }
 
+/** Waits until this machine's etcd is promoted from learner to member. Throws with its last log lines if that fails. */
 async function untilPromoted({ connection, signal }: InstallContext, ip: string): Promise<void> {
   const failed = async (why: string): Promise<PhotonError> => {
     const journal = await tryTool('journalctl', '--output=cat', '--lines=2', '--identifier=photoncloud-etcd');

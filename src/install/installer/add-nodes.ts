@@ -91,6 +91,7 @@ export async function addNodes(
 
 const isIngress = ({ roles }: NewNodeOptions): boolean => roles?.includes('ingress') === true;
 
+/** Examines a machine over SSH before it is added, and chooses its release and its node id. */
 async function examine(
   context: InstallContext,
   shell: RootShell,
@@ -205,6 +206,7 @@ async function add(
   });
 }
 
+/** Joins a machine to the cluster over SSH, with a token for one use that it revokes afterwards. */
 async function join(
   context: InstallContext,
   { isNew, nodeId, shell }: Target,

@@ -199,6 +199,7 @@ async function saveCa({ authorities, master_keys: masterKeys }: BackupHead): Pro
   for (const pem of masterKeys) await new MasterKeyFiles(ca.dir).save(readMasterKey(pem));
 }
 
+/** Imports a backup into the new store, marks the cluster as restored, and renews this machine's credentials. */
 async function fillStore(
   context: InstallContext,
   { head, source, store }: FoundBackup,

@@ -148,6 +148,7 @@ export class StoreCa {
     return found;
   }
 
+  /** Creates a key and a certificate for a client or a member of the store. */
   #issue(
     { issuing }: Authorities,
     client: StoreClient,

@@ -265,6 +265,7 @@ export async function writeDirectoryExport(path: string, facts: ExportFacts, ite
   }
 }
 
+/** Writes an export as a directory with a file for each key and a summary, and returns its sum. */
 async function writeFiles(path: string, facts: ExportFacts, items: AsyncIterable<Item>): Promise<Sum> {
   const summing = new Summing();
   const created: Summary['created'] = {};

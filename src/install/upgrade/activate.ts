@@ -44,6 +44,7 @@ const pollMs = 500;
 const isOnTrial = (): boolean => existsSync(installPaths.revertUnit);
 const isCurrent = async ({ id }: Release): Promise<boolean> => (await currentRelease())?.id === id;
 
+/** Makes this program's release the machine's current one. If daemons run another one, it starts on trial. */
 export async function activate(host: InstallHost): Promise<number> {
   requireRoot();
   const release = await requireRelease();

@@ -67,6 +67,10 @@ function checkJoin(run: Run, { mesh_mode: mode, name, ports, stack }: Service, r
       refuse(`$.run.${field}`, run[field], 'network', `conflicts with run.join; set it in ${service}`);
 }
 
+/**
+ * Refuses an external network that is repeated, built into Docker or combined with `run.network`, and replicas with a
+ * fixed address.
+ */
 function checkExternalNetworks(run: Run, { replicas = 1 }: Service, refuse: Refuse): void {
   const networks = (run.external_networks ?? []).map(({ name }, at) => ({
     path: `$.run.external_networks[${at}].name`,

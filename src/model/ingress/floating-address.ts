@@ -10,6 +10,7 @@ export function floatingAddressOf(meta: ClusterMeta | undefined): string | undef
   return meta?.restore?.is_drill ? undefined : meta?.floating_address;
 }
 
+/** Refuses a floating address that is not unicast, or that lies in the service range or the WireGuard mesh. */
 export function checkFloatingAddress(meta: ClusterMeta, refuse: Refuse): void {
   const { floating_address: address } = meta;
   if (address === undefined || !isNumericHost(address)) return;

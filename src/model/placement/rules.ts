@@ -17,6 +17,7 @@ export function checkConstraints(service: Service, refuse: Refuse): void {
   }
 }
 
+/** Refuses the mode `global` without `run`, and the fields that have no effect in this mode. */
 export function checkGlobal({ mode, placement = {}, recover, replicas, run }: Service, refuse: Refuse): void {
   if (mode !== 'global') return;
   if (!run)

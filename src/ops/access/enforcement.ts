@@ -56,6 +56,9 @@ export async function* waitEnforced(
   }
 }
 
+/**
+ * Repeats `check` until nothing is left to wait for, or the wait has another outcome. Yields progress after a while.
+ */
 async function* repeatCheck(
   { clock, signal }: OpContext,
   untilMs: number,

@@ -182,6 +182,7 @@ export async function listBackupTargets(context: OpContext): Promise<ListedBacku
   return targetsIn((await readSnapshot(context)).snapshot.tables);
 }
 
+/** Lists the backup targets, each with its number of backups and the services that are scheduled to use it. */
 function targetsIn(tables: ClusterTables): ListedBackupTarget[] {
   const snapshots = [...tables.backups.values()].flatMap((row) =>
     [...row.values()].flatMap(({ record }) => record.snapshots),

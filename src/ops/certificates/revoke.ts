@@ -189,6 +189,10 @@ function certificatesOfHolder(
   });
 }
 
+/**
+ * Returns the revocation of the certificate with this fingerprint, or its first digits. An unknown one needs all
+ * digits.
+ */
 function byFingerprint(
   { clock, clusterId }: OpContext,
   records: CertificateRecords,

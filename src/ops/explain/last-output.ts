@@ -104,6 +104,7 @@ async function askAgents(
   return withAgents(context, (agents) => withTimeLimit(context, limitMs, (signal) => ask(agents, signal)));
 }
 
+/** Reads the last lines of output of the first few instances, and lists the nodes that did not respond. */
 async function readOutputs(
   agents: Agents,
   instances: readonly PlacedInstance[],

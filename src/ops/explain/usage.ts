@@ -158,6 +158,7 @@ async function nodeIdsOf(context: OpContext): Promise<string[]> {
   return (await listKind(context, 'node')).map((entry) => keyIdsOf(entry)[0] ?? '');
 }
 
+/** Yields the current usage of a subject at intervals, until it is aborted. */
 async function* measure(
   context: AgentsContext,
   { node, subject }: UsageQuery,

@@ -213,6 +213,7 @@ export async function* sendBuiltImages(
   }
 }
 
+/** Sends images to nodes, a few at a time, and yields the progress. A failed transfer is a result, not an error. */
 function transfer(context: AgentsContext, transfers: readonly Transfer[]): AsyncGenerator<ImageEvent, PushedImage[]> {
   return stream(context.signal, (emit, signal) =>
     withAgents(context, async (agents) => {
@@ -233,6 +234,7 @@ function transfer(context: AgentsContext, transfers: readonly Transfer[]): Async
   );
 }
 
+/** Sends an image to a node, unless the node has it already. It aborts a transfer that stalls. */
 async function sendTo(
   context: OpContext,
   agents: Agents,

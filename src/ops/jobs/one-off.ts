@@ -134,6 +134,7 @@ async function* deleteRecords(context: OpContext, changes: readonly Change[]): A
   }
 }
 
+/** Plans the job and the policies of a one-off run of a service. Throws if one of them exists already. */
 async function planRecords(
   context: OpContext,
   service: Service,

@@ -75,6 +75,7 @@ export async function* convertForNodes(
   return facts;
 }
 
+/** Gathers the facts that decide about the existing data of a stack's volumes. */
 async function readVolumeFacts(
   context: StackContext,
   { bundle, dataOn, ignoreDataOn, stack }: StackRequest,

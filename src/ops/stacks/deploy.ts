@@ -131,6 +131,7 @@ async function readFiles(context: StackContext, request: StackRequest, { facts, 
   };
 }
 
+/** Returns what a deployment saves for later rollbacks: its files, the variables that it uses, and its directories. */
 async function readContentToKeep(context: StackContext, request: StackRequest, facts: Facts): Promise<Content> {
   const { bundle } = request;
   const { conversion, overrides, placed, state, variables } = facts;

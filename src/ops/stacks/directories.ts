@@ -322,6 +322,7 @@ export async function readFacts(
   };
 }
 
+/** Returns the size and hash of a local path that is sent to a node. Throws if a local container writes to it. */
 async function measure(
   directories: LocalDirectories,
   { isWritten, kind, name, path }: RelativePath,

@@ -80,6 +80,7 @@ export async function* gatherFacts(context: StackContext, request: StackRequest)
   return { ...converted, trust, secrets, writeShared, changes, runs };
 }
 
+/** Reads what the store has of a stack before a deployment: its record, services, policies and variables. */
 async function* readStored(context: StackContext, request: StackRequest): AsyncGenerator<MessageEvent, StoredFacts> {
   const { basedOn, basis, setVariables = {}, stack } = request;
   // Without a name, the conversion would create services that belong to no stack.

@@ -78,6 +78,9 @@ export async function* planPulls(context: SecretsContext, input: PullInput): Asy
   return changes;
 }
 
+/**
+ * Reads, for each changed service whose image has a registry's tag, the facts that decide whether the tag is resolved.
+ */
 async function readFacts(
   context: SecretsContext,
   changes: readonly Change[],

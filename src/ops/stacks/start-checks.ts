@@ -61,6 +61,7 @@ async function refuseDataVersion(
   refuse(service, dataVersionRefusal(service, conversion.services, facts));
 }
 
+/** Reads the facts for the check of ports: the services after the deployment, the instances, and the ingress tables. */
 async function readPortFacts(
   context: OpContext,
   changed: readonly Changed[],

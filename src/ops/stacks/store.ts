@@ -95,6 +95,7 @@ export async function* storeDeployment(
   return records;
 }
 
+/** Reads the job runs, secrets and revisions that a deployment's records depend on, and adds its author. */
 async function readRecordFacts(
   context: OpContext,
   draft: Draft,

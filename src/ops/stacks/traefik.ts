@@ -46,6 +46,7 @@ async function askNodes(
   return { networks: [...(asked?.answers.values() ?? [])].flat(), isPartial: asked?.errors.size !== 0 };
 }
 
+/** Returns the lines that say how to replace a service's unused labels for Traefik with routes. */
 function describe(
   service: string,
   { hasFields, isPortGuessed, middlewares, routers, routes }: TraefikRoutes,

@@ -39,6 +39,7 @@ export async function* waitDeployed(
   return yield* waitRows(context, rowsOf(context, services.map(targetOf), runs), timeoutMs);
 }
 
+/** Waits for a deployment and its services, and yields their progress. After a failure, it names the failed service. */
 async function* followDeployment(context: OpContext, [stack = '', number = '']: string[], timeoutMs: number): Wait {
   const { clock, clusterId } = context;
   const untilMs = clock.monotonic() + timeoutMs;

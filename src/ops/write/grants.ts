@@ -273,6 +273,7 @@ function uncoveredError(name: string, gap: GrantGap, { image, spec }: Workload):
   });
 }
 
+/** Plans the write or the deletion of a service's grant after a change. Throws if the grant would be invalid. */
 async function grantChangeOf(
   context: OpContext,
   records: GrantRecords,

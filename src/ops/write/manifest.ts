@@ -133,6 +133,7 @@ interface Piece {
   lineOf: (path: readonly (string | number)[]) => number;
 }
 
+/** Parses the manifests in a YAML or JSON file, and adds what is wrong with them to `problems`. */
 function parseSource(source: Source, options: ReadOptions, problems: string[]): (Manifest | SecretManifest)[] {
   const lines = new LineCounter();
   const documents = parseAllDocuments(source.text, {

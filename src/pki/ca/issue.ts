@@ -237,6 +237,7 @@ interface ToIssue {
   keyId?: Buffer | undefined;
 }
 
+/** Builds and signs a certificate. With only a key as the issuer, it is self-signed. */
 function issue(
   issuer: Authority | { key: KeyObject },
   { publicKey, now, lifetimeMs, subject, extensions, keyId }: ToIssue,

@@ -146,6 +146,7 @@ export class StoreUsage {
     return previous;
   }
 
+  /** Adds a record's bytes to the totals of its name and its group, or subtracts them if `sign` is -1. */
   #add({ name, records, reserved, revisions, runGrowth, waitingRuns }: Charge, sign: 1 | -1): void {
     const word = firstWordOf(name);
     const group = this.#groups.get(word) ?? { total: 0, byName: new Map<string, Bytes>() };

@@ -76,6 +76,7 @@ export function rebalanceActivity(tables: ClusterTables, rebalance: Rebalance): 
   };
 }
 
+/** Returns the status of a rebalance as an activity, from the states of its steps. */
 function rebalanceStatus(tables: ClusterTables, { cancelled, steps }: Rebalance): ActivityStatus {
   const undone = steps.filter((step) => step.state !== 'done');
   const counts = `${steps.length - undone.length} of ${count(steps.length, 'step')} done`;

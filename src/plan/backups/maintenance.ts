@@ -210,6 +210,9 @@ function archiveWithout(record: Archive, deleted: readonly string[]): Archive {
   return { ...record, bases: record.bases.filter(stays).map((base) => ({ ...base, wal: base.wal.filter(stays) })) };
 }
 
+/**
+ * Adds the snapshots that were found at a target to the record, if it lacks them, and sorts all by time, newest first.
+ */
 function withFound(
   record: Backup,
   { repository, target }: Work,

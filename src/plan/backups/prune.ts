@@ -52,6 +52,10 @@ export function planPrunes(context: PlanContext, entries: readonly Entry<Backup>
   }
 }
 
+/**
+ * Returns the backup record after a prune: without the snapshots that are gone, and with a warning or a failure if
+ * needed.
+ */
 function recordAfter(
   record: Backup,
   { forget, saved, since, target }: NonNullable<Backup['prune']>,

@@ -96,6 +96,7 @@ function withState(
 
 // ---------------------------------------------------------------- trust
 
+/** Evaluates the step `trust` of a rotation: the next CA signs once the controllers have its key and all trust it. */
 function evaluateTrust(
   context: CoreContext,
   record: CertificateAuthorities,
@@ -181,6 +182,10 @@ interface Holding {
   isIdle?: boolean;
 }
 
+/**
+ * Evaluates the step `renewal` of a rotation: old roots retire once no certificate needs them. Returns undefined
+ * without old roots.
+ */
 function evaluateRenewal(
   context: CoreContext,
   record: CertificateAuthorities,

@@ -37,6 +37,7 @@ type Execution = Pick<Assignment, 'backup' | 'health' | 'pre_stop' | 'protocol'>
 /** In place of the mesh mode: by adding `stack`, a deployer would open ports that the operator has not seen. */
 const everyPort = 'every_port';
 
+/** Returns a workload's host access with a hash of all that it executes. Without host access, there is no hash. */
 function workloadOf(
   run: Run,
   { access, unreserved }: Workload,

@@ -105,6 +105,7 @@ function planCluster({ networks }: MachineFacts, { serviceRange: named }: Instal
   };
 }
 
+/** Plans an install from a backup. An existing store, an interrupted install or a member of etcd prevents it. */
 function planRestore(
   { configured }: MachineFacts,
   { hasJoined, hasStore, hasUnfinishedStore }: ClusterFiles,

@@ -23,6 +23,7 @@ export interface MeshPlace {
   endpoint: string;
 }
 
+/** Lists what prevents WireGuard on this machine: a missing program or device, a used port, or an overlapping range. */
 export function wireguardTroubles(facts: WireguardFacts, networks: readonly Subnet[], range: string): Trouble[] {
   const { hasInterface, isPortInUse, lacksTun = false, missing } = facts;
   const used = hasInterface ? undefined : networkIn(range, networks);

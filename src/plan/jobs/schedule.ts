@@ -119,6 +119,10 @@ interface Due {
   key: string;
 }
 
+/**
+ * Plans the run of a job that is due. The schedule's concurrency decides whether an active run blocks it or is
+ * replaced.
+ */
 function begin(
   context: PlanContext,
   entry: Entry<Service>,

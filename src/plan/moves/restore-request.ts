@@ -468,6 +468,10 @@ export function takenName({ nodes, services, volumes }: ClusterTables, names: re
   return taken === undefined ? undefined : { problem: `the volume ${taken} exists, or a service uses it`, advice };
 }
 
+/**
+ * Chooses the node for restored data: the preferred one, or the best other one. Returns an obstacle if none can take
+ * it.
+ */
 function chooseNode(
   context: PlanContext,
   group: Group,

@@ -192,6 +192,7 @@ function dropShared(use: NodeUse, service: string): void {
   use.shared.delete(service);
 }
 
+/** Returns the empty usage of a node. The nodes of one machine share their ports through `machines`. */
 function useOf(
   snapshot: ClusterSnapshot,
   machines: Map<string, MachinePorts>,

@@ -266,6 +266,9 @@ export class Placer {
       : { ...request, senders };
   }
 
+  /**
+   * Returns the candidate nodes in order of preference for a request. It reuses the last order for an equal request.
+   */
   #orderFor(request: PlacementRequest): Order {
     const { resources, meshMode, ownPorts, upstreams } = request;
     const wants = JSON.stringify([

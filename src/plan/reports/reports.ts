@@ -62,6 +62,7 @@ function confirmedReport({ liveness }: ClusterTables, nodeId: string, { node }: 
   return session && node && node.modRevision > session.modRevision ? node.record : undefined;
 }
 
+/** Returns the action that copies a node's report into its record, if that changes it. A new address is audited. */
 function copyNode(
   tables: ClusterTables,
   { key, modRevision, record }: Entry<Node>,

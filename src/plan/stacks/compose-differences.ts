@@ -172,6 +172,7 @@ function asNew({ key, text }: Setting): ComposeDifference {
   return text === undefined ? { key, words: 'set' } : { key, after: cut(text) };
 }
 
+/** Returns the differences between the settings that a key had and has: changed, removed and added ones. */
 function compare(key: string, had: readonly Setting[], has: readonly Setting[]): ComposeDifference[] {
   const changed = has.flatMap(({ hidden, text, words = 'changed' }) => {
     const previous = had.filter((setting) => setting.text === text);

@@ -221,6 +221,7 @@ export function outdatedRuns(job: Service, runs: readonly JobRun[], instances: r
   return runs.filter((run) => isOutdated(run) && !isOver(run) && !executing.has(run.run_id));
 }
 
+/** Returns the stored state of the services, policies and grants that a deployment changes, before it begins. */
 function baselineOf(
   { dropped = [], dropped_policies: droppedPolicies = [], replaced = [], stack }: KeptDeployment,
   changed: readonly Service[],

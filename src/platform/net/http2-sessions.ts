@@ -90,6 +90,7 @@ export class Http2Sessions {
     for (const socket of this.#open.values()) socket.destroy();
   }
 
+  /** Passes an HTTP/2 request to the handler in the form of an HTTP/1 request, with a time limit for its body. */
   #take(socket: TLSSocket, request: Http2ServerRequest, response: Http2ServerResponse): unknown {
     const { onDropped, onRequest, timeoutMs } = this.#options;
     const { headers, stream } = request;

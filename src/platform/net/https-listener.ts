@@ -261,6 +261,7 @@ export function remoteOf(socket: Duplex): string {
   return (socket instanceof Socket && socket.remoteAddress) || 'unknown';
 }
 
+/** Closes the server and waits for its connections. After `graceMs`, it destroys those that remain. */
 async function close(
   server: Server,
   sessions: Http2Sessions,

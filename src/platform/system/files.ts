@@ -100,6 +100,7 @@ export async function syncPath(path: string): Promise<void> {
   await handle.sync();
 }
 
+/** Replaces a file atomically and durably, through a temporary file in its directory. */
 async function writeWhole(path: string, content: string, mode: number, group?: number): Promise<void> {
   const directory = dirname(path);
   makeDirectory(directory, group);

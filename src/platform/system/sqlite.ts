@@ -110,6 +110,7 @@ export class SqliteFile {
     await log.datasync();
   }
 
+  /** Returns the database, and opens or creates its file at the first call. */
   #open(): DatabaseSync {
     if (this.#opened) return this.#opened.database;
     const { maxBytes, path, schema } = this.#options;

@@ -58,6 +58,7 @@ function readSchedule({ cron, time_zone: zone }: Schedule): Cron | ScheduleProbl
   return parsedCron;
 }
 
+/** Parses a cron expression in a time zone, or returns what is wrong with either. */
 function parse(cron: string, zone: string): Cron | ScheduleProblem {
   if (!isZone(zone)) {
     return {

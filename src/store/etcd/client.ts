@@ -57,6 +57,7 @@ class EtcdStore implements Store {
     }
   }
 
+  /** Runs the operations if all guards hold. Otherwise it returns the current values of the guarded keys. */
   async transact(guards: readonly Guard[], operations: readonly Operation[]): Promise<TransactionResult> {
     checkTransaction(guards, operations);
     const keys = [...new Set(guards.map((guard) => guard.key))];
@@ -93,6 +94,7 @@ class EtcdStore implements Store {
     return answer.ID;
   }
 
+  /** Renews a lease once, and returns its time to live in seconds: 0 if it has expired. */
   leaseKeepAlive(lease: string): Promise<number> {
     return this.#connection.call(
       { ...this.#read('keep a lease alive', `lease ${lease}`), open: true },

@@ -95,6 +95,7 @@ function readCredentials(options: StoreOptions): NonNullable<IOptions['credentia
   };
 }
 
+/** Reads a client certificate and its key. Throws if they do not belong together. */
 function readIdentity(certFile: string, keyFile: string): { certChain: Buffer; privateKey: Buffer } {
   const { pem, certificate } = readCertificate(certFile, 'cert_file');
   const privateKey = Buffer.from(readText(keyFile, 'key_file'));

@@ -38,6 +38,7 @@ export class EtcdMaintenance {
     for (const { connection } of this.#members) connection.close();
   }
 
+  /** Reads the status and the alarms of each member of the store. */
   status(): Promise<MemberStatus[]> {
     return Promise.all(
       this.#members.map(({ endpoint, connection }) =>

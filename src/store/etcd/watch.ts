@@ -157,6 +157,7 @@ export class EtcdWatch {
     this.#handlers.onEvents(events, this.#revision);
   }
 
+  /** Handles etcd's confirmation of the watch. It ends the watch if the store is behind the revision to start from. */
   #created(revision: number): void {
     this.#isCreated = true;
     clearInterval(this.#ownTicker);

@@ -12,6 +12,7 @@ const dueAtMs = new Map<string, number>();
 let request: RenewalRequest;
 let store: Store | undefined;
 
+/** Renews a lease, reports that to the main thread, and sets the time of the next renewal. */
 async function renew(lease: string): Promise<void> {
   store ??= openEtcd({
     ...options,

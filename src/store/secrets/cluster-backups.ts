@@ -105,6 +105,7 @@ async function noteSaved(file: string, id: string): Promise<string[]> {
   return saved;
 }
 
+/** Deletes the cluster's daily backups beyond the retention, and those inherited from before a restore if it may. */
 async function forgetOld(
   restic: Restic,
   meta: ClusterMeta,

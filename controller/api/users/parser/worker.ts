@@ -53,6 +53,10 @@ export class ParserWorker {
     this.#stop();
   }
 
+  /**
+   * Sends a request to the parser process, which it starts if needed. After a failure or a timeout, it stops the
+   * process.
+   */
   async #ask(request: ParseRequest): Promise<ParseAnswer> {
     if (this.#isClosed) throw stopping();
     this.#idle?.cancel();
@@ -84,6 +88,7 @@ export class ParserWorker {
     }
   }
 
+  /** Starts the parser process, with limits on its memory and without environment variables. */
   #start(): ChildProcess {
     const command = [
       process.execPath,

@@ -93,6 +93,7 @@ async function storeOf({ cluster, dataDir, nodeId }: AgentSettings, nowMs: numbe
   return { ca_file: paths.bundle, ...(own && { cert_file: own.cert, key_file: own.key }), ...cluster, endpoints };
 }
 
+/** Reads what the doctor checks about the agent of this machine: its key files, certificates and roots. */
 export async function gatherAgent(settings: AgentSettings, nowMs: number): Promise<AgentFacts> {
   const { cluster, dataDir, nodeId } = settings;
   const paths = pathsOf(dataDir);

@@ -38,6 +38,7 @@ export function addTopCommand(program: Command): void {
     });
 }
 
+/** Prints the usage in a past time range. The exit code is a failure if a node did not respond. */
 async function pastTop(
   context: Context,
   query: { subject: HistorySubject; since: string | undefined; until: string | undefined },

@@ -16,6 +16,7 @@ export function addPortForwardCommand(network: Command): void {
     );
 }
 
+/** Forwards local ports to a service or an instance until the user interrupts it. */
 async function portForward(context: Context, subject: string, ports: readonly PortPair[]): Promise<void> {
   const { terminal } = context;
   const destination = await context.ops.findTunnelDestination({ subject, ports });

@@ -40,6 +40,7 @@ export function ServerPage({ name }: { name: string }) {
   );
 }
 
+/** Shows the problems, databases, backups and moves of a database server. */
 function Details(server: Server) {
   const { databases, server: name } = server;
   const { data: all, error } = useOperation('listProblems', {});
@@ -195,6 +196,7 @@ function AddReplicas({ image, server, stack }: Server) {
   );
 }
 
+/** Lists the stacks that may create databases on a server, with buttons to change them. */
 function AllowedStacks({ allowed_stacks: allowed, server, stack: owner }: Server) {
   const { bind, reset, values } = useFields({ stack: '' });
   const common = (stack: string, allow: boolean) => {

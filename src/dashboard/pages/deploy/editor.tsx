@@ -97,6 +97,7 @@ export function Editor({ files, dryRun, onChange }: EditorProps) {
   );
 }
 
+/** Shows a button that lets the user choose files. */
 function Chooser({ onChoose }: { onChoose: (files: File[]) => void }) {
   const chooser = useRef<HTMLInputElement>(null);
   return (

@@ -36,6 +36,7 @@ export default function FromCatalog() {
   );
 }
 
+/** Lists the apps of all catalogs. */
 function Apps({ catalogs }: { catalogs: readonly Catalog[] }) {
   const search = useQuery({
     queryKey: ['searchApps', catalogs.map(({ commit, name }) => [name, commit])],

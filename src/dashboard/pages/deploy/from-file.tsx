@@ -83,6 +83,7 @@ export function FromFile() {
   );
 }
 
+/** Shows the button that applies these manifests. */
 function Apply({ files }: { files: readonly ComposeFile[] }) {
   const paths = files.map(({ path }) => path);
   const [, navigate] = useLocation();

@@ -157,6 +157,7 @@ function VariableFields({ variables, onChange }: { variables: Variables; onChang
   );
 }
 
+/** Shows the button that connects a stack to a git repository, and deploys it. */
 function Connect({ input, git }: { input: InputOf<'connectStack'>; git: Git }) {
   const [events, setEvents] = useState<StackEvent[]>([]);
   const { stack, url, ref, path, files = [], routes = [], variables = {}, token, fingerprint, prune } = input;
@@ -207,6 +208,10 @@ function Connect({ input, git }: { input: InputOf<'connectStack'>; git: Git }) {
   );
 }
 
+/**
+ * Explains that a repository has denied access, and shows the deploy key if there is one. Returns false for other
+ * errors.
+ */
 function explainDenial({ problem: { advice = '', code, detail } }: RequestError) {
   const [key] = /ssh-ed25519 .*/.exec(advice) ?? [];
   return (

@@ -92,6 +92,7 @@ export default function Install({ template }: { template: string }) {
 const lines = (texts: readonly string[]): ReactNode =>
   texts.length > 0 && texts.map((text) => <div key={text}>{printable(text)}</div>);
 
+/** Shows the facts and warnings of an app's template. */
 function About({ shown }: { shown: Shown }) {
   const { access, app, catalog, files, fixed, generated, images, published, readable, refused, routes } = shown;
   const warnings = {

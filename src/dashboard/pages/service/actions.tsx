@@ -52,6 +52,7 @@ export function ServiceActions({ service }: OfService) {
   );
 }
 
+/** Shows the button that changes a service's number of instances. */
 function Scale({ service: { name, stack, stopped, replicas: before = 1 } }: OfService) {
   const [text, setText] = useState('');
   const after = Number(text);

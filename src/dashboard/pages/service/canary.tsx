@@ -15,6 +15,7 @@ interface CanaryProps extends OfService {
   nameOf: (revision: string) => string | undefined;
 }
 
+/** Compares the canaries with the other instances, and offers to promote them or to roll back. */
 export function Canary({ service, revision, previous, nameOf }: CanaryProps) {
   const { name, stack } = service;
   const calls = useOperation('compareCanary', { service: name }, { watch: [`service-status/${name}`], everyMs: 5000 });

@@ -113,6 +113,7 @@ function Certificate({ all, isSecure }: { all: ResultOf<'listHostCertificates'>;
   );
 }
 
+/** Shows the button that adds a domain to a service. */
 function Add({ service: { name, stack } }: OfService) {
   const { values, bind, reset } = useFields({ host: '', port: '' });
   const host = hostOf(values.host);

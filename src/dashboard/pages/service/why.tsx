@@ -90,6 +90,7 @@ function Next({ action, when }: ResultOf<'explainSubject'>['next'][number]) {
   );
 }
 
+/** Shows the first of several similar obstacles with its advice, and folds the others. */
 function Cause({ alike: [first, ...others] }: { alike: readonly Obstacle[] }) {
   if (!first) return null;
   return (

@@ -206,6 +206,7 @@ function RemoveTarget({ backups, name, services }: Target) {
   );
 }
 
+/** Shows the state of the cluster's own backup, and what a restore needs. */
 function Recovery({ targets }: { targets: readonly Target[] }) {
   const controllers = useRecords('controller');
   return (

@@ -109,6 +109,7 @@ function Row(props: RowProps) {
   );
 }
 
+/** Shows the button that rolls a stack back to this deployment. */
 function RollBack({ stack, record, deployment: { number: to }, later }: RowProps) {
   const [restoreAllEnv, setRestore] = useState(false);
   const [prune, setPrune] = useState(false);

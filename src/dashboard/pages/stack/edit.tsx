@@ -29,6 +29,7 @@ interface Draft {
 const drafts = new Map<string, Draft>();
 addEventListener('beforeunload', (event) => drafts.size > 0 && event.preventDefault());
 
+/** Loads a file of the stack's current deployment, and shows the form that edits it. */
 export default function Edit({ stack, record }: OfStack) {
   const file = useSearchParams()[0].get('file') ?? undefined;
   const latest = record?.deployment;

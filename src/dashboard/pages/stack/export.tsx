@@ -43,6 +43,7 @@ function warningsOf(project: Project): string[] {
   ];
 }
 
+/** Shows the button that downloads a stack's files as a zip file for Docker Compose. */
 export function Export({ stack }: { stack: string }) {
   return (
     <Action

@@ -16,6 +16,7 @@ const Source = lazy(() => import('./source.tsx'));
 /** The layout of more takes seconds, and is no longer readable. */
 const maxOnMap = 60;
 
+/** Shows a stack's source, its services, and the calls between them. */
 export function Summary({ stack, services, record }: OfStack) {
   const calls = useOperation('listCalls', { stack }, { watch: ['service', 'policy', 'calls', 'cluster', 'instance'] });
   return (
@@ -48,6 +49,7 @@ export function Summary({ stack, services, record }: OfStack) {
   );
 }
 
+/** Lists the calls of a stack's services, with their security. Calls that the user can allow come first. */
 function Calls({ stack, calls }: { stack: string; calls: readonly Call[] }) {
   return (
     <Table

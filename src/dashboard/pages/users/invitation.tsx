@@ -14,6 +14,7 @@ function onHashChange(notify: () => void): () => void {
 /** Opens the dashboard, and removes the invitation's link from the browser's history. */
 const enter = (): void => location.replace('/');
 
+/** Shows the page on which an invited user sets up a login. */
 export function Invitation() {
   // A mail program may add a full stop or a bracket.
   const invitation = useSyncExternalStore(onHashChange, () => /\w+/.exec(location.hash)?.[0] ?? 'none');

@@ -187,6 +187,7 @@ export function waitGone(
   return waitRows(context, { rows, watched }, timeoutMs);
 }
 
+/** Reads what a wait needs to know about a service from the mirror. */
 function observe(clusterId: string, mirror: Mirror, service: string): Observed {
   const record = mirror.get(keyOf(clusterId, 'service', service));
   const desired = mirroredEntry(clusterId, mirror, 'service', service)?.record;

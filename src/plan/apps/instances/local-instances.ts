@@ -18,6 +18,7 @@ import { portNeededByCluster } from '#plan/network/addresses/service-addresses.t
 import { instanceKey, instanceName, type NodeSnapshot, type Observed } from '#plan/core/node/snapshot.ts';
 import { reservedBy } from '#plan/grants/reserved.ts';
 
+/** Finds the unit of an assignment in its driver's engine. The result is unknown if that engine was not observed. */
 function unitOf(snapshot: NodeSnapshot, assignment: Assignment): Observed<Unit | undefined> {
   const driver = driverOf(assignment);
   if (!driver) return { known: true, value: undefined };

@@ -433,6 +433,7 @@ function portsFreeAt({ snapshot }: PlanContext): number | undefined {
 
 // ---------------------------------------------------------------- records
 
+/** Plans a new instance in a slot: its record, its assignment, its volumes, and the deletion of those that are gone. */
 function create(
   managed: ManagedService,
   slot: number,

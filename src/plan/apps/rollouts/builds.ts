@@ -167,6 +167,7 @@ function chooseBuilder(
   });
 }
 
+/** Plans the order with which a node builds the image of a revision. */
 function orderBuild(
   context: PlanContext,
   service: Service,

@@ -89,6 +89,7 @@ function checkAvailability(points: readonly SinglePoint[]): Finding[] {
   return checkFindings('availability', troubles, 1, noSinglePoint);
 }
 
+/** Runs the doctor's checks of key files, certificates, their expiry, and the clock. */
 function checkCertificates(facts: DoctorFacts): Finding[] {
   const { authorities, nowMs, store } = facts;
   const agent = isKnown(facts.agent) ? facts.agent.value : undefined;

@@ -93,6 +93,7 @@ function storePoints(voters: Known<readonly Voter[]>): SinglePoint[] {
   return [{ part: 'store', message, advice }];
 }
 
+/** Returns a single point of failure unless at least two machines have a working controller. */
 function controllerPoints({ controllers, masterKeys }: ClusterTables): SinglePoint[] {
   const key = masterKeys?.record.current;
   const all = [...controllers.values()].map(({ record }) => record);
@@ -255,6 +256,9 @@ function dataPoints(tables: ClusterTables, services: readonly Service[]): Single
   return listing('data', 'these services have volumes that exist on one machine only', names, advice);
 }
 
+/**
+ * Returns the risks of services with members: losing one machine would leave too few, or their health has a warning.
+ */
 function memberPoints(tables: ClusterTables, services: readonly Service[]): SinglePoint[] {
   return services.flatMap((service): SinglePoint[] => {
     const { kind, name } = service;

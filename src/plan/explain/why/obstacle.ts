@@ -4,6 +4,7 @@ import { reportedMark } from '#model/explain/advice.ts';
 import type { ClusterFinding } from '#plan/explain/findings/finding.ts';
 import type { Elaboration, Obstacle } from './parts.ts';
 
+/** Converts a finding into an obstacle. `more` may replace its subject, message, advice and retry time. */
 export function obstacleOf(
   finding: ClusterFinding,
   advise: (finding: ClusterFinding) => string,

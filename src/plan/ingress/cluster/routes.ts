@@ -372,6 +372,7 @@ function modRevisionOf(context: PlanContext, key: string): number {
   return context.snapshot.tables.invalid.get(key)?.modRevision ?? 0;
 }
 
+/** Returns the assignment that gives a node's ingress a sidecar for calling these services. It has no app. */
 function meshOnly(
   context: PlanContext,
   node: NodeView,

@@ -182,6 +182,7 @@ export function planCaddy(snapshot: NodeSnapshot): Steps {
   return steps;
 }
 
+/** Returns whether Caddy is running. If not, it adds the step that starts it, or the reason why it must wait. */
 function processRuns(snapshot: NodeSnapshot, steps: Steps): boolean {
   const { process } = snapshot.caddy;
   if (!process.known) {

@@ -23,6 +23,7 @@ function keysIn(value: unknown, isInRoute = false): unknown[] {
   return Object.values(value).flatMap((part) => keysIn(part, isInRoute || value['@id'] === routeId));
 }
 
+/** Returns Caddy's route that passes the dashboard's host to a controller, if the table has one. */
 export function dashboardRoutes(
   { dashboard }: IngressTable,
   { features, rootsPem = '', running, secrets }: Pick<CaddySnapshot, 'features' | 'rootsPem'> & AccountSource,

@@ -160,6 +160,7 @@ function pathGuard(path: string, inner: readonly string[], verdict: string): obj
   ];
 }
 
+/** Returns Caddy's handlers that refuse clients outside these ranges with 403, also behind trusted proxies. */
 function addressGuard(ranges: string[], { has, trusted }: Door): object[] {
   const refusal = answer(403, 'this address may not use the route');
   if (!trusted) return [when([{ not: [{ remote_ip: { ranges } }] }], refusal)];
@@ -262,6 +263,10 @@ const canonical = (name: string): string => name.toLowerCase().replace(/(^|-)[a-
 /** The characters that the name of a header may have, besides letters, digits and `-`. */
 const headerSigns = "!#$%&'*+.^_`|~".split('');
 
+/**
+ * Returns Caddy's handlers that ask an authentication service about each request, and copy the named headers of its
+ * response.
+ */
 function forwardAuth(
   { copy_headers: names = [], path = '/' }: NonNullable<RouteOptions['forward_auth']>,
   address: string,
@@ -308,6 +313,7 @@ const defaultPage =
  */
 export const streamSettings = (hasDelay: boolean): object => (hasDelay ? { stream_close_delay: '3650d' } : {});
 
+/** Returns Caddy's handler that passes a request on towards the app, with the route's headers. */
 function proxyToApp(route: TableRoute, prefix: string, door: Door): object {
   const { request_headers: own = {}, sticky } = route;
   const named = Object.fromEntries(Object.entries(own).map(([name, value]) => [canonical(name), value]));

@@ -152,6 +152,7 @@ function planStepMove(
   return blockedBy === undefined ? { move: slotUnitOf(context, settled, step.slot) } : { blockedBy };
 }
 
+/** Starts a step of a rebalance. For an instance with data, it also creates a move. */
 function start(pass: Pass, step: RebalanceStep, { group, members }: Unit): RebalanceStep {
   const { context, rebalance } = pass;
   const { from, service, slot, to } = step;

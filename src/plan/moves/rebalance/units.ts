@@ -187,6 +187,7 @@ function harmsNeighbours(
   });
 }
 
+/** Returns the nodes to which a unit could move, and which are better than its own, or as good. */
 function alternativesOf({ context, moves, placers }: Survey, unit: Unit, degree: 'better' | 'as-good'): NodeUse[] {
   const { group, members, node } = unit;
   const [first] = members;

@@ -86,6 +86,9 @@ interface Layout {
   isRouted: (bridge: string) => boolean;
 }
 
+/**
+ * Returns lookups of where each service's containers are, on this node and on others. Barred services have no network.
+ */
 function layoutOf({ mesh }: NodeSnapshot, firewall: FirewallSnapshot, networks: readonly UnitNetwork[]): Layout {
   // An operator who revokes the identity of a service for good also ends its calls.
   const usable = networks.filter(({ service }) => !mesh.barred.has(service));

@@ -50,6 +50,7 @@ export function planAddresses(snapshot: ClusterSnapshot): ClusterAction[] {
   });
 }
 
+/** Converts the decisions about virtual addresses into writes, each with its reason. */
 function writesOf({ nowMs, tables }: ClusterSnapshot, decisions: AddressDecisions): AddressWrite[] {
   const { creations, releases, renewals, deletions } = decisions;
   return [
@@ -105,6 +106,7 @@ export function findUnaddressed(snapshot: ClusterSnapshot): ReadonlyMap<string, 
   return found;
 }
 
+/** Returns, by service, why one of its names has no virtual address. */
 function explainUnaddressed(snapshot: ClusterSnapshot, broken: readonly string[]): Map<string, Explained> {
   const facts = addressFactsOf(snapshot, snapshot.nowMs);
   const found = new Map<string, Explained>();

@@ -236,6 +236,7 @@ function retirementOf(
   return confirmedNowMs - releasedMs >= dayMs ? 'deletions' : undefined;
 }
 
+/** Gives each name a free address of the range and adds it to `to`, or notes there that the range is full. */
 function create(
   { addresses, namings, range, unreadable }: AddressFacts,
   names: readonly string[],

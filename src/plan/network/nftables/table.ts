@@ -60,6 +60,7 @@ function namesPortsOf({ bridges, callers, hostServices = [], namesPort }: Firewa
   return [...new Set(all.flatMap((rule) => rule.namesPort ?? []))].sort((a, b) => a - b);
 }
 
+/** Returns the nftables sets of the bridges, their subnets and their gateways. */
 function bridgeSets(bridges: readonly BridgeRule[]): string[] {
   const each = (element: (name: string, rule: BridgeRule) => string | string[]): string[] =>
     bridges.flatMap((rule) => element(quoted(rule.bridge), rule));
@@ -348,6 +349,7 @@ function uplinkChains({ range, uplinkBridges = [] }: FirewallRules): string[] {
   ];
 }
 
+/** Returns the chain that drops forged and dangerous packets before connection tracking, and limits DNS queries. */
 function sourcesChain(bridges: readonly BridgeRule[], range: string | undefined): string {
   return chain('sources', 'filter hook prerouting priority raw', [
     // Some versions of Docker let containers send to the loopback addresses of the machine.
@@ -408,6 +410,7 @@ function metadataChains({ bridges }: FirewallRules): string[] {
   return ['forward', 'input'].map((hook) => chain(`metadata_${hook}`, `filter hook ${hook} priority -3`, rules));
 }
 
+/** Returns the chains that isolate containers and processes from each other and from the machine. */
 function isolationChains(rules: FirewallRules): string[] {
   const { agentUid, bridges, hostServices = [], processUids, range, sidecarUid = agentUid } = rules;
   // A SYN is always checked: any user can take the port of a closed socket, whose connection the kernel still tracks.
@@ -500,6 +503,7 @@ function isolationChains(rules: FirewallRules): string[] {
   ];
 }
 
+/** Returns the chains that redirect DNS queries and calls to virtual addresses to the sidecar. */
 function nameChains(rules: FirewallRules, range: string): string[] {
   const { bridges, callers, extraPorts, hostServices = [], namesPort } = rules;
   const dns = dnsAddressOf(range);

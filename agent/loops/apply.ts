@@ -294,7 +294,7 @@ function ingressHandlers({ config, interfaces, keepalived, paths, secretCache }:
   } satisfies SomeHandlers;
 }
 
-/** Returns the handlers of the actions for the packet filter and the sidecars. */
+/** Returns the handlers of the actions for the firewall and the sidecars. */
 function networkHandlers(context: ApplyContext) {
   const { interfaces, config, filter, localCalls, paths, identity, bundle, mesh, sidecarNames } = context;
   const sidecarOf = (service: string) => interfaces.sidecar(adminSocket(config, paths, service));

@@ -74,7 +74,7 @@ function sharedWith(files: Files, gid: number): Files {
 /** What the group of the user may do. Among the sockets, the sticky bit protects entries of other users. */
 const modes = { file: 0o040, directory: 0o050, enter: 0o010, sockets: 0o1070 };
 
-/** Gives the sidecars' user access to the directories and sockets that it needs, and trusts it in the packet filter. */
+/** Gives the sidecars' user access to the directories and sockets that it needs, and trusts it in the firewall. */
 async function prepare({ cluster, data_dir: dataDir, mesh, node }: AgentConfig, { uid, gid }: UserIds): Promise<void> {
   const paths = pathsOf(dataDir);
   const state = join(paths.mesh, 'state');

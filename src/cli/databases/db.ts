@@ -27,6 +27,18 @@ import { showActivity } from '#cli/activities/show.ts';
 /** Adds `db` with all its subcommands. */
 export function addDatabaseCommands(program: Command, { env, streams }: { env: Environment; streams: Streams }): void {
   const db = program.command('db');
+  addCreate(db);
+  db.command('list').run(async (context) => {
+    printResult(context, await context.ops.listDatabases(), (servers) => printServers(context, servers));
+  });
+  addShell(db, env, streams);
+  addAttach(db);
+  addChanges(db);
+  addRestore(db);
+}
+
+/** Adds the command `db create`, which creates a database server, or gives one replicas. */
+function addCreate(db: Command): void {
   db.command('create <image> <name>')
     .option('--stack <stack>', 'create it in this stack, as STACK-NAME')
     .option('--cpu <millicores>', 'its CPU limit, in thousandths of a core; default: 1000', positiveNumber)
@@ -48,28 +60,30 @@ export function addDatabaseCommands(program: Command, { env, streams }: { env: E
         progressContext(context).terminal.out(describeSinglePoints(await context.ops.listSinglePoints()));
       return code;
     });
-  db.command('list').run(async (context) => {
-    printResult(context, await context.ops.listDatabases(), (servers) => {
-      context.terminal.out(tableOf(servers, context.terminal.colour));
-      if (servers.some(({ members }) => members?.length))
-        context.terminal.out(`\n${membersTableOf(servers, context.terminal.colour)}`);
-      for (const { allowed_stacks: stacks, server } of servers)
-        if (stacks.length > 0)
-          context.terminal.out(`Stacks that may create databases on ${server}: ${visible(stacks.join(', '))}\n`);
-      for (const { archive_problems: problems, server, windows } of servers) {
-        if (windows.length > 0)
-          context.terminal.out(
-            `${server} can be restored ${windows.map(describeWindow).join(',\n  and after a gap ')}\n`,
-          );
-        for (const problem of problems) context.terminal.out(`${visible(problem)}\n`);
-      }
-      for (const { change, problem: text = change, server } of servers)
-        if (text !== undefined) context.terminal.out(`${server}: ${visible(text)}\n`);
-      for (const { missing } of servers)
-        if (missing) context.terminal.out(`${visible(missing.message)}\n  to fix it: ${visible(missing.advice)}\n`);
-      for (const server of servers) context.terminal.out(keptTextOf(server));
-    });
-  });
+}
+
+/** Prints the table of servers and that of their members, then the notes on them, grouped by kind. */
+function printServers({ terminal }: Context, servers: readonly ListedServer[]): void {
+  terminal.out(tableOf(servers, terminal.colour));
+  if (servers.some(({ members }) => members?.length)) terminal.out(`\n${membersTableOf(servers, terminal.colour)}`);
+
+  for (const { allowed_stacks: stacks, server } of servers)
+    if (stacks.length > 0)
+      terminal.out(`Stacks that may create databases on ${server}: ${visible(stacks.join(', '))}\n`);
+  for (const { archive_problems: problems, server, windows } of servers) {
+    if (windows.length > 0)
+      terminal.out(`${server} can be restored ${windows.map(describeWindow).join(',\n  and after a gap ')}\n`);
+    for (const problem of problems) terminal.out(`${visible(problem)}\n`);
+  }
+  for (const { change, problem: text = change, server } of servers)
+    if (text !== undefined) terminal.out(`${server}: ${visible(text)}\n`);
+  for (const { missing } of servers)
+    if (missing) terminal.out(`${visible(missing.message)}\n  to fix it: ${visible(missing.advice)}\n`);
+  for (const server of servers) terminal.out(keptTextOf(server));
+}
+
+/** Adds the command `db shell`, which runs the engine's client in the server, or in its primary member. */
+function addShell(db: Command, env: Environment, streams: Streams): void {
   db.command('shell <server> [arguments...]')
     .option('-d, --database <database>', 'open this database, such as one that db list names')
     .runOnService(async (context, name, words, { database }) => {
@@ -104,9 +118,6 @@ export function addDatabaseCommands(program: Command, { env, streams }: { env: E
         streams,
       );
     });
-  addAttach(db);
-  addChanges(db);
-  addRestore(db);
 }
 
 /** Adds the commands `db attach` and `db detach`. */

@@ -6,7 +6,7 @@
 import { backupCommandsOf } from '#model/backups/backups.ts';
 import { resolveRun } from '#model/apps/run.ts';
 import type { Entry } from '#model/store/entry.ts';
-import type { Move, Volume, VolumeOrder, Service } from '#model/core/generated.ts';
+import type { Move, Service, ServiceRevision, Volume, VolumeOrder } from '#model/core/generated.ts';
 import { sameJson, withoutUndefined } from '#model/core/json.ts';
 import { statusOfStep } from '#model/volumes/orders.ts';
 import { restoreCommand } from '#model/core/commands.ts';
@@ -25,6 +25,7 @@ import { isAbsent, whyNotPlaceable } from '#plan/nodes/node-health.ts';
 import { startWait } from '#plan/apps/services/grants.ts';
 import { requestedIn } from '#plan/apps/rollouts/requested-revision.ts';
 import type { RecordWrite, ClusterAction } from '#plan/core/cluster/actions.ts';
+import type { PlanContext } from '#plan/placement/context.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { runningUsers } from '#plan/volumes/holds.ts';
 import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
@@ -183,8 +184,9 @@ function begin(step: Step, restore: Restore): Move {
   return write(step, { ...step.move, phase: 'copying' }, writes);
 }
 
-/** An order; or why the restore fails; or that a later plan must try again. */
-type PlannedOrder = { order: VolumeOrder } | { problem: string } | { waits: true };
+/** Why the restore fails, or that a later plan must try again. */
+type NoOrder = { problem: string } | { waits: true };
+type PlannedOrder = { order: VolumeOrder } | NoOrder;
 
 /** Plans the order that restores the backup of one slot on the target node. */
 function planOrder(step: Step, restore: Restore, part: RestorePart, id: string): PlannedOrder {
@@ -196,16 +198,9 @@ function planOrder(step: Step, restore: Restore, part: RestorePart, id: string):
   if (!service?.run || !tables.meta) return { problem: `the service ${part.service} is deleted or invalid` };
   if (!target) return { problem: `the target ${part.target} is deleted or invalid` };
 
-  const requested = isOwnService ? restore.revision : undefined;
-  const revisionId = requested ?? nextRevisionOf(tables, service)?.revision ?? '';
-  const revision = tables.revisions.get(service.name)?.get(revisionId)?.record;
-  if (!revision && requested !== undefined) return { problem: `the revision ${requested} is deleted` };
-  // The controller records the revision of a new service, and its built image, in a later plan.
-  if (!revision) return { waits: true };
-  const imageDigest = imageToRun(revision);
-  const wait = startWait(context, { service, revision: revision.revision, spec: revision.spec, imageDigest });
-  if (wait?.reason === 'image_building') return { waits: true };
-  if (wait) return { problem: wait.message };
+  const chosen = revisionToRun(context, service, isOwnService ? restore.revision : undefined);
+  if (!('revision' in chosen)) return chosen;
+  const { revision, imageDigest } = chosen;
 
   const ids = withoutUndefined<{ service: string; slot: string; stack?: string }>({
     service: service.name,
@@ -256,6 +251,26 @@ function planOrder(step: Step, restore: Restore, part: RestorePart, id: string):
   if (restore.needs_all && isRemote(target)) order.at = move.created_at;
 
   return withReplay(step, restore, part, order);
+}
+
+/** Returns the revision and the image that will use the restored data: the requested revision, or the service's next. */
+function revisionToRun(
+  context: PlanContext,
+  service: Service,
+  requested: string | undefined,
+): { revision: ServiceRevision; imageDigest: string | undefined } | NoOrder {
+  const { tables } = context.snapshot;
+  const revisionId = requested ?? nextRevisionOf(tables, service)?.revision ?? '';
+  const revision = tables.revisions.get(service.name)?.get(revisionId)?.record;
+  if (!revision && requested !== undefined) return { problem: `the revision ${requested} is deleted` };
+  // The controller records the revision of a new service, and its built image, in a later plan.
+  if (!revision) return { waits: true };
+
+  const imageDigest = imageToRun(revision);
+  const wait = startWait(context, { service, revision: revision.revision, spec: revision.spec, imageDigest });
+  if (wait?.reason === 'image_building') return { waits: true };
+  if (wait) return { problem: wait.message };
+  return { revision, imageDigest };
 }
 
 /** Returns the volumes of the order for one part of a restore. */

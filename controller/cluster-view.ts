@@ -121,6 +121,7 @@ export class ClusterView {
     for (const id of nodeIds) this.#reporters.add(id);
   }
 
+  /** Applies a change of the store to this view. If that throws, it notes the change as missed. */
   #takeOver(change: Change): void {
     const { key, after } = change;
     this.#missed.delete(key);

@@ -170,6 +170,10 @@ export class MeshAgent implements Serving {
     return [...forced, ...(problem === undefined ? [] : [problem]), ...(this.#services.get(service)?.problems() ?? [])];
   }
 
+  /**
+   * Counts the inbound connections and calls of a service or one of its instances. Returns undefined for an unknown
+   * one.
+   */
   connections(service: string, instance: string | undefined): InboundCount | undefined {
     const found = this.#services.get(service);
     if (!found) return undefined;
@@ -190,6 +194,7 @@ export class MeshAgent implements Serving {
       .filter(({ source, target }) => name.test(source) || parseCalledName(target).service === service);
   }
 
+  /** Returns the known endpoints of a service, and how this sidecar's services reach them. */
   endpoints(service: string): EndpointsView {
     const found = [...this.#ready.values()].flatMap(({ discovery }) => discovery.targets().get(service) ?? [])[0];
     const endpoints = (found?.endpoints ?? []).map(({ instanceId, ip, port, meshPort }) => ({
@@ -291,6 +296,7 @@ export class MeshAgent implements Serving {
     ]);
   }
 
+  /** Stops watching the configuration, drains and closes all services, and then closes the stores. */
   async stop(): Promise<void> {
     this.#stopped = true;
     for (const watcher of this.#watchers) watcher.cancel();
@@ -325,6 +331,7 @@ export class MeshAgent implements Serving {
     return this.#reloading;
   }
 
+  /** Reads the configuration files, and adds, updates and removes services to match them. */
   async #readAndApply(): Promise<void> {
     const { services, problems } = await this.#source.read();
     for (const [service, problem] of problems) {
@@ -389,6 +396,7 @@ export class MeshAgent implements Serving {
     }
   }
 
+  /** Creates and registers a service. A sidecar that replaces another first waits for the service's records. */
   async #create(config: ServiceConfig): Promise<MeshService> {
     const { addresses, discovery, localPorts } = await this.#cluster(config);
     if (this.#options.takesOver && !this.#started) await this.#waitForRecords(discovery, config.name);
@@ -416,6 +424,7 @@ export class MeshAgent implements Serving {
       throw new PhotonError('store_unreachable', `the records of ${service} are not loaded from the store`);
   }
 
+  /** Removes a service, whose connections then drain in the background. */
   #remove(name: string, service: MeshService): void {
     this.#services.delete(name);
     this.#unfinished.delete(name);
@@ -429,6 +438,9 @@ export class MeshAgent implements Serving {
     this.#options.log.info({ service: name }, 'service removed');
   }
 
+  /**
+   * Returns the connection to a service's cluster, and opens it if needed. After a failure, the next call tries again.
+   */
   #cluster(config: ServiceConfig): Promise<Cluster> {
     const key = clusterKey(config.cluster);
     const found = this.#clusters.get(key);

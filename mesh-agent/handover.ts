@@ -136,6 +136,7 @@ export class Handover implements AdminAnswers {
     return latestCalls([...(await this.#serving.seenCalls()), ...((await before) ?? this.#seenBefore)]);
   }
 
+  /** Starts the next sidecar, and waits until it serves. If it fails, this ends it and continues to serve. */
   async #begin({ command, args, env, cwd }: Launch): Promise<{ pid: number }> {
     await this.#serving.hold(true);
     const options = { detached: true, env: { ...env, [successorVariable]: '1' }, ...(cwd !== undefined && { cwd }) };

@@ -219,6 +219,7 @@ export class MeshService {
     return [...this.#inbound.values()].filter(({ instanceId }) => instance === undefined || instanceId === instance);
   }
 
+  /** Lists the service's open connections, inbound and outbound. */
   connections(): ConnectionView[] {
     const { name } = this.#config;
     const inbound = [...this.#inbound.values()].flatMap((listener) => listener.connections());
@@ -482,6 +483,7 @@ export class MeshService {
     await discovery.networksKnown(caller.source, name, limits.discoveryMs);
   }
 
+  /** Returns the facts for deciding who may call this service, and how. */
   #policyQuery(): Omit<PolicyQuery, 'source'> & AccessQuery {
     const { discovery, settings } = this.#ports;
     const { name, cluster, mode } = this.#config;

@@ -14,6 +14,7 @@ export interface ImageSource {
   policy: () => NodePolicy;
 }
 
+/** Handles a request to keep an image that the node has, or to receive one, if the node's policy allows pushes. */
 export async function answerImages(
   { images, policy }: ImageSource,
   client: ClientCertificate,

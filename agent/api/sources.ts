@@ -39,6 +39,7 @@ export class NodeLogs implements LogSource {
     ];
   }
 
+  /** Returns the output of an instance from its unit, from the archive, or from both in order. */
   async read(asked: LogRequest, signal: AbortSignal): Promise<AsyncGenerator<LogItem[]> | undefined> {
     const { instanceId, query, service } = asked;
     const instance = { service, instanceId, stack: query.stack };

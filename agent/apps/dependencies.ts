@@ -43,6 +43,7 @@ export class Dependencies implements Part {
     this.#timer?.cancel();
   }
 
+  /** Reads the instances of the services on which local instances depend, and pauses before the next read. */
   async #read(services: readonly string[]): Promise<void> {
     const { clock, log, onRead } = this.#options;
     this.#isBusy = true;

@@ -60,6 +60,7 @@ export class Drains implements Part {
     });
   }
 
+  /** Schedules the next count of connections, unless one is running or due sooner. */
   #schedule(): void {
     const { clock } = this.#options;
     const pauseMs = Math.min(...this.#draining().map((drain) => drain.pauseMs));

@@ -85,6 +85,7 @@ export class PostStarts implements Part {
     for (const { ended } of this.#attempts.values()) ended.abort();
   }
 
+  /** Runs the post-start hooks of a unit in order until one fails, and notes the result. */
   async #run(name: string, engine: Engine, unit: Unit, specs: readonly UnitSpec[]): Promise<void> {
     const attempt: Attempt = { unit, ended: new AbortController() };
     this.#attempts.set(name, attempt);
@@ -127,6 +128,7 @@ export class PostStarts implements Part {
     return undefined;
   }
 
+  /** Notes and saves that the post-start hooks of a unit have succeeded. A failure to save is only logged. */
   async #keep(name: string, unit: string): Promise<void> {
     const { files, log, path } = this.#options;
     const others = [...this.#results].flatMap(([other, result]) =>

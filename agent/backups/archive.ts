@@ -200,6 +200,7 @@ async function saveWal(at: Attempt): Promise<Progress> {
   return { snapshot, archive: { until, is_large: printed.has('large') } };
 }
 
+/** Lists the base backups in the repository that have their WAL. */
 async function find({ clock, session }: Attempt): Promise<Progress> {
   const all = await session.restic.snapshots();
   const found = all

@@ -106,6 +106,7 @@ async function betweenHooks(at: Attempt, work: () => Promise<number>): Promise<n
   return bytes;
 }
 
+/** Runs one of the app's backup hooks, within a time limit. */
 async function hook(at: Attempt, name: string, command: string[], signal?: AbortSignal): Promise<void> {
   const what = `the hook backup.${name}`;
   const limit = new AbortController();

@@ -210,6 +210,9 @@ export class Session {
     return (this.#container ??= this.#prepare());
   }
 
+  /**
+   * Prepares the container for the app's commands: checks policy and grant, pulls the images, and writes the secrets.
+   */
   async #prepare(): Promise<{ spec: UnitSpec; described: Described }> {
     const { config, grantOf, memory, pullImage } = this.#context;
     const { app } = this;

@@ -78,6 +78,7 @@ export function credentialsReader(config: AgentConfig, files: Files, clock: Cloc
   };
 }
 
+/** Returns the node's current certificate, and the command with which the machine would join again. */
 async function look(
   certificates: Certificates,
   bundle: TrustBundle,

@@ -11,6 +11,7 @@ export class PartReader {
     this.#endsEarly = endsEarly;
   }
 
+  /** Yields exactly the next `size` bytes. Throws if the source ends before. */
   async *chunks(size: number): AsyncGenerator<Buffer> {
     for (let remainingBytes = size; remainingBytes > 0; ) {
       if (this.#rest.length === 0) {

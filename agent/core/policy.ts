@@ -47,6 +47,7 @@ export function refused(refusal: PolicyRefusal & { found?: MissingSignature }): 
   });
 }
 
+/** Reads a public key of cosign. Throws `invalid_config` unless the file has an elliptic-curve key. */
 async function readPublicKey(file: string): Promise<KeyObject> {
   const invalid = (problem: string, cause?: unknown): PhotonError =>
     new PhotonError('invalid_config', `$.policy.signed_by: ${file} ${problem}`, {

@@ -122,6 +122,7 @@ export class ImageCleaner implements Part {
     this.#found = undefined;
   }
 
+  /** Measures the engine's disks, looks for an image to remove, and reports if there is one. */
   async #search(): Promise<void> {
     const { interfaces, onFound } = this.#options;
     try {

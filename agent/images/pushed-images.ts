@@ -147,6 +147,7 @@ export class PushedImages {
     await this.#list();
   }
 
+  /** Lists the ids of the pushed images, and updates the node's report and the cleaner with them. */
   async #list(): Promise<string[]> {
     const listing = ++this.#listings;
     const ids = (await this.#options.store?.listPushed()) ?? [];

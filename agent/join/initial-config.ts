@@ -27,6 +27,10 @@ export interface FoundParts {
 const dockerSocket = containerEngines.docker.socket;
 const podmanSocket = containerEngines.podman.socket;
 
+/**
+ * Finds what this machine has for the first configuration: a container engine, Caddy, the sidecar, a free network
+ * range.
+ */
 export async function findParts(): Promise<FoundParts> {
   const [docker, podman] = await Promise.all(
     [dockerSocket, podmanSocket].map((path) => stat(path).catch(() => undefined)),

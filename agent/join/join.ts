@@ -123,6 +123,7 @@ async function meshKeyOf(files: Files, dataDir: string): Promise<string> {
   );
 }
 
+/** Saves the key and the first state of WireGuard after a join, or removes both if the join gave none. */
 async function saveMesh(files: Files, dataDir: string, { cluster, wireguard }: Joined, meshKey: string): Promise<void> {
   const paths = pathsOf(dataDir);
   if (!wireguard) {
@@ -383,6 +384,7 @@ interface Answered {
   joined: Joined;
 }
 
+/** Writes the agent's first configuration file after a join, and returns the configuration. */
 async function makeConfig(
   interfaces: JoinInterfaces,
   { apis, configFile }: JoinOptions,

@@ -102,6 +102,9 @@ export class LogForwarder implements Part {
     this.#options = options;
   }
 
+  /**
+   * Starts, replaces or stops the forwarder as the cluster's settings and the policy say, and gives it the instances.
+   */
   async follow({
     reading,
     work,
@@ -188,6 +191,7 @@ class Forwarder {
     this.#noteGone(present, false);
   }
 
+  /** Returns the node's conditions about forwarding: that it fails, is late, or has lost lines. */
   conditions(): ConditionView[] {
     const failure = this.#failure;
     const loss = this.#recentLoss();

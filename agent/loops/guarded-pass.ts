@@ -31,6 +31,7 @@ const inputOf = oncePer((record: Assignment): AssignmentInput => {
   return { name: `assignment ${instanceName(record)} ${version}`, owner: record.stack ?? record.service, record };
 });
 
+/** Returns a trial that plans the node with only some assignments, to find those that take too long. */
 function assignmentTrial(observed: NodeSnapshot, { leaving }: DesiredState): Trial<AssignmentInput> {
   const deleted = new Set(leaving);
   return {

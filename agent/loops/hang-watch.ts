@@ -120,6 +120,7 @@ export class HangWatch implements Part {
     return port !== undefined && responds(pid, asVisitor, hangsAfterMs / 4);
   }
 
+  /** Watches a daemon, and kills its process group if it hangs. */
   #watch({ isAdminApi, name, responds }: Daemon, pid: number): Timer {
     const { clock, config, events, log } = this.#options;
     const startTime = kernelProcess(pid)?.startTime ?? '';

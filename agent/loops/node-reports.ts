@@ -87,6 +87,7 @@ export class NodeReports implements Part {
     });
   }
 
+  /** Starts to watch the pools of volumes, if the engine has any. */
   start(): void {
     const { context, onDue } = this.#options;
     const { clock, engines } = context.interfaces;

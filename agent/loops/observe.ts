@@ -81,6 +81,7 @@ class SingleRequest<T> {
     return answer;
   }
 
+  /** Asks the engine. If it had hung and now responds, `onBack` is called. */
   #ask(): Promise<Observed<T>> {
     const { ask, clock, onBack } = this.#options;
     const askedAtMs = clock.monotonic();
@@ -116,6 +117,7 @@ class LatestAnswer<T> {
     return this.#last?.answer ?? within(clock, briefPatienceMs, open, silence);
   }
 
+  /** Asks again and keeps the answer. If it differs from the last one, `onLate` is called. */
   #ask(): Promise<Observed<T>> {
     this.#askedAtMs = this.#options.clock.monotonic();
     return this.#options
@@ -251,6 +253,7 @@ export class Observer {
     return { served, asked };
   }
 
+  /** Returns the client of the sidecar at this socket, and creates it at the first use. */
   #sidecar(path: string) {
     const known = this.#sidecars.get(path);
     if (known) return known;

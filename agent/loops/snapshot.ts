@@ -213,6 +213,7 @@ export class SnapshotMaker {
     };
   }
 
+  /** Adds what local calls need to the observed firewall: their targets, and the nodes to which the path is blocked. */
   async #withLocalCalls(observed: FirewallSnapshot, reading: StoreReading): Promise<FirewallSnapshot> {
     const { localCalls, localPath, localTargets } = this.#context;
     const local = await localTargets.observe(reading, observed);
@@ -228,6 +229,7 @@ export class SnapshotMaker {
     return whole;
   }
 
+  /** Returns the ports that new instances need, but that are already in use on the machine. */
   async #portsInUse(snapshot: NodeSnapshot): Promise<NewPort[]> {
     const { firewall } = this.#context.interfaces;
     if (!firewall) return [];

@@ -39,6 +39,7 @@ export class Receiver implements OrderHandler {
     this.#options = options;
   }
 
+  /** Runs a step of receiving a move: prepares the copies, commits them, or discards what has arrived. */
   async run(run: OrderRun): Promise<undefined> {
     const { copies, marks } = this.#options;
     const { order_id: id, step, volumes } = run.order;
@@ -145,6 +146,7 @@ export class Receiver implements OrderHandler {
     }
   }
 
+  /** Frees a volume's name for the incoming copy: sets existing data aside, and marks the volume as incoming. */
   async #takeName(run: OrderRun, volume: OrderVolume): Promise<void> {
     const { copies, marks } = this.#options;
     const { node_id: node, order_id: order } = run.order;
@@ -184,6 +186,7 @@ export class Receiver implements OrderHandler {
     return results;
   }
 
+  /** Responds with the free space and the identities of the copies. With `syncs`, it first flushes them to disk. */
   async #answerState(order: VolumeOrder, syncs: boolean, response: ServerResponse): Promise<void> {
     const found = await this.#eachCopy(order, async (copy) => ({
       bytes: await freeBytesOf(copy),

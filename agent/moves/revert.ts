@@ -6,6 +6,9 @@ import type { Copies } from '#agent/volumes/orders/copies.ts';
 import type { OrderHandler } from '#agent/volumes/orders/handler.ts';
 import type { Marks } from '#agent/volumes/orders/marks.ts';
 
+/**
+ * Returns the handler that makes outdated copies current again: `prepare` checks them, `commit` removes their marks.
+ */
 export function revertHandler(copies: Copies, marks: Marks): OrderHandler {
   return {
     run: async ({ order: { step, volumes } }) => {

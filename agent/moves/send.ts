@@ -174,6 +174,9 @@ class Transfer {
     this.#signal = AbortSignal.any([run.signal, this.#silence.signal]);
   }
 
+  /**
+   * Copies the volumes in passes while the app runs, until enough is copied, and estimates how long the app must stop.
+   */
   copy(): Promise<Progress> {
     return this.#whileAnswering(async () => {
       const tookMs: number[] = [];
@@ -190,6 +193,10 @@ class Transfer {
     });
   }
 
+  /**
+   * Marks the volumes as leaving, waits until no instance uses them, and makes the last pass. Throws if the copies
+   * differ.
+   */
   async finish(): Promise<Progress> {
     const { copies, marks } = this.#options;
     const { order_id: order, volumes } = this.#run.order;

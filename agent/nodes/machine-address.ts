@@ -32,6 +32,9 @@ export class AddressCheck {
     this.#options = options;
   }
 
+  /**
+   * Checks whether the machine still has its recorded address, and finds the current one if not. Results are cached.
+   */
   async check(recorded: string): Promise<AddressView> {
     const { addresses, clock, storeEndpoints, mayMove } = this.#options;
     const atMs = clock.monotonic();

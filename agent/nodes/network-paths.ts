@@ -24,6 +24,7 @@ export async function tryPath({ ip, node_id, ports }: NodeAddress): Promise<Path
   };
 }
 
+/** Tries to connect to a TCP port, and returns the outcome. */
 async function tryPort(host: string, port: number): Promise<PathFacts['ports'][number]['state']> {
   const socket = connect({ host, port });
   try {

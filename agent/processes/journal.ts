@@ -142,6 +142,7 @@ async function* entriesOf(
   }
 }
 
+/** Parses a line of journalctl's JSON. Its bytes end with a newline, unless the journal has split a long line. */
 function entryOf(line: string): Entry {
   const {
     __CURSOR: cursor,

@@ -254,6 +254,7 @@ export class LogFiles {
     return readFile(this.#path(name, 'times'), 'utf8').catch(() => '');
   }
 
+  /** Replaces the file that says when each part of a log was written. */
   async #writeTimes(name: string, extent: Extent, marks: readonly Mark[]): Promise<void> {
     const { previousSize, from } = extent;
     const text = [[previousSize, from], ...marks.filter(([end]) => end > previousSize)]

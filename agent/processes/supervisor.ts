@@ -230,6 +230,7 @@ export class LocalStarter implements ProcessStarter {
     return found;
   }
 
+  /** Starts a process, unless one of this name is running. It first ends what an earlier one has left. */
   async start(spec: ProcessSpec, secretEnv: Record<string, string> = {}): Promise<ObservedProcess> {
     if (!namePattern.test(spec.name)) {
       throw new PhotonError('process_failed', `${spec.name} is not a valid process name`, {
@@ -293,6 +294,9 @@ export class LocalStarter implements ProcessStarter {
     });
   }
 
+  /**
+   * Runs a health command with the environment and in the cgroups of a running process. Returns its failure, if any.
+   */
   async check(
     { keepExit: _keepExit, ...spec }: ProcessSpec,
     [command = '', ...args]: readonly string[],
@@ -309,6 +313,7 @@ export class LocalStarter implements ProcessStarter {
     return runCheck(launch, [...this.#cgroups.entrances(this.#group(spec.name)), ...unitProcs], timeoutMs);
   }
 
+  /** Sends a process the signal, waits up to `timeoutS`, and then kills it with all its descendants. */
   async stop(name: string, signal: string, timeoutS: number): Promise<void> {
     await this.#turns.take(name, async () => {
       const state = await this.#read(name);
@@ -369,6 +374,7 @@ export class LocalStarter implements ProcessStarter {
     return { unit: this.#units.unitOf(name), namespace: appJournal, isRemoved };
   }
 
+  /** Calls `onChange` when a process changes. The processes are polled only while there is a subscriber. */
   subscribe(onChange: (name: string) => void): { cancel(): void } {
     this.#subscribers.add(onChange);
     this.#watch ??= this.#clock.after(watchMs, () => void this.#look());
@@ -602,6 +608,7 @@ export class LocalStarter implements ProcessStarter {
     );
   }
 
+  /** Starts a child process that outlives the agent, with its output in its log file. */
   #fork(prepared: Prepared): ChildProcess {
     const { spec } = prepared.intent;
     mkdirSync(this.#dir, { recursive: true, mode: 0o700 });

@@ -227,6 +227,7 @@ export class TransientUnits {
     return join(cgroupRoot, hierarchy, 'system.slice', this.unitOf(spec.name));
   }
 
+  /** Returns the properties of the systemd unit that runs a process. */
   #properties(spec: ProcessSpec): string[] {
     const { cpuMillicores, isSandboxed, memoryBytes, name } = spec;
     // Node.js has raised this limit for the agent, and detached processes inherit it.

@@ -51,6 +51,7 @@ export class BootEvents implements Part {
     return this.#save(false);
   }
 
+  /** Saves this boot's id and whether the agent is running, once the boot is reported. A failure is only logged. */
   async #save(isRunning: boolean): Promise<void> {
     if (!this.#isReported) return;
     const { facts, files, log, paths } = this.#options;

@@ -72,6 +72,7 @@ export class OsUpdates implements Part {
     await this.#loop;
   }
 
+  /** Returns the state of the current update, for the node's report. */
   report(): OsUpdate {
     const updater = this.#options.updater.name;
     if (!this.#saved) return { updater };

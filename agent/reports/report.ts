@@ -371,6 +371,7 @@ export class Reporter {
     return [this.#sent];
   }
 
+  /** Returns the node's conditions that have lasted long enough to report, and notes when the next one will have. */
   #steadyConditions(
     { snapshot, plan, facts }: ReportView,
     reported: readonly Condition[],
@@ -421,6 +422,7 @@ function written(key: string, value: string, modRevision: number): KeyValue {
   return { key, value, modRevision, createRevision: modRevision, version: 1, lease: '0' };
 }
 
+/** Checks whether two reports of an instance differ only in their reason. */
 function onlyReasonChanged(before: InstanceReport | undefined, after: InstanceReport): boolean {
   const rest = ({
     reason: _reason,

@@ -38,6 +38,7 @@ export class SecretCache implements Part {
     this.#options = options;
   }
 
+  /** Loads and decrypts the secrets that were saved on disk, if the node may keep them. */
   async start(): Promise<void> {
     const { clusterId, files, paths } = this.#options;
     const names = await files.list(paths.secrets);

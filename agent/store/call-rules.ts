@@ -32,6 +32,7 @@ export class CallRulesReader {
     return this.#addresses.records();
   }
 
+  /** Returns the rules for calls between services. It is the same object as long as nothing has changed. */
   read(mirror: Pick<Mirror, 'entries'>, meta: ClusterMeta): CallRules {
     const networks = this.#addresses.update(mirror) ? networksInAddresses(this.#addresses.records()) : this.#networks;
     const isSame =

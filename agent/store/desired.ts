@@ -287,6 +287,7 @@ export class DesiredStateReader {
     return { environment: meta.environment, appAddr: appAddrOf(node), assignments, broken, grants, table, ranges };
   }
 
+  /** Returns each node's range for containers, or `broken` for an invalid record. */
   #ranges(mirror: Mirror): Map<string, ContainerRange | 'broken'> {
     const prefix = prefixOf(this.#options.clusterId, 'container-range');
     const ranges = new Map<string, ContainerRange | 'broken'>();
@@ -326,6 +327,7 @@ export class DesiredStateReader {
   }
 }
 
+/** Returns the node's condition for an invalid record, with its first problem. */
 function conditionOf(
   type: 'invalid_assignment' | 'invalid_ingress',
   { invalid }: Extract<ParsedEntry, { ok: false }>,

@@ -57,6 +57,7 @@ export async function agentUid(files: StateFiles, paths: AgentPaths, random: Ran
   return uid;
 }
 
+/** Throws if the data directory belongs to another node or cluster. */
 export function refuseForeign(owner: Owner, { clusterId, nodeId }: Owner, paths: AgentPaths): void {
   if (owner.nodeId === nodeId && owner.clusterId === clusterId) return;
   throw new PhotonError(

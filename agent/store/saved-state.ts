@@ -26,6 +26,7 @@ export class SavedState implements Part {
     await this.outage.load();
   }
 
+  /** Saves the desired state after a pass. A failure is logged, and a full disk is noted. */
   async follow({ snapshot, work }: PassResult): Promise<void> {
     try {
       await this.desired.settle(work, snapshot);

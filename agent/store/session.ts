@@ -214,6 +214,7 @@ export class Session {
     this.#options.onChange();
   }
 
+  /** Returns the error for a node id that another agent holds. */
   #refusal(other: Holder, where: string): PhotonError {
     const { identity } = this.#options;
     const isTwin = other.agent_uid === identity.agent_uid;

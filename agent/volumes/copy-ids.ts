@@ -108,6 +108,7 @@ export class StartedCopies {
     this.#options.onFound();
   }
 
+  /** Finds out which copy of a volume this node has, and notes its id in `copyIds`. */
   async #identify(copyIds: Map<string, string>, source: string, isRunning: boolean): Promise<void> {
     const { find, log, onFound } = this.#options;
     copyIds.set(source, anyCopy);

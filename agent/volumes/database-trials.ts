@@ -108,6 +108,7 @@ export class DatabaseTrials {
     return isUnknown ? undefined : found.flatMap((databases) => databases ?? []);
   }
 
+  /** Runs a trial container and returns what `read` finds. A failure becomes a result. */
   async #try(engine: Engine, { spec, unit }: Trial, read: (running: RunningTrial) => Promise<Result>): Promise<Result> {
     let result: Result | undefined;
     try {

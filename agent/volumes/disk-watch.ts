@@ -19,6 +19,7 @@ export class DiskWatch implements Part {
     this.#options = options;
   }
 
+  /** Starts to poll for unusable disks, and reports each change. */
   start(): void {
     const { clock, onChange, unusableDisks } = this.#options;
     const { signal } = this.#closing;

@@ -32,6 +32,10 @@ const sqliteFiles = ['*.db', '*.sqlite', '*.sqlite3'];
 
 const isAbsent = (error: unknown): boolean => (error as NodeJS.ErrnoException | undefined)?.code === 'ENOENT';
 
+/**
+ * Returns a function that identifies this node's copy of a volume or a host path, or returns undefined if there is
+ * none.
+ */
 export function copyFinder(named: VolumeStore | undefined, machineId: string): FindCopy {
   return async (source, identifies) => {
     if (source.startsWith('/'))
@@ -50,6 +54,7 @@ export function copyFinder(named: VolumeStore | undefined, machineId: string): F
   };
 }
 
+/** Identifies the copy at a host path by its machine, its file system and its creation. */
 async function describe({ held, stats }: OpenPath, machineId: string, identifies: boolean): Promise<FoundCopy> {
   const { type } = await statfs(held);
   if (type === tmpfs) return { id: uncheckedCopy };

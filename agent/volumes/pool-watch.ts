@@ -16,6 +16,7 @@ interface PoolWatchOptions {
   onChange: (pools: Pool[]) => void;
 }
 
+/** Polls the pools. It reports a changed mount at once, and changed free space only at intervals. */
 export function watchPools({ clock, measure, onChange, signal }: PoolWatchOptions): void {
   const mountsOf = (pools: readonly Pool[]): unknown =>
     pools.map(({ free_bytes: free, name }) => [name, free === undefined]);

@@ -10,6 +10,7 @@ import { commit, type WriteGroup } from '#store/commit.ts';
 
 const everyMs = 3_600_000;
 
+/** Deletes expired join tokens, waiting machines and certificates at intervals, until it is cancelled. */
 export function startSweeping(options: ClusterPorts): { cancel(): void } {
   const { clock, random, log } = options;
   let timer: Timer | undefined;

@@ -119,6 +119,7 @@ export class Alerts {
       });
   }
 
+  /** Sends a channel's heartbeat if one is due and the store responds, and records the attempt. */
   async #sendHeartbeat(progress: Progress, channel: AlertChannel): Promise<void> {
     const { clock, clusterId, log, random, store } = this.#options;
     const monotonicMs = clock.monotonic();

@@ -144,6 +144,9 @@ export class MachineCallers {
     return answer;
   }
 
+  /**
+   * Responds 401 to a caller with a wrong token or certificate, and audits it. After many failures, it responds 429.
+   */
   #unauthenticated(thrown: WrongToken | Unauthenticated, request: FastifyRequest): Answer {
     const remote = remoteOf(request);
     const { refusals, onOutcome } = this.#options;

@@ -287,6 +287,7 @@ export class MachineRoutes {
     }
   }
 
+  /** Upgrades a node's request to a connection that serves the backup repository of its order. */
   async #repository(caller: NodeCaller, request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {
     const socket = request.socket as TLSSocket;
     if (!(request.raw as { upgrade?: boolean }).upgrade)
@@ -370,6 +371,7 @@ export class MachineRoutes {
     return { status: 200, body: { sources } };
   }
 
+  /** Adds the handshakes that a node's sidecars have refused to the audit log. */
   #refused(caller: NodeCaller, body: unknown): Answer {
     const { clusterId, refusals } = this.#options;
     for (const { service, peer, reason, count } of bodies.readRefusals(body)) {

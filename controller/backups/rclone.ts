@@ -109,6 +109,7 @@ class Rclone {
     });
   }
 
+  /** Sends a request to rclone, and throws if it fails. rclone ends once it has been idle for a while. */
   readonly send: RestServer = async (request) => {
     this.#requests++;
     this.#idle?.cancel();

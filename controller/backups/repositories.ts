@@ -144,6 +144,7 @@ export class Repositories {
     this.#rclones.close();
   }
 
+  /** Opens a backup repository with its keys. Throws if this machine lacks a program for that. */
   async #repository(repository: BackupRepository, options: ResticOptions, keys?: TargetKeys): Promise<Repository> {
     if (options.signal?.aborted) throw new PhotonError('aborted', 'interrupted');
     const missing = await missingPrograms();

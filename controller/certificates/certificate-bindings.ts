@@ -40,6 +40,7 @@ export class LatestBindings {
     });
   }
 
+  /** Writes the latest certificates of services to the store, and queues again those that fail. */
   async #write(): Promise<void> {
     const batch = [...this.#latest];
     this.#latest = new Map();

@@ -67,6 +67,7 @@ export class Refusals {
     this.note(hasRoom ? refused : { ...refused, subject: 'others', reason: 'others' });
   }
 
+  /** Counts a refusal, and schedules the write of the counts to the audit log. */
   note(refused: Refused): void {
     // A sender that varies its data must not fill the memory: further refusals are counted by action and reason only.
     const known = this.#counted.size < maxKinds || this.#counted.has(keyOf(refused));

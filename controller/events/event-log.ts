@@ -181,6 +181,7 @@ export class EventLog {
     return this.#file.close();
   }
 
+  /** Writes items to the log in steps, and trims the log whenever it is nearly full. */
   async #write<T>(items: readonly T[], change: (db: DatabaseSync, item: T) => unknown): Promise<void> {
     try {
       for (const step of stepsOf(items)) {

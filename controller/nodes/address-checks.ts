@@ -37,6 +37,9 @@ export class AddressChecks {
     this.#options = options;
   }
 
+  /**
+   * Returns the facts for deciding about the nodes' new addresses. It first drops successful checks that have expired.
+   */
   facts(): AddressFacts {
     const { clock, network } = this.#options;
     for (const [nodeId, nextMs] of this.#nextMs) {
@@ -62,6 +65,7 @@ export class AddressChecks {
       if (network && !this.#nextMs.has(nodeId)) void this.#check(network, nodeId, address);
   }
 
+  /** Tries to reach a node's agent at the address that it states, and keeps the result. */
   async #check(network: NodeNetwork, nodeId: string, address: AgentAddress): Promise<void> {
     const { clock, log, onResult } = this.#options;
     this.#nextMs.set(nodeId, Number.POSITIVE_INFINITY);

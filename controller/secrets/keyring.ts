@@ -119,6 +119,7 @@ export class Keyring implements VaultKeys {
     this.#running = this.#running.then(() => this.#pass());
   }
 
+  /** Reads this controller's keys, and carries out what the plan for the master keys asks of it. */
   async #pass(): Promise<void> {
     const { isTrusted, known } = this.#options;
     const errors = new Set<string>();

@@ -79,6 +79,7 @@ export class Deployments {
     await Promise.all([...this.#tasks.values()].flatMap(({ running }) => running ?? []));
   }
 
+  /** Advances the stacks that have a task. After a change of the lead, it advances all stored ones. */
   #round(): void {
     const { clock, clusterId, mirror } = this.#options;
     for (const [stack, paidAt] of this.#paidAt) if (paidAt <= clock.monotonic()) this.#paidAt.delete(stack);
@@ -140,6 +141,7 @@ export class Deployments {
     await work.run(signal);
   }
 
+  /** Returns a stack's next work: deleting orphaned statuses, a step of a deployment, or converting its records. */
   #dueWork(stack: string, fence: Guard): Work | undefined {
     const { clusterId, mirror } = this.#options;
     const stored = mirroredEntry(clusterId, mirror, 'stack', stack);
@@ -158,6 +160,7 @@ export class Deployments {
     return { subject, run: () => this.#commit(stack, writes, fence) };
   }
 
+  /** Returns the work that takes one step of a deployment as its author, and writes the new status. */
   #stepWork(step: DeploymentStep, history: readonly KeptDeployment[], fence: Guard): Work {
     const { clock, clusterId, mirror } = this.#options;
     const { deployment, type } = step;

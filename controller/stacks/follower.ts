@@ -217,6 +217,7 @@ class Following {
     return { record, revision: modRevision, status: await readRecord(context, 'stack-status', [this.#stack]) };
   }
 
+  /** Asks the repository for the latest commit, saves whether that has failed, and sets the time of the next poll. */
   async #poll({ context, save }: Tools, webhookAt: string | undefined): Promise<void> {
     const { clock, random } = this.#options;
     const stack = this.#stack;

@@ -40,6 +40,7 @@ export function ownCertificates({
   };
 }
 
+/** Returns a function that gives the controller's current certificate for the store, and the roots to trust. */
 export function storeIdentity(options: StoreIdentityOptions): () => StoreIdentity {
   const { authorities } = options;
   const issue = ownCertificates(options);

@@ -446,6 +446,7 @@ export class Discovery {
       .catch((thrown: unknown) => this.#options.log.warn({ err: thrown, service }, 'could not close a watch'));
   }
 
+  /** Reads the policies and revocations again from their records, and notifies the subscribers. */
   #baseChanged(): void {
     const policies: MTLSPolicy[] = [];
     const refused = new Map<string, number>();
@@ -494,6 +495,7 @@ export class Discovery {
     this.#nextRevocation = clock.after(Math.min(revocationsMs, nextAt - now), contain(what, { destroy: take }, take));
   }
 
+  /** Logs once when the policies become stale, and once when they are up to date again. */
   #logStale(): void {
     const { log } = this.#options;
     const staleMs = this.staleMs() ?? 0;
@@ -526,6 +528,7 @@ export class Discovery {
     return watched.target;
   }
 
+  /** Waits until the condition holds, or until `waitMs` has passed. */
   #waitFor(condition: () => boolean, waitMs: number): Promise<void> {
     return new Promise((resolve) => {
       const finish = (): void => {
@@ -662,6 +665,7 @@ function atPort(target: Target, { port, udp }: Omit<CalledPort, 'service'>): Tar
   );
 }
 
+/** Returns a target for each UDP port of a service, by port. */
 function udpPortsOf(
   service: TargetSpec,
   callable: readonly ServiceInstance[],
@@ -730,6 +734,7 @@ function extraOf({ extra_ports: extra = [] }: ServiceInstance, port: number | un
   return extra.find((candidate) => candidate.port === port);
 }
 
+/** Returns the endpoint of an instance, for its main port or for an extra one. */
 function endpointOf(instance: ServiceInstance, extra: InstancePort | undefined): Endpoint {
   return {
     instanceId: instance.instance_id,

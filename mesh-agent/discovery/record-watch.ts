@@ -323,6 +323,7 @@ export class Records {
     this.#saveTimer ??= this.#options.clock.after(saveDelayMs, contain(what, { destroy: save }, save));
   }
 
+  /** Saves the known records on disk, for a restart without the store. A failure is only logged. */
   async #save(): Promise<void> {
     const records = [...this.#known].map(([key, { text }]) => ({ key, text }));
     const { clock, known } = this.#options;

@@ -211,6 +211,7 @@ export class ChunkScanner {
     }
   }
 
+  /** Reads one byte of a chunk's size line. */
   #readSize(byte: number): void {
     const digit = hexOf(byte);
     if (digit >= 0) {
@@ -230,6 +231,7 @@ export class ChunkScanner {
     if (byte !== expected) throw new BadMessage('a chunk does not end after its size');
   }
 
+  /** Collects the trailers of a chunked body up to their empty line, which may arrive in a later call. */
   #readTrailers(bytes: Buffer, from: number): void {
     const before = this.#trailer.length;
     const text = this.#trailer + bytes.toString('latin1', from, Math.min(bytes.length, from + maxTrailers));

@@ -243,6 +243,7 @@ class Exchange implements RequestUser, AnswerUser {
     this.answerLost(new Error(`no response within ${Math.round(this.#options.headTimeoutMs)} ms`));
   }
 
+  /** Ends the attempt on an endpoint that does not respond, if the request may move to another one. */
   endpointSilent(): void {
     if (!this.#options.mayMove?.(true)) return;
     this.#upstream?.reset();
@@ -290,6 +291,7 @@ class Exchange implements RequestUser, AnswerUser {
     }
   }
 
+  /** Sends the head of the request on an upstream connection, and starts to pass its body on. */
   #send(upstream: Upstream): void {
     const { downstream, pool, head } = this.#options;
     // The client disconnected while the connection opened.

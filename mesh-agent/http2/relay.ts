@@ -147,6 +147,7 @@ class Relay implements StreamUser, Try {
     this.#alarm.set(this.#options.headTimeoutMs);
   }
 
+  /** Ends the attempt because no response has begun in time. */
   #timedOut(): void {
     const { headTimeoutMs } = this.#options;
     const message = `no response within ${Math.round(headTimeoutMs)} ms`;
@@ -164,6 +165,7 @@ class Relay implements StreamUser, Try {
 
   // ---------------------------------------------------------------- calls from the upstream side
 
+  /** Passes the head of a response on to the caller. */
   onHead(fields: readonly Field[], isEnd: boolean): void {
     const status = Number(valueOf(fields, ':status'));
     const passed = withoutFields(fields, this.#options.dropFromAnswer);
@@ -212,6 +214,7 @@ class Relay implements StreamUser, Try {
     this.#isAnswered = true;
   }
 
+  /** Handles a reset before any response: retries a request that was not processed, or passes the failure on. */
   #unanswered(reset: Reset): void {
     const { request } = this.#options;
     const isUnsent = reset.isUnprocessed && request.body !== undefined;

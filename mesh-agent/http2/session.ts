@@ -121,6 +121,7 @@ export class Session {
     if (!this.isIdle) this.#checkLiveness(now);
   }
 
+  /** Pings a quiet server, and closes the connection if it does not respond. */
   #checkLiveness(now: number): void {
     const { lastReceivedAt, lastResponseAt } = this.#connection;
     if (lastResponseAt > (this.#pingedAt ?? 0)) this.#pings = 0;

@@ -97,6 +97,7 @@ export class Sessions {
     if (this.#isRetired) setImmediate(() => session.leave());
   }
 
+  /** Opens a connection, and starts an HTTP/2 session on it. */
   async #connect(limits: Connection['limits']): Promise<Session> {
     const { connect, ...options } = this.#options;
     const socket = await connect();

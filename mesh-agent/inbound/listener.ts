@@ -206,6 +206,9 @@ export class Inbound {
     });
   }
 
+  /**
+   * Detects from its first bytes whether a new connection uses TLS, a preamble or plaintext, and accepts it as such.
+   */
   async #accept(tcp: Socket): Promise<void> {
     const { clock, limits } = this.#context;
     const connection = this.#connections.add(tcp);
@@ -234,6 +237,7 @@ export class Inbound {
     if (named?.isUdp || named?.port !== this.#instance.app.port) connection.otherPort = named;
   }
 
+  /** Serves a connection without TLS, if the policy allows that. */
   async #acceptPlain(
     connection: Connection,
     protocol: Exclude<DetectedProtocol, 'tls' | 'closed'> | undefined,

@@ -115,6 +115,7 @@ export class Shortcuts {
     return caller.identity?.pem.ca === own?.pem.ca && !revoked().has(peer.presented);
   }
 
+  /** Connects a caller in this sidecar directly to the app. Throws if the caller is not admitted. */
   async #connect(caller: LocalCaller, own: Identity | undefined): Promise<Socket> {
     const { clock, instance, limits } = this.#context;
     const { app, id } = instance();

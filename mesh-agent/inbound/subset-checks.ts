@@ -50,6 +50,7 @@ export class SubsetChecks {
     this.#options.onChecked();
   }
 
+  /** Checks at intervals which subset the instance belongs to, until it ends. */
   async #run(): Promise<void> {
     const { clock, limits, log, onChecked } = this.#options;
     for (;;) {

@@ -45,6 +45,7 @@ export class DatagramStream extends Duplex {
     // Datagrams arrive unasked.
   }
 
+  /** Splits the stream into datagrams by their two-byte lengths, and sends the complete ones. */
   override _write(chunk: Buffer, _encoding: string, done: () => void): void {
     let rest = Buffer.concat([this.#received, chunk]);
     let open = 1;

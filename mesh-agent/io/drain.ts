@@ -95,6 +95,7 @@ export class Drain {
     this.#cancel = this.#options.clock.deadline(stepMs, next);
   }
 
+  /** Closes the connections that are due at this moment of a drain, and returns the state for the next step. */
   #step({ at: lastAt, answerMs, carried: before }: Step): Step {
     const { open, hasOther, idleMs } = this.#options;
     const at = this.#options.clock.monotonic();

@@ -140,6 +140,7 @@ export async function listenAtPath(server: Server, path: string, { mode, ...deta
   onPaths.set(path, { server, path, mode });
 }
 
+/** Listens at a Unix socket, in place of any earlier one. On close, it removes the path only if it is still its own. */
 async function bindPath({ server, path, mode }: OnPath, details: ErrorDetails): Promise<void> {
   // Bind a temporary name and rename it: on close, node removes the name it was given, where another process may listen
   // by then.

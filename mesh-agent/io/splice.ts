@@ -154,6 +154,7 @@ class Splice implements Joined {
       : this.#clock.monotonic() - this.#movedAt;
   }
 
+  /** Ends the connection gracefully: with GOAWAY for HTTP/2, otherwise by ending both sides if it is quiet. */
   leave(): void {
     if (this.#options.goaway?.isHttp2) return this.sendGoaway();
     if (this.quietMs === 0) return;
@@ -267,6 +268,7 @@ class Splice implements Joined {
     this.#timer = this.#clock.after(Math.min(delayMs, this.#options.halfClosedIdleMs), contain(what, this, look));
   }
 
+  /** Closes both streams, with a reset unless they ended normally, and reports the bytes copied. */
   #finish(end: Spliced['end']): void {
     if (this.#finished) return;
     this.#timer?.cancel();

@@ -55,6 +55,7 @@ export class Callers {
     return [...this.#named.keys()];
   }
 
+  /** Returns the caller that has this IPv4 address: by its subnet, or else by its virtual address. */
   at(address: string): Caller | undefined {
     if (!isIPv4(address)) return undefined;
     const number = numberOfAddress(address);

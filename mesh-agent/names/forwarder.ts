@@ -133,6 +133,7 @@ function overUdp({ server, port, question, signal }: Try, answered: Answered): v
   socket.connect(port, server, contain(what, owner, send));
 }
 
+/** Sends a DNS query over TCP, and calls `answered` with the response, or with undefined after a failure. */
 function overTcp({ server, port, question, signal }: Try, answered: Answered): void {
   const id = randomInt(65_536);
   const socket = connect({ port, host: server, signal });

@@ -202,6 +202,7 @@ export class Names {
     await this.leave();
   }
 
+  /** Opens a listener, unless it is open already. A failure is noted, and logged once. */
   async #open(where: string, open: () => Promise<Listener | undefined>): Promise<void> {
     if (this.#listeners.has(where) || this.#isClosed) return;
     try {

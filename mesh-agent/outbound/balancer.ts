@@ -121,6 +121,7 @@ export class Balancer {
     return this.#loads.get(key);
   }
 
+  /** Returns the load of an endpoint, and creates it at the first use. */
   load(key: string): Load {
     let load = this.#loads.get(key);
     if (!load) {

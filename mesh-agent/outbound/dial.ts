@@ -157,6 +157,7 @@ function secure(tcp: Socket, identity: Identity, options: DialOptions): Promise<
   });
 }
 
+/** Verifies that the server's certificate is that of the called service. A resumed session is refused. */
 function checkServer(tls: TLSSocket, identity: Identity, options: DialOptions): ReturnType<typeof verifyPeer> {
   if (tls.isSessionReused())
     return { ok: false, reason: 'tls_unauthorized', message: 'the session was resumed, which skips the checks' };

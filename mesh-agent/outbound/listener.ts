@@ -389,6 +389,7 @@ export class Outbound {
     }
   }
 
+  /** Counts a finished call, and writes it to the access log if that wants it. */
   #finished(call: Call, ended: Ended, label = call.target): void {
     const { metrics, service: source, accessLog, clock } = this.#options;
     const { status, code, headMs, instance, transport } = ended;
@@ -410,6 +411,9 @@ export class Outbound {
 
 const ownAndHost = new Set([...ownInRequests, 'host']);
 
+/**
+ * Returns the head of a request for the upstream: without the sidecar's own headers, and with a host and a trace id.
+ */
 function headOf(
   request: RequestHead,
   destination: Destination | undefined,

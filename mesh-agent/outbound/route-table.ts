@@ -138,6 +138,10 @@ export class Routing {
     };
   }
 
+  /**
+   * Groups routes into canaries, replicas, and replicas at the caller's site. Returns undefined if sites make no
+   * difference.
+   */
   #groupBySite({ canary, endpoints, sites }: Target, routes: readonly Route[]): SiteGroups<Route> | undefined {
     const { discovery, nodeId = '', service } = this.#options;
     const site = sites && discovery.watched(service)?.sites?.get(nodeId);

@@ -462,6 +462,7 @@ export class Calls {
     return { target, traffic, startedAt, deadline: startedAt + traffic.timeout_ms, tried: new Set(), rounds: 0 };
   }
 
+  /** Runs a call while counting it as open. Throws `overloaded` if too many calls to the target are open. */
   async #counted<T>(target: string, run: () => Promise<T>): Promise<T> {
     const count = this.#underWay.get(target) ?? 0;
     if (count >= this.#options.limits.maxOutbound)

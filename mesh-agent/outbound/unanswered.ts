@@ -38,6 +38,7 @@ export class UnansweredConnections<T> {
     this.#timer = undefined;
   }
 
+  /** Reports the connections that have sent bytes and received none since the last check. */
   #check(): void {
     const { onUnanswered, open } = this.#options;
     if (open.size === 0) return this.close();

@@ -118,6 +118,7 @@ export class PasswordChecks {
     this.#routes.delete(route);
   }
 
+  /** Checks the next waiting password of a route, and notes the sender of a wrong one. */
   async #compareNext(queue: RouteQueue): Promise<void> {
     const [next] = inTurn(queue, this.#failures);
     if (!next) return;

@@ -198,6 +198,7 @@ export class Streams {
         : afterFailure(backoffFor('port_taken'), route.retry, clock.monotonic(), random.next());
   }
 
+  /** Listens for the connections of a TCP route and carries them to its service. Returns a function that closes it. */
   async #accept({ admits, config, connections, outbound }: Route, host: string): Promise<() => void> {
     const take = (socket: Socket): Promise<void> | void => {
       socket.on('error', () => undefined);

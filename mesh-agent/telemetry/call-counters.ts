@@ -85,6 +85,7 @@ function keyOf(source: string, target: string, mode: string, status: string | nu
   return `${target}|${status}|${mode}|${source}`;
 }
 
+/** Returns the values of a Prometheus histogram for one series, or none if no call was answered. */
 function histogram(name: string, { labels, answered, seconds, buckets }: Series): Value[] {
   if (answered === 0) return [];
   const bucket = (le: number | string, value: number) => ({

@@ -137,6 +137,7 @@ export class ClusterAgents {
     return load;
   }
 
+  /** Reads the history of usage from a node's agent. Throws if it is too large or invalid. */
   async history(nodeId: string, query: HistoryQuery, signal: AbortSignal): Promise<NodeHistory> {
     const lines: Record<string, unknown>[] = [];
     let length = 0;

@@ -165,6 +165,7 @@ export async function askAboutKey(
   }
 }
 
+/** Returns the request that sends a secret's value to a controller. Throws if the value is too large. */
 function requestOf(action: SecretsRequest['action'], content: SecretContent): SecretsRequest {
   const { isByDeployer, isEncrypted, name, scope, value } = content;
   if (value.length > maxSecretBytes)

@@ -174,6 +174,7 @@ function checkAccepted(api: string, answer: ApiAnswer): void {
   if (answer.status !== 204) throw controllerError(api, answer);
 }
 
+/** Asks a controller to sign a certificate for the node or for a service, and checks the result. */
 function sign(
   options: SignerOptions,
   { service, csrPem, inUse }: Parameters<Signer['sign']>[0],

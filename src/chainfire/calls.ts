@@ -288,6 +288,7 @@ export class ClientCalls {
     this.#answerPostponed();
   }
 
+  /** Responds to postponed calls for as long as it may. Once none is left, it receives again. */
   #answerPostponed(): void {
     // A response that has to wait calls this method again.
     if (this.#postponed.size === 0 || this.#isAnswering) return;

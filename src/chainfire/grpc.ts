@@ -62,6 +62,7 @@ class MessageReader {
     return this.#length;
   }
 
+  /** Takes the next bytes of a gRPC stream, and yields the messages that are complete. */
   *read(bytes: Buffer): Generator<Buffer> {
     this.#parts.push(bytes);
     this.#length += bytes.length;

@@ -296,6 +296,7 @@ export class Store {
     return this.#compacting ?? Promise.resolve();
   }
 
+  /** Deletes the compacted history in steps, after its readers have finished. */
   #clean(): Promise<void> {
     this.#compacting = (this.#compacting ?? Promise.resolve()).then(async () => {
       try {

@@ -31,6 +31,7 @@ async function ask(question: string, isSecret: boolean, signal: AbortSignal): Pr
 const setTerminal = (setting: string): unknown =>
   spawnSync('stty', [setting], { stdio: ['inherit', 'ignore', 'ignore'] });
 
+/** Returns the terminal of this process. It can ask questions only if stdin and stderr are a terminal. */
 function terminal(signal: AbortSignal): Terminal {
   const interactive = process.stdout.isTTY && process.env['TERM'] !== 'dumb';
   return {

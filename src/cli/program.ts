@@ -297,6 +297,7 @@ function installHostOf(host: Host, open: Open): InstallHost {
   };
 }
 
+/** Creates the program with its global options, and without commands. */
 function rootCommand(host: Host, commandRunners: Runners) {
   const program = createCommand('photoncloud-ctl', commandRunners)
     .configureOutput({ writeOut: host.terminal.out, writeErr: host.terminal.err })
@@ -350,6 +351,7 @@ function addRecordAndDiagnosisCommands(program: Command, { env, stdin }: Host): 
   addDoctorCommand(program, env);
 }
 
+/** Adds the subcommands of `cluster`. */
 function addClusterGroup(cluster: Command, host: Host, installHost: InstallHost): void {
   const { env, stdin } = host;
   addDashboardCommand(cluster, env);

@@ -83,6 +83,7 @@ export async function callService(name: string, path: string, options: CallOptio
   }
 }
 
+/** Makes one call through the sidecar. An error of the sidecar is thrown; any response of the app is returned. */
 async function callOnce(mesh: URL, name: string, path: string, options: CallOptions): Promise<CallAnswer> {
   const answer = await send(mesh, name, path, options);
   const code = answer.headers[errorHeader];
@@ -114,6 +115,7 @@ function isStream(body: CallOptions['body']): body is Readable | AsyncIterable<U
   return body !== undefined && typeof body !== 'string' && !(body instanceof Uint8Array);
 }
 
+/** Parses the address of the sidecar. Throws unless it is an http URL. */
 function meshUrl(mesh: string | undefined): URL {
   if (mesh === undefined || mesh === '') {
     throw new PhotonError('invalid_argument', 'the address of the mesh agent is missing', {

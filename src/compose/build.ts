@@ -19,6 +19,7 @@ export function imageOf(service: string, { project }: { project: Pick<Project, '
   return textOf(keys.get('image')) || `localhost/${project.name}-${service.toLowerCase()}:latest`;
 }
 
+/** Converts Compose's `build` into the name of its image, with a note if nothing will build it. */
 export const build: Rule = (part, scope) => {
   const image = imageOf(scope.service, scope);
   // A builder builds the images of a commit.

@@ -50,6 +50,7 @@ const profileByOption = new Map([
   ['label=disable', 'selinux'],
 ] as const) as ReadonlyMap<string, 'seccomp' | 'apparmor' | 'selinux'>;
 
+/** Converts Compose's `security_opt` into settings of the sandbox. Custom profiles are reported as ignored. */
 const securityOpt: Rule = (part, { report }) => {
   const pieces = itemsOf(part).map((item): Piece => {
     const option = textOf(item).replace(/[:=]/, '=');

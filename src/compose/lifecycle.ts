@@ -36,6 +36,7 @@ export const dependsOn: Rule = (part, { project, report }) => {
   return piece;
 };
 
+/** Converts Compose's `links` into services that must have started first. */
 export const links: Rule = (part, { keys, project, report }) => {
   const started = itemsOf(part).flatMap((item) => {
     const [name = '', alias = name] = textOf(item).split(':');

@@ -206,6 +206,7 @@ function relativeName(path: string, { directory }: Project): string {
   return /^\.\.?(\/|$)/.test(way) ? way : `./${way}`;
 }
 
+/** Notes a use of a relative path in the project, merged with its earlier uses. */
 function addRelative(
   path: string,
   found: FoundFile | undefined,
@@ -237,6 +238,7 @@ export function withConstraints(piece: Piece, { places }: Project): Piece {
   };
 }
 
+/** Converts Compose's `tmpfs` into paths with their sizes and options. */
 export const tmpfs: Rule = (part, scope) => ({
   run: {
     tmpfs: itemsOf(part).map((item) => {

@@ -24,6 +24,7 @@ interface Mapping {
 /** As in the schema of `run.publish`: Docker starts processes for each port. */
 const maxPorts = 1024;
 
+/** Parses an item of Compose's `ports`, in its short or its long form. */
 function mappingOf(part: Part): Mapping {
   const fields = fieldsOf(part);
   const text = (name: string): string => textOf(fields.get(name));

@@ -54,6 +54,7 @@ export class Backlog {
     this.#whole?.change(holder, bytes);
   }
 
+  /** Ends the holder that has kept the most bytes for the longest time. */
   #endWorst(latest: Holder): void {
     const maxKeptBytes = Math.max(latest.keptBytes, ...[...this.#holders].map(({ keptBytes }) => keptBytes));
     const now = this.#clock.monotonic();

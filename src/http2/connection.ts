@@ -132,6 +132,7 @@ export class Connection implements Carrier {
     this.#listen();
   }
 
+  /** Sends the start of the connection: a client's preface, the settings, and the connection's window. */
   #greet(): void {
     const { maxStreams, firstWindowBytes, headerBytes, connectionWindowBytes } = this.limits;
     if (!this.#isServer) this.#sender.send(preface);
@@ -513,6 +514,7 @@ export class Connection implements Carrier {
     return this.#streams.get(id);
   }
 
+  /** Handles a DATA frame: charges the connection's window, and passes the body to its stream. */
   #onData(flagged: number, id: number, payload: Buffer): void {
     const stream = this.#streamOf(id);
     this.#receiveWindow -= payload.length;
@@ -526,6 +528,7 @@ export class Connection implements Carrier {
     else if (!this.#resetIds.has(id)) this.#onLate(id);
   }
 
+  /** Gives received data to a stream and charges its window. Data that the stream must not get resets it. */
   #takeData(stream: Stream, body: Buffer, padding: number, isEnd: boolean): void {
     this.lastResponseAt = this.lastReceivedAt;
     stream.receiveWindow -= body.length + padding;
@@ -709,6 +712,7 @@ export class Connection implements Carrier {
     this.#sender.send(pingFrame(payload, true));
   }
 
+  /** Handles GOAWAY. A client then opens no more streams, and ends those that the server has not processed. */
   #onGoaway(id: number, payload: Buffer): void {
     if (id !== 0) throw new Http2Error(errors.protocol, 'GOAWAY must be on stream 0');
     if (payload.length < 8) throw new Http2Error(errors.frameSize, 'GOAWAY is truncated');

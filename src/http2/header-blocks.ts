@@ -48,6 +48,7 @@ export class Blocks {
     return this.#add(payload, flagged);
   }
 
+  /** Adds a frame to the current header block. Returns the decoded block after its last frame. */
   #add(part: Buffer, flagged: number): HeaderBlock | undefined {
     this.#parts.push(part);
     this.#bytes += part.length;

@@ -194,6 +194,7 @@ export class HeaderReader {
     throw broken('a number in a header block is truncated or too large');
   }
 
+  /** Reads a string of HPACK, which may have a Huffman code. */
   #text(): string {
     const isHuffman = (this.#block[this.#at] ?? 0) >= 0x80;
     const length = this.#integer(0x7f);

@@ -128,6 +128,7 @@ export class Sender {
     this.keep(more);
   }
 
+  /** Sends a header section as a HEADERS frame, with CONTINUATION frames if it is large. */
   headers(stream: Stream, section: Section, isEnd: boolean): void {
     const block = Buffer.isBuffer(section) ? section : this.#writer.write(section);
     const ended = isEnd ? flags.endStream : 0;
@@ -152,6 +153,7 @@ export class Sender {
     this.send(bytes);
   }
 
+  /** Sends data at once if the windows and the socket allow it, and queues it otherwise. */
   data(stream: Stream, bytes: Buffer, isEnd: boolean): void {
     const fits =
       bytes.length <= Math.min(maxFrame, this.windowOf(stream), this.window) && !this.#socket.writableNeedDrain;

@@ -177,6 +177,7 @@ export class Executor<A extends Action> {
     return this.#failures.get(this.#waitName(action));
   }
 
+  /** Notes and logs the failure of an action, and delays its next attempt. */
   #failed(action: A, error: PhotonError): void {
     const { clock, log, random } = this.#options;
     if (this.#stopped) return;

@@ -294,6 +294,7 @@ export class PlanGuard {
     return false;
   }
 
+  /** Checks whether `plan` ends within `maxMs`. If not, it rests afterwards. */
   async #fits(maxMs: number, plan: () => unknown): Promise<boolean> {
     const { clock, runWithin, watchdog } = this.#ports;
     const endsInTime = (): boolean => {

@@ -85,6 +85,7 @@ export class RegistryClient implements Registries {
     this.#timeoutMs = options.timeoutMs ?? 5000;
   }
 
+  /** Resolves an image's tag at its registry, and returns `NAME@DIGEST`. */
   async digestOf(image: string, clusterLogin: ClusterLogin = {}): Promise<string> {
     const { name, tag: named, digest: tag = named } = referenceOf(image);
     const repository = await this.#open(image, clusterLogin);

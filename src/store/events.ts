@@ -133,6 +133,7 @@ export class EventRecorder {
     timer.cancel();
   }
 
+  /** Sets the timer that writes the pending events when the first is due. */
   #schedule(): void {
     if (this.#flushing || this.#closed || this.#pending.size === 0) return;
     const { clock } = this.#options;
@@ -245,6 +246,10 @@ export class EventRecorder {
     }
   }
 
+  /**
+   * Returns what to remember of a written event. If its message keeps repeating, the pause before its next write
+   * doubles.
+   */
   #writtenNow(key: string, event: Event, modRevision: number): Known {
     const writtenMs = this.#options.clock.monotonic();
     const before = this.#known.get(key);

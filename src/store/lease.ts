@@ -117,6 +117,7 @@ export class LeaseHolder {
     return (await this.#renew(text)) ? text : undefined;
   }
 
+  /** Gets a new lease, with retries until the store responds, and saves its id for a restart. */
   async #grant(): Promise<string> {
     const { clock, ttlS, kept } = this.#options;
     const { value: lease, sentAt } = await this.#retryUntilAnswered('grant a lease', async () => ({

@@ -56,6 +56,7 @@ export class ListeningPorts implements Part {
     for (const name of this.#watched.keys()) this.#drop(name);
   }
 
+  /** Starts or stops watching the ports at which an instance listens. A change of its state starts the watch again. */
   #follow({ assignment, name, unit }: LocalInstance, probe: ProbeState | undefined): void {
     if (!unit.known) return;
     const found = assignment.mesh.every_port && unit.value?.state === 'running' ? unit.value : undefined;

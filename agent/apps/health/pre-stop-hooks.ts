@@ -27,6 +27,7 @@ export class Hooks implements Part {
     this.#options = options;
   }
 
+  /** Loads the results of the hooks that were called before the agent restarted. */
   async start(): Promise<void> {
     const { files, path } = this.#options;
     const kept = (await files.readAs(path, asJson)) as Record<string, Partial<HookCall> | null> | null | undefined;
@@ -88,6 +89,7 @@ export class Hooks implements Part {
     onChange(name);
   }
 
+  /** Saves the calls that are over. A failure is only logged. */
   async #keep(calls: ReadonlyMap<string, HookCall>): Promise<void> {
     const { files, path, log } = this.#options;
     const over = [...calls]

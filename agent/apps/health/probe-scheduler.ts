@@ -91,6 +91,7 @@ export class Probes implements Part {
     for (const [name, probed] of this.#probed) this.#drop(name, probed);
   }
 
+  /** Starts to probe an instance. If it still has the same unit, only the settings of its probes are updated. */
   #follow(name: string, desired: Omit<Probed, 'state' | 'ended'>): void {
     const previous = this.#probed.get(name);
     if (previous?.unit === desired.unit) {

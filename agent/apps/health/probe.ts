@@ -37,6 +37,7 @@ const grpcRemedies: Readonly<Record<string, string>> = {
 };
 const servingStatus = ['UNKNOWN', 'SERVING', 'NOT_SERVING', 'SERVICE_UNKNOWN'];
 
+/** Creates the prober, which probes apps and calls their hooks over the network. */
 export function createProber(): Prober {
   return {
     probe: async (target, ended) => {
@@ -177,6 +178,7 @@ const probes: Record<ProbeTarget['type'], (target: ProbeTarget, ended?: AbortSig
   grpc: (target, ended) => timed(target, (_, done) => servesGrpc(target, done, ended)),
 };
 
+/** Runs a gRPC health check, and passes its result to `done`. Returns a function that cancels it. */
 function servesGrpc(
   { addr, port, path }: ProbeTarget,
   done: (answer: Answer) => void,

@@ -60,6 +60,7 @@ export class Verifications implements Part {
     for (const name of this.#all.keys()) this.#drop(name);
   }
 
+  /** Starts to verify an instance with this probe, in place of any earlier verification. */
   #begin(name: string, probe: VerifyProbe, target: ProbeTarget): void {
     // The controller changes the probe because of its result, so that must not vanish until the next response.
     const { problem, result } = this.#all.get(name)?.state ?? {};
@@ -78,6 +79,7 @@ export class Verifications implements Part {
     this.#all.delete(name);
   }
 
+  /** Probes an instance until it succeeds or the verification ends, and reports each change of the result. */
   async #repeat(name: string, verification: Verification, target: ProbeTarget): Promise<void> {
     const { clock, onChange, prober } = this.#options;
     const { signal } = verification.ended;

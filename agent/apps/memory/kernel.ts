@@ -28,6 +28,7 @@ const topGroups = [
   { directory: '/sys/fs/cgroup/memory', limit: 'memory.limit_in_bytes', usage: 'memory.usage_in_bytes' },
 ];
 
+/** Creates the interface that measures the memory of the machine and of units, and sets their OOM scores. */
 export function createKernelMemory(drivers: readonly Driver[]): KernelMemory {
   return {
     machine: readMachine,
@@ -66,6 +67,7 @@ async function readTopGroup(): Promise<{ limitBytes: number; usedBytes: number }
   return undefined;
 }
 
+/** Measures the memory of each unit that has processes on this machine. */
 async function measureUnits(driver: Driver, units: readonly Unit[]): Promise<[Unit, UnitMemory][]> {
   const listed = await driver.listProcesses(units);
   const local = units.map((unit, at) => ({ unit, pids: listed[at] ?? [] })).filter(({ pids }) => pids.length > 0);

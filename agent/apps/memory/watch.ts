@@ -95,6 +95,7 @@ export class MemoryWatch implements Part {
     this.#options.guard?.stop();
   }
 
+  /** Reads the machine's memory, acts on a shortage, and schedules the next reading. */
   async #poll(): Promise<void> {
     const { clock, kernel, onChange } = this.#options;
     // Taken first, so that the machine's count includes them.

@@ -257,6 +257,9 @@ function hasConfinedCalls({ container, sandbox: { capAdd, unconfined } }: UnitSp
  */
 const gpusVariable = 'NVIDIA_VISIBLE_DEVICES';
 
+/**
+ * Returns a container's environment as Docker's lines. Unless it is privileged, it sees only the GPUs that it is given.
+ */
 function envOf(
   env: Record<string, string>,
   { gpus = [], privileged, unset_env: unset = [] }: ContainerOptions,

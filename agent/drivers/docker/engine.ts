@@ -327,6 +327,9 @@ export class DockerEngine implements ContainerEngine {
     return new Set(cgroups.join().match(/[0-9a-f]{64}/g));
   }
 
+  /**
+   * Lists this node's containers, or those of one instance. It removes a damaged container that makes the list fail.
+   */
   async #listed(instance?: string): Promise<Docker.ContainerInfo[]> {
     const { clusterId, nodeId } = this.#options;
     const label = [`${labelNames.cluster}=${clusterId}`, `${labelNames.node}=${nodeId}`];
@@ -458,6 +461,7 @@ export class DockerEngine implements ContainerEngine {
     return id;
   }
 
+  /** Creates a container together with its configuration files. Throws if the engine could not read private files. */
   async #createWithFiles(spec: UnitSpec, secretEnv: Record<string, string>): Promise<string> {
     const { files = [] } = spec.container ?? {};
     if (files.length === 0 && !spec.secrets?.mounts.length) return this.#create(spec, secretEnv);
@@ -803,6 +807,7 @@ export class DockerEngine implements ContainerEngine {
     );
   }
 
+  /** Returns the last lines of a container's output. They are empty if it is gone, or was attached. */
   async output(id: string): Promise<Output> {
     const found = (await this.#present(id)) ? await this.#inspect(id) : undefined;
     if (!found || isAttached(found)) return { text: '', cut: false };
@@ -826,6 +831,7 @@ export class DockerEngine implements ContainerEngine {
     }
   }
 
+  /** Calls `onChange` when a container changes. The engine's events are followed only while there is a subscriber. */
   subscribe(onChange: (instance?: string) => void): { cancel(): void } {
     this.#subscribers.add(onChange);
     this.#events ??= this.#follow();

@@ -133,6 +133,7 @@ export class DockerEvents {
     await this.#read(events);
   }
 
+  /** Pings the engine at intervals. It reports a slow ping as silence, and aborts the stream if a ping fails. */
   #watchdog(abort: AbortController): void {
     const { clock, onSilence, ping } = this.#options;
     this.#timers.push(

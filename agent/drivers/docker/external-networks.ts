@@ -103,6 +103,7 @@ export class ExternalNetworks {
       );
   }
 
+  /** Attaches a container to an external network, in place of an earlier network of the same name. */
   async #connect(
     container: Docker.ContainerInspectInfo,
     { Id: id }: Network,

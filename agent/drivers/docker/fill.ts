@@ -148,6 +148,7 @@ export class VolumeFills {
     if (await this.#volumes.isOwn(volume)) await this.#volumes.remove(volume);
   }
 
+  /** Runs `work` on a new volume, and discards the volume if that fails. */
   async #orDiscard(volume: string, what: string, work: (parts: Parts) => Promise<void>): Promise<void> {
     const parts = this.#partsOf(volume);
     try {

@@ -241,6 +241,7 @@ async function inodesOf(paths: readonly string[]): Promise<Map<string | undefine
   return parts && new Map(parts.flatMap((part, at) => (at % 2 === 1 ? [[parts[at - 1], part] as const] : [])));
 }
 
+/** Lists the volumes and data directories that a container mounts, and whether it may be writing to them. */
 function mountsOf(listed: Docker.ContainerInfo): ForeignMount[] {
   const { Labels: labels, Mounts: mounts, State: state } = listed;
   const { directory, ...place } = placeInCompose(listed);

@@ -276,6 +276,7 @@ export class DockerImages implements ImageStore, PushStore {
     return (await saving.catch(failedTo(`save image ${image}`))) as Readable;
   }
 
+  /** Loads an image from an archive into the engine. */
   async load(id: string, archive: (tag: string) => AsyncIterable<Buffer>): Promise<void> {
     const body = Readable.from(archive(this.#tagOf(id)), { objectMode: false });
     let failure: string | undefined;
@@ -466,6 +467,7 @@ function pullError(thrown: unknown, image: string): PhotonError {
     : missing(image, messageOf(thrown));
 }
 
+/** Waits for `work`, but rejects once the signal aborts. The work itself continues. */
 function untilAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
   return new Promise((resolve, reject) => {
     const stop = (): void =>

@@ -222,6 +222,7 @@ export class ContainerMounts {
     return withLayers(this.#prefix + id, layers, use);
   }
 
+  /** Checks and pins the sources of an instance's mounts while `use` runs with their checked paths. */
   async #hold<T>(instance: string, sources: readonly Source[], use: (given: string[]) => Promise<T>): Promise<T> {
     await this.clean();
     const pins = new Pins(this.#prefix + instance);
@@ -324,6 +325,7 @@ async function mountsBelow(path: string): Promise<string[]> {
   return mountPointsIn(table).filter((point) => point !== directory && point.startsWith(join(directory, '/')));
 }
 
+/** Pins an open path with a mount, which needs root. */
 async function pin(
   pins: Pins,
   name: string,

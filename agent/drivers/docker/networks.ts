@@ -107,6 +107,7 @@ export class DockerNetworks implements NetworkStore {
     return staying.map((network) => this.#described(network, here)).filter((network) => network !== undefined);
   }
 
+  /** Removes one of this node's networks, if it exists, and notes which service has freed its subnet. */
   async remove(name: string): Promise<void> {
     const found = (await this.#ours()).find((network) => network.Name === name);
     this.#recent?.forget();

@@ -65,6 +65,9 @@ export class DockerOneShots implements OneShots {
     };
   }
 
+  /**
+   * Runs a container beside an app to its end. Returns its exit code, its last output, and the paths that it changed.
+   */
   async runBeside(spec: UnitSpec, signal: AbortSignal): Promise<BesideResult> {
     let printed = Buffer.alloc(0);
     let changed: string[] = [];
@@ -228,6 +231,7 @@ export class DockerOneShots implements OneShots {
     return this.#remove((order) => !this.#beside.has(order) && isSelected(order));
   }
 
+  /** Removes this node's containers of the selected orders. */
   async #remove(isSelected: (orderId: string) => boolean): Promise<void> {
     const { clusterId, docker, nodeId } = this.#options;
     try {

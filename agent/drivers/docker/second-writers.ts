@@ -97,6 +97,7 @@ export class SecondWriters {
     return found.every(({ problem }) => problem === undefined);
   }
 
+  /** Kills the replaced containers that run again and write to the data of this container. Returns them. */
   async #killBeside(
     { Id: id, Labels: labels }: Docker.ContainerInfo,
     running: readonly Docker.ContainerInfo[],

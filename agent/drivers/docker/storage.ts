@@ -51,6 +51,7 @@ export class EngineStorage {
     return this.#directories;
   }
 
+  /** Finds the engine's directories for volumes and images. They are unknown if it runs on another machine. */
   async #find(): Promise<void> {
     const info = await this.#info();
     if (info === this.#source) return;

@@ -95,6 +95,7 @@ class NetworkTrial {
     });
   }
 
+  /** Creates two networks, and tests a call between them. Returns a refusal if the engine can't create them. */
   async run(): Promise<Trial> {
     const nowMs = systemClock.now();
     const networks: UnitNetwork[] = [];
@@ -155,6 +156,7 @@ class NetworkTrial {
     };
   }
 
+  /** Imports an empty image for the trial and returns its name. It first removes those of old trials. */
   async #emptyImage(): Promise<string> {
     const remove = (name: string): Promise<unknown> => this.#docker.getImage(name).remove();
     for (const { Created, Id } of await this.#docker.listImages({ filters: { label: [imageLabel] } }))

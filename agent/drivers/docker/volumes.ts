@@ -156,6 +156,7 @@ export class DockerVolumes implements VolumeStore {
     }
   }
 
+  /** Deletes one of the cluster's volumes with its data. Returns false if it does not exist; throws if it is in use. */
   async remove(name: string): Promise<boolean> {
     try {
       const found = await this.#docker.getVolume(name).inspect();

@@ -84,6 +84,7 @@ export class ProcessEngine implements Engine {
     return (await this.#stored()).map((stored) => this.#unit(stored));
   }
 
+  /** Saves the spec of a unit without starting it, and returns its id. An existing unit of the instance stays. */
   async create(spec: UnitSpec): Promise<string> {
     refuseUnsupported(spec);
     const { instance, cluster, node } = spec.labels;

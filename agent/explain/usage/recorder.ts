@@ -66,6 +66,7 @@ export class HistoryRecorder implements Part {
     await file.close();
   }
 
+  /** Sets the timer that records the usage at the end of each minute. */
   #arm(): Timer {
     const { clock } = this.#options;
     // Timers and the wall clock drift apart, so one may fire just before the minute ends.
@@ -88,6 +89,7 @@ export class HistoryRecorder implements Part {
     return { load: loadOfMinute((await previous) ?? sample, sample), requests: requests.flat() };
   }
 
+  /** Measures one minute, and adds it to the history. Only the first of several failures is logged. */
   async #record(atMs: number, measure: () => Promise<Pick<Minute, 'load' | 'requests'>>): Promise<void> {
     const { file, log } = this.#options;
     try {

@@ -113,6 +113,7 @@ export class LocalCalls implements Part {
     return (await this.#options.firewall?.localConnections()) ?? [];
   }
 
+  /** Notes the calls between services that these pairs of addresses show, and forgets those older than a day. */
   #remember(pairs: readonly AddressPair[]): void {
     const now = this.#options.clock.now();
     const views = [this.#earlier, this.#observed];

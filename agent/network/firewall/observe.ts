@@ -192,6 +192,7 @@ export class FirewallObserver implements Part {
     if (isFirst) await this.#open;
   }
 
+  /** Reads the firewall's state, and reports if it has changed. An answer that a change has overtaken is dropped. */
   async #ask(firewall: Firewall, range: string): Promise<void> {
     const seen = { atMs: this.#interfaces.clock.monotonic(), range, changes: this.#changes };
     const before = this.#view;

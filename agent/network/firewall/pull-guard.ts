@@ -79,6 +79,7 @@ export class PullGuard {
     return cgroupPathOf(`system.slice/${this.#engine.unit}`);
   }
 
+  /** Checks whether the rules for pulls can be used: the engine's cgroup is known, and the kernel supports them. */
   async #applies(): Promise<boolean> {
     const cgroup = this.#cgroup();
     if (cgroup === undefined) return false;

@@ -39,6 +39,7 @@ export class CallReports implements Part {
     this.#timer?.cancel();
   }
 
+  /** Adds the calls that the sidecars and the kernel have seen to the node's record, if every sidecar has responded. */
   async #report(): Promise<void> {
     const { clock, nodeId, sidecars, localCalls, guard } = this.#options;
     // Also without the store, as the kernel notes a call only for minutes.

@@ -118,6 +118,7 @@ export class Wireguard implements WireguardPart {
     await this.#turn();
   }
 
+  /** Starts to follow the peers in the store, and to keep the interface and its rules up to date. */
   #open(): void {
     const { clock, config, store } = this.#options;
     const mirror = openMirror(store, [prefixOf(config.cluster.cluster_id, 'peer')], this.#options);

@@ -24,6 +24,7 @@ export interface Owner {
   backer: Holder;
 }
 
+/** Adds the route that describes the caller's account. */
 export function addAccountRoute(app: FastifyInstance, options: LoginOptions): void {
   app.get(accountPaths.account, accountHooks(options), async (request, reply) => {
     const { holder, loginId, mayChange } = await findOwner(options, request);

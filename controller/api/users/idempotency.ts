@@ -73,6 +73,7 @@ export async function runOnlyOnce(
   return result;
 }
 
+/** Claims an idempotency key, and drops the user's oldest keys beyond the limit. If it is taken, returns its record. */
 async function claim(
   store: Store,
   key: string,
@@ -91,6 +92,9 @@ async function claim(
   return succeeded ? { lease, revision } : { earlier: current.get(key) };
 }
 
+/**
+ * Returns the result of the earlier request with the same key. Throws if that was another request, or has no result.
+ */
 function earlierResult(clusterId: string, kv: KeyValue | undefined, asked: ApiRequest): unknown {
   const earlier = parseRecord(clusterId, 'api-request', kv);
   if (earlier && earlier.request_sha256 !== asked.request_sha256)

@@ -206,6 +206,7 @@ class OidcLogins {
   }
 }
 
+/** Fetches the configuration of an OIDC provider. */
 async function discover(settings: StoredProvider, secret: string | undefined): Promise<Provider> {
   const library = await import('openid-client');
   const { client_id: client, issuer, scopes = ['email', 'groups'] } = settings.record;

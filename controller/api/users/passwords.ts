@@ -29,6 +29,7 @@ import { type Password, PasswordKeys } from './password-keys.ts';
 
 const conflicts = 8;
 
+/** Adds the routes that log in with a password, for browsers and for the CLI, and the one that sets it. */
 export function addPasswordRoutes(app: FastifyInstance, options: LoginOptions): void {
   const open = { onRequest: options.callers.admitStranger };
   app.post(loginPaths.password, open, async (request, reply) => {

@@ -67,6 +67,7 @@ export class Questions {
   }
 }
 
+/** Converts an error that a client has sent, without trusting its fields. */
 function errorOf({
   advice,
   code,

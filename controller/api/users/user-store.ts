@@ -106,6 +106,7 @@ class UserStore implements StackView {
     return { kv: kv && !isWhole ? (await this.#shown([kv]))[0] : kv, revision };
   }
 
+  /** Lists the keys below a prefix that the user may read. */
   async list(
     prefix: string,
     { keysOnly = false, revision }: Parameters<Store['list']>[1] = {},
@@ -268,6 +269,7 @@ class UserStore implements StackView {
     throw new PhotonError('store_denied', `you may not read ${this.#nameOf(prefix)}`, { next: seeRoles });
   }
 
+  /** Returns a key as the user may see it, perhaps redacted, or undefined if the user may not read it. */
   #view(kv: KeyValue, facts: AccessFacts): KeyValue | undefined {
     const { key, value } = kv;
     if (whyForbidden(this.#principal, { type: 'read', key, value }, facts) !== undefined) return undefined;

@@ -103,6 +103,7 @@ export class ClientGate {
     refuse(response, 401, 'api_denied', 'this certificate is not accepted');
   }
 
+  /** Runs `work`, or responds 429 if this client has too many open requests. */
   async #within(
     { fingerprint_sha256: name }: ClientCertificate,
     response: ServerResponse,

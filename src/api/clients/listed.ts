@@ -46,6 +46,10 @@ export class ListedClients {
     return known && isAccepted(known.client, known.revocation, clock.now()) ? known.client : undefined;
   }
 
+  /**
+   * Reads a client certificate's record and its revocation, and caches them. Returns undefined if it is unlisted or
+   * unreadable.
+   */
   async #read(fingerprint: string): Promise<Known | undefined> {
     const { clock, clusterId, store } = this.#options;
     const read = async (kind: 'client-certificate' | 'revoked-certificate') => {

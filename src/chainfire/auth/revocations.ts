@@ -69,6 +69,7 @@ export class Revocations {
     clearInterval(this.#timer);
   }
 
+  /** Returns whether a client's certificate is still valid. If it is revoked, this closes the socket. */
   #check(socket: TLSSocket, shown: Shown): boolean {
     const { clusterId, fingerprint, issuedAtMs, user } = shown;
     const isLater = (record: RevokedCertificate): boolean =>
@@ -85,6 +86,7 @@ export class Revocations {
     return false;
   }
 
+  /** Checks whether the store has a revocation of this fingerprint that `applies` accepts. */
   #hasRecord(clusterId: string, fingerprint: string, applies: (record: RevokedCertificate) => boolean): boolean {
     const { keyspace, users } = this.#options;
     const head = keyspace.history.head(Buffer.from(keyOf(clusterId, 'revoked-certificate', fingerprint)));

@@ -98,6 +98,7 @@ export class Writes {
     }
   }
 
+  /** Schedules a transaction for the waiting writes, unless one is due or writes are held. */
   #schedule(): void {
     if (this.#isDue || this.#isHeld || this.#isUnfinished || this.#waiting.length === 0) return;
     this.#isDue = true;
@@ -179,6 +180,7 @@ export class Writes {
     });
   }
 
+  /** Finishes a write that takes several steps, responds to it, and lets the next writes run. */
   async #finish(unfinished: Unfinished): Promise<void> {
     this.#isUnfinished = true;
     try {

@@ -36,6 +36,7 @@ export class ListWriter extends protobuf.BufferWriter {
   readonly #gaps: { at: number; list: EncodedList }[] = [];
   #gapBytes = 0;
 
+  /** Writes a field of bytes. A large encoded list is not copied: a gap marks its place. */
   override bytes(value: Uint8Array | string | EncodedList): protobuf.Writer {
     if (!(value instanceof EncodedList)) return super.bytes(value);
     const isCopied = value.isInMemory && value.bytes <= copiedBytes;

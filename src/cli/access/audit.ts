@@ -33,6 +33,7 @@ async function list(context: Context, filter: AuditFilter): Promise<void> {
   });
 }
 
+/** Verifies the audit log, prints its faults, and returns the exit code. */
 async function verify(context: Context): Promise<number> {
   const { terminal } = context;
   const result = await context.ops.verifyAudit();

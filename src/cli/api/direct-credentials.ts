@@ -43,6 +43,9 @@ export function credentialOperations(
   };
 }
 
+/**
+ * Describes the user of a direct connection to the store, from its certificate, its password and its access to the CA.
+ */
 async function holderOf(principal: UserIdentityOptions, hasPassword: boolean): Promise<Holder> {
   const [der] = principal.certificate ? readCertificates(principal.certificate.certPem) : [];
   const certificate = der && {

@@ -76,6 +76,7 @@ const watchRecords: Resume<'watchRecords'> = (input, { ops }) => {
   };
 };
 
+/** Resumes a stream of events after a lost connection, and skips those that were already shown. */
 const followEvents: Resume<'followEvents'> = (input) => {
   let revision = 0;
   return {

@@ -103,6 +103,7 @@ async function showEach(
   return code;
 }
 
+/** Deletes backups after a confirmation, and waits for the deletion unless their files stay. */
 async function deleteBackups(context: Context, input: BackupDeletion, yes: boolean): Promise<number> {
   const { ops, terminal } = context;
   const started = await withConfirmation(terminal, yes, (confirm) => ops.deleteBackups({ ...input, confirm }));
@@ -147,6 +148,7 @@ async function list(context: Context, name: string | undefined): Promise<void> {
   });
 }
 
+/** Returns a table with a row for the backups of each slot. */
 function slotTable(found: readonly ListedBackups[], nowMs: number): string[][] {
   return [
     ['SLOT', 'NODE', 'BACKUPS', 'LAST', 'CONTENT', 'CHECKED', 'NEXT'],
@@ -160,6 +162,7 @@ function slotTable(found: readonly ListedBackups[], nowMs: number): string[][] {
   ];
 }
 
+/** Returns a table with a row for each backup. */
 function snapshotTable(found: readonly ListedBackups[], nowMs: number): string[][] {
   const rows = found.flatMap(({ service, slot, snapshots }) =>
     snapshots.map((snapshot) => [

@@ -89,6 +89,7 @@ function withOptions(command: Command<[string]>) {
 type Answers = Pick<AppInput, 'hosts' | 'variables'>;
 type Flags = ReturnType<ReturnType<typeof withOptions>['opts']>;
 
+/** Converts the flags into the input of an app's deployment, and reads `--env-file`. */
 async function inputOf({
   dataOn,
   envFile,

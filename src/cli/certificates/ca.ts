@@ -125,6 +125,7 @@ const steps = {
   renewal: 'step 2 of 2: the next CA signs, and the certificates of the previous one are replaced',
 };
 
+/** Prints the step of a CA rotation and what it waits for, or the signing CA if there is no rotation. */
 function printRotation({ clock, terminal }: Context, { signing, signing_since: since = '', rotation }: CaStatus): void {
   if (!rotation) {
     terminal.out(

@@ -28,6 +28,7 @@ function withCluster({ code, message, where, next, cause }: PhotonError, cluster
   return new PhotonError(code, message, { where, next: next ? `${check}. ${next}` : check, cause });
 }
 
+/** Returns an error if the client certificate belongs to another cluster. */
 async function foreignCertificate({ certFile }: StoreOptions, clusterId: string): Promise<PhotonError | undefined> {
   if (certFile === undefined) return undefined;
   const own = clusterOf(new X509Certificate(await readFile(certFile)));

@@ -238,6 +238,7 @@ function keptTextOf({ restore, server }: ListedServer): string {
   To drop it: photoncloud-ctl db shell ${server} -- -c 'DROP DATABASE "${kept}"'\n`;
 }
 
+/** Renders a table with a row for each database, and for each server that has none. */
 function tableOf(servers: readonly ListedServer[], colour: boolean): string {
   const rows = servers.flatMap(({ databases, image, server, state }) =>
     (databases.length > 0 ? databases : [{ database: '', services: [] }]).map((entry) => [

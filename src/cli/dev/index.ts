@@ -120,6 +120,7 @@ function refuseFlags(flags: GlobalFlags): void {
   });
 }
 
+/** Creates the directory and takes it over. An error of the file system gets advice. */
 async function takeOver(dir: string, machine: Machine): Promise<number> {
   try {
     makeDirectory(dir);

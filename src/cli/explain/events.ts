@@ -52,6 +52,7 @@ export function warnIfCut({ terminal }: Context, listed: readonly unknown[]): vo
     terminal.err(`these are only the newest ${maxListed}; for older ones, add --until\n`);
 }
 
+/** Prints the selected events as a table. */
 async function printListed(context: Context, selection: EventSelection): Promise<void> {
   const isPast = needsController(selection);
   const listed = await context.ops.listEvents(isPast ? { ...selection, limit: maxListed } : selection);

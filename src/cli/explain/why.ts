@@ -43,6 +43,7 @@ async function failedInstances(context: Context, { kind, id }: Explanation): Pro
 
 const margin = 10;
 
+/** Renders an explanation, with the title of each section in the margin. */
 function textOf(context: Context, { kind, id, desired, actual, blocked, next, history }: Explanation): string {
   const { colour } = context.terminal;
   const nowMs = context.clock.now();
@@ -59,6 +60,7 @@ function textOf(context: Context, { kind, id, desired, actual, blocked, next, hi
   return `${[`${kind}/${id}`, ...lines].join('\n')}\n`;
 }
 
+/** Renders an obstacle as two lines: its cause, and its advice. */
 function obstacleLines(
   { subject, reason, severity, message, since, retry_at: retryAt, advice }: Obstacle,
   nowMs: number,

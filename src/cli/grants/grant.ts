@@ -39,6 +39,7 @@ const toneOf = { covers: 'good', outdated: 'warn', unused: 'dim', invalid: 'bad'
   Tone
 >;
 
+/** Prints a table of the grants, each with its instances and its state. */
 async function list(context: Context): Promise<void> {
   printText(context, await context.ops.listGrants(), (grants) => {
     const records = grants.map((record) => ({ id: record.service, valid: true, record }));

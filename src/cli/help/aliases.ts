@@ -76,6 +76,7 @@ export function expandAliases(program: Command, args: readonly string[]): readon
   return renameOptions(program, renameCommand(program, args));
 }
 
+/** Replaces a previous name of a command in the arguments with its current one. */
 function renameCommand(program: Command, args: readonly string[]): readonly string[] {
   const { places, words } = readCommandLine(program, args);
   const alias = findAlias(words);

@@ -53,6 +53,7 @@ export function explain(subject: string): string {
   );
 }
 
+/** Renders a topic of `explain`: its text, examples, and where to read more. */
 function topicText({ compose, examples = {}, fields = [], guides = [], manifest, text }: Topic): string {
   const commands = Object.entries(examples).map(([purpose, line]) => `  # ${purpose}\n  ${exampleLine(line)}\n`);
   const more = [

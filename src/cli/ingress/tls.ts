@@ -16,6 +16,7 @@ export function addTlsCommands(domain: Command): void {
     .run(async (context) => printText(context, await context.ops.readInternalRoot(), ({ root_pem: pem }) => pem));
 }
 
+/** Returns the table row of a host's certificate on one node. */
 function cellsOf(
   { expires_at: expiresAt, host, issuer = '', node_id: node, problems, state, tls }: HostCertificate,
   nowMs: number,

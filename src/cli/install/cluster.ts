@@ -80,6 +80,7 @@ function ipAddress(text: string): string {
   throw new InvalidArgumentError('Expected an IPv4 address.');
 }
 
+/** Prints which nodes use the new address and what to do next, and returns the exit code. */
 function printReconnected(context: DirectContext, { ip, isRestore, result, stepOnNode }: Reconnected): number {
   const { err, out } = context.terminal;
   // Before the steps, which a user must not begin yet.

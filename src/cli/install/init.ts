@@ -83,6 +83,7 @@ export async function init(context: DirectContext, options: InitOptions): Promis
   return exitCodes.done;
 }
 
+/** Throws for endpoints that are exposed without TLS, unless that is accepted, or that do not suit a new store. */
 function checkEndpoints(endpoints: readonly string[], { insecure, storeDir }: InitOptions): void {
   const exposed = exposedEndpoint(endpoints);
   if (exposed !== undefined && !insecure)
@@ -205,6 +206,7 @@ async function refuseExisting({ store, clusterId, endpoints }: DirectContext): P
   });
 }
 
+/** Throws if the file exists, or if its directory can't be written. It creates the directory. */
 async function refuseToOverwrite(file: string): Promise<void> {
   if (await stat(file).catch(() => undefined))
     throw new PhotonError('already_exists', 'the file exists already, and init never overwrites', {
@@ -219,6 +221,7 @@ async function refuseToOverwrite(file: string): Promise<void> {
   });
 }
 
+/** Writes a new configuration file with the cluster's id, endpoints and credentials. */
 async function saveConfig({ clusterId, endpoints, connection }: DirectContext, file: string): Promise<void> {
   const { username, caFile: ca_file, certFile: cert_file, keyFile: key_file, passwordFile: password_file } = connection;
   const files = Object.entries({ ca_file, cert_file, key_file, password_file });

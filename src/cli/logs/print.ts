@@ -22,6 +22,7 @@ export class LogPrinter {
     this.#context = context;
   }
 
+  /** Prints a line of output or a message. An event about an instance only sets the width of the prefix. */
   print(event: LogEvent): void {
     const context = this.#context;
     switch (event.type) {

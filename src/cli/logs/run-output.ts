@@ -19,6 +19,7 @@ function printNewest({ terminal }: Context, { newest, run }: RunEvent): void {
   if (newest) terminal.err(`the newest run: job-run/${run.service}/${run.run_id}\n`);
 }
 
+/** Prints the saved output of a job's run. */
 async function printLogs(context: Context, query: OutputQuery): Promise<void> {
   let run!: JobRun;
   const outputs = await follow(context.ops.readJobOutput(query), (event) => {

@@ -32,6 +32,7 @@ export function addRebalanceCommand(cluster: Command): void {
     });
 }
 
+/** Prints the steps of a rebalance, the services that stay, and a summary. */
 function printSteps(
   { terminal }: Context,
   { stays, steps, under_way: isUnderWay }: RebalanceSteps,

@@ -180,6 +180,7 @@ async function dataDirOf(
   return dataDir;
 }
 
+/** Asks this machine's sidecars for the policies of a service, and merges their answers. */
 async function policiesOf(
   context: Context,
   options: AgentOptions,
@@ -194,6 +195,7 @@ async function policiesOf(
   };
 }
 
+/** Renders a table of callers and targets, with their transports and the rules that decide. */
 function pairsTable(pairs: readonly PairView[], { terminal }: Context): string {
   const rows = pairs.map(({ source, target, side, transports, rule, access, access_rule: accessRule }) => [
     source,

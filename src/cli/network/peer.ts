@@ -26,6 +26,7 @@ async function remove(context: Context, name: string, timeoutMs: number): Promis
   return code;
 }
 
+/** Adds a device to the WireGuard mesh with a new key, and prints its configuration. */
 async function add(context: Context, name: string): Promise<void> {
   const { createWireguardKey, publicKeyOf } = await import('#platform/system/wireguard.ts');
   const privateKey = createWireguardKey();

@@ -85,6 +85,7 @@ export function addNodeCommands(parent: Command, env: Environment, join: () => P
     );
 }
 
+/** Sets the labels `NAME=VALUE` of a node, and removes those given as `NAME-`. */
 async function label(context: Context, node: string, words: readonly string[]): Promise<void> {
   const set = words.filter((word) => word.includes('=')).map((word) => word.split(/=(.*)/s, 2) as [string, string]);
   const others = words.filter((word) => !word.includes('='));
@@ -113,6 +114,7 @@ async function drain(context: Context, input: InputOf<'drainNode'>, timeoutMs: n
     : showActivity(context, { kind: 'drain', name: started.id }, timeoutMs);
 }
 
+/** Drains a node and deletes it, shows the progress, and returns the exit code. */
 async function leave(context: Context, node: string, timeoutMs: number): Promise<number> {
   const leaving = context.ops.leaveNode({ node, timeoutMs });
   async function* wait(): AsyncGenerator<WaitEvent, NodeLeft> {

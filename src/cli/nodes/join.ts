@@ -87,6 +87,7 @@ function printAdded(context: Context, results: readonly AddedNode[]): number {
   return exitCodes.failed;
 }
 
+/** Creates a join token, and prints the command and the steps for the new machine. */
 async function create(context: Context, options: TokenOptions): Promise<void> {
   const { terminal } = context;
   const result = await context.ops.createToken(options);

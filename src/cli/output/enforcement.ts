@@ -48,6 +48,7 @@ export async function warnIfUnenforced(
   return code === exitCodes.interrupted ? code : exitCodes.done;
 }
 
+/** Waits until the nodes enforce the access that these writes have revoked, and lists those that do not. */
 async function waitEnforced(context: Context, results: readonly Result[], timeoutMs: number): Promise<number> {
   const revocation = joinRevocations(results);
   if (!revocation) return exitCodes.done;

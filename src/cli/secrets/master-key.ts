@@ -57,6 +57,7 @@ async function rotate(context: Context, input: InputOf<'rotateKey'>): Promise<{ 
   return result;
 }
 
+/** Splits a new master key into shares, prints them, and switches to that key once they are saved. */
 async function seal(context: Context, isLost: boolean, isStolen: boolean): Promise<void> {
   const { terminal } = context;
   const result = await context.ops.splitNewKey({ is_lost: isLost });

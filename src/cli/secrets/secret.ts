@@ -189,6 +189,7 @@ async function accountOf(user: string, text: string): Promise<string> {
   });
 }
 
+/** Prints a table of versions of secrets. `first` and `cellsOf` give its first columns. */
 function printVersions<V extends ListedVersion>(
   context: Context,
   all: V[],

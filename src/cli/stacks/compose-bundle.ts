@@ -56,6 +56,7 @@ function statOf(path: string): Stats | 'unreadable' | undefined {
 
 const ignore = (): void => undefined;
 
+/** Returns the compose files to use by default: those in COMPOSE_FILE, or the usual ones of this directory. */
 function composeFiles(variables: Variables, envFiles: readonly string[]): string[] {
   const texts = (envFiles.length > 0 ? envFiles : ['.env']).map((name) => readLocal(name)?.text ?? '');
   const fileVariables = new Map(

@@ -80,6 +80,7 @@ function changeVariables(
   return showingRequestedBuild(context, stack, timeoutOf(flags), () => deploy(context, stack, run, deployFlags(flags)));
 }
 
+/** Prints the environment variables of a service, or of a stack's services. */
 async function printVariables(context: Context, { service, stack }: ServiceOrStack, services: string[]): Promise<void> {
   const { ops, terminal } = context;
   if (service !== undefined && services.length > 0) throw needsStack('a list of services', service);

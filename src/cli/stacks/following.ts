@@ -189,6 +189,7 @@ async function printBuild(
   timer.cancel();
 }
 
+/** Approves a commit that waits for consent, and follows its deployment unless `detach` is set. */
 async function approve(
   context: Context,
   stack: string,

@@ -121,6 +121,7 @@ interface PlannedRights {
   facts: StoreFacts & { count: number };
 }
 
+/** Plans the users and roles that secure the store. Throws if the endpoints leave out a member. */
 async function planRights({ admin, access }: Full, isOn: boolean): Promise<PlannedRights> {
   const { endpoints } = admin;
   const nodes = await nodesOf(admin);
@@ -153,6 +154,7 @@ export async function turnRightsOn(context: DirectContext, administrator: Full):
   return applyRights(context, administrator, await planRights(administrator, await administrator.access.isOn()));
 }
 
+/** Applies the planned permissions, turns authentication on, audits that, and tests the result. */
 async function applyRights(
   context: DirectContext,
   administrator: Full,
@@ -222,6 +224,7 @@ function textOf(step: StoreUserStep): string {
   }
 }
 
+/** Prints what securing the store would change. */
 function printPlan(
   context: DirectContext,
   plan: { isOn: boolean; steps: readonly StoreUserStep[]; limits: readonly StoreLimit[] },
@@ -250,6 +253,7 @@ interface Secured {
   store: string;
 }
 
+/** Prints the result of securing the store. The exit code is a failure if a test of a permission was wrong. */
 function printSecured(context: DirectContext, secured: Secured): number {
   const { steps, limits, checked, configFile, nodes, version } = secured;
   const wrote = configFile === undefined ? {} : { config_file: configFile };

@@ -12,6 +12,7 @@ const rightsText = {
   open: 'authentication is off, so every client has full access: run photoncloud-ctl store secure',
 } as const;
 
+/** Prints how many keys were transferred, and what was left out. */
 export function printSummary(context: StoreContext, what: string, summary: TransferSummary): number {
   const { terminal } = context;
   const { count: keys, digest, leased = 0, revision, clusters = [], rights } = summary;

@@ -58,6 +58,7 @@ export async function checkRights(clusterId: string, client: StoreClient, store:
   return { count: accesses.length, wrong: wrong.sort() };
 }
 
+/** Checks whether the store lets this client read a key, or write it. It changes nothing. */
 async function isAccepted(store: Store, key: string, write: boolean): Promise<boolean> {
   for (let attempt = 1; ; attempt++) {
     try {

@@ -91,6 +91,7 @@ export function addVolumeCommands(program: Command): void {
     });
 }
 
+/** Renders a table of volumes. It has columns for backups only if a volume has one. */
 function tableOf(rows: readonly VolumeRow[], { clock, terminal: { colour } }: Context): string {
   const hasBackups = rows.some((row) => row.backup_at !== undefined);
   const header = [

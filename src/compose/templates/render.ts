@@ -172,6 +172,7 @@ function filled(
   return Object.fromEntries(entries) as Record<string, string>;
 }
 
+/** Converts a template's texts into the files of a bundle, with their directories. */
 function filesOf(texts: Readonly<Record<string, string>>): ComposeBundle['files'] {
   const files: ComposeBundle['files'] = {};
   for (const [path, text] of Object.entries(texts)) {
@@ -230,6 +231,7 @@ function refuseCopies(
       );
 }
 
+/** Lists the variables that the compose file uses but that have no value, and whether each is required. */
 function missingIn(bundle: ComposeBundle): AppSummary['missing'] {
   const { files, variables: shellVariables } = composeInputOf(bundle);
   const variables = new Loader(files, () => undefined).variables(['.env'], directory, shellVariables);

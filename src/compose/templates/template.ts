@@ -80,6 +80,7 @@ export function parseTemplate(toml: string): Template {
   };
 }
 
+/** Converts a domain of a template. Returns none if it names no service, and throws for an invalid port. */
 function domainOf({ host, path, port, serviceName, stripPath }: Record<string, unknown>): Domain[] {
   const service = textOf(serviceName);
   const number = Number(textOf(port));

@@ -82,6 +82,7 @@ export class Expander {
     );
   }
 
+  /** Substitutes the helpers and variables in a text. Unknown references stay as they are. */
   #replace(text: string, owner: string): string {
     return text.replaceAll(hostMark, '').replaceAll(reference, (all, name: string) => {
       // The format prefers a helper to a variable of its name, which is meant to have one value only if it is generated

@@ -41,6 +41,7 @@ export async function checkIngress(
   return (await Promise.all([...new Set(ips)].map(check))).flat();
 }
 
+/** Makes a machine an ingress node: installs what it lacks, prepares it, and adds the role. */
 export async function addIngress(
   context: InstallContext,
   machines: Machines,

@@ -46,6 +46,7 @@ interface WithEtcd {
 const steps = { check, checkIngress, prepareIngress, share, move, join: joinEtcd, update, expel, leave };
 export type Steps = typeof steps;
 
+/** Runs the step that a request names, and prints its result as JSON. Throws if it is meant for another machine. */
 export async function serveStep(context: InstallContext, host: InstallHost, request: Uint8Array): Promise<number> {
   requireRoot();
   const { input, ip, name } = JSON.parse(Buffer.from(request).toString()) as {
@@ -69,6 +70,7 @@ async function retry(signal: AbortSignal, change: () => Promise<void>): Promise<
   await insist(signal, 'etcd', () => change().then(() => true));
 }
 
+/** Checks whether this machine can become a member of etcd, and returns the version of its etcd. */
 async function check(_: Here, { isGiven }: WithEtcd): Promise<{ troubles: Trouble[]; version?: string }> {
   const troubles = [...(await files.planOwnMember()).troubles, ...memberTroubles(await readOwnMesh())];
   const program = await files.findEtcd(isGiven);

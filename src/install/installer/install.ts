@@ -472,6 +472,7 @@ async function createCluster(
   await rename(unfinishedStore, installPaths.store);
 }
 
+/** Returns the first settings file of the embedded store or of the controller. */
 function settingsOf({ backup, clusterId, endpoints, facts, ip, mesh }: Installation, program: UnitProgram): string {
   const head = '# Created by photoncloud-ctl install. After a change: systemctl restart';
   if (program === 'photoncloud-chainfire') return `${head} ${program}\nFLAGS=--listen-client-url ${endpoints.join()}\n`;
@@ -492,6 +493,7 @@ async function ownNode(host: InstallHost): Promise<Node | undefined> {
   return undefined;
 }
 
+/** Joins this machine to the cluster that it has just created, without starting its agent. */
 async function joinOwnCluster({ host, ip, isIngress, mesh }: Installation): Promise<void> {
   const created = await insist(host.signal, 'the controller', async () => {
     const known = await ownNode(host);

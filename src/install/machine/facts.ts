@@ -81,6 +81,7 @@ export async function readMachine(): Promise<MachineFacts> {
   };
 }
 
+/** Reads the agent's settings that an install depends on. Returns undefined without a valid configuration. */
 async function readNode(): Promise<MachineFacts['node']> {
   const text = await diskFiles.read(defaultConfigFile);
   if (text === undefined) return undefined;

@@ -223,6 +223,7 @@ async function restoreWithImages(host: InstallHost, context: InstallContext, nod
   return [...failed, ...(await restoreData(host, context, nodeId))];
 }
 
+/** Returns the rows that show the progress of building these stacks again. */
 function rebuildRows({ clusterId }: InstallContext, stacks: readonly string[]): Rows {
   const kinds = ['service', 'service-status', 'node', 'liveness', 'stack', 'stack-status'] as const;
   const watched = kinds.map((kind) => prefixOf(clusterId, kind));
@@ -237,6 +238,9 @@ function rebuildRows({ clusterId }: InstallContext, stacks: readonly string[]): 
   return { rows, watched };
 }
 
+/**
+ * Restores the volumes onto this node, deletes the lost nodes that are then empty, and returns what is still missing.
+ */
 async function restoreData(host: InstallHost, context: InstallContext, nodeId: string): Promise<Shortfall[]> {
   const { running: moves, start } = planRestores(createContext(await snapshotOf(context)), nodeId);
   for (const move of start) moves.push((await createMove(context, move)).move);
@@ -336,6 +340,7 @@ async function awaitAll(
   return [...last].filter(([, { state }]) => state !== 'done');
 }
 
+/** Prints what was not restored and what to check, and returns the exit code. */
 function report({ terminal }: InstallContext, shortfalls: readonly Shortfall[], warnings: readonly string[]): number {
   if (warnings.length > 0)
     terminal.out(`\nCheck this data:\n${warnings.map((text) => `  ${visible(text)}\n`).join('')}`);

@@ -30,6 +30,7 @@ export async function withReleases<T>(files: readonly string[], use: (releases: 
   }
 }
 
+/** Unpacks a package into a directory, and returns the release in it. */
 async function unpack(file: string, dir: string): Promise<Release> {
   const refused = (why: string): PhotonError =>
     new PhotonError('invalid_argument', why, {

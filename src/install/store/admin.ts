@@ -144,6 +144,7 @@ export async function renewOperatorCredentials(
   return saveCredentials(configFile, { clusterId, endpoints: admin.endpoints, issued, caFile: foreignCa });
 }
 
+/** Checks whether the operator's certificate is fresh, its roots are current, and the store accepts it. */
 async function hasValidCredentials(
   { connection, store, clusterId }: InstallContext,
   storeCa: StoreCa,

@@ -249,6 +249,7 @@ function readable(value: Buffer): string | undefined {
   );
 }
 
+/** Writes an export into a new or empty directory. */
 export async function writeDirectoryExport(path: string, facts: ExportFacts, items: AsyncIterable<Item>): Promise<Sum> {
   try {
     await mkdir(path, { mode: 0o700 }).catch(async (thrown: NodeJS.ErrnoException) => {

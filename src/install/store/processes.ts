@@ -56,6 +56,7 @@ export class Machine {
     return (await endAll(() => processesWith(mark, this.#dir))) + (await this.#endWork());
   }
 
+  /** Starts a program in the background, with its output in its log file. */
   async start(name: string, args: readonly string[]): Promise<void> {
     const program = await programNamed(name);
     const log = openSync(this.logOf(name), 'a', 0o600);
@@ -87,6 +88,7 @@ export class Machine {
     });
   }
 
+  /** Waits until a program listens at this port. Throws if it ends, or takes too long. */
   async untilListening(name: string, port: number): Promise<void> {
     const until = performance.now() + readyWithinMs;
     while (!listensAt(this.#children.get(name)?.pid ?? 0, port)) {

@@ -161,6 +161,7 @@ async function followCurrent(program: UnitProgram): Promise<void> {
 const syncUnits = (): Promise<string> =>
   runProgram('sync', [installPaths.units, join(installPaths.units, 'multi-user.target.wants')]);
 
+/** Installs and schedules the unit that rolls back to this release when the trial's deadline passes. */
 async function beginTrial({ dir }: Release): Promise<void> {
   await diskFiles.write(
     installPaths.revertUnit,

@@ -19,6 +19,7 @@ export function addressOfNumber(number: number): string {
   return [24, 16, 8, 0].map((bits) => Math.floor(number / 2 ** bits) % 256).join('.');
 }
 
+/** Checks whether the text is an IPv6 address, perhaps with an IPv4 address at its end. */
 function isIpv6(text: string): boolean {
   if (text.includes(':::') || text.split('::').length > 2) return false;
   const compressed = text.includes('::');

@@ -62,6 +62,7 @@ export function describeProblem(problem: Problem): string {
   return `${problem.path} ${problem.message}${hint}`;
 }
 
+/** Refuses each entry that has the same name as an earlier one. */
 export function refuseDuplicates<T extends { path: string }>(
   entries: readonly T[],
   nameOf: (entry: T) => string,

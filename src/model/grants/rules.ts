@@ -2,6 +2,7 @@
 import type { Grant } from '#model/core/generated.ts';
 import type { Refuse } from '#model/core/problem.ts';
 
+/** Refuses a grant with both `spec_sha256` and `later_revisions`, or with neither unless it is only for loopback. */
 export function checkGrant(
   { access, later_revisions: isLasting = false, spec_sha256: spec }: Grant,
   refuse: Refuse,

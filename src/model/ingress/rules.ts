@@ -54,6 +54,7 @@ export function checkTls({ routes = [] }: Service, refuse: Refuse): void {
   }
 }
 
+/** Refuses routes of an ingress table that have the same id, or the same host and path. */
 export function checkIngress(table: IngressTable, refuse: Refuse): void {
   const routes = table.routes.map((route, at) => ({ ...route, at: `$.routes[${at}]` }));
   refuseDuplicates(

@@ -95,6 +95,7 @@ export function checkPublish({ host_port: main, network, publish = [] }: Run, se
   refuseDuplicates(fixed, ({ name }) => name, refuse, 'is the same port of the node');
 }
 
+/** Refuses upstreams without a sidecar, and those that repeat a service or a port. */
 export function checkUpstreams(service: Service, refuse: Refuse): void {
   const upstreams = (service.upstreams ?? []).map((upstream, at) => ({ ...upstream, path: `$.upstreams[${at}]` }));
   if (upstreams.length > 0 && service.mesh_mode === 'none') {

@@ -165,6 +165,7 @@ function entriesOf(ast: ASTNode): number {
   return ast.op === 'list' ? ast.args.length : maxEntries;
 }
 
+/** Returns the cost of a call in an expression, in steps. Throws for a function that is not allowed. */
 function callSteps(ast: ASTNode, name: string, args: readonly ASTNode[], key: string | undefined): number {
   const own = functionSteps.get(name);
   if (own !== undefined) return args.reduce((sum, part) => sum + stepsOf(part, key), own);
@@ -182,6 +183,7 @@ function callSteps(ast: ASTNode, name: string, args: readonly ASTNode[], key: st
 
 type Compiled = { program: ParseResult; steps: number } | { problem: string };
 
+/** Parses and checks an expression. Returns its program and its cost, or its first error. */
 function compile(source: string): Compiled {
   try {
     const program = environment.parse(source);
@@ -216,6 +218,7 @@ export function expressionProblems(service: Pick<Service, 'placement'>): Problem
 
 const machineOf = oncePer((record: Node) => new Machine(record));
 
+/** Evaluates an expression for a node. An error is returned as a problem. */
 function run(program: ParseResult, record: Node, more?: { label: string; values: string[] }): Verdict {
   const node = machineOf(record);
   // A stack would take ten times as long as the rest of an error.

@@ -137,6 +137,7 @@ function hintOn(path: string, error: ErrorObject, root: unknown): string {
   return suggestion(path, error.data, String(error.params['type']), typeof protocol === 'string' ? protocol : 'http');
 }
 
+/** Converts the validator's error about a required field into a problem that says what the field must be. */
 function missing(error: ErrorObject, at: string, schema: Schema): Problem {
   const name = String(error.params['missingProperty']);
   const field = schema.properties?.[name];

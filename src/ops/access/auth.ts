@@ -18,6 +18,7 @@ export async function whoAmI(context: OpContext): Promise<Principal> {
   return context.principal ?? { name: context.operator, roles: [{ role: await roleInStore(context) }] };
 }
 
+/** Finds out by test writes whether the store treats the caller as an admin or an operator. Throws for less. */
 async function roleInStore(context: OpContext): Promise<UserRole> {
   const { clusterId, store } = context;
   await checkExists(context);

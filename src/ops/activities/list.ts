@@ -48,6 +48,7 @@ async function readRecent(context: OpContext): Promise<Activity[]> {
   );
 }
 
+/** Reads the activities of a kind: all of them, or those that a name or its first parts select. */
 async function readNamed(context: OpContext, kind: ActivityKind, name: string | undefined): Promise<Activity[]> {
   if (name === undefined) return readKinds(context, [kind]);
   if (kind === 'move') {
@@ -61,6 +62,7 @@ async function readNamed(context: OpContext, kind: ActivityKind, name: string | 
   return all.filter((activity) => `${activity.name}/`.startsWith(`${start}/`));
 }
 
+/** Reads the activities of those of these kinds that the caller may see. */
 async function readKinds(context: OpContext, kinds: readonly ActivityKind[]): Promise<Activity[]> {
   const shown = kinds.filter((kind) => whyHidden(context, kind) === undefined);
   const prefixes = [...new Set(shown.flatMap((kind) => activityPrefixes(context, kind)))];

@@ -37,6 +37,7 @@ function checkRollsOut(service: Service): void {
   throw new PhotonError('unsupported', `it has no rollouts: ${why}`, { where: `service/${service.name}` });
 }
 
+/** Changes the record of a service. Throws if the service has no rollouts. */
 async function changeService(
   context: OpContext,
   name: string,

@@ -112,6 +112,7 @@ function refuseLastBackups({ backups, meta, volumes }: ClusterTables, { service,
   );
 }
 
+/** Returns the error that asks to confirm a deletion of backups, and says what it deletes. */
 function unconfirmed(
   meta: ClusterMeta | undefined,
   records: readonly Catalog[],

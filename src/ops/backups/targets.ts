@@ -135,6 +135,7 @@ export async function testBackupTarget(
     : { name, ...(await findDirectory(context, record.storage.location)) };
 }
 
+/** Lets a controller write and read a file at a backup target. Throws if that fails. */
 async function testRemote(context: SecretsContext, name: string, trial?: Trial): Promise<TestedBackupTarget> {
   const failure = (code: 'conflict' | 'api_unreachable', why: string): PhotonError =>
     trial

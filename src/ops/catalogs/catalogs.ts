@@ -45,6 +45,7 @@ const lineOf = (value: unknown, maxLength = 200): string =>
   typeof value === 'string' ? plainText(value.slice(0, maxLength)).toWellFormed().trim() : '';
 const open = (context: AgentsContext, url: string): Promise<Repository> => openRepository(context, { remote: { url } });
 
+/** Returns a catalog's entry for an app from its metadata, with limits on the length of each text. */
 function appOf(name: string, catalog: string, meta: string | undefined): ListedApp {
   const { description, links, tags, version } = parseJsonObject(meta) ?? {};
   const linesOf = (values: unknown): string[] =>

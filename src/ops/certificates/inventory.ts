@@ -92,6 +92,7 @@ export function listCertificates(
   });
 }
 
+/** Lists the cluster's roots and issuing CAs as certificates. */
 function authoritiesOf({ authorities }: CertificateRecords): ListedCertificate[] {
   return (authorities?.authorities ?? []).map((authority) => {
     const { ca_id, root_id, state, not_after: expires_at, fingerprint_sha256 } = authority;

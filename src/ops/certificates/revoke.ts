@@ -162,6 +162,7 @@ function selectorName({ holder, node, fingerprint }: CertificateSelector): strin
     .join('/');
 }
 
+/** Keeps only the certificates of the selected holder and node. */
 function heldBy({ nodes, issued }: IssuanceRecords, { holder, node }: CertificateSelector): IssuanceRecords {
   const isHolder = ({ subject }: { subject: string }): boolean =>
     holder === undefined || subject.endsWith(`/${holder}`);
@@ -175,6 +176,7 @@ function heldBy({ nodes, issued }: IssuanceRecords, { holder, node }: Certificat
   };
 }
 
+/** Returns the revocations of a holder's valid certificates. Throws if it has none, unless `mayBeNone`. */
 function certificatesOfHolder(
   { clusterId }: OpContext,
   records: CertificateRecords,

@@ -50,6 +50,7 @@ export function verifyCertificate(
   });
 }
 
+/** Asks a running controller for the trusted roots. */
 async function clusterRoots(context: OpContext, authorities: CertificateAuthorities | undefined): Promise<string> {
   const controllers = await readRecords(context, 'controller');
   const next = 'Name the roots with --roots';

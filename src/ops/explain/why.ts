@@ -106,6 +106,7 @@ function serviceOfInstance(tables: ClusterTables, id: string): string | undefine
   )?.ids['service'];
 }
 
+/** Returns the error for a subject that does not exist, and suggests a similar name. */
 function missing(tables: ClusterTables, { kind, ids }: WhySubject): PhotonError {
   const names: Record<WhySubject['kind'], () => Iterable<string>> = {
     service: () => tables.services.keys(),

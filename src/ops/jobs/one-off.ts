@@ -104,6 +104,7 @@ async function openAsOperator<Channel>(
   return context.openAgents();
 }
 
+/** Returns the grants for a one-off run. If one needs consent and the service has it as it is, the request says so. */
 async function confirmRecords(
   context: OpContext,
   service: Service,
@@ -162,6 +163,7 @@ async function digestOf(context: OpContext, service: Service): Promise<string | 
   return imageToRun(revisions.find(({ revision }) => revision === requested));
 }
 
+/** Yields the output of a run from its start to its end, and returns the ended run. */
 async function* followRun(context: AgentsContext, created: JobRun): AsyncGenerator<OneOffEvent, JobRun | undefined> {
   const id = `${created.service}/${created.run_id}`;
   yield* untilStarted(context, created);

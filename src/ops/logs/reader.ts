@@ -110,6 +110,7 @@ export class LogReader {
     }
   }
 
+  /** Returns the current instances of the subjects. */
   #current(): ServiceInstance[] {
     const { context, mirror, subjects } = this.#options;
     const below = (...ids: string[]): ServiceInstance[] =>

@@ -54,6 +54,7 @@ export async function enableNetwork(
   return { changed, since_install: false, range };
 }
 
+/** Throws if the WireGuard range overlaps a node's address or its range for containers. */
 async function refuseUsedRange(context: OpContext, range: string): Promise<void> {
   const node = (await readRecords(context, 'node')).find(({ ip }) => isInRange(range, ip));
   const containers = (await readRecords(context, 'container-range')).find((record) =>

@@ -81,6 +81,7 @@ export interface ListedSecret extends ListedVersion {
   stack?: string;
 }
 
+/** Reads the services, and returns a lookup of those that use a secret, or one version of it. */
 async function readUses(context: OpContext): Promise<(id: SecretId, version?: string) => string[]> {
   const services = await readRecords(context, 'service');
   const uses = Map.groupBy(

@@ -119,6 +119,7 @@ export async function* setBuildVariables(
   return true;
 }
 
+/** Returns the images whose build arguments would change with these variables. */
 async function findOutdated(
   context: SecretsContext,
   stackRecord: Stack,

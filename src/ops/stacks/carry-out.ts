@@ -95,6 +95,7 @@ export async function takeStep({ deployment, type }: DeploymentStep, input: Step
   }
 }
 
+/** Returns the status of a deployment after an error in this step: it rolls back, or ends. */
 function afterError({ deployment, type }: DeploymentStep, problem: string): StatusChange {
   // The errors are worded for an operation that checks all before its first write.
   const message = problem.replace('; nothing was written', '');

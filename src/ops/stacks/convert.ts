@@ -104,6 +104,7 @@ async function* checkFindings(conversion: Conversion): AsyncGenerator<FindingEve
     throw new PhotonError('invalid_record', 'the compose files have keys that are refused; nothing was written');
 }
 
+/** Returns, for each image, the volumes that it declares, and the running services that keep such volumes. */
 function volumesByImage(
   bundle: ComposeBundle,
   images: readonly string[],

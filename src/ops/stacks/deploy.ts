@@ -161,6 +161,7 @@ function grantOptionsOf(request: StackRequest, { facts, plan }: PlannedStack): G
   return { ...request, hasUntrustedInput: facts.trust.hasUntrustedInput, deleted };
 }
 
+/** Throws if a change would grant host access to the image of an earlier build, which the user has not seen. */
 function refuseUnseenImages(
   changes: readonly Change[],
   grants: readonly GrantChange[],

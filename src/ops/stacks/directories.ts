@@ -371,6 +371,7 @@ export async function refuseUnsent(
   });
 }
 
+/** Warns of each relative path inside another one if they do not share their changes. */
 function* warnOfNested(relative: readonly RelativePath[], places: ReadonlyMap<string, Place>): Generator<MessageEvent> {
   const isVolume = ({ path }: RelativePath): boolean => places.get(path)?.source.startsWith('/') === false;
   for (const inner of relative) {

@@ -62,6 +62,7 @@ function isOnOneNode({ placement }: Service): boolean {
   return placement?.constraints?.some((constraint) => /^node\.id ?==/.test(constraint)) === true;
 }
 
+/** Returns the service with this number of replicas, and no longer stopped. Throws if it can't have replicas. */
 function scaled({ stopped: _stopped, ...service }: Service, replicas: number): Service {
   const reasons = {
     'has no run': !service.run,

@@ -71,6 +71,7 @@ export async function putSecrets(
   });
 }
 
+/** Calls `use` with a controller's secrets. If none responds or allows it, the error says that nothing was changed. */
 function withController<R>(context: SecretsContext, stack: string, use: (port: Secrets) => Promise<R>): Promise<R> {
   return withSecrets(context, use).catch((thrown: unknown) => {
     if (!(thrown instanceof PhotonError) || !['api_unreachable', 'api_denied'].includes(thrown.code)) throw thrown;

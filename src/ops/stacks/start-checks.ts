@@ -47,6 +47,7 @@ function refuse({ name }: Service, refusal: { message: string; next: string } | 
   });
 }
 
+/** Throws if a database's image does not suit the version of its existing data. */
 async function refuseDataVersion(
   context: OpContext,
   service: Service,

@@ -84,6 +84,7 @@ function programOf(service: Service): string {
   return imageNameOf(service) ?? service.run?.unit ?? (service.run?.command ?? []).join(' ');
 }
 
+/** Returns the state of a stack's job, from its last run. */
 function stateOfJob(job: Service, runs: readonly JobRun[]): ServiceState {
   const common = { service: job.name, desired: 1, image: programOf(job) };
   const last = lastRun(runs);

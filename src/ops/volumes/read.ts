@@ -58,6 +58,7 @@ export async function listPreviousData(context: AgentsContext, input: { service:
   };
 }
 
+/** Returns the selected volumes, and yields a note for sizes that are unknown or still being measured. */
 async function* selectVolumes(
   context: AgentsContext,
   select: (found: Volumes) => VolumeRow[],

@@ -72,6 +72,7 @@ export function plannedOf(change: Change): PlannedChange {
   };
 }
 
+/** Describes a change that concerns databases in a user's words, and marks its internal records and fields. */
 function inPlainWords({
   base,
   differences,

@@ -80,6 +80,7 @@ export class GrantRecords {
     return this.#pending.flatMap(({ kind, record }) => (kind === 'service' ? [record as Service] : []));
   }
 
+  /** Reads what a service's grant must cover: its revisions, or its registered instances if it has no `run`. */
   async requested({ name, run }: Service): Promise<Requested> {
     const reserved = await this.reserved();
     if (run) return { reserved, revisions: await this.valid('revision', name), registered: [] };

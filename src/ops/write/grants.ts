@@ -259,6 +259,7 @@ async function checkDocument(records: GrantRecords, change: ServiceChange, own: 
   if (gap) throw uncoveredError(change.after.name, gap, requestedWorkload(change.after, change));
 }
 
+/** Returns the error for a grant that does not cover its service, with what it lacks. */
 function uncoveredError(name: string, gap: GrantGap, { image, spec }: Workload): PhotonError {
   const expected = {
     grant: 'a grant',

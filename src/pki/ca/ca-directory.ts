@@ -129,6 +129,7 @@ export class CaDirectory {
     return this.#record ?? { authorities: [] };
   }
 
+  /** Returns the error for a signing CA that is not recorded, or that this controller lacks. */
   #foreign(caId: string | undefined): PhotonError {
     const { caDir } = this.#options;
     if (caId === undefined)

@@ -233,6 +233,7 @@ function asciiOf(node: Asn1, what: string): string {
   return bytes.toString('latin1');
 }
 
+/** Encodes an IPv4 or IPv6 address as its 4 or 16 bytes. */
 function ipBytes(ip: string): Buffer {
   if (isIP(ip) === 4) return Buffer.from(ip.split('.').map(Number));
   if (isIP(ip) !== 6 || ip.includes('%')) throw der.malformed(`${JSON.stringify(ip)} is not an address`);

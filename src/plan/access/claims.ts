@@ -25,6 +25,7 @@ export function claimsOf(service: Service): Claim[] {
   return [...portClaims(service), ...volumeClaims(service), ...networkClaims(service)];
 }
 
+/** Returns the host names and the ports of machines that a service claims. */
 function portClaims(service: Service): Claim[] {
   const ports = [
     ...streamsOf(service).map(({ stream }) => stream),

@@ -65,6 +65,7 @@ function hasPeer({ peers }: AppliedState, address: string, current: Peer | undef
   return peers?.every((peer) => peer.address !== address || sameJson(peer, current)) ?? false;
 }
 
+/** Checks whether an agent has applied a service's current grant, and runs no instance that exceeds it. */
 function obeysGrant(
   { snapshot: { grants }, work }: AppliedState,
   service: string,

@@ -55,6 +55,7 @@ export class Owners {
     }
   }
 
+  /** Removes a deleted record from the indexes. */
   delete(key: string, { ids: { name = '', service: serviceName = '', stack = '' }, kind }: ParsedKey): void {
     if (kind === 'quota') this.quotas.delete(stack);
     this.#withBackups.get(serviceName)?.delete(key);
@@ -87,6 +88,7 @@ export class Owners {
     return stacks.flatMap((stack) => [...(this.#byStack.get(stack) ?? [])]);
   }
 
+  /** Adds a service to the indexes, in place of its previous version. */
   #putService(service: Service): void {
     const { name, stack } = service;
     const before = this.services.get(name);

@@ -105,6 +105,7 @@ export function usersIn(clusterId: string, users: StoreUsers['users']): StoreOpe
   });
 }
 
+/** Returns the steps that create a role of the store if it is missing, and grant the rights that it lacks. */
 function roleSteps(role: string, desired: ReadonlyMap<string, StoreRight>, found: StoreUsers): StoreUserStep[] {
   const has = found.roles.get(role);
   const steps: StoreUserStep[] = has ? [] : [{ step: 'add_role', role }];

@@ -60,6 +60,7 @@ function drainStatus(tables: ClusterTables, nodeId: string): ActivityStatus {
   return { state: 'succeeded', message: `drained: ${emptyText(tables, nodeId)}` };
 }
 
+/** Describes the instances that are still on a draining node, and why. */
 function leftText(tables: ClusterTables, remaining: readonly LeftOver[]): string {
   if (remaining.length === 0) return 'no instance left';
   const held = remaining.map((leftover) => ({

@@ -39,6 +39,7 @@ function describeMove(move: Move): string {
   return `move of ${slotName(move)} to ${move.to}`;
 }
 
+/** Returns the status of a move as an activity. A restore that lacks data counts as failed. */
 function moveStatus(tables: ClusterTables, move: Move): ActivityStatus {
   const { details, message, reason } = explainMove(tables, move);
   if (!hasEnded(move)) {

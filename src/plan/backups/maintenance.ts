@@ -104,6 +104,7 @@ function nodesOf({ volumes }: ClusterTables, record: Catalog, work: Work): strin
   return [work.node_id, home, 'node_id' in record ? record.node_id : undefined].filter((node) => node !== undefined);
 }
 
+/** Records the result of a maintenance task once there is one. A task that is two days late has failed. */
 function planWork(turn: Turn): void {
   const { context, entry, work } = turn;
   const { nowMs, tables } = context.snapshot;

@@ -81,6 +81,7 @@ export function evaluateRotation(context: CoreContext, options: RotationOptions 
   return next ? evaluateTrust(context, record, next, options) : evaluateRenewal(context, record, options);
 }
 
+/** Returns the record in which the named CAs have these states from now on. */
 function withState(
   record: CertificateAuthorities,
   states: ReadonlyMap<string, AuthorityRecord['state']>,

@@ -101,6 +101,7 @@ interface Ownerless {
   afterMs: number;
 }
 
+/** Forgets an expired certificate, and revokes one that has had no owner for long enough. */
 function evaluate(
   look: Look,
   entry: Entry<CertificateBinding> | Entry<IssuedCertificate>,

@@ -40,6 +40,7 @@ export class Heap<T> {
     return first;
   }
 
+  /** Moves an item down the heap until none of its children comes before it. */
   #sink(from: number): void {
     const items = this.#items;
     const item = items[from] as T;

@@ -56,6 +56,7 @@ export const warning = (message: string, advice: string): Trouble => ({ result: 
 export const startablePrograms = (configured: readonly UnitProgram[]): UnitProgram[] =>
   configured.filter((program) => program !== 'photoncloud-chainfire' || !configured.includes('photoncloud-etcd'));
 
+/** Checks a machine for an install, and returns its troubles and the changes that prepare it. */
 export function planMachine(facts: MachineFacts, role: MachineRole): Planned<MachineChange> {
   const served = { ...role, isIngress: role.isIngress || facts.node?.servesRoutes === true };
   const parts: Partial<Planned<MachineChange>>[] = [
@@ -219,6 +220,7 @@ function planPorts(facts: MachineFacts, { isIngress, programs }: MachineRole): P
   return { troubles, changes: isFreed ? [{ change: 'disable_caddy_unit' }] : [] };
 }
 
+/** Warns of each program whose version is outside the tested range. */
 function checkVersions({ caddyVersion, docker, podman }: MachineFacts, { isIngress }: MachineRole): Trouble[] {
   const found = {
     Docker: docker?.isSnap ? undefined : docker?.version,
@@ -274,6 +276,7 @@ function planDocker({ configured, docker }: MachineFacts): Partial<Planned<Machi
   };
 }
 
+/** Plans to start Podman's socket, or warns that this Podman can't run the cluster's containers. */
 function planPodman({
   hasNetavark,
   isListening,

@@ -81,6 +81,7 @@ function needsOf(context: PlanContext, group: Group) {
 
 type Needs = ReturnType<typeof needsOf>;
 
+/** Returns what a node lacks to take all instances of a move, or undefined if it can take them. */
 function lackOn(context: PlanContext, use: NodeUse, { all, running, together }: Needs): string | undefined {
   // The target sets an outdated copy aside.
   const unmarked = { ...use, node: { ...use.node, marked_volumes: [] } };

@@ -71,6 +71,7 @@ export class ClusterUsage {
     }
   }
 
+  /** Adds what a service's assignments use, and its instances that have no assignment. */
   #add({ memory, tables }: ClusterSnapshot, name: string, recalled: readonly Assignment[] = []): void {
     const existing = [...(tables.assignments.get(name)?.values() ?? [])].map(({ record }) => record);
     const instances = [...(tables.instances.get(name)?.values() ?? [])].map(({ record }) => record);

@@ -332,6 +332,7 @@ export class Placer {
     );
   }
 
+  /** Returns a failed placement that says how many nodes each filter has refused. */
   #refused(request: PlacementRequest): Placement {
     const refusals = this.refusals(request);
     const refused = Map.groupBy(this.#fleet.uses, ({ view }) => refusals.get(view.id));

@@ -216,6 +216,7 @@ function canMove(context: PlanContext, from: Node, { instance, record, service }
   });
 }
 
+/** Lists what is affected while a node reboots. */
 function consequencesOf(
   { ip, roles }: Node,
   { down, stops_store: stops, update }: RebootStep,

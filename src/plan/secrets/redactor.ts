@@ -82,6 +82,7 @@ export class Redactor {
     }
   }
 
+  /** Finds the child of a node for this character by binary search. */
   #childOf(node: number, char: number): number | undefined {
     let low = this.#firstChild[node] ?? 0;
     let high = this.#firstChild[node + 1] ?? 0;

@@ -201,6 +201,7 @@ function scaledReplicas(deployment: Deployment | undefined): Map<string, number>
   return scaled;
 }
 
+/** Throws if a change would overwrite a service or a policy that does not belong to the stack. */
 function refuseForeign(stack: string, changes: readonly RecordChange[]): void {
   for (const change of changes.filter(({ verdict }) => verdict !== 'create')) {
     const reason = foreignReason(change as RecordChange<Service | MTLSPolicy>);

@@ -536,6 +536,7 @@ function fits({ isExternal, relative, service, source }: Mount, found: string): 
   return !isPath(found) && (source !== undefined || replicasOf(service) <= 1);
 }
 
+/** Throws if a container on the node writes to data that the service would write too. */
 function refuseWriters(
   { isWritten, service }: Mount,
   source: string | undefined,

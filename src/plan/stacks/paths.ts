@@ -140,6 +140,9 @@ function usersOf(path: string, { desired }: PlaceFacts): Service[] {
   return desired.filter(({ run }) => run?.volumes?.some(({ source }) => source === path));
 }
 
+/**
+ * Checks whether a service may run on a node: placement and driver allow it, and its data is there or a slot has none.
+ */
 export function mayRun(
   { mode, name, placement = {}, replicas = 1, run = {} }: Service,
   node: Node,

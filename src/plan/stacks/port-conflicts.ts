@@ -66,6 +66,7 @@ function hasInstanceOn({ node_id: id }: Node, { name }: Service, { instances }: 
   );
 }
 
+/** Returns the first of these ports that Caddy or another service uses on the node. */
 function conflictOn(node: Node, ports: readonly MachinePort[], rivals: readonly Service[], facts: PortFacts) {
   const among = (used: readonly MachinePort[]): MachinePort | undefined =>
     ports.find((port) => used.some((other) => isSamePort(port, other)));

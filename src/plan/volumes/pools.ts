@@ -56,6 +56,7 @@ export function desiredDisks({ services }: Pick<ClusterTables, 'services'>, reco
   });
 }
 
+/** Returns the pool and the size of each source that has either, or undefined if none has. */
 function collect(
   sources: readonly string[],
   diskOf: (source: string) => { pool?: string | undefined; size?: number | undefined },
@@ -127,6 +128,7 @@ export class DiskClaims {
     return undefined;
   }
 
+  /** Returns the pool and the size that each volume on a node claims. It indexes all nodes at the first call. */
   #on(nodeId: string): Map<string, Disks[string]> {
     if (!this.#byNode) {
       this.#byNode = new Map();

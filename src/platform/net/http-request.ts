@@ -79,6 +79,7 @@ function send(options: HttpRequest, timeoutMs: number, body?: string): ClientReq
   return request({ ...fresh, ...tunnel, ...options }).end(body);
 }
 
+/** Waits for the head of a response. After a requested upgrade, it also returns the socket. */
 function headOf(request: ClientRequest): Promise<OpenResponse> {
   return new Promise((resolve, reject) => {
     request.on('error', reject);

@@ -10,6 +10,7 @@ export interface BootFile {
   write(text: string): Promise<void>;
 }
 
+/** Returns a file whose content counts only during the boot in which it was written. */
 export function bootFile(path: string, bootId: string): BootFile {
   const header = `${bootId}\n`;
   return {

@@ -20,6 +20,7 @@ export async function askEngine<T = Answer>(socketPath: string, path: string, en
   return read(socketPath, `/v${negotiateApi(engine ?? (await readEngineVersion(socketPath)))}${path}`);
 }
 
+/** Gets a path of the container engine's API, and returns the parsed response. */
 async function read<T>(socketPath: string, path: string): Promise<T> {
   try {
     const { status, text } = await exchange(

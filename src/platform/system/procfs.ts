@@ -367,6 +367,7 @@ export function listenersOf(pid: number): KernelListener[] {
   return listenersOfAll(withDescendants(pid));
 }
 
+/** Lists the listening sockets of these processes. */
 function listenersOfAll(pids: readonly number[]): KernelListener[] {
   const sockets = new Set(pids.flatMap(socketsOf));
   // The table lists all connections of the machine: read it only if needed.

@@ -505,6 +505,7 @@ export class Restic {
     };
   }
 
+  /** Returns the command line that runs restic at a low priority, with its own ssh command for an SFTP target. */
   async #command(args: string[]): Promise<string[]> {
     const { host_key: hostKey = '', location, type } = this.#repository.storage;
     const { cache, server } = this.#options;

@@ -308,6 +308,7 @@ export class Credentials {
     return current !== undefined && includesRoles(current.roles, holder.roles);
   }
 
+  /** Reads the records on which one source of a credential depends. */
   async #recordsOf({ user }: Holder, source: string): Promise<SourceRecords> {
     const [type = '', id = ''] = source.split('/');
     if (type === 'user') return { user: await this.users.find(user) };

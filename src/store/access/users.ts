@@ -78,6 +78,7 @@ export class Users {
     });
   }
 
+  /** Returns a guard on the record of another active admin. Throws if this user is the last one. */
   async #guardOfOtherAdmin(name: string, others: readonly KeyValue[]): Promise<{ key: string; modRevision: number }> {
     const credentials = await getRecords(this.#options, 'credential');
     const admin = others.find((kv) =>

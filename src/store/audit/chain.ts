@@ -127,6 +127,7 @@ class Chain implements AuditChain {
     await this.#running;
   }
 
+  /** Writes the waiting records in batches until none is left, and prunes the chain after each batch. */
   async #run(): Promise<void> {
     // Calls in the same event-loop turn join the first transaction.
     await Promise.resolve();
@@ -214,6 +215,7 @@ class Chain implements AuditChain {
     }));
   }
 
+  /** Returns the write of the chain's signed head. */
   #headOf({ first, seq, sha256 }: Omit<Tip, 'expect'>, expect: number): Write {
     const { clusterId, key, name } = this.#options;
     const ends = { writer: this.#writer, first_seq: formatSeq(first), seq: formatSeq(seq), sha256 };

@@ -43,6 +43,7 @@ class EtcdStore implements Store {
     return { kv: kv && keyValue(kv), revision: revisionNumber(answer.header.revision) };
   }
 
+  /** Lists the keys below a prefix. If a compaction interrupts it, it starts again, unless a revision was asked for. */
   async list(
     prefix: string,
     options: { keysOnly?: boolean; revision?: number } = {},
@@ -147,6 +148,7 @@ class EtcdStore implements Store {
     this.#connection.close();
   }
 
+  /** Lists the keys below a prefix page by page, at one revision. */
   async #listOnce(
     prefix: string,
     options: { keysOnly?: boolean; revision?: number },

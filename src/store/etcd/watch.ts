@@ -93,6 +93,7 @@ export class EtcdWatch {
     this.#finish();
   }
 
+  /** Opens the stream, and asks etcd to watch the prefix from the start revision. */
   async #open(): Promise<void> {
     const stream = (await this.#source.client.watchClient.watch()) as Stream;
     // Add the listener first, even if the watch was cancelled: an unhandled error would end the program.
@@ -144,6 +145,7 @@ export class EtcdWatch {
     }
   }
 
+  /** Delivers the collected events that are new, and advances the watch's revision. */
   #deliver(response: IWatchResponse): void {
     const parts = this.#parts;
     this.#parts = [];
@@ -181,6 +183,7 @@ export class EtcdWatch {
     );
   }
 
+  /** Ends the watch that etcd has cancelled, with the reason: a compaction, an expired session, or another. */
   #canceled(response: IWatchResponse): void {
     const compactRevision = revisionNumber(response.compact_revision);
     if (compactRevision > 0) {

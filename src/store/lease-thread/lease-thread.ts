@@ -52,6 +52,7 @@ export class LeaseThread {
     this.#stop();
   }
 
+  /** Runs synchronous work while a thread renews the leases. */
   #whileRenewing<T>(work: () => T): T {
     const port = this.#thread?.port ?? this.#start();
     const request = this.#request();
@@ -84,6 +85,7 @@ export class LeaseThread {
     }
   }
 
+  /** Starts the thread that renews leases, and returns its port. */
   #start(): MessagePort {
     const { caFile, certFile, keyFile, passwordFile, username } = this.#options;
     const options = { caFile, certFile, keyFile, passwordFile, username };

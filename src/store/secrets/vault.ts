@@ -245,6 +245,7 @@ export class Vault {
     return isChanged;
   }
 
+  /** Returns what secrets occupy in the store: the versions of these values, and the records of large secrets. */
   async #space(values: readonly KeyValue[]): Promise<SecretSpace> {
     const { clusterId, store } = this.#options;
     const { kvs } = await store.list(prefixOf(clusterId, 'secret'));

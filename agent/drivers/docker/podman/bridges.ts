@@ -27,6 +27,7 @@ const changes = new PQueue({ concurrency: 1 });
 /** Returns what follows `br-` in the name of a bridge, as Docker names them. */
 const suffixOf = (name: string): string => sha256Hex(name).slice(0, 12);
 
+/** Lists Podman's networks that have the requested labels, in Docker's format. */
 export async function listNetworks(apis: Apis, { options = {} }: Request): Promise<object[]> {
   const { label: required = [] } = (options['filters'] ?? {}) as { label?: string[] };
   const hasLabels = ({ labels = {} }: Network): boolean =>
@@ -42,6 +43,7 @@ export async function listNetworks(apis: Apis, { options = {} }: Request): Promi
     }));
 }
 
+/** Creates a Podman network and its bridge from Docker's request. */
 export async function createNetwork(apis: Apis, { options }: Request): Promise<{ Id: string }> {
   const { EnableIPv6, IPAM, Labels, Name } = options as object as Docker.NetworkCreateOptions;
   const network = {

@@ -26,6 +26,7 @@ const attaching = new Map<string, () => Promise<void>>();
 /** The names of containers that `createContainer` may still replace, as a list has them. */
 const provisional = new Set<string>();
 
+/** Creates a Podman container and its volumes from Docker's request. */
 export async function createContainer(apis: Apis, { options }: Request): Promise<unknown> {
   const { _body: body, _query: query } = options as { _body: Docker.ContainerCreateOptions; _query: { name: string } };
   const spec = podmanSpec(query.name, body, await podmanImage(apis, body.Image ?? ''), {

@@ -41,6 +41,7 @@ export function asDockerDescribes(found: Container, nowMs: number): Container {
   };
 }
 
+/** Converts Podman's state of a container into the state that Docker would report. */
 function stateOf(state: Container['State']): Container['State'] {
   if (state.Status === 'stopping') return { ...state, Status: 'running', Running: true };
   const startedAt = Date.parse(state.StartedAt);

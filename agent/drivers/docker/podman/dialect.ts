@@ -70,6 +70,7 @@ async function listVolumes({ docker }: Apis, request: Request): Promise<object> 
   return { Volumes: volumes.map(asDockersVolume) };
 }
 
+/** Returns Podman's information about itself, corrected where it would mislead a client of Docker. */
 async function readInfo({ docker }: Apis, request: Request): Promise<object> {
   const info = await docker<object>(request);
   // Podman looks for these only in cgroups of version 1.

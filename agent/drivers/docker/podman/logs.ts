@@ -95,6 +95,7 @@ class LogLines {
     this.#format = format;
   }
 
+  /** Takes the next bytes of a log file, and returns its complete lines as Docker's frames. */
   push(chunk: Buffer): Buffer {
     let offset = this.end - this.#rest.length;
     const lines = (this.#rest + chunk.toString('latin1')).split('\n');

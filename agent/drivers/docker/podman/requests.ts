@@ -54,6 +54,7 @@ function inDockersWords(thrown: object): object {
   return pattern && status !== undefined ? failure(own ?? status, words.replace(pattern, wording)) : thrown;
 }
 
+/** Returns the functions that send requests to Podman's two APIs: Docker's, and its own. */
 export function apisOf(dialDocker: Dialer['dial'], dialLibpod: Dialer['dial']): Apis {
   const statusCodes = { 200: true, 201: true, 204: true, 304: true } as const;
   const sender =

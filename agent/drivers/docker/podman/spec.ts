@@ -249,6 +249,7 @@ function tmpfsOptionsOf(text: string): string[] {
   return [...new Set([...usual, ...own.filter((option) => !kernelOptions.includes(option)), ...mode, 'notmpcopyup'])];
 }
 
+/** Converts Docker's devices and GPUs into Podman's names. Throws for a path with a colon. */
 function devicesOf({ Devices: devices, DeviceRequests: requests = [] }: HostConfig): string[] {
   const paths = ((devices ?? []) as Record<string, string>[]).map(
     ({ PathOnHost = '', PathInContainer = '', CgroupPermissions }) => {

@@ -22,6 +22,7 @@ export async function gatherAuthorities(path: string, passphrase: string | undef
   return { path, uid, secrets: await known(() => secretsBelow(path)), generations };
 }
 
+/** Returns why a generation of the CA can't be loaded, if it can't. Throws if this user can't check it. */
 async function problemOf(generation: string, passphrase: string | undefined): Promise<string | undefined> {
   const keyFile = join(generation, authorityFiles.issuingKey);
   // A key that this user can't read is not a fault of the CA: throws, so that doctor reports the state as unknown.

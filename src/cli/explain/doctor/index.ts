@@ -50,6 +50,7 @@ export function addDoctorCommand(program: Command, env: Environment): void {
     );
 }
 
+/** Runs the checks of these topics, prints the findings, and returns the exit code. */
 async function doctor(context: Context, requested: readonly Topic[], options: DoctorOptions): Promise<number> {
   const { terminal } = context;
   const findings = await checkMesh(options);
@@ -136,6 +137,7 @@ async function agentFacts(
 
 const tones = { pass: 'good', warn: 'warn', fail: 'bad' } as const;
 
+/** Renders findings as aligned lines, each with its advice. */
 function textOf(findings: readonly Finding[], colour: boolean): string {
   const width = Math.max(...findings.map(({ check }) => check.length)) + 2;
   return findings

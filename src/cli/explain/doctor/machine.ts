@@ -28,6 +28,7 @@ export interface MachineSettings {
   filter?: { table: string | undefined };
 }
 
+/** Reads what the doctor checks about this machine. A fact that can't be read is unknown. */
 export async function gatherMachine({ dataDir, file, filter, socket }: MachineSettings): Promise<MachineFacts> {
   return {
     volatile: await known(async () => inMemory.has((await statfs(dataDir)).type)),

@@ -70,6 +70,7 @@ async function top(context: Context, subject: Subject): Promise<number> {
   return unanswered.length > 0 ? exitCodes.failed : exitCodes.done;
 }
 
+/** Prints each new measurement of usage. On a terminal, it redraws the table. */
 async function watchTop(context: Context, subject: Subject): Promise<void> {
   const { terminal } = context;
   const widths: number[] = [];

@@ -44,6 +44,7 @@ export class Forwarder {
     return (server.address() as AddressInfo).port;
   }
 
+  /** Carries a local connection through a new tunnel. After a failure, it resets the connection and prints why. */
   async #forward(socket: Socket, remote: number | undefined): Promise<void> {
     const gone = new AbortController();
     this.#sockets.add(socket);

@@ -207,6 +207,7 @@ function observe(clusterId: string, mirror: Mirror, service: string): Observed {
   };
 }
 
+/** Returns the progress of a service's deletion, which is done when no instance is left. */
 function goneProgress(clusterId: string, mirror: Mirror, service: string): Progress {
   const observed = observe(clusterId, mirror, service);
   if (observed.service !== undefined) return { state: 'failed', text: 'its record was created again' };

@@ -72,6 +72,7 @@ export async function diagnoseCluster(
   return diagnose({ ...facts, store: { ...store, isOwn, voters } }, asked);
 }
 
+/** Runs `ask` for the named nodes, or for all. The result is unknown if this connection can't reach agents. */
 async function askAgents<T>(
   { openAgents, ...context }: DoctorContext,
   all: StoreFacts['nodes'],
@@ -156,6 +157,7 @@ async function gatherStore(context: OpContext, nodeId: string | undefined): Prom
   };
 }
 
+/** Reads a record, or returns undefined if it is absent. Throws if it is invalid. */
 async function recordOf<K extends Kind>(
   context: OpContext,
   kind: K,

@@ -45,6 +45,7 @@ export async function tryPairs(context: AgentsContext, nodes: readonly string[])
   );
 }
 
+/** Asks the agent of each node, a few at a time. The answer of one that fails is unknown. */
 async function askEach<T>(
   context: AgentsContext,
   nodes: readonly string[],

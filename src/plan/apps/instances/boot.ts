@@ -51,6 +51,7 @@ export function inBootOrder(
   return { actions, blocked: [{ key: instanceKey(work.name), ...explainReason(wait) }] };
 }
 
+/** Returns the reason why an instance waits for its dependencies, unless they are met or it has waited long enough. */
 function dependencyWait(
   snapshot: NodeSnapshot,
   all: readonly LocalInstance[],

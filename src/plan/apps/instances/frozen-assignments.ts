@@ -39,6 +39,7 @@ function stoppedAssignment(assignment: Assignment): Assignment {
   };
 }
 
+/** Takes frozen assignments out of the desired state: running ones count as broken, and the others are only stopped. */
 export function withoutFrozen(desired: DesiredState, frozen: Frozen): DesiredState {
   if (frozen.size === 0) return desired;
   const running = desired.assignments.filter((assignment) => assignment.desired === 'running').map(instanceName);

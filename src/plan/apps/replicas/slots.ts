@@ -82,6 +82,9 @@ function candidate(found: Map<number, Candidate>, number: number): Candidate {
   return slot;
 }
 
+/**
+ * Chooses which of the occupied slots stay within `room`, and fills the rest with empty slots. The others are surplus.
+ */
 function chooseSlots(found: ReadonlyMap<number, Candidate>, room: number, beside: readonly InstanceView[]): Slot[] {
   const all = [...found.values()];
   // The order matters only if some slots must end.

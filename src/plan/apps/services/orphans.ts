@@ -85,6 +85,7 @@ function deletedRecord(
   return { key, instance: withLocalPorts(instance, record) };
 }
 
+/** Plans to write an instance's record again after it was deleted by hand, so that the instance drains. */
 function restoreDraining(context: PlanContext, orphan: Entry<Assignment>, drainS?: number): void {
   const { key, instance } = deletedRecord(context, orphan);
   const ending: ServiceInstance = {

@@ -59,6 +59,7 @@ function checkDockerd(dockerd: MachineFacts['dockerd'], isIsolated: boolean): Fi
   ];
 }
 
+/** Checks that the agent's systemd unit leaves its processes running when the agent restarts. */
 function checkUnit(unit: MachineFacts['unit']): Finding[] {
   const troubles = troublesOf(unit, (found) => [
     found && found.killMode !== 'process' && found.killMode !== 'none'

@@ -65,6 +65,7 @@ function whoIs({ kind, name }: HolderFacts): string {
   return `${kind}/${name}`;
 }
 
+/** Returns the trouble if a holder's certificate is missing, does not fit its key, or is refused. */
 function certificateTrouble(agent: AgentFacts, holder: HolderFacts): Trouble | undefined {
   const { certificate } = holder;
   if (!isKnown(certificate)) return notChecked(certificate);
@@ -88,6 +89,7 @@ function bundleTroubles({ authorities }: StoreFacts, roots: readonly string[]): 
   ];
 }
 
+/** Returns the trouble if a holder's certificate is not the one that the store has recorded. */
 function recordTrouble(
   store: StoreFacts,
   agent: AgentFacts,
@@ -102,6 +104,7 @@ function recordTrouble(
   return troubleOf(reasonOf('certificate_unrecorded', { holder: who, fingerprint }));
 }
 
+/** Finds the store's record of the certificate of this node, or of a service on it. */
 function recordOf(
   { issued, nodeCertificates }: StoreFacts,
   { nodeId }: AgentFacts,

@@ -171,6 +171,7 @@ function certificatePoints(
   );
 }
 
+/** Returns a single point of failure if clients have no address that moves between ingress nodes. */
 function addressPoints(tables: ClusterTables, nowMs: number): SinglePoint[] {
   const meta = tables.meta?.record;
   const nodes = [...tables.nodes.values()].map(({ record }) => record);

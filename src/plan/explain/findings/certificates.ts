@@ -29,6 +29,7 @@ export interface HeldCertificate {
   caId: string | undefined;
 }
 
+/** Finds the problems of the CA and of the certificates in use: expiry, late renewal, revocation, and their issuer. */
 export function certificateFindings({ nowMs, tables }: IndexedFacts): ClusterFinding[] {
   const authorities = tables.authorities?.record;
   const held = certificatesInUse({
@@ -152,6 +153,7 @@ export function certificatesInUse({ alive, assigned, issued, nodes }: HolderReco
   return certificateInventory({ nodes, issued, revoked: [], authorities: undefined }, 0).filter(isUsed).map(heldOf);
 }
 
+/** Converts an entry of the inventory into a certificate with its holder and its validity. */
 function heldOf(entry: InventoryEntry): HeldCertificate {
   const { ca_id: caId, fingerprint_sha256: fingerprint, holder, node_id: nodeId = '' } = entry;
   const isNode = holder.startsWith('node/');

@@ -11,6 +11,7 @@ import { hostCertificates } from './https.ts';
 import { localNameStates } from './local-names.ts';
 import { streamStates } from './streams.ts';
 
+/** Finds the problems of routes, of the floating address, and of Caddy's version. */
 export function ingressFindings(facts: IndexedFacts): ClusterFinding[] {
   const { liveness, meta } = facts.tables;
   const nodes = recordsOf(facts.tables.nodes);

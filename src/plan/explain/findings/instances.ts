@@ -20,6 +20,7 @@ interface Cause extends ExplainedReason {
   crash?: Event;
 }
 
+/** Returns a finding for each instance that has a problem. It is quiet unless the instance is stuck. */
 export function instanceFindings(facts: IndexedFacts): ClusterFinding[] {
   const { services, statuses } = facts.tables;
   return entriesOf(facts.tables.instances).flatMap(({ record }) => {

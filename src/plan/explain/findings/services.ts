@@ -63,6 +63,7 @@ const rolloutWaits: ReadonlySet<string> = new Set<ReasonCode>([
   'ungranted_writer',
 ]);
 
+/** Returns a finding for each reason that blocks a service. Normal waits are quiet. */
 function blockedFindings(service: string, { blocked, conditions, rollout }: ServiceStatus): ClusterFinding[] {
   const reasons = [...conditions.map(({ type }) => type), ...blocked.map(({ reason }) => reason)];
   const isBuilding = reasons.includes('image_building');
@@ -78,6 +79,7 @@ function blockedFindings(service: string, { blocked, conditions, rollout }: Serv
   });
 }
 
+/** Returns a finding if a service's rollout has failed or was rolled back. */
 function rolloutFindings(facts: IndexedFacts, service: string, status: ServiceStatus): ClusterFinding[] {
   const { rollout } = status;
   if (rollout?.state !== 'failed' && rollout?.state !== 'rolled_back') return [];

@@ -25,6 +25,7 @@ export function alertTitle(cluster: string, alert: Alert): string {
 /** ntfy turns a message of over 4,096 bytes into an attachment. */
 const maxBytes = 3800;
 
+/** Renders an alert as plain text, with as many problems as fit. */
 export function alertText(alert: Alert): string {
   const entries = [
     ...alert.firing.map(

@@ -140,6 +140,7 @@ function adviceOnAffinity(nodes: readonly NodeUse[], { request }: NodeSearch): s
     : `run ${unmet?.service} on a node that fits, or remove beside from placement.constraints: ${editCommand('service', request.service)}`;
 }
 
+/** Returns the advice for nodes whose pool is unmounted, full or missing. */
 function adviceOnPools(nodes: readonly NodeUse[], { request: { claims, disks } }: NodeSearch): string {
   const lacks = nodes.map(({ node }) => ({ id: node.node_id, ...claims.lackOn(node, disks) }));
   const { code, id, pool } =

@@ -265,6 +265,7 @@ function siteLines({ tables }: Why, instances: readonly ServiceInstance[]): stri
     : [`callers prefer their own site; sites with a ready instance: ${[...own].sort().join(', ')}`];
 }
 
+/** Returns the lines that say to which nodes a service is bound, and which nodes it has left. */
 function boundLines({ run }: Service, status: ServiceStatus | undefined): string[] {
   const nodes = [...new Set((status?.last_nodes ?? []).flatMap(({ bound, node_id: id }) => (bound ? id : [])))];
   const use = run?.join ? undefined : machineUseOf(run);

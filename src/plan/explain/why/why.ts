@@ -106,6 +106,7 @@ function begin(input: WhyInput): Why {
   };
 }
 
+/** Indexes findings by each service, instance or node that they concern. */
 function indexBySubject(findings: readonly ClusterFinding[]): Map<string, ClusterFinding[]> {
   const index = new Map<string, ClusterFinding[]>();
   for (const finding of findings) {

@@ -399,6 +399,7 @@ function meshOnly(
   };
 }
 
+/** Converts a service's claim to a host and a path into a route of the ingress table. */
 function routeOf(clusterId: string, claim: Claim, upstream: string, auth: string | undefined): TableRoute {
   const { host, isClosed, isGrpc, options, path, port, service, stack, createdRevision } = claim;
   return {

@@ -206,6 +206,7 @@ function processRuns(snapshot: NodeSnapshot, steps: Steps): boolean {
   return false;
 }
 
+/** Plans for a node without routes: stops a managed Caddy, or removes the routes from another one. */
 function planWithoutTable(snapshot: NodeSnapshot, steps: Steps): void {
   const { caddy } = snapshot;
   if (caddy.mode === 'managed') {

@@ -208,6 +208,7 @@ function headerOperations(headers: Readonly<Record<string, string>>): object {
   };
 }
 
+/** Returns Caddy's handlers that set a route's response headers, and HSTS for requests over HTTPS. */
 function responseHeaders({ hsts, response_headers: headers }: RouteOptions, { table }: Door): object[] {
   const setting = (values: Record<string, string>): object => ({
     handler: 'headers',

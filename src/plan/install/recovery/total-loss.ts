@@ -203,6 +203,7 @@ function lostVolumes(tables: ClusterTables): Volume[] {
     .sort((a, b) => saved(b) - saved(a));
 }
 
+/** Returns the move that restores a volume after a total loss, or the obstacle to it. */
 function requestFor(context: PlanContext, volume: Volume, nodeId: string, others: readonly Move[]): Move | Obstacle {
   const { tables } = context.snapshot;
   const service = tables.services.get(volume.service)?.record;

@@ -39,6 +39,7 @@ export interface Installed {
   rank: number;
 }
 
+/** Parses the lines `NAME=VALUE` in which a machine describes its releases and programs. */
 export function readInstalled(nodeId: string, output: string): Installed {
   const said = new Map(output.split('\n').map((line) => line.split(/=(.*)/, 2) as [string, string]));
   const rank = unitProgramNames.findIndex((program) => said.has(program));

@@ -141,6 +141,7 @@ const rank = Object.fromEntries(Object.keys(clusterActionKinds).map((kind, at) =
   number
 >;
 
+/** Returns the sorted names of all services that have any record, even an invalid one. */
 function serviceNames(context: PlanContext): string[] {
   const { tables } = context.snapshot;
   const names = new Set<string>(tables.services.keys());
@@ -181,6 +182,7 @@ function planService(context: PlanContext, cache: PlanCache | undefined, ingress
     cache?.noteService(context.snapshot, name);
 }
 
+/** Reports in a service's status that planning it has thrown, and keeps its previous counts. */
 function reportFault(context: PlanContext, name: string, thrown: unknown): void {
   const problem = `the controller could not plan this service, and leaves it unchanged: ${String(thrown)}; please report this bug`;
   const fault = explain('internal', { problem });

@@ -205,6 +205,9 @@ function followInstance(pass: Pass, step: RebalanceStep): RebalanceStep {
   return isSurplus ? enter(pass, step, 'skipped', 'its service was scaled down') : step;
 }
 
+/**
+ * Returns why a step must not continue: the rebalance is cancelled, the instance has data, or the target is unusable.
+ */
 function whyCalledOff(
   { context, rebalance }: Pass,
   { to }: RebalanceStep,

@@ -103,6 +103,7 @@ function valuesByKey<T>(entries: Iterable<readonly [string, T]>): T[] {
   return [...entries].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, value]) => value);
 }
 
+/** Returns the firewall's settings for each bridge, sorted by name. */
 function bridgeRulesOf(snapshot: NodeSnapshot, networks: readonly UnitNetwork[]): BridgeRule[] {
   const internal = new Set(
     [...snapshot.assignments, ...snapshot.leaving].flatMap(({ run, service }) => (run?.internal ? [service] : [])),

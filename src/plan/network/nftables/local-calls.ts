@@ -181,6 +181,7 @@ function zoneRules(routes: readonly LocalRoute[]): string[] {
   ];
 }
 
+/** Returns the rules that spread the calls of a route evenly over its destinations. */
 function routeRules(route: LocalRoute): string[] {
   const towards = (match: string, destinations: readonly Destination[]): string[] =>
     destinations.map(({ address, port }, at) => {
@@ -199,6 +200,7 @@ function routeRules(route: LocalRoute): string[] {
   ];
 }
 
+/** Returns the rules that redirect calls from these bridges to the sidecar, and refuse other ports if asked to. */
 function redirectRules({ addresses, callers, ports, refusedAt }: Redirect, bridges: readonly BridgeRule[]): string[] {
   const calling = bridges.filter(({ bridge }) => callers.includes(bridge));
   return [...Map.groupBy(calling, ({ namesPort }) => namesPort)].flatMap(([namesPort, group]) => {

@@ -28,6 +28,7 @@ function routesOf({ assignments, broken, leaving }: NodeSnapshot): StreamRoute[]
   );
 }
 
+/** Returns why the node must not listen for a route: its policy, a port of the cluster, or a missing grant. */
 function obstacleOf({ grants, ownPorts, policy }: NodeSnapshot, route: StreamRoute): Obstacle | undefined {
   const refused = streamRefusal(policy, route);
   if (refused)

@@ -153,7 +153,7 @@ export class EventCopier {
     return stack === undefined ? event : { ...event, stack };
   }
 
-  /** Returns the events that a key of the store stands for: a node's event, or the state of a deployment. */
+  /** Returns the events in a key of the store: a node's event, or the state of a deployment. */
   #eventsOf(kv: KeyValue): SourcedEvent[] {
     const { clusterId, mirror } = this.#options;
     const event = this.#record('event', kv);

@@ -58,7 +58,7 @@ export class ConfigSource {
     }
   }
 
-  /** Parses a configuration file if its text has changed. If it is invalid, its previous version stays in force. */
+  /** Parses a configuration file if its text has changed. If it is invalid, its previous version still applies. */
   #verdictOn(file: string, text: string, named: boolean): Verdict {
     const known = this.#verdicts.get(file);
     if (known?.text === text) return known;

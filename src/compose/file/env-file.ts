@@ -21,6 +21,7 @@ export function parseEnvFile(text: string, context: Interpolation, isRaw = false
   return found;
 }
 
+/** Parses a value: removes its quotes or its comment, and substitutes variables unless it has single quotes. */
 function valueOf(rawValue: string, earlier: ReadonlyMap<string, string>, context: Interpolation): string {
   const text = rawValue.trim();
   const quote = /^(['"])([^]*)\1$/.exec(text);

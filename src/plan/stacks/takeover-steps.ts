@@ -87,7 +87,6 @@ function advance(context: PlanContext, entry: Entry<Takeover>): void {
     planAction(context, 'takeover_advance', key, progress, [replace(entry, next), ...writes]);
 }
 
-/** Returns the next step of a takeover, by its open order or else by its phase. */
 function nextStep(context: PlanContext, takeover: Takeover): Step {
   const { node_id: node, phase } = takeover;
   const order = [...(context.snapshot.tables.orders.get(node)?.values() ?? [])].find(
@@ -117,7 +116,6 @@ function describeOrder({ node_id: node, status, task }: VolumeOrder): string {
   return `${task === 'take_over' ? 'stopping' : 'starting'} the old containers on ${node}${status?.problem ? `: ${status.problem}` : ''}`;
 }
 
-/** Waits for a takeover's order, then deletes it and chooses the next phase by its result. */
 function followOrder({ phase }: Takeover, order: Entry<VolumeOrder>): Step {
   const { status: { problem = 'its agent gave no reason', state = 'running' } = {}, task } = order.record;
   if (state === 'running') return { message: describeOrder(order.record) };
@@ -179,7 +177,6 @@ function prepare(context: PlanContext, takeover: Takeover): Step {
   return first ? waitFor(context, takeover, [first, ...others], preparingMs) : { phase: 'stopping' };
 }
 
-/** Returns the progress of a service by what is awaited of it: its instances, its schedule, or its last run. */
 function progressOfEntry(context: PlanContext, entry: Entry<Service>): Progress {
   const { tables } = context.snapshot;
   const { name } = entry.record;

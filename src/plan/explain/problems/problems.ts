@@ -29,7 +29,6 @@ export function problemsIn(facts: IndexedFacts): ClusterProblem[] {
   return problems.sort(bySeverity);
 }
 
-/** Merges a finding and those like it into one problem, which starts with the earliest of them. */
 function problemOf(finding: ClusterFinding, alike: readonly ClusterFinding[], advice: string): ClusterProblem {
   const { details, reason, severity, stack, subject } = finding;
   const since = earliest([finding, ...alike].map((each) => each.since));

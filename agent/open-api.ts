@@ -1,6 +1,6 @@
 // Creates the parts of the agent that need a controller: the API for users, images, builds and the log forwarder.
 import { systemClock } from '#platform/time/clock.ts';
-import { StateFiles } from '#platform/system/state-files.ts';
+import type { StateFiles } from '#platform/system/state-files.ts';
 import { systemRandom } from '#platform/random.ts';
 import { askAddresses, askImageSources, askLogin, reportPush, reportVolume, sendLogBatch } from '#api/signer-client.ts';
 import { type AgentConfig, pathsOf } from '#agent/config/config.ts';
@@ -10,7 +10,7 @@ import { NodeLogs } from './api/sources.ts';
 import { type AgentApi, type AgentApiOptions, openAgentApi } from './api/server.ts';
 import { type DebugParts, openDebug } from '#agent/apps/debug/index.ts';
 import { Repositories } from './git/repositories.ts';
-import { BuildQueue } from './images/build-queue.ts';
+import type { BuildQueue } from './images/build-queue.ts';
 import { findBuildLogin, StackBuilds } from './images/stack-builds.ts';
 import { readPlatform } from './nodes/platform.ts';
 import { stackBuildLimits } from '#plan/images/stack-builds.ts';
@@ -20,16 +20,16 @@ import { ImageTransfers } from './images/transfers.ts';
 import type { MachineFacts } from '#agent/core/interfaces.ts';
 import type { LoopInterfaces } from '#agent/loops/interfaces.ts';
 import { LogForwarder } from './logs/forwarder.ts';
-import { LogFiles } from './processes/log-file.ts';
+import type { LogFiles } from './processes/log-file.ts';
 import { adminSocket, createSidecarAdmin } from '#agent/network/sidecars/sidecar.ts';
 import { Archives } from '#agent/volumes/archives.ts';
 import { DirectorySizes } from '#agent/explain/usage/directory-sizes.ts';
 import { engineDiskOf } from '#agent/explain/usage/measure.ts';
 import { HistoryFile } from '#agent/explain/usage/history-file.ts';
-import { UsageMeter } from '#agent/explain/usage/meter.ts';
+import type { UsageMeter } from '#agent/explain/usage/meter.ts';
 import { HistoryRecorder } from '#agent/explain/usage/recorder.ts';
 import { NodeVolumes } from '#agent/explain/usage/volumes.ts';
-import { Kills } from '#loop/kills.ts';
+import type { Kills } from '#loop/kills.ts';
 
 /** What the API shares with the rest of the agent. */
 interface ApiParts extends DebugParts, Pick<AgentApiOptions, 'credentials' | 'store'> {

@@ -16,7 +16,7 @@ import { KnownControllers } from '#agent/certificates/controller-addresses.ts';
 import type { Driver } from '#agent/core/driver.ts';
 import { enginesOf, storeOf } from '#agent/core/engines.ts';
 import { openDrivers } from '#agent/loops/drivers.ts';
-import { NodeLogs } from './api/sources.ts';
+import type { NodeLogs } from './api/sources.ts';
 import type { AgentApi } from './api/server.ts';
 import { machineAddresses, machineFacts } from '#agent/nodes/machine-info.ts';
 import { credentialsReader } from '#agent/certificates/node-certificate.ts';

@@ -223,7 +223,7 @@ export class ContainerMounts {
   }
 
   /** Checks and pins the sources of an instance's mounts while `use` runs with their checked paths. */
-  async #hold<T>(instance: string, sources: readonly Source[], use: (given: string[]) => Promise<T>): Promise<T> {
+  async #hold<T>(instance: string, sources: readonly Source[], use: (paths: string[]) => Promise<T>): Promise<T> {
     await this.clean();
     const pins = new Pins(this.#prefix + instance);
     const checkedPaths: string[] = [];

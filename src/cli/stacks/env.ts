@@ -28,7 +28,7 @@ export function addEnvCommands(program: Command, stdin: StackHost['stdin']): voi
   command('list')
     .argument('[service...]')
     .run(async (context, subject, services) =>
-      printVariables(context, await findServiceOrStack(context, subject), services),
+      printVariables(context, await findServiceOrStack(context, subject, 'read'), services),
     );
   deploymentFlags(command('set').addOption(allowFlag()))
     .argument('<name>')
@@ -37,7 +37,7 @@ export function addEnvCommands(program: Command, stdin: StackHost['stdin']): voi
     .run(async (context, subject, name, flags, { args }) => {
       if (args.length > 2 || name.includes('='))
         throw refusal(subject, 'the value must not be an argument, which other users can see');
-      const owner = await findServiceOrStack(context, subject);
+      const owner = await findServiceOrStack(context, subject, 'change');
       if (owner.stack !== undefined && !isVariableName(name))
         throw refusal(subject, 'the name of a variable has only letters, digits and underscores');
 
@@ -50,7 +50,7 @@ export function addEnvCommands(program: Command, stdin: StackHost['stdin']): voi
     .argument('<name...>')
     .run(async (context, subject, names, flags) => {
       const variables = Object.fromEntries(names.map((name) => [name, null]));
-      return changeVariables(context, await findServiceOrStack(context, subject), variables, flags);
+      return changeVariables(context, await findServiceOrStack(context, subject, 'change'), variables, flags);
     });
 }
 

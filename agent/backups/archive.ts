@@ -36,6 +36,7 @@ interface Attempt extends BackupContext {
   volume: OrderVolume;
 }
 
+/** Opens the repository for an order on an archive, and returns the context in which the order runs. */
 async function attemptOf(context: BackupContext, run: OrderRun): Promise<Attempt> {
   const { archive: work, task, volumes } = run.order;
   if (!work) throw new PhotonError('invalid_record', `an order of the task ${task} needs the field archive`);
@@ -142,6 +143,7 @@ async function save(
   return { id, at: timestamp(clock.now()), content: 'files' } as const;
 }
 
+/** Makes a base backup in a scratch directory and saves it. Returns its snapshot and its first WAL segment. */
 async function saveBase(at: Attempt): Promise<Progress> {
   const { clock, config, run, scratch, work } = at;
   // Before version 0.17.1, restic keeps each snapshot in its cache, even after a controller has deleted it.
@@ -162,7 +164,9 @@ async function saveBase(at: Attempt): Promise<Progress> {
   return { snapshot: await save(at, shownOf(at, paths.base, dump)), archive: { segment } };
 }
 
-/** Without `after`, the script only frees space. So it does on a disk that is full at the retry too. */
+/**
+ * Fetches the WAL that follows `after`. Without `after`, or if the disk is full even at the retry, it only frees space.
+ */
 async function fetchWal(at: Attempt, after: string | undefined): ReturnType<typeof runBeside> {
   const { clock, copies, run, volume, work } = at;
   const directory = after && (await copies.withDirectory(volume, async ({ real }) => real));
@@ -174,6 +178,7 @@ async function fetchWal(at: Attempt, after: string | undefined): ReturnType<type
   });
 }
 
+/** Fetches new WAL and saves it as a snapshot. If there is none, returns only the problem that caused a gap, if any. */
 async function saveWal(at: Attempt): Promise<Progress> {
   const { clock, session, work } = at;
   const listed = work.is_retry ? (await session.restic.snapshots()).map(({ id }) => id) : undefined;
@@ -195,6 +200,7 @@ async function saveWal(at: Attempt): Promise<Progress> {
   return { snapshot, archive: { until, is_large: printed.has('large') } };
 }
 
+/** Lists the base backups in the repository that have their WAL. */
 async function find({ clock, session }: Attempt): Promise<Progress> {
   const all = await session.restic.snapshots();
   const found = all
@@ -209,7 +215,10 @@ async function find({ clock, session }: Attempt): Promise<Progress> {
   return { archive: { found: found.slice(0, maxFound) } };
 }
 
-/** Only for a directory. If that lacks a snapshot, another node may have it, and nothing is deleted. */
+/**
+ * Deletes the surplus snapshots of an archive in a directory. If a snapshot to keep is missing, another node may have
+ * it: then it deletes nothing, and reports that.
+ */
 async function prune({ session: { restic }, work }: Attempt): Promise<Progress> {
   const { keep = [] } = work;
   const all = await restic.snapshots();

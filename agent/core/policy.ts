@@ -21,6 +21,7 @@ export interface LocalPolicy {
   readonly admitImage: (digest: string, askLogin?: AskLogin) => Promise<void>;
 }
 
+/** Reads the keys of the node's policy, and returns the policy, which can then check the signatures of images. */
 export async function openPolicy(
   { policy }: AgentConfig,
   registry: Pick<RegistryClient, 'signaturesOf'> = new RegistryClient({ timeoutMs: 30_000 }),
@@ -46,6 +47,7 @@ export function refused(refusal: PolicyRefusal & { found?: MissingSignature }): 
   });
 }
 
+/** Reads a public key of cosign. Throws `invalid_config` unless the file has an elliptic-curve key. */
 async function readPublicKey(file: string): Promise<KeyObject> {
   const invalid = (problem: string, cause?: unknown): PhotonError =>
     new PhotonError('invalid_config', `$.policy.signed_by: ${file} ${problem}`, {

@@ -117,8 +117,8 @@ export class PushedImages {
       ...present.map((image) => this.#follower?.cleaner.ownerOf(image)),
       ...[...this.#arriving].map((request) => request.stack),
     ];
-    const ofStack = stack === undefined ? undefined : owners.filter((owner) => owner === stack).length;
-    const facts = { sizes, present: present.length, ofStack, disk: space };
+    const stackImageCount = stack === undefined ? undefined : owners.filter((owner) => owner === stack).length;
+    const facts = { sizes, present: present.length, ofStack: stackImageCount, disk: space };
     const problem = pushProblem({ ...facts, arriving: [...this.#arriving].map((request) => sumOf(request.sizes)) });
     if (problem) throw problem;
     this.#arriving.add(request);
@@ -147,6 +147,7 @@ export class PushedImages {
     await this.#list();
   }
 
+  /** Lists the ids of the pushed images, and updates the node's report and the cleaner with them. */
   async #list(): Promise<string[]> {
     const listing = ++this.#listings;
     const ids = (await this.#options.store?.listPushed()) ?? [];

@@ -31,6 +31,7 @@ export interface SenderOptions extends PeerOptions, Pick<OrderTools, 'marks'> {
   directory: string;
 }
 
+/** Returns the handler of orders that send volumes to another node, and mark them as leaving and then as outdated. */
 export function sendHandler(options: SenderOptions): OrderHandler {
   const { directory, files, marks } = options;
   return {
@@ -173,6 +174,9 @@ class Transfer {
     this.#signal = AbortSignal.any([run.signal, this.#silence.signal]);
   }
 
+  /**
+   * Copies the volumes in passes while the app runs, until enough is copied, and estimates how long the app must stop.
+   */
   copy(): Promise<Progress> {
     return this.#whileAnswering(async () => {
       const tookMs: number[] = [];
@@ -189,6 +193,10 @@ class Transfer {
     });
   }
 
+  /**
+   * Marks the volumes as leaving, waits until no instance uses them, and makes the last pass. Throws if the copies
+   * differ.
+   */
   async finish(): Promise<Progress> {
     const { copies, marks } = this.#options;
     const { order_id: order, volumes } = this.#run.order;
@@ -281,6 +289,7 @@ class Transfer {
     return difference;
   }
 
+  /** Sends one volume with rsync: first the files that are known to have changed, then all that still differs. */
   async #send(
     volume: OrderVolume,
     copy: OpenCopy,
@@ -299,7 +308,7 @@ class Transfer {
     };
     this.#progress.total_bytes = Math.max(this.#progress.total_bytes, this.#progress.bytes + sumOf(changed));
     for (const [isSparse, files] of Map.groupBy(changed, (file) => file.isSparse)) {
-      const largest = files.reduce((most, { bytes }) => Math.max(most, bytes), 1);
+      const largest = files.reduce((max, { bytes }) => Math.max(max, bytes), 1);
       await withProgress(
         [...writeFlags(isSparse, mayOverwrite), '--ignore-times', `--block-size=${blockBytes(largest)}`],
         listOf(files),
@@ -327,6 +336,10 @@ class Transfer {
     return printed === '' ? undefined : `${volume.source}: ${plainText(printed.split('\n')[0] ?? '')}`;
   }
 
+  /**
+   * Sends one volume with rsync, and converts its exit code to an error. A pass over live data tolerates files that
+   * change.
+   */
   async #rsync(
     volume: OrderVolume,
     copy: OpenCopy,
@@ -341,15 +354,15 @@ class Transfer {
     if (code === 0) return;
     const lines = errors.split('\n').filter(Boolean);
     const said = `${volume.source}: ${plainText(lines[0] ?? 'rsync was killed')}`;
-    const ofReceiver = lines.find((line) => /^rsync: \[(receiver|generator)\]/.test(line));
+    const receiverError = lines.find((line) => /^rsync: \[(receiver|generator)\]/.test(line));
     const isPartial = code === codes.partial || code === codes.vanished;
-    if (isPartial && this.#isLive && ofReceiver === undefined) return;
+    if (isPartial && this.#isLive && receiverError === undefined) return;
     if (/No space left|quota exceeded/.test(errors) || (await this.#peer.state(signal)).free_bytes < fullBelowBytes)
       throw new PhotonError('disk_full', `the disk of ${this.#peer.name} is full`, {
         next: 'Free space there, or choose another node',
       });
-    if (isPartial && this.#isLive) this.#unwritten = `${volume.source}: ${plainText(ofReceiver ?? '')}`;
-    else if (ofReceiver === undefined && (code === undefined || codes.cut.includes(code)))
+    if (isPartial && this.#isLive) this.#unwritten = `${volume.source}: ${plainText(receiverError ?? '')}`;
+    else if (receiverError === undefined && (code === undefined || codes.cut.includes(code)))
       throw new PhotonError('api_unreachable', `the connection to ${this.#peer.name} has ended: ${said}`, {
         next: 'The agent retries',
       });

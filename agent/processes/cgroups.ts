@@ -148,6 +148,7 @@ export class Cgroups {
       });
   }
 
+  /** Creates the cgroups that enforce the limits of a process, and returns their paths. Returns none without limits. */
   #limited(name: string, limits: Limits): string[] {
     if (limits.cpuMillicores === undefined && limits.memoryBytes === undefined) return [];
     const parents = this.#parents(limits);
@@ -176,6 +177,7 @@ export class Cgroups {
     }
   }
 
+  /** Writes the CPU or the memory limit of a cgroup, for cgroup v1 or v2. A memory limit allows no swap. */
   #limit(group: string, controller: string, limits: Limits): void {
     const { cpuMillicores, memoryBytes } = limits;
     const v2 = this.#layout?.version === 2;
@@ -230,7 +232,7 @@ export class Cgroups {
     return this.#groups(name).map((group) => join(group, 'cgroup.procs'));
   }
 
-  /** Pids in the group. */
+  /** Returns the pids in the group. */
   members(name: string): number[] {
     return membersOf(this.#groups(name));
   }
@@ -252,7 +254,7 @@ export class Cgroups {
   }
 }
 
-/** Pids in the directories of a group. */
+/** Returns the pids in the directories of a group. */
 export function membersOf(groups: readonly string[]): number[] {
   return [...new Set(groups.flatMap((group) => readOrEmpty(join(group, 'cgroup.procs')).match(/\d+/g) ?? []))].map(
     Number,
@@ -279,18 +281,21 @@ function writeIfThere(path: string, value: string): void {
   if (existsSync(path)) writeFileSync(path, value);
 }
 
+/**
+ * Detects the version of the cgroup file system, and for v1 the directories of its controllers; undefined without one.
+ */
 function layoutOf(root: string): Layout | undefined {
   if (existsSync(join(root, 'cgroup.controllers'))) return { version: 2, root };
   if (!existsSync(root)) return undefined;
   // `cpu` may be a link to `cpu,cpuacct`, or only the latter exists.
   const names = readdirSync(root);
-  const of = (controller: string): string | undefined => {
+  const groupOf = (controller: string): string | undefined => {
     const name =
       names.find((entry) => entry === controller) ?? names.find((entry) => entry.split(',').includes(controller));
     const directory = name === undefined ? undefined : join(root, name);
     return directory !== undefined && existsSync(join(directory, 'cgroup.procs')) ? directory : undefined;
   };
-  const cpu = of('cpu');
-  const memory = of('memory');
+  const cpu = groupOf('cpu');
+  const memory = groupOf('memory');
   return cpu === undefined && memory === undefined ? undefined : { version: 1, cpu, memory };
 }

@@ -206,6 +206,9 @@ export class LocalStarter implements ProcessStarter {
     });
   }
 
+  /**
+   * Lists the processes that have a state file. Also kills what is left in the unit of a main process that has exited.
+   */
   async list(): Promise<ObservedProcess[]> {
     const names = (await this.#files.list(this.#dir))
       .filter((file) => file.endsWith('.json'))
@@ -227,6 +230,7 @@ export class LocalStarter implements ProcessStarter {
     return found;
   }
 
+  /** Starts a process, unless one of this name is running. It first ends what an earlier one has left. */
   async start(spec: ProcessSpec, secretEnv: Record<string, string> = {}): Promise<ObservedProcess> {
     if (!namePattern.test(spec.name)) {
       throw new PhotonError('process_failed', `${spec.name} is not a valid process name`, {
@@ -245,6 +249,7 @@ export class LocalStarter implements ProcessStarter {
     });
   }
 
+  /** Replaces a running process with a successor that `handOver` launches. After a failure, the previous one stays. */
   async replace(spec: ProcessSpec, handOver: (launch: Launch) => Promise<void>): Promise<ObservedProcess> {
     return this.#turns.take(spec.name, async () => {
       const previous = await this.#read(spec.name);
@@ -289,6 +294,9 @@ export class LocalStarter implements ProcessStarter {
     });
   }
 
+  /**
+   * Runs a health command with the environment and in the cgroups of a running process. Returns its failure, if any.
+   */
   async check(
     { keepExit: _keepExit, ...spec }: ProcessSpec,
     [command = '', ...args]: readonly string[],
@@ -301,10 +309,11 @@ export class LocalStarter implements ProcessStarter {
     const { env, marks } = variablesOf(spec, secretEnv, state.token);
     const launch = (mark: Variables['marks']): Launch =>
       launchOf({ ...spec, command, args }, { env, marks: { ...marks, ...mark } });
-    const ofUnit = this.#units.groups(spec).map((group) => join(group, 'cgroup.procs'));
-    return runCheck(launch, [...this.#cgroups.entrances(this.#group(spec.name)), ...ofUnit], timeoutMs);
+    const unitProcs = this.#units.groups(spec).map((group) => join(group, 'cgroup.procs'));
+    return runCheck(launch, [...this.#cgroups.entrances(this.#group(spec.name)), ...unitProcs], timeoutMs);
   }
 
+  /** Sends a process the signal, waits up to `timeoutS`, and then kills it with all its descendants. */
   async stop(name: string, signal: string, timeoutS: number): Promise<void> {
     await this.#turns.take(name, async () => {
       const state = await this.#read(name);
@@ -321,6 +330,7 @@ export class LocalStarter implements ProcessStarter {
     this.#tell(name);
   }
 
+  /** Removes the state, cgroup and output of a process that has ended. Throws if it is running. */
   async remove(name: string): Promise<void> {
     await this.#turns.take(name, async () => {
       const state = await this.#read(name);
@@ -364,6 +374,7 @@ export class LocalStarter implements ProcessStarter {
     return { unit: this.#units.unitOf(name), namespace: appJournal, isRemoved };
   }
 
+  /** Calls `onChange` when a process changes. The processes are polled only while there is a subscriber. */
   subscribe(onChange: (name: string) => void): { cancel(): void } {
     this.#subscribers.add(onChange);
     this.#watch ??= this.#clock.after(watchMs, () => void this.#look());
@@ -417,7 +428,10 @@ export class LocalStarter implements ProcessStarter {
     return join(this.#dir, `${name}.${ending}`);
   }
 
-  /** Process names are unique only within a state directory, but cgroups belong to the whole machine. */
+  /**
+   * Returns the name of a process's cgroup. It has a hash of the state directory, as cgroups belong to the whole
+   * machine.
+   */
   #group(name: string): string {
     return `${sha256Hex(this.#dir).slice(0, 12)}-${name}`;
   }
@@ -487,16 +501,17 @@ export class LocalStarter implements ProcessStarter {
     return this.#living.has(token) || (boot === bootId() && isAlive(pid, startTime));
   }
 
+  /** Combines a state file with what the kernel and systemd know of its process; undefined if it was never started. */
   #observed(state: StateFile): ObservedProcess | undefined {
     const lives = this.#running(state);
     // First the cgroup: systemd removes it after the end is saved.
     const hasUnit = !lives && state.boot === bootId() && this.#units.groups(state.spec).length > 0;
-    const ofUnit = lives ? undefined : this.#units.endOf(state.name, state.token);
-    const running = lives || (hasUnit && !ofUnit);
+    const unitEnd = lives ? undefined : this.#units.endOf(state.name, state.token);
+    const running = lives || (hasUnit && !unitEnd);
     const end = this.#ends.get(state.name);
     const seen = {
       ...state,
-      ...ofUnit,
+      ...unitEnd,
       ...(running ? {} : this.#writtenEnd(state)),
       ...(end?.token === state.token ? end : {}),
     };
@@ -553,6 +568,7 @@ export class LocalStarter implements ProcessStarter {
     return { intent: { name, token, spec, boot: bootId() }, launch, groups };
   }
 
+  /** Starts a process, as a systemd unit or detached. It saves the intent first, and cleans up after a failure. */
   async #launch(spec: ProcessSpec, secretEnv: Record<string, string>): Promise<ObservedProcess> {
     const { name } = spec;
     // A group left by a crash has an old count of killed processes.
@@ -592,6 +608,7 @@ export class LocalStarter implements ProcessStarter {
     );
   }
 
+  /** Starts a child process that outlives the agent, with its output in its log file. */
   #fork(prepared: Prepared): ChildProcess {
     const { spec } = prepared.intent;
     mkdirSync(this.#dir, { recursive: true, mode: 0o700 });
@@ -652,9 +669,9 @@ export class LocalStarter implements ProcessStarter {
       ];
       const unit = state.spec ?? state;
       const members = [...this.#cgroups.members(this.#group(state.name)), ...this.#units.members(unit, state.pid)];
-      const left = [...seen.map(({ pid }) => pid), ...members];
-      for (const pid of left) if (kernelProcess(pid)?.state !== 'Z') kill(pid, 'SIGKILL');
-      const hasEnded = left.length === 0 && !this.#running(state) && this.#units.groups(unit).length === 0;
+      const survivors = [...seen.map(({ pid }) => pid), ...members];
+      for (const pid of survivors) if (kernelProcess(pid)?.state !== 'Z') kill(pid, 'SIGKILL');
+      const hasEnded = survivors.length === 0 && !this.#running(state) && this.#units.groups(unit).length === 0;
       if (hasEnded) return state.previous && this.#endFamily(state.previous);
       if (this.#clock.monotonic() >= until)
         throw new PhotonError(

@@ -30,7 +30,9 @@ const pollMs = 2000;
 /** As the schema of the report allows. */
 const maxTextLength = 800;
 
-/** Every user of the cluster can read the report, and the URL of a repository may have a token. */
+/**
+ * Shortens a text, and cuts its URLs down to their hosts: every user can read the report, and a URL may have a token.
+ */
 const publicText = (text: string): string =>
   text.replaceAll(/(\w:\/\/)(?:[^\s/]*@)?([^\s/]*)\S*/g, '$1$2').slice(0, maxTextLength);
 
@@ -70,6 +72,7 @@ export class OsUpdates implements Part {
     await this.#loop;
   }
 
+  /** Returns the state of the current update, for the node's report. */
   report(): OsUpdate {
     const updater = this.#options.updater.name;
     if (!this.#saved) return { updater };
@@ -95,6 +98,7 @@ export class OsUpdates implements Part {
     }
   }
 
+  /** Reads the result of the updater, and takes the next step of an update of the operating system, if there is one. */
   async #advance(): Promise<void> {
     const { clock, facts, files, paths, policy, updater } = this.#options;
     const { bootId } = facts;
@@ -137,6 +141,7 @@ export class OsUpdates implements Part {
     }
   }
 
+  /** Carries out one action of an OS update: saves its state, starts the updater, or marks the booted slot as good. */
   async #apply(action: UpdateAction): Promise<void> {
     const { facts, log, updater } = this.#options;
     if ('save' in action) return this.#save(action.save);

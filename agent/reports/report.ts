@@ -162,6 +162,7 @@ export class Reporter {
     this.#timer?.cancel();
   }
 
+  /** Reports the newest view until no newer one waits. After a failure, it schedules a retry. */
   async #drain(): Promise<void> {
     const { clock, log } = this.#options;
     for (let view = this.#view; view; view = this.#view) {
@@ -265,6 +266,7 @@ export class Reporter {
     });
   }
 
+  /** Returns the write of an instance's report, or none if there is nothing to report now. */
   #instanceWrite(view: ReportView, local: LocalInstance, known: Known, before: ServiceInstance): Pending[] {
     const { assignment, name } = local;
     const { snapshot } = view;
@@ -311,6 +313,7 @@ export class Reporter {
     return [{ write: { key, value, expect: known.last.kv?.modRevision ?? 0 }, done, learn }];
   }
 
+  /** Gathers what the agent reports about an instance beside its state, such as restarts, ports and volumes. */
   #factsOf(view: ReportView, work: LocalInstance, record: ServiceInstance): InstanceFacts {
     const { assignment, memory, name, unit } = work;
     const { images, restarts } = this.#options;
@@ -336,6 +339,7 @@ export class Reporter {
     };
   }
 
+  /** Returns the write of the node's report, or none if it is unchanged and no heartbeat is due. */
   async #nodeWrite(view: ReportView): Promise<Pending[]> {
     const { clock, clusterId, nodeId, random } = this.#options;
     const key = keyOf(clusterId, 'node-report', nodeId);
@@ -367,6 +371,7 @@ export class Reporter {
     return [this.#sent];
   }
 
+  /** Returns the node's conditions that have lasted long enough to report, and notes when the next one will have. */
   #steadyConditions(
     { snapshot, plan, facts }: ReportView,
     reported: readonly Condition[],
@@ -417,6 +422,7 @@ function written(key: string, value: string, modRevision: number): KeyValue {
   return { key, value, modRevision, createRevision: modRevision, version: 1, lease: '0' };
 }
 
+/** Checks whether two reports of an instance differ only in their reason. */
 function onlyReasonChanged(before: InstanceReport | undefined, after: InstanceReport): boolean {
   const rest = ({
     reason: _reason,
@@ -433,7 +439,10 @@ function onlyReasonChanged(before: InstanceReport | undefined, after: InstanceRe
   );
 }
 
-/** An app can change its subset each second, which would use up the writes of its node. */
+/**
+ * Checks whether two reports differ only in the subset. An app can change that each second, which would use up the
+ * writes of its node.
+ */
 function onlySubsetChanged(before: InstanceReport | undefined, after: InstanceReport): boolean {
   const rest = ({ subset: _subset, reported_at: _at, ...others }: InstanceReport): object => others;
   return before !== undefined && before.subset !== after.subset && sameJson(rest(before), rest(after));

@@ -113,6 +113,7 @@ export class DnsServer {
     socket.destroySoon();
   }
 
+  /** Answers the DNS queries of a TCP connection, one at a time. */
   async #serve(socket: Socket, client: Client, idle: Alarm): Promise<void> {
     let received = Buffer.alloc(0);
     // Reads on only after an answer was sent, so that nothing accumulates here.
@@ -179,7 +180,7 @@ function askerOf({ caller, container }: Client): Asker | undefined {
   return container === undefined ? undefined : { service: caller, address: container };
 }
 
-/** Resolves to false if the connection has closed. */
+/** Writes bytes to a socket. Resolves to false if the connection has closed. */
 function written(socket: Socket, bytes: Buffer): Promise<boolean> {
   return new Promise((resolve) => {
     socket.write(

@@ -64,7 +64,7 @@ export class Streams {
     this.#refusals = new RefusalLog(options);
   }
 
-  /** Resolves when each new port was tried. */
+  /** Starts and ends routes to match the configuration. Resolves when each new port was tried. */
   apply(configs: readonly StreamConfig[]): Promise<void> {
     const desired = new Map(configs.map((config) => [JSON.stringify(config), config]));
     for (const [key, route] of this.#routes) if (!desired.has(key)) this.#end(key, route, this.#options.limits.drainMs);
@@ -104,6 +104,7 @@ export class Streams {
     return this.#listening;
   }
 
+  /** Creates the state of a TCP or UDP route, which does not listen yet. */
   #routeOf(config: StreamConfig): Route {
     const name = streamName(config);
     const hasRoom = this.#admission.forRoute();
@@ -148,6 +149,7 @@ export class Streams {
     return turn;
   }
 
+  /** Opens the sockets of each TCP and UDP route, and repeats that regularly. */
   async #listen(): Promise<void> {
     const { clock } = this.#options;
     this.#timer?.cancel();
@@ -196,6 +198,7 @@ export class Streams {
         : afterFailure(backoffFor('port_taken'), route.retry, clock.monotonic(), random.next());
   }
 
+  /** Listens for the connections of a TCP route and carries them to its service. Returns a function that closes it. */
   async #accept({ admits, config, connections, outbound }: Route, host: string): Promise<() => void> {
     const take = (socket: Socket): Promise<void> | void => {
       socket.on('error', () => undefined);
@@ -209,6 +212,7 @@ export class Streams {
     return () => void closeServer(server);
   }
 
+  /** Listens for the datagrams of a UDP route and carries them to its service. Returns a function that closes it. */
   async #receive({ admits, config, outbound }: Route, host: string): Promise<() => void> {
     const socket = createSocket(isIPv6(host) ? 'udp6' : 'udp4');
     const flows = new UdpFlows(socket, calledName({ ...config, udp: true }), this.#options.clock, maxFlows);

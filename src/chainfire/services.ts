@@ -22,7 +22,7 @@ export interface ServiceOptions {
   clientUrls: readonly string[];
 }
 
-/** All methods by path. */
+/** Returns the all methods by path. */
 export function createMethods(options: ServiceOptions): Map<string, Method> {
   const { store } = options;
   const services = {
@@ -101,6 +101,7 @@ function headed<T extends wire.Done>(store: Store, answers: Answers<T>): Answers
 
 // ---------------------------------------------------------------- keys and values
 
+/** Returns the methods of etcd's service KV. */
 function kv(store: Store): Record<string, Method> {
   const { keyspace, leases } = store;
   return {
@@ -154,13 +155,14 @@ function kv(store: Store): Record<string, Method> {
   };
 }
 
-/** The operations of both branches, nested ones included. */
+/** Returns the operations of both branches, nested ones included. */
 function opsOf({ success, failure }: wire.TxnRequest): wire.RequestOp[] {
   return [...success, ...failure].flatMap((op) => (op.request_txn ? opsOf(op.request_txn) : [op]));
 }
 
 // ---------------------------------------------------------------- leases
 
+/** Returns the methods of etcd's service Lease. */
 function lease(store: Store): Record<string, Method> {
   const { leases } = store;
   return {
@@ -209,6 +211,7 @@ function lease(store: Store): Record<string, Method> {
 
 // ---------------------------------------------------------------- users and roles
 
+/** Returns the methods of etcd's service Auth. */
 function auth(store: Store): Record<string, Method> {
   const { users } = store;
   const change = <T>(type: Message<T>, run: (request: T) => void): Method =>
@@ -268,6 +271,7 @@ function auth(store: Store): Record<string, Method> {
 
 // ---------------------------------------------------------------- the single member and its maintenance
 
+/** Returns the methods of etcd's service Maintenance, such as the status, alarms and hashes. */
 function maintenance({ store }: ServiceOptions): Record<string, Method> {
   const alarms = (): wire.AlarmMember[] =>
     store.isFull ? [{ memberID: store.ids.member, alarm: wire.alarmTypes.nospace }] : [];

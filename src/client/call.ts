@@ -83,6 +83,7 @@ export async function callService(name: string, path: string, options: CallOptio
   }
 }
 
+/** Makes one call through the sidecar. An error of the sidecar is thrown; any response of the app is returned. */
 async function callOnce(mesh: URL, name: string, path: string, options: CallOptions): Promise<CallAnswer> {
   const answer = await send(mesh, name, path, options);
   const code = answer.headers[errorHeader];
@@ -100,7 +101,7 @@ async function callOnce(mesh: URL, name: string, path: string, options: CallOpti
 const idempotent = new Set(['GET', 'HEAD', 'OPTIONS', 'TRACE', 'PUT', 'DELETE']);
 
 /**
- * Whether a call that failed before it reached the mesh agent can be repeated (RFC 9110 §9.2.2). A streamed body
+ * Checks whether a call that failed before it reached the mesh agent can be repeated (RFC 9110 §9.2.2). A streamed body
  * cannot.
  */
 function mayRepeat(thrown: unknown, { method, body }: CallOptions): boolean {
@@ -114,6 +115,7 @@ function isStream(body: CallOptions['body']): body is Readable | AsyncIterable<U
   return body !== undefined && typeof body !== 'string' && !(body instanceof Uint8Array);
 }
 
+/** Parses the address of the sidecar. Throws unless it is an http URL. */
 function meshUrl(mesh: string | undefined): URL {
   if (mesh === undefined || mesh === '') {
     throw new PhotonError('invalid_argument', 'the address of the mesh agent is missing', {
@@ -128,6 +130,7 @@ function meshUrl(mesh: string | undefined): URL {
   return url;
 }
 
+/** Sends a request for a service to the sidecar, and resolves when the head of the response arrives. */
 function send(mesh: URL, name: string, path: string, options: CallOptions): Promise<IncomingMessage> {
   const { body, signal, timeoutMs = defaultTimeoutMs } = options;
   return new Promise((resolve, reject) => {

@@ -50,6 +50,7 @@ const profileByOption = new Map([
   ['label=disable', 'selinux'],
 ] as const) as ReadonlyMap<string, 'seccomp' | 'apparmor' | 'selinux'>;
 
+/** Converts Compose's `security_opt` into settings of the sandbox. Custom profiles are reported as ignored. */
 const securityOpt: Rule = (part, { report }) => {
   const pieces = itemsOf(part).map((item): Piece => {
     const option = textOf(item).replace(/[:=]/, '=');
@@ -89,10 +90,11 @@ function nvidiaGpus(part: Part, { keys, project, report }: Scope): Piece {
   if (keys.has('gpus') || reserved.has('devices')) return {};
   const name = 'NVIDIA_VISIBLE_DEVICES';
   const variable = fieldsOf(keys.get('environment')).get(name);
-  const given = variable && variable.value !== null ? textOf(variable) : variable && project.variables.get(name);
-  if (given === undefined)
+  const variableValue =
+    variable && variable.value !== null ? textOf(variable) : variable && project.variables.get(name);
+  if (variableValue === undefined)
     report('note', part, 'runtime', `the app gets all GPUs; to choose some, set ${name} in environment`);
-  return { run: { gpus: (given ?? 'all').split(/, */).filter((gpu) => !['', 'none', 'void'].includes(gpu)) } };
+  return { run: { gpus: (variableValue ?? 'all').split(/, */).filter((gpu) => !['', 'none', 'void'].includes(gpu)) } };
 }
 
 /** Converts `runtime`. The machine's default runtime stays: an operator may have chosen one that isolates better. */
@@ -157,6 +159,7 @@ const memswapLimit: Rule = (part, scope) => {
   return {};
 };
 
+/** Converts Compose's `logging` into limits of the log files. Other drivers and options are reported as ignored. */
 const logging: Rule = (part, scope) => {
   const keys = fieldsOf(part);
   const why = 'the engine of the machine decides; photoncloud-ctl logs shows the output';
@@ -174,8 +177,8 @@ const logging: Rule = (part, scope) => {
   });
   return join(pieces);
 
-  function within(least: number, most: number, value: number, option: Part): number {
-    const kept = Math.max(least, Math.min(most, value));
+  function within(least: number, max: number, value: number, option: Part): number {
+    const kept = Math.max(least, Math.min(max, value));
     if (kept !== value)
       scope.report('ignored', option, `logging: ${textOf(option)}`, `the nearest allowed value is used: ${kept}`);
     return kept;
@@ -198,6 +201,7 @@ export function pullPolicyOf({ keys }: Scope): PullPolicy | undefined {
   return policy === 'missing' && referenceOf(textOf(keys.get('image'))).tag === 'latest' ? undefined : policy;
 }
 
+/** Reports how Compose's `pull_policy` differs from what a deployment does. It sets no field. */
 const pullPolicy: Rule = (part, { keys, report }) => {
   const image = textOf(keys.get('image'));
   if (textOf(part) === 'never' && !keys.has('build') && !/^(localhost\/|sha256:)/.test(image)) {

@@ -67,11 +67,14 @@ const reservations: ReadonlyMap<string, Rule> = new Map([
 ]);
 
 function resourcesOf(part: Part, scope: Scope): Piece {
-  const given = [...fieldsOf(fieldsOf(part).get('limits'))].map(
+  const limitPieces = [...fieldsOf(fieldsOf(part).get('limits'))].map(
     ([name, limit]) => limits.get(name)?.(limit, scope) ?? {},
   );
   const reserved = fieldsOf(fieldsOf(part).get('reservations'));
-  return join([...given, ...[...reserved].map(([name, amount]) => reservations.get(name)?.(amount, scope) ?? {})]);
+  return join([
+    ...limitPieces,
+    ...[...reserved].map(([name, amount]) => reservations.get(name)?.(amount, scope) ?? {}),
+  ]);
 }
 
 export function join(pieces: readonly Piece[]): Piece {
@@ -117,16 +120,17 @@ function placementOf(part: Part, scope: Scope): Piece {
   const spread = textOf(fieldsOf(first).get('spread')).replace('node.labels.', '');
   for (const other of others)
     scope.report('ignored', other, 'deploy.placement.preferences', 'only the first preference counts');
-  const most = keys.get('max_replicas_per_node');
+  const maxPerNode = keys.get('max_replicas_per_node');
   return {
     placement: {
       ...(constraints.length > 0 && { constraints }),
       ...(spread !== '' && { spread }),
-      ...(most && { max_per_node: numberOf(most, 'deploy.placement.max_replicas_per_node', scope) }),
+      ...(maxPerNode && { max_per_node: numberOf(maxPerNode, 'deploy.placement.max_replicas_per_node', scope) }),
     },
   };
 }
 
+/** Converts `deploy.update_config` to the update settings of a service, and reports the keys without effect. */
 function updateOf(part: Part, scope: Scope): Piece {
   const keys = fieldsOf(part);
   const order = textOf(keys.get('order')) === 'start-first' ? 'start-first' : 'stop-first';
@@ -190,6 +194,7 @@ const rules: ReadonlyMap<string, Rule> = new Map([
   ['rollback_config', ignored('rollback_config', 'a rollback follows the rules of an update')],
 ]);
 
+/** Converts the key `deploy`. For a global service it drops the replicas, and all placement except constraints. */
 export const deploy: Rule = (part, scope) => {
   const keys: Fields = fieldsOf(part);
   const piece = join(

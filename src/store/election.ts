@@ -66,7 +66,7 @@ export class Election {
     return this.#isLeaseValid() ? this.#leadership : undefined;
   }
 
-  /** Last known value of the leader key. */
+  /** Returns the last known value of the leader key. */
   leader(): string | undefined {
     return this.#leader;
   }
@@ -79,6 +79,7 @@ export class Election {
     await this.#lease.close({ revoke: true });
   }
 
+  /** Campaigns until it is closed: tries to take the leader key, and then waits for that key to change. */
   async #run(): Promise<void> {
     const { clock, random, log } = this.#options;
     while (!this.#closed.signal.aborted) {
@@ -145,8 +146,8 @@ export class Election {
   }
 
   /**
-   * Resolves to true when the key changes its holder, and to false when the caller should check it: after a while, or
-   * if the watch ended.
+   * Waits for a change of the leader key. Resolves to true if it has another holder, and to false if the caller should
+   * check it: after a while, or if the watch ended.
    */
   #changed(kv: KeyValue, revision: number): Promise<boolean> {
     const { clock, random, key, ttlS } = this.#options;

@@ -27,6 +27,7 @@ export class Hooks implements Part {
     this.#options = options;
   }
 
+  /** Loads the results of the hooks that were called before the agent restarted. */
   async start(): Promise<void> {
     const { files, path } = this.#options;
     const kept = (await files.readAs(path, asJson)) as Record<string, Partial<HookCall> | null> | null | undefined;
@@ -67,6 +68,7 @@ export class Hooks implements Part {
     for (const [name, call] of this.#calls) if (call.over && !units.has(name)) this.#calls.delete(name);
   }
 
+  /** Calls the pre-stop hook of an instance, and saves that the call is over, whether it succeeded or not. */
   async #call(name: string, call: HookCall, target: HookTarget): Promise<void> {
     const { prober, log, onChange } = this.#options;
     const running = { name, run: call.unit, ended: new AbortController() };
@@ -87,6 +89,7 @@ export class Hooks implements Part {
     onChange(name);
   }
 
+  /** Saves the calls that are over. A failure is only logged. */
   async #keep(calls: ReadonlyMap<string, HookCall>): Promise<void> {
     const { files, path, log } = this.#options;
     const over = [...calls]

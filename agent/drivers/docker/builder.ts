@@ -41,7 +41,7 @@ const emptyImage = { repo: `${ownRepositories}builder`, tag: 'empty' };
 const settings = ['alternatives', 'docker/certs.d', 'group', 'ld.so.cache', 'passwd', 'pki', 'ssl/certs'].map(
   (name) => `/etc/${name}`,
 );
-const ofMachine = ['/usr', '/bin', '/sbin', '/lib', '/lib64', ...settings];
+const systemPaths = ['/usr', '/bin', '/sbin', '/lib', '/lib64', ...settings];
 const inMemory = ['/run', '/tmp', '/var', '/opt', '/etc/docker'];
 const exits = { failed: 3, noProgram: 4, killed: 137 };
 /**
@@ -157,6 +157,7 @@ export class DockerBuilder implements ImageBuilder {
     this.#options = options;
   }
 
+  /** Runs a build in a container with a rootless Docker, and prints its output. Throws if it fails. */
   async build(task: BuilderTask, print: (line: string) => void, signal: AbortSignal): Promise<void> {
     const { docker, nodeId, oneShots } = this.#options;
     const info = (await docker.info().catch(failedTo('read the settings of Docker'))) as BuilderInfo;
@@ -191,10 +192,11 @@ export class DockerBuilder implements ImageBuilder {
     });
   }
 
+  /** Returns the spec of the container that runs a build. */
   #specOf({ cache, limits, network, stack, work }: BuilderTask, hosts: Record<string, string>): UnitSpec {
     const { clusterId, nodeId } = this.#options;
     const name = buildNameOf(nodeId);
-    const shown = ofMachine.filter(existsSync).map((path) => ({ source: path, target: path, readOnly: true }));
+    const shown = systemPaths.filter(existsSync).map((path) => ({ source: path, target: path, readOnly: true }));
     const options = ['exec', 'mode=755', `uid=${builderUid}`, `gid=${builderUid}`];
     return {
       order: name,
@@ -245,6 +247,7 @@ export class DockerBuilder implements ImageBuilder {
   }
 }
 
+/** Returns Docker's request to create the builder's container, with the settings that only a builder gets. */
 function bodyOf(spec: UnitSpec, info: BuilderInfo): Docker.ContainerCreateOptions {
   const body = containerBody(
     spec,

@@ -79,6 +79,7 @@ export class PullGuard {
     return cgroupPathOf(`system.slice/${this.#engine.unit}`);
   }
 
+  /** Checks whether the rules for pulls can be used: the engine's cgroup is known, and the kernel supports them. */
   async #applies(): Promise<boolean> {
     const cgroup = this.#cgroup();
     if (cgroup === undefined) return false;
@@ -97,6 +98,7 @@ export class PullGuard {
     return this.#isSupported;
   }
 
+  /** Writes the rules that restrict image pulls and watches their table, or removes the table if no pull needs it. */
   async #write(): Promise<void> {
     const cgroup = this.#cgroup();
     const isNeeded = cgroup !== undefined && (this.#pulls.size > 0 || this.#looksLeft > 0);

@@ -17,7 +17,7 @@ import { generateKey } from '#pki/x509/keys.ts';
 import { renewalAt } from '#plan/certificates/lifetime.ts';
 
 /** Open connections of callers that have not proved to be nodes, and of nodes. */
-const most = 2048;
+const maxConnections = 2048;
 const renewalRetryMs = 60_000;
 /** Node.js cannot listen at an address before the machine has it. */
 const floatingRetryMs = 500;
@@ -44,7 +44,7 @@ export interface Listener extends Pick<HttpsListener, 'address' | 'know'> {
   close(): Promise<void>;
 }
 
-/** Rejects with `port_taken` if it cannot listen. */
+/** Serves the API over TLS, and renews its certificate. Rejects with `port_taken` if it cannot listen. */
 export async function openListener(options: ListenerOptions): Promise<Listener> {
   const { listen, log, nodeOf: clientOf, onDropped, onRequest, requestTimeoutMs: timeoutMs } = options;
   const { context, renewAt } = credentialsOf(options);
@@ -53,7 +53,7 @@ export async function openListener(options: ListenerOptions): Promise<Listener> 
     listen,
     context,
     timeoutMs,
-    most,
+    most: maxConnections,
     offersHttp2: true,
     onRequest,
     clientOf,
@@ -129,6 +129,7 @@ function advertisedHosts(listen: string, names: readonly string[], floating: str
   return [...new Set(names.length > 0 ? names : own.length > 0 ? own : ['127.0.0.1'])];
 }
 
+/** Issues the API's server certificate with a new key, and returns it with the time at which to renew it. */
 function credentialsOf({ authorities, clock, floating, listen, names, random }: ListenerOptions): {
   context: SecureContextOptions;
   renewAt: number;
@@ -176,7 +177,7 @@ function ownNames(host: string): string[] {
 
 /** Returns the addresses of this machine, without link-local ones of IPv6. */
 export function addressesOf(): string[] {
-  const all = Object.values(networkInterfaces()).flatMap((of) => of ?? []);
+  const all = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
   return all.filter(({ scopeid }) => !scopeid).map(({ address }) => address);
 }
 

@@ -81,7 +81,7 @@ class Pages {
     this.#count = count;
   }
 
-  /** The number of the first damaged page; undefined if there is none. */
+  /** Returns the number of the first damaged page; undefined if there is none. */
   firstDamaged(roots: readonly bigint[]): number | undefined {
     for (const root of roots) this.#add(root);
     // The list grows during the loop: branch pages add the pages below them.
@@ -96,6 +96,7 @@ class Pages {
     if (number !== noPage) this.#pending.push({ number: Number(number), isOverflow });
   }
 
+  /** Checks the structure of one page of the file, and queues the pages that it refers to. */
   #isValid({ number, isOverflow }: PendingPage): boolean {
     const bytes = this.#bytes;
     if (number >= this.#count) return false;

@@ -50,6 +50,7 @@ function wait<Input extends { timeoutMs?: number | undefined }>(input: Input, { 
 
 const endless = <Input>(input: Input) => ({ interrupted: () => undefined, again: () => Promise.resolve({ input }) });
 
+/** Resumes a watch of records after a lost connection, and reports only what has changed or was deleted meanwhile. */
 const watchRecords: Resume<'watchRecords'> = (input, { ops }) => {
   const known = new Map<string, RecordChange>();
   const contentOf = (change: RecordChange): string => JSON.stringify([change.record, change.status]);
@@ -75,6 +76,7 @@ const watchRecords: Resume<'watchRecords'> = (input, { ops }) => {
   };
 };
 
+/** Resumes a stream of events after a lost connection, and skips those that were already shown. */
 const followEvents: Resume<'followEvents'> = (input) => {
   let revision = 0;
   return {
@@ -88,6 +90,7 @@ const followEvents: Resume<'followEvents'> = (input) => {
   };
 };
 
+/** Resumes the output of a job after a lost connection: it follows the same run, and skips what was already shown. */
 const followJobOutput: Resume<'followJobOutput'> = (input) => {
   /** By task and attempt. */
   const shown = new Map<string, string>();
@@ -115,6 +118,7 @@ const followJobOutput: Resume<'followJobOutput'> = (input) => {
   };
 };
 
+/** Resumes a followed log after a lost connection, at the last line of each instance. */
 const readLogs: Resume<'readLogs'> = (input, { clock }) => {
   const interrupted = () => ({ failed: false });
   if (!input.follow) return { interrupted };
@@ -143,7 +147,10 @@ const readLogs: Resume<'readLogs'> = (input, { clock }) => {
   };
 };
 
-/** With several rows, the timeout holds for each, so it counts from the end of the previous row. */
+/**
+ * Resumes the wait for an activity after a lost connection. With several rows, the timeout holds for each, so it counts
+ * from the end of the previous row.
+ */
 const followActivity: Resume<'followActivity'> = (input, outside) => {
   let rowWait = wait(input, outside);
   let rowCount = 0;

@@ -29,6 +29,7 @@ const storeTimeout = '800ms';
 /** A shell would execute parts of other ids, and anyone who can write to the store can choose them. */
 const harmless = /^[\w.:@%+,/-]+$/;
 
+/** Returns the ids to complete, from a cache, the API or the store. Returns none after any failure. */
 export async function idsOf(
   records: Records,
   flags: GlobalFlags,
@@ -93,9 +94,9 @@ async function read(store: StoreContext['store'], clusterId: string, records: Re
  */
 async function cached(file: string, load: () => Promise<string[]>): Promise<string[]> {
   const written = statSync(file, { throwIfNoEntry: false })?.mtimeMs;
-  const old = written === undefined ? [] : readFileSync(file, 'utf8').split('\n').filter(Boolean);
-  if (written !== undefined && Math.abs(systemClock.now() - written) < freshMs) return old;
-  const lines = await load().catch(() => old);
+  const cached = written === undefined ? [] : readFileSync(file, 'utf8').split('\n').filter(Boolean);
+  if (written !== undefined && Math.abs(systemClock.now() - written) < freshMs) return cached;
+  const lines = await load().catch(() => cached);
   try {
     makeDirectory(dirname(file));
     writeFileSync(`${file}.${process.pid}`, lines.join('\n'), { mode: 0o600 });

@@ -19,12 +19,16 @@ export async function explainRefusal(thrown: unknown, connection: StoreOptions, 
   return (await foreignCertificate(connection, clusterId)) ?? withCluster(thrown, clusterId);
 }
 
-/** Permissions cover one cluster, so a mistyped cluster id looks like missing permissions. */
+/**
+ * Adds to a refusal the advice to check the cluster's id: permissions cover one cluster, so a mistyped id looks like
+ * missing permissions.
+ */
 function withCluster({ code, message, where, next, cause }: PhotonError, clusterId: string): PhotonError {
   const check = `Check that the cluster is ${clusterId} (--cluster)`;
   return new PhotonError(code, message, { where, next: next ? `${check}. ${next}` : check, cause });
 }
 
+/** Returns an error if the client certificate belongs to another cluster. */
 async function foreignCertificate({ certFile }: StoreOptions, clusterId: string): Promise<PhotonError | undefined> {
   if (certFile === undefined) return undefined;
   const own = clusterOf(new X509Certificate(await readFile(certFile)));
@@ -39,6 +43,10 @@ async function foreignCertificate({ certFile }: StoreOptions, clusterId: string)
   );
 }
 
+/**
+ * Tests the TLS handshake of the store's endpoints, and returns an error if the scheme is wrong or a client certificate
+ * is missing.
+ */
 async function wrongHandshake(connection: StoreOptions): Promise<PhotonError | undefined> {
   const identity = await identityOf(connection);
   for (const endpoint of connection.endpoints) {

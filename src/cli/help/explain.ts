@@ -40,9 +40,9 @@ export function explain(subject: string): string {
   const [first = '', ...fields] = name.replaceAll('[]', '').split('.');
   const kind = findKind(first);
   if (kind) return fieldText(kind, schemaOf(kind), fields);
-  const ofService = pathsIn(schemaOf('service'), 'service').find((path) => path.endsWith(`.${name}`));
+  const serviceField = pathsIn(schemaOf('service'), 'service').find((path) => path.endsWith(`.${name}`));
   const near =
-    ofService ??
+    serviceField ??
     nearest(first, [...Object.entries(topics).flatMap(([own, { aliases = [] }]) => [own, ...aliases]), ...allKinds]);
   throw new PhotonError(
     'invalid_argument',
@@ -53,6 +53,7 @@ export function explain(subject: string): string {
   );
 }
 
+/** Renders a topic of `explain`: its text, examples, and where to read more. */
 function topicText({ compose, examples = {}, fields = [], guides = [], manifest, text }: Topic): string {
   const commands = Object.entries(examples).map(([purpose, line]) => `  # ${purpose}\n  ${exampleLine(line)}\n`);
   const more = [
@@ -85,6 +86,7 @@ function pathsIn(schema: Schema, path: string): string[] {
   ];
 }
 
+/** Returns the explanation of the field at a path in a schema, with its own fields. Throws for an unknown field. */
 function fieldText(path: string, schema: Schema, [next, ...rest]: readonly string[]): string {
   const fields = fieldsOf(schema);
   if (next !== undefined) {

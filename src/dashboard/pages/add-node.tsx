@@ -21,7 +21,7 @@ const roleLabels = {
   builder: 'Builder: fetches repositories and builds images',
 };
 
-/** The name and the roles of a new node: their input, their flags and their fields. */
+/** Returns the name and the roles of a new node: their input, their flags and their fields. */
 function useNewNode() {
   const { bind, reset, values } = useFields({ node: '' });
   const [roles, setRoles] = useState<string[]>([]);
@@ -73,6 +73,7 @@ export function AddNode() {
   );
 }
 
+/** Shows the commands with which a new machine joins, and whether it has joined. */
 function JoinSteps({
   command,
   isIngress,
@@ -107,6 +108,7 @@ function JoinSteps({
   );
 }
 
+/** Shows whether a machine has joined with this token, or the token has expired. */
 function JoinState({ id }: { id: string }) {
   const token = useRecords('join-token', id, { everyMs });
   const [record] = token.data ?? [];
@@ -126,7 +128,7 @@ function JoinState({ id }: { id: string }) {
   );
 }
 
-/** An active node can still be unable to run apps, so its problems follow. */
+/** Shows whether a new node has joined, and then its problems: an active node can still be unable to run apps. */
 function JoinedNode({ node }: { node: string }) {
   const found = useRecords('node', node);
   const all = useOperation('listProblems', {});
@@ -182,6 +184,7 @@ export function WaitingMachines() {
   );
 }
 
+/** Shows the buttons that approve or reject a waiting machine. */
 function Decide({ decision, hostname, ip, key_sha256: key, machine_id: machine, remote_ip: remote }: Machine) {
   const { fields, input, onClose, words } = useNewNode();
   const [isCompared, setCompared] = useState(false);

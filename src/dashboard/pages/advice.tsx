@@ -12,6 +12,7 @@ import { Empty, Loaded, Notice, Page } from '#dashboard/ui/layout.tsx';
 import { Table } from '#dashboard/ui/table.tsx';
 import { count, Output, Paragraph, printable, wordsOf } from '#dashboard/ui/text.tsx';
 
+/** Shows the action for the advised command in the address, and first asks for its placeholders. */
 export function Advice() {
   const [search, setSearch] = useSearchParams();
   const found = findAdvice(search.get('command') ?? '');
@@ -68,6 +69,7 @@ function Show({ columns, input, operation }: Lookup) {
   );
 }
 
+/** Shows the dialog in which an operator enters a share of the master key. */
 function Unseal({ command }: { command: string }) {
   const [share, setShare] = useState('');
   return (
@@ -107,6 +109,7 @@ function Unseal({ command }: { command: string }) {
   );
 }
 
+/** Shows an advised operation with its button, and warns if no current problem advises it. */
 function Run({
   command,
   label,
@@ -158,7 +161,7 @@ function Run({
   );
 }
 
-/** An operation that waits reports in its result that it has not finished. Others may have warnings. */
+/** Returns what the user must know about the result of an operation: that it has not finished, or its warnings. */
 function caveatOf(result: unknown): string | undefined {
   const {
     outcome = 'done',
@@ -183,7 +186,7 @@ function Edit({ command, names: [kind = '', id] }: Found) {
   const record = useOperation('readForEdit', target, { watch: [] });
   return (
     <Loaded query={record}>
-      {(read) => record.isFetchedAfterMount && <Editor read={read} target={target} command={command} />}
+      {(loaded) => record.isFetchedAfterMount && <Editor read={loaded} target={target} command={command} />}
     </Loaded>
   );
 }
@@ -191,8 +194,10 @@ function Edit({ command, names: [kind = '', id] }: Found) {
 function differencesOf(before: unknown, after: unknown, path = '$'): Difference[] {
   if (JSON.stringify(before) === JSON.stringify(after)) return [];
   if (![before, after].every((value) => typeof value === 'object' && value !== null)) return [{ path, before, after }];
-  const [old, next] = [before, after] as [Record<string, unknown>, Record<string, unknown>];
-  return Object.keys({ ...old, ...next }).flatMap((name) => differencesOf(old[name], next[name], `${path}.${name}`));
+  const [previous, next] = [before, after] as [Record<string, unknown>, Record<string, unknown>];
+  return Object.keys({ ...previous, ...next }).flatMap((name) =>
+    differencesOf(previous[name], next[name], `${path}.${name}`),
+  );
 }
 
 function parse(text: string): { document?: unknown; problem?: string } {
@@ -203,6 +208,7 @@ function parse(text: string): { document?: unknown; problem?: string } {
   }
 }
 
+/** Shows an editor for the JSON of a record, with the differences that saving would make. */
 function Editor(props: {
   read: ResultOf<'readForEdit'>;
   target: { kind: string; id: string | undefined; force: boolean };

@@ -32,8 +32,8 @@ function NodeList() {
   const nodes = useRecords('node');
   const usage = useOperation('listUsage', { subject: 'nodes' }, measured);
   const usages = new Map(usage.data?.map((row) => [row.node_id, row]));
-  const share = (label: string, of: keyof Usage['shares']) => (node: NodeRecord) => (
-    <Meter label={`${label} of ${node.node_id}`} share={usages.get(node.node_id)?.shares[of]} />
+  const share = (label: string, resource: keyof Usage['shares']) => (node: NodeRecord) => (
+    <Meter label={`${label} of ${node.node_id}`} share={usages.get(node.node_id)?.shares[resource]} />
   );
   return (
     <Page
@@ -121,6 +121,7 @@ const intents = [
   },
 ] as const;
 
+/** Shows a button for each intent that the node does not have now. */
 function NodeActions({ node: { node_id: node, intent: before = 'active' } }: { node: NodeRecord }) {
   return intents
     .filter(({ after }) => after !== before)
@@ -194,6 +195,7 @@ function NodeDetails({ node }: { node: NodeRecord }) {
   );
 }
 
+/** Shows how much of its CPU, memory and disks a node uses. */
 function Gauges({ usage: { cpu_millicores: cpu, memory_bytes: memory, resources, disks = [] } }: { usage: Usage }) {
   const gauges = [
     { label: 'CPU', of: 'cpu_millicores', used: cpu, all: resources.cpu_millicores } as const,
@@ -223,14 +225,15 @@ function Gauges({ usage: { cpu_millicores: cpu, memory_bytes: memory, resources,
   );
 }
 
+/** Lists the instances on a node, with their usage. */
 function Instances({ node }: { node: string }) {
   const instances = useRecords('instance');
   const own = instances.data?.filter(({ node_id: id }) => id === node) ?? [];
   const { data: usage } = useOperation('listUsage', { subject: 'instances', node }, measured);
   const usages = new Map(usage?.map((row) => [`${row.service}/${row.instance_id}`, row]));
   const keyOf = ({ service, instance_id: id }: RecordOf<'instance'>): string => `${service}/${id}`;
-  const amount = (of: keyof Usage['shares']) => (instance: RecordOf<'instance'>) => (
-    <Amount of={of} value={usages.get(keyOf(instance))?.[of]} />
+  const amount = (resource: keyof Usage['shares']) => (instance: RecordOf<'instance'>) => (
+    <Amount of={resource} value={usages.get(keyOf(instance))?.[resource]} />
   );
   return (
     <Section title="Instances" note={own.length || undefined}>

@@ -32,11 +32,12 @@ interface LoadedTableProps<Row> extends Omit<TableProps<Row>, 'rows'> {
   isShown?: (row: Row) => boolean;
 }
 
-/** A table of the rows that a query returns, with the states of `Loaded`. */
+/** Shows a table of the rows that a query returns, with the states of `Loaded`. */
 export function LoadedTable<Row>({ query, isShown, ...table }: LoadedTableProps<Row>) {
   return <Loaded query={query}>{(rows) => <Table rows={isShown ? rows.filter(isShown) : rows} {...table} />}</Loaded>;
 }
 
+/** Shows rows as a table: the `first` ones with a button for more, and a search field if there are many. */
 export function Table<Row>({ label, rows, columns, keyOf, textOf, empty, first = 50 }: TableProps<Row>) {
   const [search, setSearch] = useState('');
   const [limit, setLimit] = useState(first);

@@ -17,16 +17,17 @@ export function checkConstraints(service: Service, refuse: Refuse): void {
   }
 }
 
+/** Refuses the mode `global` without `run`, and the fields that have no effect in this mode. */
 export function checkGlobal({ mode, placement = {}, recover, replicas, run }: Service, refuse: Refuse): void {
   if (mode !== 'global') return;
   if (!run)
     refuse('$.mode', mode, 'run', 'has no effect without run, because the agent does not start this app; leave it out');
-  const { max_per_node: most, preferences, spread } = placement;
+  const { max_per_node: maxPerNode, preferences, spread } = placement;
   const counts = {
     replicas,
     recover,
     'placement.spread': spread,
-    'placement.max_per_node': most,
+    'placement.max_per_node': maxPerNode,
     'placement.preferences': preferences,
   };
   for (const [path, value] of Object.entries(counts))

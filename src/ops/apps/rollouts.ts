@@ -37,6 +37,7 @@ function checkRollsOut(service: Service): void {
   throw new PhotonError('unsupported', `it has no rollouts: ${why}`, { where: `service/${service.name}` });
 }
 
+/** Changes the record of a service. Throws if the service has no rollouts. */
 async function changeService(
   context: OpContext,
   name: string,
@@ -188,7 +189,10 @@ function readRollout(context: OpContext, name: string): Promise<[ServiceRevision
 /** A shorter prefix could match a revision's id by accident. */
 const minPrefix = 6;
 
-/** Digits match a revision's number or its whole id; other text matches its id or a prefix of it. */
+/**
+ * Checks whether the user's text names this revision. Digits match a revision's number or its whole id; other text
+ * matches its id or a prefix of it.
+ */
 function isNamed({ number, revision }: ServiceRevision, requested: string): boolean {
   if (revision === requested) return true;
   if (/^[0-9]+$/.test(requested)) return number === Number(requested);

@@ -135,6 +135,7 @@ export async function testBackupTarget(
     : { name, ...(await findDirectory(context, record.storage.location)) };
 }
 
+/** Lets a controller write and read a file at a backup target. Throws if that fails. */
 async function testRemote(context: SecretsContext, name: string, trial?: Trial): Promise<TestedBackupTarget> {
   const failure = (code: 'conflict' | 'api_unreachable', why: string): PhotonError =>
     trial
@@ -153,7 +154,10 @@ async function testRemote(context: SecretsContext, name: string, trial?: Trial):
   };
 }
 
-/** Throws `api_unreachable` unless some node has the directory, and no node that responds lacks it. */
+/**
+ * Asks each node whether it has the directory of a backup target. Throws `api_unreachable` unless some node has the
+ * directory, and no node that responds lacks it.
+ */
 async function findDirectory(context: AgentsContext, path: string): Promise<Omit<TestedBackupTarget, 'name'>> {
   const nodes = (await readRecords(context, 'node')).map(({ node_id: id }) => id);
   const query = { sources: [path], projects: [], directory: path };
@@ -179,6 +183,7 @@ export async function listBackupTargets(context: OpContext): Promise<ListedBacku
   return targetsIn((await readSnapshot(context)).snapshot.tables);
 }
 
+/** Lists the backup targets, each with its number of backups and the services that are scheduled to use it. */
 function targetsIn(tables: ClusterTables): ListedBackupTarget[] {
   const snapshots = [...tables.backups.values()].flatMap((row) =>
     [...row.values()].flatMap(({ record }) => record.snapshots),

@@ -71,7 +71,7 @@ export function revokeCertificates(
       const records = await readCertificateRecords(context, emit);
       const found =
         whose.fingerprint === undefined
-          ? ofHolder(context, records, whose, how)
+          ? certificatesOfHolder(context, records, whose, how)
           : byFingerprint(context, records, whose.fingerprint, how);
       const writes = await revocationWrites(
         context,
@@ -95,6 +95,9 @@ export function revokeCertificates(
   });
 }
 
+/**
+ * Validates which certificates a user has selected: by holder, by node, or by fingerprint. Throws `invalid_argument`.
+ */
 function checkedSelector({ holder, node, fingerprint }: CertificateSelector): CertificateSelector {
   const [kind = '', id = '', ...more] = holder?.split('/') ?? [];
   const isHolder = (kind === 'service' || kind === 'node') && id !== '' && more.length === 0;
@@ -134,7 +137,7 @@ export function renewCertificates(
     return retryOnConflict(async () => {
       const records = await readCertificateRecords(context, emit);
       const barred = barredOf(context, records, whose);
-      const found = ofHolder(context, records, whose, how, barred.length > 0);
+      const found = certificatesOfHolder(context, records, whose, how, barred.length > 0);
       const freed = await Promise.all(barred.map((record) => freedWrite(context, record)));
       const writes = [...freed, ...(await revocationWrites(context, found))];
       await write(context, selectorName(whose), how.reason, [
@@ -159,6 +162,7 @@ function selectorName({ holder, node, fingerprint }: CertificateSelector): strin
     .join('/');
 }
 
+/** Keeps only the certificates of the selected holder and node. */
 function heldBy({ nodes, issued }: IssuanceRecords, { holder, node }: CertificateSelector): IssuanceRecords {
   const isHolder = ({ subject }: { subject: string }): boolean =>
     holder === undefined || subject.endsWith(`/${holder}`);
@@ -172,7 +176,8 @@ function heldBy({ nodes, issued }: IssuanceRecords, { holder, node }: Certificat
   };
 }
 
-function ofHolder(
+/** Returns the revocations of a holder's valid certificates. Throws if it has none, unless `mayBeNone`. */
+function certificatesOfHolder(
   { clusterId }: OpContext,
   records: CertificateRecords,
   whose: CertificateSelector,
@@ -186,13 +191,17 @@ function ofHolder(
   });
 }
 
+/**
+ * Returns the revocation of the certificate with this fingerprint, or its first digits. An unknown one needs all
+ * digits.
+ */
 function byFingerprint(
   { clock, clusterId }: OpContext,
   records: CertificateRecords,
-  given: string,
+  fingerprintText: string,
   how: Revocation,
 ): RevokedCertificate[] {
-  const digits = given.replace(/^sha256:/, '').toLowerCase();
+  const digits = fingerprintText.replace(/^sha256:/, '').toLowerCase();
   const found = revocationsOf(records, how).filter(({ fingerprint_sha256 }) => fingerprint_sha256.startsWith(digits));
   if (found.length === 1) return found;
   if (found.length > 1 || digits.length < 64) {
@@ -220,7 +229,10 @@ function byFingerprint(
   ];
 }
 
-/** Revocations that prevent a service from getting certificates. A node in this state must join again instead. */
+/**
+ * Returns the revocations that prevent a service from getting certificates. A node in this state must join again
+ * instead.
+ */
 function barredOf(
   { clusterId }: OpContext,
   { revoked }: CertificateRecords,
@@ -244,9 +256,9 @@ async function freedWrite(context: OpContext, record: RevokedCertificate): Promi
 
 async function write(context: OpContext, subject: string, reason: string, writes: readonly Write[]): Promise<void> {
   for (let at = 0; at < writes.length; at += maxAtOnce) {
-    const some = writes.slice(at, at + maxAtOnce);
-    await commitAudited(context, { writes: some }, [
-      { action: 'certificate_revoked', subject, reason, count: some.length },
+    const batch = writes.slice(at, at + maxAtOnce);
+    await commitAudited(context, { writes: batch }, [
+      { action: 'certificate_revoked', subject, reason, count: batch.length },
     ]);
   }
 }

@@ -52,6 +52,10 @@ export async function* withRebuiltImages(
   });
 }
 
+/**
+ * Returns the changed services whose instances would keep running an image with a local tag, with those instances by
+ * node.
+ */
 async function readCandidates(context: AgentsContext, changes: readonly Change[]): Promise<Candidate[]> {
   const candidates: Candidate[] = [];
   for (const change of changes.filter(({ isValid, manifest }) => manifest.kind === 'service' && isValid)) {
@@ -85,7 +89,10 @@ async function askNodes(context: AgentsContext, candidates: readonly Candidate[]
   return { outdated, errors };
 }
 
-/** A job has no `restart`, and runs again only if its record changes. */
+/**
+ * Warns of each job that does not run again although its image was rebuilt: a job runs again only if its record
+ * changes.
+ */
 function* warnOfJobs(changes: readonly Change[], rebuilt: readonly Candidate[]): Generator<MessageEvent> {
   for (const { manifest, record, verdict } of changes) {
     const job = record as Service;

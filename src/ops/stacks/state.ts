@@ -84,6 +84,7 @@ function programOf(service: Service): string {
   return imageNameOf(service) ?? service.run?.unit ?? (service.run?.command ?? []).join(' ');
 }
 
+/** Returns the state of a stack's job, from its last run. */
 function stateOfJob(job: Service, runs: readonly JobRun[]): ServiceState {
   const common = { service: job.name, desired: 1, image: programOf(job) };
   const last = lastRun(runs);
@@ -99,6 +100,7 @@ function stateOfJob(job: Service, runs: readonly JobRun[]): ServiceState {
   };
 }
 
+/** Returns the state of a job with a schedule, from its last finished run and its active one. */
 function stateOfCronJob(
   entry: Entry<Service>,
   status: ServiceStatus | undefined,
@@ -122,6 +124,7 @@ function stateOfCronJob(
   return { ...common, state: 'scheduled', reason: reason ?? `not tested by a run yet; ${text}` };
 }
 
+/** Returns the state of a service of a stack, with its main obstacle as the reason. */
 function stateOfService(
   { modRevision, record }: Entry<Service>,
   status: ServiceStatus | undefined,

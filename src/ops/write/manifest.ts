@@ -40,8 +40,11 @@ export interface Manifest {
   where: string;
   /** The versions of secrets that the same operation stores. */
   supplied?: readonly SecretVersionId[];
-  /** The record is from the store, so the user has not seen it. */
-  isStored?: boolean;
+  /**
+   * The user has not seen the record: it is from the store, or another deployer may have written a part of it. So its
+   * grant needs a confirmation.
+   */
+  isUnreviewed?: boolean;
   /** A deployer, a commit or a template has decided the record, even if an operator writes it. */
   isByDeployer?: boolean;
   /** Why an operator's own document has `isByDeployer`, and how to change that. */
@@ -130,6 +133,7 @@ interface Piece {
   lineOf: (path: readonly (string | number)[]) => number;
 }
 
+/** Parses the manifests in a YAML or JSON file, and adds what is wrong with them to `problems`. */
 function parseSource(source: Source, options: ReadOptions, problems: string[]): (Manifest | SecretManifest)[] {
   const lines = new LineCounter();
   const documents = parseAllDocuments(source.text, {
@@ -152,6 +156,7 @@ function parseSource(source: Source, options: ReadOptions, problems: string[]): 
   });
 }
 
+/** Splits a YAML document into its records, of which a list has several. Each can name the line of a path. */
 function piecesOf(document: Document.Parsed, label: string, lines: LineCounter): Piece[] {
   const value = toValue(document);
   const lineOf = (path: readonly (string | number)[]): number => {
@@ -181,6 +186,7 @@ function toValue(document: Document.Parsed): unknown {
   }
 }
 
+/** Converts one record of a file to a manifest. If it is invalid, adds to `problems` and returns undefined. */
 function parsePiece(
   file: string,
   piece: Piece,
@@ -238,15 +244,15 @@ function parsePiece(
   }
   if (!ids) return refuse([], title, 'the record does not contain its id; add the id to the command line');
   const keyIds = Object.fromEntries(idFields(kind).map((field, at) => [field, ids[at] ?? '']));
-  const given = record as unknown as AnyRecord;
-  const schedule = kind === 'service' || kind === 'cluster' || kind === 'stack' ? scheduleProblems(given) : [];
+  const candidate = record as unknown as AnyRecord;
+  const schedule = kind === 'service' || kind === 'cluster' || kind === 'stack' ? scheduleProblems(candidate) : [];
   for (const problem of schedule) refuse(segmentsOf(problem.path), name, describeProblem(problem));
   if (schedule.length > 0) return undefined;
-  const disagreements = idProblems(options.clusterId, kind, keyIds, given);
+  const disagreements = idProblems(options.clusterId, kind, keyIds, candidate);
   for (const problem of disagreements) refuse(segmentsOf(problem.path), name, describeProblem(problem));
   if (disagreements.length > 0) return undefined;
   const key = keyOf(options.clusterId, kind, ...ids);
-  return { kind, ids, key, name, record: given, where, ...(readAt !== undefined && { readAt: Number(readAt) }) };
+  return { kind, ids, key, name, record: candidate, where, ...(readAt !== undefined && { readAt: Number(readAt) }) };
 }
 
 /** Returns the kind from the document or the command line. */

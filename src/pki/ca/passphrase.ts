@@ -7,22 +7,24 @@ import { readSecretFile } from './authority.ts';
 const credential = 'photoncloud-ca-passphrase';
 
 /**
- * Undefined if there is none: then the keys are not encrypted. Throws `invalid_config` if the file is unusable or
- * empty.
+ * Reads the passphrase of the CA's keys from a file, the environment or a systemd credential. Returns undefined if
+ * there is none: the keys are then not encrypted. Throws `invalid_config` if the file is unusable or empty.
  */
 export async function readPassphrase(
   env: Readonly<Record<string, string | undefined>>,
   file?: string,
 ): Promise<string | undefined> {
-  const given = file === undefined ? env['PHOTONCLOUD_CA_PASSPHRASE'] : await readSecretFile(file, 4096);
-  const found = given || (await readCredential(env['CREDENTIALS_DIRECTORY']));
+  const configured = file === undefined ? env['PHOTONCLOUD_CA_PASSPHRASE'] : await readSecretFile(file, 4096);
+  const found = configured || (await readCredential(env['CREDENTIALS_DIRECTORY']));
   const line = found?.replace(/\r?\n$/, '');
   if (file !== undefined && !line)
     throw new PhotonError('invalid_config', 'contains no passphrase', { where: file, expected: 'one line' });
   return line || undefined;
 }
 
-/** systemd controls access to credentials, so the file mode says nothing. */
+/**
+ * Reads the passphrase from a systemd credential. It does not check the file's mode, as systemd controls the access.
+ */
 async function readCredential(directory: string | undefined): Promise<string | undefined> {
   return directory === undefined ? undefined : readFile(join(directory, credential), 'utf8').catch(() => undefined);
 }

@@ -39,6 +39,7 @@ function describeMove(move: Move): string {
   return `move of ${slotName(move)} to ${move.to}`;
 }
 
+/** Returns the status of a move as an activity. A restore that lacks data counts as failed. */
 function moveStatus(tables: ClusterTables, move: Move): ActivityStatus {
   const { details, message, reason } = explainMove(tables, move);
   if (!hasEnded(move)) {
@@ -76,6 +77,7 @@ export function rebalanceActivity(tables: ClusterTables, rebalance: Rebalance): 
   };
 }
 
+/** Returns the status of a rebalance as an activity, from the states of its steps. */
 function rebalanceStatus(tables: ClusterTables, { cancelled, steps }: Rebalance): ActivityStatus {
   const undone = steps.filter((step) => step.state !== 'done');
   const counts = `${steps.length - undone.length} of ${count(steps.length, 'step')} done`;

@@ -172,6 +172,7 @@ function asNew({ key, text }: Setting): ComposeDifference {
   return text === undefined ? { key, words: 'set' } : { key, after: cut(text) };
 }
 
+/** Returns the differences between the settings that a key had and has: changed, removed and added ones. */
 function compare(key: string, had: readonly Setting[], has: readonly Setting[]): ComposeDifference[] {
   const changed = has.flatMap(({ hidden, text, words = 'changed' }) => {
     const previous = had.filter((setting) => setting.text === text);
@@ -201,6 +202,7 @@ function cut(text: string): string {
   return text.length > maxTextLength ? `${text.slice(0, maxTextLength).toWellFormed()}…` : text;
 }
 
+/** Lists the fields of a service as settings to compare, under their names in a compose file. */
 function settingsOf(service: Service): Setting[] {
   const fields = withoutDefaults('service', service) as Service;
   // Their defaults are worth a line such as `1 → 3`, and the record has another default for `restart` than Compose.
@@ -222,7 +224,7 @@ function settingsOf(service: Service): Setting[] {
   return all.flatMap(([name, value]) => visit(name, `x-photoncloud.${name}`, value));
 }
 
-/** Hooks have environment variables too. */
+/** Returns a setting to compare. Its text hides the values of environment variables, including those of hooks. */
 function settingOf(key: string, value: unknown): Setting {
   if (key.includes('.env.')) return { key, hidden: value };
   if (typeof value === 'string') return { key, text: value };
@@ -237,7 +239,10 @@ function without(prefix: string, name: string): string {
   return name.startsWith(prefix) ? name.slice(prefix.length) : name;
 }
 
-/** A note says that a tag names another image, so only the id of a built image is compared. */
+/**
+ * Returns the image of a service as a setting to compare. A note says that a tag names another image, so only the id of
+ * a built image is compared.
+ */
 function imageOf(service: Service): Setting[] {
   return [{ key: 'image', text: imageNameOf(service) ?? '', hidden: service.run?.image, words: 'was built again' }];
 }
@@ -250,6 +255,7 @@ function contentOf(key: string, text: string, hidden: unknown): Setting {
   return { key, text, hidden, words: 'has new content or settings' };
 }
 
+/** Lists the settings to compare for one secret of a service. The URL of a managed database has none. */
 function secretOf(use: SecretUse, service: Service): Setting[] {
   const { env, name, target = name, variables } = use;
   if (variables) return variablesOf(variables);
@@ -296,9 +302,9 @@ function healthTypeOf({ health }: Service): Setting[] {
 }
 
 function dependenciesOf(service: Service, names: readonly string[] = [], condition: string): Setting[] {
-  const ofDatabases = requestedDatabasesOf(service).map(jobNameOf);
+  const databaseJobs = requestedDatabasesOf(service).map(jobNameOf);
   return names
-    .filter((name) => !ofDatabases.includes(name))
+    .filter((name) => !databaseJobs.includes(name))
     .map((name) => ({ key: 'depends_on', text: without(`${service.stack}-`, name) + condition }));
 }
 

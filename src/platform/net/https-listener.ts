@@ -61,7 +61,10 @@ export interface HttpsListener {
 
 const maxHeaderBytes = 8192;
 
-/** Rejects with `port_taken` if it cannot listen. */
+/**
+ * Starts an HTTPS server that asks for client certificates, and limits its connections. Rejects with `port_taken` if it
+ * cannot listen.
+ */
 export async function openHttpsListener(options: HttpsOptions): Promise<HttpsListener> {
   const { listen, most, next, onRequest, onDropped, timeoutMs } = options;
   const server = createServer(
@@ -179,7 +182,8 @@ interface Party {
 }
 
 /**
- * Also starts only a few handshakes at a time, as each takes about a millisecond and all clients may connect at once.
+ * Limits the connections of strangers and of known clients. It also starts only a few handshakes at a time, as each
+ * takes about a millisecond and all clients may connect at once.
  */
 function limitConnections(server: Server, { clientOf, most }: HttpsOptions) {
   const turns = new PQueue({ interval: 10, intervalCap: 4 });
@@ -252,11 +256,12 @@ function placeOf(socket: Socket): string {
   return `${remoteOf(socket)} ${socket.remotePort}`;
 }
 
-/** Address of the other side. */
+/** Returns the address of the other side. */
 export function remoteOf(socket: Duplex): string {
   return (socket instanceof Socket && socket.remoteAddress) || 'unknown';
 }
 
+/** Closes the server and waits for its connections. After `graceMs`, it destroys those that remain. */
 async function close(
   server: Server,
   sessions: Http2Sessions,

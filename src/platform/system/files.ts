@@ -21,7 +21,7 @@ const codes: Readonly<Record<string, ErrorCode>> = {
   ENAMETOOLONG: 'invalid_config',
 };
 
-/** The error that operators see for an unusable file or directory. */
+/** Returns the error that operators see for an unusable file or directory. */
 export function fileError(path: string, thrown: unknown): PhotonError {
   const cause = thrown as NodeJS.ErrnoException;
   const code = codes[cause.code ?? ''] ?? 'internal';
@@ -100,6 +100,7 @@ export async function syncPath(path: string): Promise<void> {
   await handle.sync();
 }
 
+/** Replaces a file atomically and durably, through a temporary file in its directory. */
 async function writeWhole(path: string, content: string, mode: number, group?: number): Promise<void> {
   const directory = dirname(path);
   makeDirectory(directory, group);

@@ -189,8 +189,8 @@ export class Restic {
   }
 
   /**
-   * Call it first. `write` creates a missing repository, and removes the locks of programs that have ended. Else throws
-   * `not_found`.
+   * Opens the repository; call it first. For `write`, it creates a missing one, and removes the locks of programs that
+   * have ended. For `read`, a missing one throws `not_found`.
    */
   async open(purpose: 'read' | 'write'): Promise<void> {
     const { location, type } = this.#repository.storage;
@@ -289,7 +289,7 @@ export class Restic {
     return saved;
   }
 
-  /** The bytes that a restore of the snapshot writes. */
+  /** Returns the bytes that a restore of the snapshot writes. */
   async sizeOf(id: string): Promise<number> {
     const ended = await this.#run(['stats', '--mode=restore-size', '--json', '--no-lock', id], { hasOutput: true });
     // Version 0.18.0 crashes at a directory that it cannot read, also in `ls`. Only a check says why it cannot.
@@ -298,7 +298,7 @@ export class Restic {
     return (JSON.parse(String(ended.output)) as { total_size: number }).total_size;
   }
 
-  /** One file of a snapshot, of at most 256 MiB. */
+  /** Reads one file of a snapshot, of at most 256 MiB. */
   async read(id: string, path: string): Promise<Buffer> {
     return (await this.#must('read', ['dump', '--no-lock', id, path], { hasOutput: true })).output;
   }
@@ -467,6 +467,10 @@ export class Restic {
     return ended;
   }
 
+  /**
+   * Converts the output of a failed restic to an error, whose class says whether the repository is locked, damaged or
+   * unreachable.
+   */
   #explain(verb: string, { code, isDamaged, lines }: Ended): PhotonError {
     const said = lines.join('\n');
     const [, holder, since] =
@@ -501,6 +505,7 @@ export class Restic {
     };
   }
 
+  /** Returns the command line that runs restic at a low priority, with its own ssh command for an SFTP target. */
   async #command(args: string[]): Promise<string[]> {
     const { host_key: hostKey = '', location, type } = this.#repository.storage;
     const { cache, server } = this.#options;
@@ -529,6 +534,7 @@ export class Restic {
     return server ? withRestLocation(server, run) : run(resticLocation(this.#repository));
   }
 
+  /** Runs restic once against a repository, and returns its exit code and output. Throws `aborted` after a signal. */
   async #runAt(
     location: string,
     args: string[],
@@ -540,13 +546,14 @@ export class Restic {
       maxOutputBytes = defaultMaxOutputBytes,
       onOutput,
       onProgress,
-      signal: ofCommand,
+      signal: commandSignal,
     }: RunOptions,
   ): Promise<Ended> {
     const { clock = systemClock, server } = this.#options;
-    const signal = AbortSignal.any([this.#options.signal ?? [], ofCommand ?? []].flat());
+    const signal = AbortSignal.any([this.#options.signal ?? [], commandSignal ?? []].flat());
     const [program = '', ...rest] = [...killedFirst, ...dependent, ...confine(await this.#command(args))];
     if (signal.aborted) throw new PhotonError('aborted', 'interrupted');
+
     const child = spawn(program, rest, { env: this.#environment(location), detached: true, cwd: '/' });
     const ended: Ended = {
       code: null,
@@ -557,11 +564,12 @@ export class Restic {
       isDamaged: false,
       packs: new Set(),
     };
+
     const timers: { cancel(): void }[] = [];
     const send = (name: NodeJS.Signals): void => {
       if (child.pid !== undefined) tryKill(-child.pid, name);
     };
-    const end = (): void => {
+    const interrupt = (): void => {
       send('SIGINT');
       timers.push(clock.after(cleanUpMs, () => send('SIGKILL')));
     };
@@ -570,34 +578,38 @@ export class Restic {
       send('SIGKILL');
     };
     if (limitMs) timers.push(clock.after(limitMs, () => giveUp(`timed out after ${limitMs / 1000} s`)));
+
     const chunks: Buffer[] = [];
     let size = 0;
     const outputLines = new LineSplitter(0, false);
-    const keep = (chunk: Buffer): void => {
+    const keepOutput = (chunk: Buffer): void => {
       size += chunk.length;
       if (size > maxOutputBytes) giveUp('its response is too large');
       else if (onOutput) for (const { text } of outputLines.push(chunk)) onOutput(text);
       else chunks.push(chunk);
     };
+
     for (const stream of [child.stdout, child.stderr]) {
       const splitter = new LineSplitter(0, false);
-      const read = (chunk: Buffer): void => {
+      const readMessages = (chunk: Buffer): void => {
         for (const { text } of splitter.push(chunk)) {
           readLine(text, ended, onProgress);
           // A node could not delete the incomplete snapshot afterwards.
           if (server && ended.hasUnread && text.includes('"during":"archival"')) send('SIGKILL');
+          // Retries do not help against a missing bucket or refused keys.
           if (limitMs && text.includes('retrying') && (noBucket.test(text) || refusedKeys.test(text))) send('SIGKILL');
         }
       };
-      stream.on('data', hasOutput && stream === child.stdout ? keep : read);
+      stream.on('data', hasOutput && stream === child.stdout ? keepOutput : readMessages);
     }
+
     child.stdin.on('error', () => undefined).end(input);
-    signal.addEventListener('abort', end);
+    signal.addEventListener('abort', interrupt);
     try {
       [ended.code] = (await once(child, 'close')) as [number | null];
     } finally {
       for (const timer of timers) timer.cancel();
-      signal.removeEventListener('abort', end);
+      signal.removeEventListener('abort', interrupt);
     }
     if (signal.aborted) throw new PhotonError('aborted', 'interrupted');
     return { ...ended, output: Buffer.concat(chunks) };
@@ -622,6 +634,7 @@ function patternOfQuoted(path: string): string {
   });
 }
 
+/** Handles one line of restic's output: reports progress, or notes in `ended` its summary, errors and damage. */
 function readLine(line: string, ended: Ended, onProgress: FileOptions['onProgress']): void {
   const message = messageIn(line);
   const {

@@ -73,6 +73,10 @@ function checkEndpoints(endpoints: readonly string[]): boolean {
   return schemes.has('https:');
 }
 
+/**
+ * Returns the CA and the client certificate for gRPC: from the configured files, or else from the program's own
+ * identity.
+ */
 function readCredentials(options: StoreOptions): NonNullable<IOptions['credentials']> {
   const { caFile, certFile, keyFile } = options;
   if ((certFile === undefined) !== (keyFile === undefined)) {
@@ -91,6 +95,7 @@ function readCredentials(options: StoreOptions): NonNullable<IOptions['credentia
   };
 }
 
+/** Reads a client certificate and its key. Throws if they do not belong together. */
 function readIdentity(certFile: string, keyFile: string): { certChain: Buffer; privateKey: Buffer } {
   const { pem, certificate } = readCertificate(certFile, 'cert_file');
   const privateKey = Buffer.from(readText(keyFile, 'key_file'));

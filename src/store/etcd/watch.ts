@@ -72,8 +72,9 @@ export class EtcdWatch {
   }
 
   /**
-   * The watches of one client share its connection, so they take turns to ask for progress: a sidecar has several for
-   * each service. After a missing response, each asks for itself.
+   * Advances the timer of each watch, and lets some ask for progress. The watches of one client share its connection,
+   * so they take turns to ask for progress: a sidecar has several for each service. After a missing response, each asks
+   * for itself.
    */
   static #tickAll(): void {
     for (const watches of Map.groupBy(EtcdWatch.#all, (watch) => watch.#source.client).values()) {
@@ -92,6 +93,7 @@ export class EtcdWatch {
     this.#finish();
   }
 
+  /** Opens the stream, and asks etcd to watch the prefix from the start revision. */
   async #open(): Promise<void> {
     const stream = (await this.#source.client.watchClient.watch()) as Stream;
     // Add the listener first, even if the watch was cancelled: an unhandled error would end the program.
@@ -110,6 +112,7 @@ export class EtcdWatch {
     });
   }
 
+  /** Handles one response of the watch stream. It collects fragments until the response is complete. */
   #read(response: IWatchResponse): void {
     if (this.#over) return;
     this.#silent = 0;
@@ -142,6 +145,7 @@ export class EtcdWatch {
     }
   }
 
+  /** Delivers the collected events that are new, and advances the watch's revision. */
   #deliver(response: IWatchResponse): void {
     const parts = this.#parts;
     this.#parts = [];
@@ -155,6 +159,7 @@ export class EtcdWatch {
     this.#handlers.onEvents(events, this.#revision);
   }
 
+  /** Handles etcd's confirmation of the watch. It ends the watch if the store is behind the revision to start from. */
   #created(revision: number): void {
     this.#isCreated = true;
     clearInterval(this.#ownTicker);
@@ -178,6 +183,7 @@ export class EtcdWatch {
     );
   }
 
+  /** Ends the watch that etcd has cancelled, with the reason: a compaction, an expired session, or another. */
   #canceled(response: IWatchResponse): void {
     const compactRevision = revisionNumber(response.compact_revision);
     if (compactRevision > 0) {
@@ -219,7 +225,10 @@ export class EtcdWatch {
     }
   }
 
-  /** A member that gets no more changes still responds to the requests for progress. */
+  /**
+   * Ends the watch if its member is left behind by the others: such a member still responds to the requests for
+   * progress.
+   */
   async #checkMember(): Promise<void> {
     const isLeftBehind = await this.#source.isLeftBehind(rangeRequest(this.#prefix).key);
     if (!isLeftBehind || this.#over) return;

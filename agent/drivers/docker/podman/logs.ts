@@ -34,6 +34,10 @@ export function openLogFile(path: string, isTerminal: boolean, query: LogsQuery,
 
 type Format = LogsQuery & { isRaw: boolean };
 
+/**
+ * Reads Podman's log file, and yields its lines as frames of Docker's API. With `follow`, it continues in a replaced
+ * file.
+ */
 async function* framesOf(path: string, format: Format, isClosed: () => boolean): AsyncGenerator<Buffer> {
   for (let { tail } = format; ; tail = undefined) {
     const file = await unlessMissing(open(path), undefined);
@@ -67,12 +71,12 @@ async function readAt(file: FileHandle, position: number, length: number): Promi
 
 /** Returns the offset of the last `count` lines. */
 async function startOfLast(file: FileHandle, count: number): Promise<number> {
-  let left = count;
+  let remainingLines = count;
   for (let end = (await file.stat()).size; end > 0; end -= chunkBytes) {
     const start = Math.max(0, end - chunkBytes);
     const chunk = await readAt(file, start, end - start);
     for (let at = chunk.lastIndexOf(newline); at >= 0; at = chunk.subarray(0, at).lastIndexOf(newline))
-      if (left-- === 0) return start + at + 1;
+      if (remainingLines-- === 0) return start + at + 1;
   }
   return 0;
 }
@@ -91,6 +95,7 @@ class LogLines {
     this.#format = format;
   }
 
+  /** Takes the next bytes of a log file, and returns its complete lines as Docker's frames. */
   push(chunk: Buffer): Buffer {
     let offset = this.end - this.#rest.length;
     const lines = (this.#rest + chunk.toString('latin1')).split('\n');
@@ -105,6 +110,9 @@ class LogLines {
     return Buffer.concat(frames);
   }
 
+  /**
+   * Converts a line of Podman's log file to a frame of Docker's API. Lines with the same time get distinct nanoseconds.
+   */
   #frameOf(line: string, isRequested: boolean): Buffer | undefined {
     const [prefix, second, nanos, zone, stream, kind] = head.exec(line) ?? [];
     if (prefix === undefined) return undefined;

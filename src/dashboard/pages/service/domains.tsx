@@ -29,6 +29,7 @@ const certificateStates = {
   unknown: ['idle', 'Certificate unknown'],
 } as const;
 
+/** Shows the domains of a service with their certificates, and its TCP and UDP routes. */
 export function Domains({ service }: OfService) {
   const { name, routes = [] } = service;
   const record = useStackOf(service);
@@ -88,7 +89,7 @@ function Dns({ host }: { host: string }) {
   );
 }
 
-/** `all`: one for each ingress node. */
+/** Shows the state of a host's certificate. `all` has one for each ingress node, and one that is not valid counts. */
 function Certificate({ all, isSecure }: { all: ResultOf<'listHostCertificates'>; isSecure: boolean }) {
   const certificate = all.find(({ state }) => state !== 'valid') ?? all[0];
   if (!certificate)
@@ -112,6 +113,7 @@ function Certificate({ all, isSecure }: { all: ResultOf<'listHostCertificates'>;
   );
 }
 
+/** Shows the button that adds a domain to a service. */
 function Add({ service: { name, stack } }: OfService) {
   const { values, bind, reset } = useFields({ host: '', port: '' });
   const host = hostOf(values.host);
@@ -144,7 +146,10 @@ function Add({ service: { name, stack } }: OfService) {
   );
 }
 
-/** A domain that the source of a stack gives is changed there. */
+/**
+ * Shows the button that removes a domain. For a domain from the source or the files of a stack, it links to those
+ * instead.
+ */
 function Remove({
   service: { name, stack },
   record,

@@ -55,6 +55,7 @@ interface RowProps extends Omit<OfStack, 'services'> {
   later: readonly Deployment[];
 }
 
+/** Shows one deployment of a stack, with its changes or its build log on request. */
 function Row(props: RowProps) {
   const { stack, deployment } = props;
   const { number, origin, state, changed: services = [], version, has_built_images: built } = deployment;
@@ -108,6 +109,7 @@ function Row(props: RowProps) {
   );
 }
 
+/** Shows the button that rolls a stack back to this deployment. */
 function RollBack({ stack, record, deployment: { number: to }, later }: RowProps) {
   const [restoreAllEnv, setRestore] = useState(false);
   const [prune, setPrune] = useState(false);

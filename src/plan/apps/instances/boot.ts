@@ -51,6 +51,7 @@ export function inBootOrder(
   return { actions, blocked: [{ key: instanceKey(work.name), ...explainReason(wait) }] };
 }
 
+/** Returns the reason why an instance waits for its dependencies, unless they are met or it has waited long enough. */
 function dependencyWait(
   snapshot: NodeSnapshot,
   all: readonly LocalInstance[],
@@ -64,6 +65,10 @@ function dependencyWait(
   return services.length === 0 ? undefined : reasonOf('waiting_for_dependency', { services, problems });
 }
 
+/**
+ * Checks whether a dependency lets an app start after a boot: one of its instances is ready or has started, or it has
+ * none.
+ */
 function isMet(
   snapshot: NodeSnapshot,
   all: readonly LocalInstance[],

@@ -1,4 +1,5 @@
-// Corrects the advice for a service that has lost its data, files or image with a machine, for `problems` and `why`. Pure.
+// Corrects the advice for a service that has lost its data, files or image with a machine, for `problems` and `why`.
+// Pure.
 import type { ClusterMeta, Service, Stack } from '#model/core/generated.ts';
 import { rebuildCommand } from '#model/core/commands.ts';
 import type { ReasonCode } from '#model/explain/reasons.ts';
@@ -13,10 +14,10 @@ interface LossFacts {
   data: () => DataFacts;
 }
 
-const ofBoth: readonly ReasonCode[] = ['bound', 'no_node'];
-const ofImage = new Set<string>([...ofBoth, 'image_missing'] satisfies ReasonCode[]);
-const ofData = new Set<string>([
-  ...ofBoth,
+const commonReasons: readonly ReasonCode[] = ['bound', 'no_node'];
+const imageReasons = new Set<string>([...commonReasons, 'image_missing'] satisfies ReasonCode[]);
+const dataReasons = new Set<string>([
+  ...commonReasons,
   'copy_marked',
   'copy_missing',
   'data_on_deleted_node',
@@ -31,12 +32,13 @@ const maxNamed = 4;
  */
 export function adviceAfterLoss(facts: LossFacts, reason: string, usual: string): string {
   const { data, meta, service, stack } = facts;
-  const isLost = ofImage.has(reason) && stack !== undefined && hasLostImage(service, data().liveNodes);
+  const isLost = imageReasons.has(reason) && stack !== undefined && hasLostImage(service, data().liveNodes);
   const advice = isLost ? adviceOnLostImage(stack) : usual;
   if (reason === 'files_missing' && stack?.source?.git)
     return `the controller sends them from the deployed commit. If this lasts, ${deployLatest(stack)}`;
   // Without a restore, the records know each move, so another copy is one that an operator has released.
-  const copies = meta?.restore && ofData.has(reason) && mayAdopt(service) ? describeCopies(data(), service.name) : [];
+  const copies =
+    meta?.restore && dataReasons.has(reason) && mayAdopt(service) ? describeCopies(data(), service.name) : [];
   if (copies.length === 0) return advice;
   return `first check a copy that the restored cluster does not know, as it may be newer than any backup: ${copies.join('; ')}; otherwise ${advice}`;
 }

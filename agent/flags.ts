@@ -67,6 +67,7 @@ export async function readFlags(args: readonly string[]): Promise<Flags | undefi
   return parseCommandLine(agent, args, next) ? agent.opts<Flags>() : undefined;
 }
 
+/** Parses the command line of `photoncloud-agent join`. */
 async function readJoin(args: readonly string[]): Promise<Flags | undefined> {
   const join = command('photoncloud-agent join', 'join this machine to a cluster, then start its agent')
     .argument('<url...>', 'one or more controllers: https://HOST:PORT')
@@ -82,7 +83,8 @@ async function readJoin(args: readonly string[]): Promise<Flags | undefined> {
     .option('--data-dir <dir>', 'state directory (default: /var/lib/photoncloud)')
     .option('--no-start', 'join without starting the agent');
   if (!parseCommandLine(join, args, next)) return undefined;
-  const { config, logLevel, logFormat, start, nodeId, ip, dataDir, caFingerprint, ...given } = join.opts<JoinFlags>();
+  const { config, logLevel, logFormat, start, nodeId, ip, dataDir, caFingerprint, ...tokenFlags } =
+    join.opts<JoinFlags>();
   if (ip !== undefined && !isIp(ip)) throw new PhotonError('invalid_argument', `--ip ${ip} is not an IP address`);
   return {
     config,
@@ -90,7 +92,7 @@ async function readJoin(args: readonly string[]): Promise<Flags | undefined> {
     ...(logFormat && { logFormat }),
     join: {
       apis: join.args.map(readUrl),
-      token: await readToken(given),
+      token: await readToken(tokenFlags),
       fingerprint: readFingerprint(caFingerprint),
       configFile: config,
       nodeId,

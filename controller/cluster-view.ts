@@ -121,6 +121,7 @@ export class ClusterView {
     for (const id of nodeIds) this.#reporters.add(id);
   }
 
+  /** Applies a change of the store to this view. If that throws, it notes the change as missed. */
   #takeOver(change: Change): void {
     const { key, after } = change;
     this.#missed.delete(key);
@@ -217,6 +218,7 @@ export class ClusterView {
     };
   }
 
+  /** Puts a changed record into the tables, notes when it changed, and logs it once if it is invalid. */
   #put(kv: KeyValue): void {
     const { clusterId } = this.tables;
     const parsed = parseEntry(clusterId, kv);
@@ -310,10 +312,10 @@ export class ClusterView {
   #forgetPorts(): void {
     const nowMs = this.#clock.monotonic();
     for (const [machine, ports] of this.#avoidedPorts) {
-      const left = [...ports].filter(([, untilMs]) => untilMs > nowMs);
-      if (left.length === ports.size) continue;
-      if (left.length === 0) this.#avoidedPorts.delete(machine);
-      else this.#avoidedPorts.set(machine, new Map(left));
+      const stillReserved = [...ports].filter(([, untilMs]) => untilMs > nowMs);
+      if (stillReserved.length === ports.size) continue;
+      if (stillReserved.length === 0) this.#avoidedPorts.delete(machine);
+      else this.#avoidedPorts.set(machine, new Map(stillReserved));
     }
   }
 }

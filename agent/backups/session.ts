@@ -84,9 +84,9 @@ export const tags = {
 
 /** Converts a snapshot for the report. Its content is what a restore uses, so a dump without a load does not count. */
 export function toSaved({ atMs, id, tags: own }: Snapshot): SavedSnapshot {
-  const ofFiles = [tags.stopped, tags.sqlite].find((tag) => own.includes(tag)) ?? 'files';
+  const fileContent = [tags.stopped, tags.sqlite].find((tag) => own.includes(tag)) ?? 'files';
   const lacks = own.find((tag) => /^lacks=[0-9a-f]{16}$/.test(tag))?.slice(lacksPrefix.length);
-  return { id, at: timestamp(atMs), content: own.includes(tags.load) ? 'dump' : ofFiles, ...(lacks && { lacks }) };
+  return { id, at: timestamp(atMs), content: own.includes(tags.load) ? 'dump' : fileContent, ...(lacks && { lacks }) };
 }
 
 /** The limit of a report. */
@@ -210,6 +210,9 @@ export class Session {
     return (this.#container ??= this.#prepare());
   }
 
+  /**
+   * Prepares the container for the app's commands: checks policy and grant, pulls the images, and writes the secrets.
+   */
   async #prepare(): Promise<{ spec: UnitSpec; described: Described }> {
     const { config, grantOf, memory, pullImage } = this.#context;
     const { app } = this;
@@ -228,6 +231,7 @@ export class Session {
     return { spec, described: await this.#oneShots().describe(spec) };
   }
 
+  /** Writes the app's secrets as files in memory, and notes their values, to hide them in output. */
   async #writeSecrets(memory: MemoryFiles): Promise<void> {
     const run = resolveRun(this.app.run);
     const uses = (run.secrets ?? []).map((use) => ({ ...use, version: use.version ?? '' }));

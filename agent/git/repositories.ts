@@ -39,7 +39,7 @@ const keepMs = 24 * 3_600_000;
 const maxBytes = 2 ** 30;
 const maxCommits = 200;
 
-/** A directory that stays is removed at the next start. */
+/** Removes a directory, and ignores a failure: the next start removes what is left. */
 const remove = (directory: string): Promise<void> =>
   rm(directory, { recursive: true, force: true }).catch(() => undefined);
 
@@ -100,7 +100,7 @@ export class Repositories {
     }
   }
 
-  /** At its timeout, the queue starts the next fetch, and this one continues. */
+  /** Queues a fetch. If it takes too long, the queue starts the next one, and this one continues. */
   #inTurn(fetch: () => Promise<Cached>): Promise<Cached> {
     const { promise, reject, resolve } = Promise.withResolvers<Cached>();
     void succeeds(this.#fetches.add(() => fetch().then(resolve, reject), { timeout: gitLimits.turnMs }));
@@ -117,6 +117,7 @@ export class Repositories {
     return cached;
   }
 
+  /** Fetches a commit into a new directory and adds it to the cache, which it then shrinks to its limit. */
   async #fetch(key: string, remote: GitRemote, commit: string, signal: AbortSignal): Promise<Cached> {
     await this.#emptied;
     const { clock, directory: path } = this.#options;

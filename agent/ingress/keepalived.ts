@@ -83,7 +83,7 @@ export class Keepalived implements Part {
     this.#timer = undefined;
   }
 
-  /** With `checksAddress`, throws `conflict` if a device has the address. */
+  /** Starts keepalived with this configuration. With `checksAddress`, throws `conflict` if a device has the address. */
   async run(config: KeepalivedConfig, checksAddress: boolean): Promise<void> {
     const { files, floatingNetwork, processes } = this.#options;
     const directory = this.#directory;
@@ -145,6 +145,7 @@ export class Keepalived implements Part {
     if (last && !sameJson(await this.#look(last.known), last.view)) this.#options.onChange();
   }
 
+  /** Observes keepalived: its state files, the machine's networks, and whether this node has the floating address. */
   async #look({ floating, hasIdentity, process }: Known): Promise<KeepalivedView> {
     const { clock, config, files, floatingNetwork, localNetwork } = this.#options;
     const nowMs = clock.monotonic();

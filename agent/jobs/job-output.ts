@@ -82,6 +82,7 @@ export class TaskOutputs implements Part {
     this.#followed.delete(name);
   }
 
+  /** Starts to follow the output of a job's instance, or updates it. When the job ends, its output is read at once. */
   #see(name: string, assignment: Assignment, unit: string, ended: boolean): void {
     const known = this.#followed.get(name);
     if (known) {
@@ -115,6 +116,10 @@ export class TaskOutputs implements Part {
     );
   }
 
+  /**
+   * Saves the output of a task once, and schedules the next time. After the task has ended, it retries only for
+   * `giveUpMs`.
+   */
   async #turn(followed: Followed): Promise<void> {
     if (followed.busy || followed.kept) return;
     followed.busy = true;
@@ -151,6 +156,10 @@ export class TaskOutputs implements Part {
     }
   }
 
+  /**
+   * Writes the output of a task to the store, unless a later attempt has done so. Returns why that failed, or
+   * undefined.
+   */
   async #write(followed: Followed, { text, cut }: Output): Promise<string | undefined> {
     const { store, clock, clusterId, nodeId } = this.#options;
     const { service, instance_id, job } = followed.assignment;

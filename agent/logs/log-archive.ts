@@ -51,7 +51,7 @@ export class LogArchive {
   }
 
   /** Archives the output of an instance. Never rejects. Without space or time, the output is lost. */
-  async keep({ instanceId, service, stack = '' }: Archived, read: Reader): Promise<void> {
+  async keep({ instanceId, service, stack = '' }: Archived, reader: Reader): Promise<void> {
     const { clock, dir, keepBytes, log } = this.#options;
     if (keepBytes === 0) return;
     const late = new AbortController();
@@ -60,7 +60,7 @@ export class LogArchive {
     const pathOf = (startedMs: number): string =>
       join(dir, `${service}~${instanceId}~${stack}~${startedMs}~${endedMs}.gz`);
     try {
-      await this.#turns.add(() => this.#write(pathOf, endedMs, read, late.signal), { signal: late.signal });
+      await this.#turns.add(() => this.#write(pathOf, endedMs, reader, late.signal), { signal: late.signal });
     } catch (thrown) {
       log.warn({ err: thrown, instance: instanceId }, 'could not keep the output of a removed instance');
       await rm(`${pathOf(endedMs)}.tmp`, { force: true }).catch(() => undefined);
@@ -127,6 +127,7 @@ export class LogArchive {
     }
   }
 
+  /** Writes the output of an instance to a compressed file that is named by its first time, then prunes the archive. */
   async #write(
     pathOf: (startedMs: number) => string,
     endedMs: number,
@@ -158,6 +159,9 @@ export class LogArchive {
     await this.prune();
   }
 
+  /**
+   * Yields the archived lines that a query selects. For a position or a tail, it reads the files twice: first to count.
+   */
   async *#items(
     files: readonly ArchivedFile[],
     { after, sinceMs = 0, tail }: LogQuery,
@@ -188,6 +192,7 @@ export class LogArchive {
     }
   }
 
+  /** Yields the lines of archived files in batches. A damaged file ends with an item that marks dropped lines. */
   async *#read(files: readonly ArchivedFile[], signal: AbortSignal): AsyncGenerator<LogItem[]> {
     for (const { path } of files) {
       const source = createReadStream(path);

@@ -103,6 +103,9 @@ export class LogFiles {
     );
   }
 
+  /**
+   * Yields the lines of a process's log file that a query selects, with their times. With `follow`, it polls for more.
+   */
   async *#items(source: Source, query: LogQuery, signal: AbortSignal): AsyncGenerator<LogItem[]> {
     const { file, name } = source;
     try {
@@ -159,15 +162,15 @@ export class LogFiles {
       ? { at: before[0] - 1, skips: true }
       : { at: extent.previousSize, skips: extent.previousSize > 0 };
     if (tail === undefined) return first;
-    let left = tail + 1;
+    let remainingLines = tail + 1;
     for (let at = now; at > first.at; ) {
       const start = Math.max(first.at, at - chunkBytes, at > extent.from ? extent.from : 0);
       const part = (await this.#chunk(source, start)).bytes.subarray(0, at - start);
       // The last line has no newline yet.
-      if (at === now && part.at(-1) !== newline) left = Math.max(1, tail);
+      if (at === now && part.at(-1) !== newline) remainingLines = Math.max(1, tail);
       for (let to = part.length; to > 0; ) {
         to = part.lastIndexOf(newline, to - 1);
-        if (to >= 0 && --left === 0) return { at: start + to, skips: true };
+        if (to >= 0 && --remainingLines === 0) return { at: start + to, skips: true };
       }
       at = start;
     }
@@ -178,9 +181,9 @@ export class LogFiles {
   #chunk({ extent, file, name }: Source, position: number): Promise<Chunk> {
     return this.#turns.take(name, async () => {
       const { previousSize, from } = extent;
-      const read = async (file: FileHandle, start: number, at: number, most = chunkBytes): Promise<Chunk> => {
+      const read = async (file: FileHandle, start: number, at: number, maxLength = chunkBytes): Promise<Chunk> => {
         const { buffer, bytesRead } = await file.read({
-          buffer: Buffer.allocUnsafe(Math.min(most, chunkBytes)),
+          buffer: Buffer.allocUnsafe(Math.min(maxLength, chunkBytes)),
           position: at - start,
         });
         return { bytes: buffer.subarray(0, bytesRead), at };
@@ -220,6 +223,7 @@ export class LogFiles {
     await this.#writeTimes(name, extent, await this.#marks(name));
   }
 
+  /** Returns the position at which a process's current log file begins, from the cache or from its file of times. */
   async #extent(name: string): Promise<Extent> {
     const known = this.#extents.get(name);
     if (known) return known;
@@ -250,6 +254,7 @@ export class LogFiles {
     return readFile(this.#path(name, 'times'), 'utf8').catch(() => '');
   }
 
+  /** Replaces the file that says when each part of a log was written. */
   async #writeTimes(name: string, extent: Extent, marks: readonly Mark[]): Promise<void> {
     const { previousSize, from } = extent;
     const text = [[previousSize, from], ...marks.filter(([end]) => end > previousSize)]

@@ -109,6 +109,10 @@ export class DesiredStateReader {
     this.#loadedAtMs = this.#options.clock.monotonic();
   }
 
+  /**
+   * Reads the desired state from the mirror of the store, with how far the agent trusts it. An untrusted store changes
+   * nothing.
+   */
   read(mirror: Mirror): StoreReading {
     const { clusterId, nodeId, environment } = this.#options;
     const live = mirror.state() === 'live';
@@ -161,8 +165,8 @@ export class DesiredStateReader {
     const { files, paths, bootId } = this.#options;
     this.#isInEffect ||= await this.#mayUseSaved();
     if (!this.#desired || !this.#isInEffect) return;
-    const left = withInterrupted(withoutGone(this.#desired, work, snapshot), work, monotonicMs);
-    this.#desired = withResting(withEnded(withBegun(left, work), work), work, isShuttingDown);
+    const remaining = withInterrupted(withoutGone(this.#desired, work, snapshot), work, monotonicMs);
+    this.#desired = withResting(withEnded(withBegun(remaining, work), work), work, isShuttingDown);
     const text = desiredStateText(bootId, this.#desired);
     if (text !== this.#keptText) {
       await files.write(paths.desired, text, 0o600);
@@ -255,6 +259,7 @@ export class DesiredStateReader {
     return clock.monotonic() - this.#nodeGoneAtMs < deletionKnownAfterMs ? undefined : false;
   }
 
+  /** Reads this node's assignments, grants, routes and address ranges. Adds a condition for each invalid assignment. */
   #view(mirror: Mirror, meta: ClusterMeta, node: Node, conditions: ConditionView[]): DesiredRecords {
     const { clusterId, nodeId } = this.#options;
     const assignments: Assignment[] = [];
@@ -282,6 +287,7 @@ export class DesiredStateReader {
     return { environment: meta.environment, appAddr: appAddrOf(node), assignments, broken, grants, table, ranges };
   }
 
+  /** Returns each node's range for containers, or `broken` for an invalid record. */
   #ranges(mirror: Mirror): Map<string, ContainerRange | 'broken'> {
     const prefix = prefixOf(this.#options.clusterId, 'container-range');
     const ranges = new Map<string, ContainerRange | 'broken'>();
@@ -295,6 +301,7 @@ export class DesiredStateReader {
     return ranges;
   }
 
+  /** Returns the grant of each of these services that has one, and forgets the parsed grants of the others. */
   #grants(mirror: Mirror, services: ReadonlySet<string>): DesiredRecords['grants'] {
     const { clusterId } = this.#options;
     const prefix = prefixOf(clusterId, 'grant');
@@ -320,6 +327,7 @@ export class DesiredStateReader {
   }
 }
 
+/** Returns the node's condition for an invalid record, with its first problem. */
 function conditionOf(
   type: 'invalid_assignment' | 'invalid_ingress',
   { invalid }: Extract<ParsedEntry, { ok: false }>,

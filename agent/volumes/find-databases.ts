@@ -149,7 +149,10 @@ async function databasesBelow(root: string, directories: readonly string[]): Pro
   return found;
 }
 
-/** `named`: the volumes of the node's engine. */
+/**
+ * Returns a function that finds the databases in a bind mount or a named volume. `named` has the volumes of the node's
+ * engine.
+ */
 export function storedDatabaseFinder(named: VolumeStore | undefined): FindStoredDatabases {
   return async ({ path, seenAt, source }) => {
     const search = async (root: string): Promise<FoundDatabase[]> =>
@@ -171,6 +174,10 @@ function listensForCallers(pid: number, address: string | undefined): boolean {
   return reachablePorts(listeners, address).length > 0;
 }
 
+/**
+ * Finds the databases that an app's servers use, and older ones below `searched`. Undefined if the process is
+ * unreadable.
+ */
 export const findDatabases: FindDatabases = async ({ address, pid, searched }) => {
   const main = kernelProcess(pid);
   if (!main || workingDirectoryOf(pid) === undefined) return undefined;

@@ -88,6 +88,10 @@ export class Alerts {
     this.#running.set(name, running);
   }
 
+  /**
+   * Sends the due alerts and heartbeats of each channel, and deletes the state of deleted channels. Only the leader
+   * does.
+   */
   async #round(): Promise<void> {
     const { clock, clusterId, store } = this.#options;
     const lead = this.#options.lead();
@@ -115,6 +119,7 @@ export class Alerts {
       });
   }
 
+  /** Sends a channel's heartbeat if one is due and the store responds, and records the attempt. */
   async #sendHeartbeat(progress: Progress, channel: AlertChannel): Promise<void> {
     const { clock, clusterId, log, random, store } = this.#options;
     const monotonicMs = clock.monotonic();
@@ -128,6 +133,7 @@ export class Alerts {
     await this.#recordAttempt(progress, problem, monotonicMs);
   }
 
+  /** Plans the alert of a channel for the current problems, sends it if one is due, and records the attempt. */
   async #sendAlerts(progress: Progress, channel: AlertChannel, problems: readonly ClusterProblem[]): Promise<void> {
     const { clock, log, random } = this.#options;
     const nowMs = clock.now();

@@ -72,6 +72,9 @@ export class KeyApi {
     return { key: key.toString('hex') };
   }
 
+  /**
+   * Answers a user's request about the master key. Throws `api_denied`, and notes that, if the user's role forbids it.
+   */
   async answer(principal: Principal, request: KeyRequest): Promise<KeyAnswer> {
     const user = principal.name;
     const refusal = whyForbidden(principal, { type: 'master-key' });
@@ -128,6 +131,7 @@ export class KeyApi {
     return lost;
   }
 
+  /** Begins the rotation to a new master key. Repeating the same request changes nothing. */
   async #rotate(actor: string, request: KeyRequest, key: MasterKey): Promise<KeyAnswer> {
     const { authorities, clusterId, keyring } = this.#options;
     const { modRevision: expect = 0, record } = (await readMasterKeys(this.#options)) ?? {};
@@ -175,6 +179,9 @@ export class KeyApi {
     return {};
   }
 
+  /**
+   * Collects shares of the sealed master keys, and unseals each key that has enough. Returns how many are still needed.
+   */
   async #unseal(actor: string, shares: readonly Share[]): Promise<KeyAnswer> {
     const { keyring } = this.#options;
     const record = (await readMasterKeys(this.#options))?.record;
@@ -192,11 +199,11 @@ export class KeyApi {
       const { data, keyId } = share;
       if (keyring.get(keyId)) continue;
       await this.#commit([], { actor, action: 'master_key_share_given', subject: keyTitle(keyId) });
-      const given = (this.#shares.get(keyId) ?? new Map<string, Share>()).set(data.slice(-2), share);
-      this.#shares.set(keyId, given);
-      if (given.size < sharesNeeded) continue;
+      const collected = (this.#shares.get(keyId) ?? new Map<string, Share>()).set(data.slice(-2), share);
+      this.#shares.set(keyId, collected);
+      if (collected.size < sharesNeeded) continue;
       this.#shares.delete(keyId);
-      keyring.add(await keyIn([...given.values()]));
+      keyring.add(await keyIn([...collected.values()]));
     }
     for (const id of this.#shares.keys()) if (keyring.get(id) || !sealed.includes(id)) this.#shares.delete(id);
     const needed = sealed.map((id) => (keyring.get(id) ? 0 : sharesNeeded - (this.#shares.get(id)?.size ?? 0)));

@@ -66,6 +66,10 @@ export class Follower {
     await Promise.all([...this.#stacks.values()].map((stack) => stack.stop()));
   }
 
+  /**
+   * Lets the leader follow the repository of each stack that has one, stops following the others, and deletes their
+   * statuses.
+   */
   #round(): void {
     const { clusterId, store } = this.#options;
     const lead = this.#options.lead();
@@ -85,7 +89,7 @@ export class Follower {
     if (!lead?.fence) return;
     for (const [stack, kv] of stacks) {
       const record = this.#stackIn(kv);
-      const ofStatus = statuses.get(stack);
+      const statusEntry = statuses.get(stack);
       const git = record?.source?.git;
       // An invalid record may have a source.
       if (git || !record) statuses.delete(stack);
@@ -93,7 +97,7 @@ export class Follower {
       const following =
         this.#stacks.get(stack) ?? new Following(this.#options, { stack, git, term: lead.term, fence: lead.fence });
       this.#stacks.set(stack, following);
-      const followed = { record, revision: kv.modRevision, status: ofStatus && this.#statusIn(ofStatus) };
+      const followed = { record, revision: kv.modRevision, status: statusEntry && this.#statusIn(statusEntry) };
       following.advance(followed, mirroredHistory(clusterId, lead, stack));
     }
     for (const { key, modRevision } of statuses.values())
@@ -213,6 +217,7 @@ class Following {
     return { record, revision: modRevision, status: await readRecord(context, 'stack-status', [this.#stack]) };
   }
 
+  /** Asks the repository for the latest commit, saves whether that has failed, and sets the time of the next poll. */
   async #poll({ context, save }: Tools, webhookAt: string | undefined): Promise<void> {
     const { clock, random } = this.#options;
     const stack = this.#stack;

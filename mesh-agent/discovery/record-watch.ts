@@ -153,6 +153,10 @@ export class Records {
     await saved;
   }
 
+  /**
+   * Applies changes from the mirror at once if the store is trusted. Anything doubtful, such as a deletion, first needs
+   * a check of the store.
+   */
   #changed(change: ChangeSet): void {
     if (this.#closed) return;
     this.#noteContact();
@@ -234,6 +238,7 @@ export class Records {
     );
   }
 
+  /** Decides from the store's own records whether to trust it, and if so takes over all records of the mirror. */
   #evaluate(before: StoreMemory | undefined, own: readonly Awaited<ReturnType<Store['get']>>[]): void {
     const { clusterId, known, log } = this.#options;
     const read = (key: string): ReturnType<typeof parseEntry> => {
@@ -258,6 +263,7 @@ export class Records {
     this.#options.onChange();
   }
 
+  /** Replaces the known records with those of the mirror. */
   #rebuild(): void {
     const mirror = this.#mirror;
     if (!mirror) return;
@@ -273,6 +279,7 @@ export class Records {
     for (const key of this.#broken.keys()) if (!seen.has(key)) this.#broken.delete(key);
   }
 
+  /** Reads a changed record. If it is invalid, it notes the problem and logs it once. */
   #take(key: string, text: string): void {
     if (this.#known.get(key)?.text === text) {
       // Fixed by restoring the previous content.
@@ -316,6 +323,7 @@ export class Records {
     this.#saveTimer ??= this.#options.clock.after(saveDelayMs, contain(what, { destroy: save }, save));
   }
 
+  /** Saves the known records on disk, for a restart without the store. A failure is only logged. */
   async #save(): Promise<void> {
     const records = [...this.#known].map(([key, { text }]) => ({ key, text }));
     const { clock, known } = this.#options;

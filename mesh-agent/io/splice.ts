@@ -91,7 +91,7 @@ export interface Joined {
   destroy(): void;
 }
 
-/** Resolves when both sides are destroyed. */
+/** Forwards bytes between two connections in both directions. Resolves when both sides are destroyed. */
 export function splice(
   a: Duplex,
   b: Duplex,
@@ -154,6 +154,7 @@ class Splice implements Joined {
       : this.#clock.monotonic() - this.#movedAt;
   }
 
+  /** Ends the connection gracefully: with GOAWAY for HTTP/2, otherwise by ending both sides if it is quiet. */
   leave(): void {
     if (this.#options.goaway?.isHttp2) return this.sendGoaway();
     if (this.quietMs === 0) return;
@@ -176,6 +177,7 @@ class Splice implements Joined {
     this.#finish('reset');
   }
 
+  /** Forwards the bytes and the end of one direction of a connection, with backpressure. */
   #join(from: Duplex, to: Duplex, direction: 'forth' | 'back'): void {
     const goaway = direction === 'back' ? this.#options.goaway : undefined;
     const pass = (chunk: Buffer): void => {
@@ -266,6 +268,7 @@ class Splice implements Joined {
     this.#timer = this.#clock.after(Math.min(delayMs, this.#options.halfClosedIdleMs), contain(what, this, look));
   }
 
+  /** Closes both streams, with a reset unless they ended normally, and reports the bytes copied. */
   #finish(end: Spliced['end']): void {
     if (this.#finished) return;
     this.#timer?.cancel();

@@ -179,7 +179,7 @@ export class Names {
     return [...this.#problems.values()].map((problem) => `names do not work: ${problem.explain()}`);
   }
 
-  /** Addresses that another process uses. */
+  /** Returns the addresses that another process uses. */
   taken(): string[] {
     return [...this.#problems].flatMap(([where, { cause }]) =>
       (cause as NodeJS.ErrnoException)?.code === 'EADDRINUSE' ? [where] : [],
@@ -202,6 +202,7 @@ export class Names {
     await this.leave();
   }
 
+  /** Opens a listener, unless it is open already. A failure is noted, and logged once. */
   async #open(where: string, open: () => Promise<Listener | undefined>): Promise<void> {
     if (this.#listeners.has(where) || this.#isClosed) return;
     try {
@@ -312,6 +313,7 @@ export class Names {
     return isLoopback(address) || isInServiceRange(this.range, address);
   }
 
+  /** Handles a connection to a virtual address: as DNS, or as a call from the service that has the peer's address. */
   async #accept(socket: Socket): Promise<void> {
     socket.on('error', () => undefined);
     const { remoteAddress: remote, localAddress: called } = socket;

@@ -29,7 +29,7 @@ const headerText = (text: string): string =>
     [...Buffer.from(character)].map((byte) => `%${byte.toString(16).toUpperCase().padStart(2, '0')}`).join(''),
   );
 
-/** `hasBegun`: the response headers were sent already. */
+/** Ends a call with an error status. `hasBegun` says that the response headers were sent already. */
 export function fail(call: Call, { code, message }: StatusError, hasBegun = false): void {
   const status = { 'grpc-status': String(code), 'grpc-message': headerText(message) };
   call.end(headerBlock(hasBegun ? status : { ...headers, ...status }));
@@ -66,6 +66,7 @@ export class LongAnswer<T> {
   }
 }
 
+/** Computes a long response in steps and sends it in parts. It calls `release` in any case. */
 export async function sendLong<T>(
   call: Call,
   type: Message<T>,
@@ -90,7 +91,10 @@ export async function sendLong<T>(
   }
 }
 
-/** Undefined if the client cancels the call in the meantime. */
+/**
+ * Runs the steps of a response, one in each turn of the event loop. Returns their result, or undefined if the client
+ * cancels the call.
+ */
 async function made<T>(call: Call, steps: Steps<T>): Promise<T | undefined> {
   for (;;) {
     await turn();
@@ -100,7 +104,10 @@ async function made<T>(call: Call, steps: Steps<T>): Promise<T | undefined> {
   }
 }
 
-/** Throws StatusError, with gRPC's text, if the message is longer than clients accept. */
+/**
+ * Encodes a response as a gRPC message, in parts. Throws StatusError, with gRPC's text, if the message is longer than
+ * clients accept.
+ */
 function partsOf<T>(type: Message<T>, answer: Draft<T>): Part[] {
   const { length, parts } = framed(type, answer);
   if (length <= maxBytes) return parts;

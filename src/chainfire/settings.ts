@@ -89,14 +89,15 @@ export function readSettings(args: readonly string[]): Settings | undefined {
   return settingsOf(command.opts<Flags>());
 }
 
+/** Validates the flags, and converts them to the server's settings. Throws `invalid_argument`. */
 function settingsOf(flags: Flags): Settings {
-  const given = listed(flags.listenClientUrls ?? flags.listenClientUrl);
-  const urls = given.map(readUrl);
+  const listenUrls = listed(flags.listenClientUrls ?? flags.listenClientUrl);
+  const urls = listenUrls.map(readUrl);
   const isSecure = urls.every((url) => url.isSecure);
   if (!isSecure && urls.some((url) => url.isSecure))
     throw wrong('--listen-client-url', flags.listenClientUrl, 'http for all URLs, or https for all');
   const keep = readKeep(flags.autoCompaction);
-  const exposed = flags.sameUser ? undefined : exposedEndpoint(given);
+  const exposed = flags.sameUser ? undefined : exposedEndpoint(listenUrls);
   if (exposed !== undefined && !flags.insecure) refuseExposed(exposed);
   const tls = readTls(isSecure ? withOwnFiles(flags) : flags, isSecure);
   return {
@@ -149,13 +150,14 @@ function withOwnFiles(flags: Flags): Flags {
   return { ...flags, certFile: own(storeFiles.cert), keyFile: own(storeFiles.key), clientCaFile: own(storeFiles.ca) };
 }
 
+/** Returns the certificate files for https, or undefined for http. Throws if the flags do not fit the scheme. */
 function readTls(
   { certFile: cert, keyFile: key, clientCaFile, trustedCaFile }: Flags,
   isSecure: boolean,
 ): TlsFiles | undefined {
   const clientCa = clientCaFile ?? trustedCaFile;
-  const given = [cert, key, clientCa].filter((file) => file !== undefined).length;
-  if (isSecure ? cert === undefined || key === undefined : given > 0) {
+  const tlsFileCount = [cert, key, clientCa].filter((file) => file !== undefined).length;
+  if (isSecure ? cert === undefined || key === undefined : tlsFileCount > 0) {
     throw new PhotonError(
       'invalid_argument',
       isSecure ? 'https needs a certificate' : 'certificates cannot be used with http',

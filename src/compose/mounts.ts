@@ -38,6 +38,7 @@ export function slotVolume(target: string, scope: Scope): Volume {
   return { source: volumeAt(volumePrefix(scope), target), target, per_slot: true };
 }
 
+/** Parses an entry of `volumes`, in its short or its long form, and reports the options without effect. */
 function mountOf(item: Part, { report }: Scope): Mount {
   const keys = fieldsOf(item);
   if (keys.size === 0) {
@@ -84,6 +85,7 @@ function volumeOf(item: Part, scope: Scope): Run {
   return run;
 }
 
+/** Converts an entry of `volumes` to a bind mount, a tmpfs or a named volume. */
 function mountedBy(item: Part, scope: Scope): Run {
   const mount = mountOf(item, scope);
   const { source, target, type } = mount;
@@ -138,10 +140,10 @@ function namedVolume(name: string, item: Part, scope: Scope): Omit<Volume, 'targ
 
 /** Returns the pool and size in `x-photoncloud` of a top-level volume, or of a mount in the long syntax. */
 function diskOf(part: Part | undefined, scope: Scope): Pick<Volume, 'pool' | 'size_bytes'> {
-  const given = fieldsOf(part).get('x-photoncloud');
-  const keys = fieldsOf(given);
-  if (given && (keys.size === 0 || [...keys.keys()].some((key) => key !== 'pool' && key !== 'size_bytes')))
-    scope.report('refused', given, 'x-photoncloud of a volume', 'it may have pool and size_bytes');
+  const extension = fieldsOf(part).get('x-photoncloud');
+  const keys = fieldsOf(extension);
+  if (extension && (keys.size === 0 || [...keys.keys()].some((key) => key !== 'pool' && key !== 'size_bytes')))
+    scope.report('refused', extension, 'x-photoncloud of a volume', 'it may have pool and size_bytes');
   const pool = keys.get('pool');
   const size = keys.get('size_bytes');
   return {
@@ -204,6 +206,7 @@ function relativeName(path: string, { directory }: Project): string {
   return /^\.\.?(\/|$)/.test(way) ? way : `./${way}`;
 }
 
+/** Notes a use of a relative path in the project, merged with its earlier uses. */
 function addRelative(
   path: string,
   found: FoundFile | undefined,
@@ -235,6 +238,7 @@ export function withConstraints(piece: Piece, { places }: Project): Piece {
   };
 }
 
+/** Converts Compose's `tmpfs` into paths with their sizes and options. */
 export const tmpfs: Rule = (part, scope) => ({
   run: {
     tmpfs: itemsOf(part).map((item) => {

@@ -45,7 +45,7 @@ export class Backlog {
     return this.#bytes > this.#maxBytes * fullShare;
   }
 
-  /** `bytes` is the change in what the holder keeps; it may be negative. */
+  /** Adds to the bytes that a holder keeps; `bytes` may be negative. Above the limit, it ends the worst holder. */
   change(holder: Holder, bytes: number): void {
     this.#bytes += bytes;
     if (holder.keptBytes === 0) this.#holders.delete(holder);
@@ -54,14 +54,15 @@ export class Backlog {
     this.#whole?.change(holder, bytes);
   }
 
+  /** Ends the holder that has kept the most bytes for the longest time. */
   #endWorst(latest: Holder): void {
-    const most = Math.max(latest.keptBytes, ...[...this.#holders].map(({ keptBytes }) => keptBytes));
+    const maxKeptBytes = Math.max(latest.keptBytes, ...[...this.#holders].map(({ keptBytes }) => keptBytes));
     const now = this.#clock.monotonic();
     const burden = ({ keptBytes, movedAt }: Holder): number => keptBytes * (now - movedAt);
     let worst: Holder | undefined;
     for (const holder of this.#holders) {
       // A holder with few bytes is not the cause, however long it has been idle.
-      if (holder.keptBytes < most * minShareToBlame) continue;
+      if (holder.keptBytes < maxKeptBytes * minShareToBlame) continue;
       if (!worst || burden(holder) > burden(worst)) worst = holder;
     }
     worst?.tooSlow();

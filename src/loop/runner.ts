@@ -66,7 +66,7 @@ export class Runner {
     return new Promise((resolve) => this.#waiters.push(resolve));
   }
 
-  /** Monotonic ms of the end of the last successful pass; undefined before the first. */
+  /** Returns the monotonic ms of the end of the last successful pass; undefined before the first. */
   lastPassAt(): number | undefined {
     return this.#lastPassAt;
   }
@@ -106,6 +106,7 @@ export class Runner {
     this.#wake = { timer, at };
   }
 
+  /** Starts a pass over what was marked since the last one, unless one is running. After it, it schedules the next. */
   #start(): void {
     if (this.#stopped || this.#running) return;
     this.#wake?.timer.cancel();

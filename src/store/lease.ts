@@ -50,7 +50,7 @@ export class LeaseHolder {
     keepRunning(options.clock, this.#closed.signal, 'lease', () => this.#run());
   }
 
-  /** The lease, or undefined while there is none. */
+  /** Returns the lease, or undefined while there is none. */
   current(): string | undefined {
     return this.#current;
   }
@@ -80,6 +80,7 @@ export class LeaseHolder {
     );
   }
 
+  /** Holds a lease for ever: resumes or grants one, keeps it alive, and gets a new one when it is lost. */
   async #run(): Promise<never> {
     // After an exception the owner must bind its keys to a new lease.
     if (this.#current !== undefined) this.#lose(this.#current);
@@ -116,6 +117,7 @@ export class LeaseHolder {
     return (await this.#renew(text)) ? text : undefined;
   }
 
+  /** Gets a new lease, with retries until the store responds, and saves its id for a restart. */
   async #grant(): Promise<string> {
     const { clock, ttlS, kept } = this.#options;
     const { value: lease, sentAt } = await this.#retryUntilAnswered('grant a lease', async () => ({
@@ -130,7 +132,7 @@ export class LeaseHolder {
     return lease;
   }
 
-  /** Resolves when the store reports that the lease is gone. */
+  /** Renews a lease regularly, until the store reports that it is gone. */
   async #keepAlive(lease: string): Promise<void> {
     const { clock, random } = this.#options;
     do {

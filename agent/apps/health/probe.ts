@@ -37,6 +37,7 @@ const grpcRemedies: Readonly<Record<string, string>> = {
 };
 const servingStatus = ['UNKNOWN', 'SERVING', 'NOT_SERVING', 'SERVICE_UNKNOWN'];
 
+/** Creates the prober, which probes apps and calls their hooks over the network. */
 export function createProber(): Prober {
   return {
     probe: async (target, ended) => {
@@ -76,7 +77,7 @@ function misplacedApp(target: ProbeTarget): string | undefined {
 }
 
 const what = 'probe';
-/** An exception fails the probe. */
+/** Returns an owner that turns an exception into a failed probe. */
 const failing = (done: (answer: Failure) => void): Owner => ({ destroy: (error) => done(fail(error.message)) });
 
 /** Returns the first answer, or a failure after the timeout. `begin` returns a function that closes its connection. */
@@ -177,6 +178,7 @@ const probes: Record<ProbeTarget['type'], (target: ProbeTarget, ended?: AbortSig
   grpc: (target, ended) => timed(target, (_, done) => servesGrpc(target, done, ended)),
 };
 
+/** Runs a gRPC health check, and passes its result to `done`. Returns a function that cancels it. */
 function servesGrpc(
   { addr, port, path }: ProbeTarget,
   done: (answer: Answer) => void,

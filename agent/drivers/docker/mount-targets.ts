@@ -118,6 +118,7 @@ export class MountTargets {
     }
   }
 
+  /** Lists all that is mounted in a container: its volumes and paths, its tmpfs, and the files that Docker adds. */
   #mountsOf({ HostConfig: host, Mounts: mounts }: Docker.ContainerInspectInfo): Mount[] {
     const own = [
       ...mounts.map(({ Destination: target, Name: name, Source: source }) => {
@@ -148,7 +149,10 @@ export class MountTargets {
     return isRuncFixed(version) ? undefined : version;
   }
 
-  /** `hasTargets`: the app can influence where a mount ends up. */
+  /**
+   * Throws if the mounts or the image of a container make its start unsafe. `hasTargets` says that the app can
+   * influence where a mount ends up.
+   */
   async #check(found: Docker.ContainerInspectInfo, mounts: Mount[], hasTargets: boolean): Promise<void> {
     const oldRunc = hasTargets || found.Config.WorkingDir ? await this.#oldRunc() : undefined;
     const layers = await this.#options.storage.layersOf(found);
@@ -181,6 +185,9 @@ export class MountTargets {
     this.#hasWarned = true;
   }
 
+  /**
+   * Inspects the files of a container's image, and returns an error if they could redirect a mount or harm the runtime.
+   */
   async #unsafeImageError(
     found: Docker.ContainerInspectInfo,
     layers: readonly string[],
@@ -190,13 +197,13 @@ export class MountTargets {
     const copy = etcCopyOf(found);
     return this.#options.mounts.withLayers(found.Id, layers, async (root) => {
       const linkInRoot = (path: string): Promise<string | undefined> => linkAt(`${root}/${path}`);
-      const ofCopy = copy && (await etcCopyProblem(mounts, linkInRoot));
-      if (ofCopy !== undefined)
-        return new PhotonError('process_failed', `could not mount a copy of /etc in the container: ${ofCopy}`, {
+      const copyProblem = copy && (await etcCopyProblem(mounts, linkInRoot));
+      if (copyProblem !== undefined)
+        return new PhotonError('process_failed', `could not mount a copy of /etc in the container: ${copyProblem}`, {
           next: 'Name the real path as the target of the mount, or correct the image',
         });
-      const ofUsers = await userFilesProblem(root, copy?.Source);
-      if (ofUsers !== undefined) return unsafe(`its ${ofUsers}`, undefined);
+      const usersProblem = await userFilesProblem(root, copy?.Source);
+      if (usersProblem !== undefined) return unsafe(`its ${usersProblem}`, undefined);
       const [upper] = layers;
       if (upper && !this.#options.isPodman) await replaceLinkedUserFiles(found, { root, upper }, linkInRoot);
       if (oldRunc === undefined) return undefined;
@@ -216,8 +223,8 @@ export class MountTargets {
           (volume !== undefined && volume !== copy?.Name && existsSync(join(sharedDirectory, volume))),
       };
       const paths = [found.Config.WorkingDir, ...(this.#options.isPodman ? podmanFiles : [])];
-      const ofTargets = await targetProblem(mounts, files, paths);
-      return ofTargets === undefined ? undefined : unsafe(ofTargets, oldRunc);
+      const mountProblem = await targetProblem(mounts, files, paths);
+      return mountProblem === undefined ? undefined : unsafe(mountProblem, oldRunc);
     });
   }
 

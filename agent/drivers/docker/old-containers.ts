@@ -33,6 +33,10 @@ export class DockerOldContainers implements OldContainers {
     this.#patient = dockerClient(options);
   }
 
+  /**
+   * Stops the containers of Compose for a takeover, in reverse order of their stages. It first renames them and turns
+   * off their restarts.
+   */
   async stop(containers: readonly OldContainer[], signal: AbortSignal): Promise<void> {
     const listed = await this.#list();
     const replaced = containers.flatMap((container) => {
@@ -55,6 +59,10 @@ export class DockerOldContainers implements OldContainers {
       );
   }
 
+  /**
+   * Hands a project back to Docker Compose: waits until its successors are gone, then starts its containers. Throws for
+   * those that fail.
+   */
   async start(containers: readonly OldContainer[], signal: AbortSignal): Promise<void> {
     const { clock, clusterId, nodeId } = this.#options;
     const isSuccessor = ({ Labels }: Docker.ContainerInfo): boolean => {
@@ -85,6 +93,10 @@ export class DockerOldContainers implements OldContainers {
     if (problems.size > 0) throw new PhotonError('process_failed', [...problems.values()].join('; '));
   }
 
+  /**
+   * Gives a container its name and restart policy back, and starts it if it ran. With `isNeeded`, waits for its health
+   * check.
+   */
   async #restore(container: OldContainer, isNeeded: boolean, signal: AbortSignal): Promise<void> {
     const { clock } = this.#options;
     const listed = await this.#list();
@@ -103,14 +115,14 @@ export class DockerOldContainers implements OldContainers {
       await clock.sleep(againMs, signal);
   }
 
-  async #change(old: OldContainer, restart: string, name: string): Promise<void> {
-    const found = await this.#inspect(old);
-    const container = this.#docker.getContainer(old.id);
+  async #change(oldContainer: OldContainer, restart: string, name: string): Promise<void> {
+    const found = await this.#inspect(oldContainer);
+    const container = this.#docker.getContainer(oldContainer.id);
     const [policy, retries = 0] = restart.split(':');
     if (restartOf(found.HostConfig) !== restart)
       await container
         .update({ RestartPolicy: { Name: policy, MaximumRetryCount: Number(retries) } })
-        .catch(failedTo(`change the restart policy of container ${old.name}`));
+        .catch(failedTo(`change the restart policy of container ${oldContainer.name}`));
     if (found.Name !== `/${name}`) await container.rename({ name }).catch(failedTo(`rename a container to ${name}`));
   }
 

@@ -65,6 +65,9 @@ export class DockerOneShots implements OneShots {
     };
   }
 
+  /**
+   * Runs a container beside an app to its end. Returns its exit code, its last output, and the paths that it changed.
+   */
   async runBeside(spec: UnitSpec, signal: AbortSignal): Promise<BesideResult> {
     let printed = Buffer.alloc(0);
     let changed: string[] = [];
@@ -83,6 +86,7 @@ export class DockerOneShots implements OneShots {
     }
   }
 
+  /** Runs a container for as long as `observe` examines it, and then removes it. */
   async runTrial(spec: UnitSpec, observe: (trial: RunningTrial) => Promise<void>): Promise<void> {
     const remove = (): Promise<void> => this.#remove((order) => order === spec.order);
     const exited = new AbortController();
@@ -111,6 +115,7 @@ export class DockerOneShots implements OneShots {
     }
   }
 
+  /** Runs a container and commits it as a temporary image, which exists while `use` runs. */
   async build(
     spec: UnitSpec,
     streams: OneShotStreams,
@@ -139,7 +144,7 @@ export class DockerOneShots implements OneShots {
     }
   }
 
-  /** As `run`, for a container of the agent's own programs, which passes no check of an app. */
+  /** Runs a container of the agent's own programs, as `run` does, but without the checks for an app. */
   async runAs(
     spec: UnitSpec,
     body: Docker.ContainerCreateOptions,
@@ -159,7 +164,10 @@ export class DockerOneShots implements OneShots {
     }
   }
 
-  /** `onSuccess`: called before the removal, if the exit code is 0. */
+  /**
+   * Runs a container to its end with these streams, and removes it. If its exit code is 0, calls `onSuccess` before the
+   * removal.
+   */
   async run(
     spec: UnitSpec,
     { input, output }: OneShotStreams,
@@ -197,6 +205,7 @@ export class DockerOneShots implements OneShots {
     }
   }
 
+  /** Creates a container, attaches to its streams, and starts it. */
   async #start(spec: UnitSpec, { create, start }: Starter): Promise<{ container: Docker.Container; socket: Duplex }> {
     const { stream } = this.#options;
     this.#starting++;
@@ -222,6 +231,7 @@ export class DockerOneShots implements OneShots {
     return this.#remove((order) => !this.#beside.has(order) && isSelected(order));
   }
 
+  /** Removes this node's containers of the selected orders. */
   async #remove(isSelected: (orderId: string) => boolean): Promise<void> {
     const { clusterId, docker, nodeId } = this.#options;
     try {

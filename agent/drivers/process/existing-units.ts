@@ -128,6 +128,9 @@ export class ExistingUnits {
     return this.#options.files.write(this.#file(claim.labels.instance), JSON.stringify(claim), 0o600);
   }
 
+  /**
+   * Observes the systemd units that instances have claimed. It asks systemd only if the known main process has ended.
+   */
   async #list(): Promise<Unit[]> {
     const running = new Map<string, { main: KernelProcess; properties: Properties }>();
     const observe = async (claim: Claim): Promise<Unit> => {
@@ -153,6 +156,7 @@ export class ExistingUnits {
     return idPrefix + labels.instance;
   }
 
+  /** Starts the existing systemd unit of an instance. Throws if another instance controls it, or it cannot run. */
   async #start(instance: string): Promise<void> {
     const claim = await this.#claim(instance);
     if (!claim)
@@ -237,6 +241,7 @@ function hasSocket({ TriggeredBy: triggers = '' }: Properties): boolean {
   return triggers.includes('.socket');
 }
 
+/** Converts the properties that systemd shows to a unit. */
 function unitOf(labels: Unit['labels'], lastStartMs: number, properties: Properties): Unit {
   const id = idPrefix + labels.instance;
   const {

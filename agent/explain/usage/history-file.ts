@@ -62,7 +62,10 @@ export class HistoryFile {
     });
   }
 
-  /** Rejects if the file can't be read, or the signal fires. */
+  /**
+   * Reads the history of usage that a query selects: its sums for each step, and for each series. Rejects if the file
+   * can't be read, or the signal fires.
+   */
   async read(query: HistoryQuery, signal?: AbortSignal): Promise<NodeHistory> {
     const names = (['stack', 'service', 'route'] as const).filter((name) => query[name] !== undefined);
     const values = names.map((name) => query[name] ?? '');
@@ -83,8 +86,10 @@ export class HistoryFile {
     const totals = new Map<string, SeriesSums>();
     for (let fromMs = floorTo(query.sinceMs, stepMs); fromMs < query.untilMs; fromMs += stepsAtOnce * stepMs) {
       const untilMs = Math.min(fromMs + stepsAtOnce * stepMs, query.untilMs);
-      const select = (sql: string, given: string[]) =>
-        this.#file.read((database) => database.prepare(sql).all(stepMs, fromMs, untilMs, ...given) as unknown as Row[]);
+      const select = (sql: string, parameters: string[]) =>
+        this.#file.read(
+          (database) => database.prepare(sql).all(stepMs, fromMs, untilMs, ...parameters) as unknown as Row[],
+        );
       for (const row of [...select(selectMeasured, []), ...(hasSums ? select(selectSteps, values) : [])])
         points.set(row.at, { ...points.get(row.at), ...amountsIn(row, sumNames) });
       for (const { stack, service, route, first_ms, last_ms, ...sums } of select(selectSeries, values))
@@ -98,6 +103,7 @@ export class HistoryFile {
     return this.#file.close();
   }
 
+  /** Deletes the expired steps of the history, and younger ones too while the file is too full. */
   #makeRoom(database: DatabaseSync, nowMs: number): void {
     const deletion = database.prepare('DELETE FROM history WHERE step = ? AND at = ?');
     /** Deletes the oldest step of a resolution if it is older than this, and returns whether it did. */

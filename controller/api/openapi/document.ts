@@ -51,6 +51,7 @@ const page = [
   query('cursor', `The header \`${nextCursorHeader}\` of the previous page. All pages show the store at one revision.`),
 ];
 
+/** Returns the OpenAPI description of an operation's route. */
 function routeOf(
   name: string,
   { description = '', properties: { progress, result }, title }: Described,
@@ -88,6 +89,7 @@ function schemasOf(name: string, { properties: { input, progress, result } }: De
   };
 }
 
+/** Returns the schemas of all records and operations, with references as OpenAPI needs them. */
 function components(): Record<string, ApiSchema> {
   const all: Record<string, unknown> = { ...operationSchemas.$defs };
   const titles: Record<string, string> = {};
@@ -105,6 +107,7 @@ function components(): Record<string, ApiSchema> {
   });
 }
 
+/** Returns the OpenAPI document of the whole API. */
 export function openApi() {
   const routes = Object.entries(operationRules).map(([name, rule]): [string, Route] => [
     `POST ${operationPath(name)}`,

@@ -24,6 +24,7 @@ export interface Owner {
   backer: Holder;
 }
 
+/** Adds the route that describes the caller's account. */
 export function addAccountRoute(app: FastifyInstance, options: LoginOptions): void {
   app.get(accountPaths.account, accountHooks(options), async (request, reply) => {
     const { holder, loginId, mayChange } = await findOwner(options, request);
@@ -70,11 +71,15 @@ export async function addToAccount(
     : reply.code(204).send());
 }
 
-/** Also true for a link that was cut short, so that its error speaks of an invitation. */
+/**
+ * Checks whether a secret is an invitation. That holds even for a truncated one, so that its error speaks of an
+ * invitation.
+ */
 function isInvited(secret: string | undefined): secret is string {
   return secret?.startsWith('photoncloud_invitation_') === true;
 }
 
+/** Finds the user whose account a request concerns, by its invitation or its login. Throws if it has neither. */
 async function findOwner({ callers, clock, credentials }: LoginOptions, request: FastifyRequest): Promise<Owner> {
   const secret = callers.secretOf(request);
   if (isInvited(secret)) {

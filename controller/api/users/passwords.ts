@@ -29,6 +29,7 @@ import { type Password, PasswordKeys } from './password-keys.ts';
 
 const conflicts = 8;
 
+/** Adds the routes that log in with a password, for browsers and for the CLI, and the one that sets it. */
 export function addPasswordRoutes(app: FastifyInstance, options: LoginOptions): void {
   const open = { onRequest: options.callers.admitStranger };
   app.post(loginPaths.password, open, async (request, reply) => {
@@ -153,6 +154,7 @@ async function countAttempt({ clock, clusterId, store }: LoginOptions, budgets: 
   throw tooMany(5000);
 }
 
+/** Saves the password settings of the caller's account. Without a new password, the stored one stays. */
 async function setPassword(options: LoginOptions, request: FastifyRequest, reply: FastifyReply): Promise<void> {
   const { callers, credentials } = options;
   callers.countAttempt(request);
@@ -190,6 +192,7 @@ async function nextTotp(
   });
 }
 
+/** Parses a request for a new password or TOTP seed. Throws `invalid_argument`. */
 function readNewPassword({ body }: FastifyRequest): NewPassword {
   const { no_session: noSession, password, totp } = isObject(body) ? body : {};
   const { max, min } = passwordLength;

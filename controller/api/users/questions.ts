@@ -67,6 +67,7 @@ export class Questions {
   }
 }
 
+/** Converts an error that a client has sent, without trusting its fields. */
 function errorOf({
   advice,
   code,
@@ -106,6 +107,7 @@ function isRouteAnswer(value: unknown): value is RouteAnswer {
   return Object.values(texts).every(isText) && (status === undefined ? 'problem' in texts : isCount(status));
 }
 
+/** Returns the functions with which an operation reaches the caller's machine. Each sends a question to the client. */
 function askingPorts(ask: Ask): Required<Omit<CallerPorts<unknown>, 'local'>> {
   let streams = 0;
   async function* read(

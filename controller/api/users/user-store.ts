@@ -107,6 +107,7 @@ class UserStore implements StackView {
     return { kv: kv && !isWhole ? (await this.#shown([kv]))[0] : kv, revision };
   }
 
+  /** Lists the keys below a prefix that the user may read. */
   async list(
     prefix: string,
     { keysOnly = false, revision }: Parameters<Store['list']>[1] = {},
@@ -122,6 +123,7 @@ class UserStore implements StackView {
     return { kvs: keysOnly ? kvs.map((kv) => ({ ...kv, value: '' })) : kvs, revision: found.revision };
   }
 
+  /** Watches a prefix, and passes on only the events that the user may see, in their order. */
   watch(prefix: string, fromRevision: number, handlers: WatchHandlers): { cancel(): void } {
     try {
       if (this.#readsAll(prefix)) return this.#root.store.watch(prefix, fromRevision, handlers);
@@ -160,6 +162,9 @@ class UserStore implements StackView {
     return { cancel };
   }
 
+  /**
+   * Runs a transaction if the user may make its changes. It fails if a key that the decision used has changed since.
+   */
   async transact(guards: readonly Guard[], operations: readonly Operation[]): Promise<TransactionResult> {
     const { changes, current, revision } = await this.#authorize(guards, operations);
     // An empty value only tests the permission, and was not checked.
@@ -182,6 +187,7 @@ class UserStore implements StackView {
     };
   }
 
+  /** Writes a transaction in the user's name, with its audit records, if the user's roles and rate limit allow it. */
   readonly commit: AuditChain['commit'] = async (group, acts) => {
     try {
       const { guards = [], writes } = group;
@@ -264,6 +270,7 @@ class UserStore implements StackView {
     throw new PhotonError('store_denied', `you may not read ${this.#nameOf(prefix)}`, { next: seeRoles });
   }
 
+  /** Returns a key as the user may see it, perhaps redacted, or undefined if the user may not read it. */
   #view(kv: KeyValue, facts: AccessFacts): KeyValue | undefined {
     const { key, value } = kv;
     if (whyForbidden(this.#principal, { type: 'read', key, value }, facts) !== undefined) return undefined;
@@ -314,29 +321,29 @@ class UserStore implements StackView {
     let revision = 0;
     const denied = (verb: string, key: string, why: string): PhotonError =>
       new PhotonError('store_denied', `you may not ${verb} ${this.#nameOf(key)}: ${why}`, { next: seeRoles });
-    const firstRefusal = (who: Principal, facts: AccessFacts): PhotonError | undefined => {
+    const firstRefusal = (actor: Principal, facts: AccessFacts): PhotonError | undefined => {
       for (const operation of operations) {
         const { key } = operation;
         const after = operation.type === 'put' ? operation.value : undefined;
         const why =
           operation.type === 'delete' && operation.end !== undefined
-            ? whyForbidden(who, { type: 'delete-range', key, end: operation.end }, facts)
-            : whyForbidden(who, { type: 'write', key, before: current.get(key)?.value, after }, facts);
+            ? whyForbidden(actor, { type: 'delete-range', key, end: operation.end }, facts)
+            : whyForbidden(actor, { type: 'write', key, before: current.get(key)?.value, after }, facts);
         if (why !== undefined) return denied('write', key, why);
       }
       for (const { key, ...condition } of guards) {
-        if ('value' in condition && redactionOf(who, key, facts))
+        if ('value' in condition && redactionOf(actor, key, facts))
           return denied('compare', key, 'you see only a part of it');
         const isWritten = operations.some((operation) => operation.key === key);
         const why = isWritten
           ? undefined
-          : whyForbidden(who, { type: 'read', key, value: current.get(key)?.value }, facts);
+          : whyForbidden(actor, { type: 'read', key, value: current.get(key)?.value }, facts);
         if (why !== undefined) return denied('compare', key, why);
       }
       return undefined;
     };
-    const ofCluster = { ...principal, roles: principal.roles.filter(({ stack }) => stack === undefined) };
-    let refusal = firstRefusal(ofCluster, owners.facts);
+    const withClusterRoles = { ...principal, roles: principal.roles.filter(({ stack }) => stack === undefined) };
+    let refusal = firstRefusal(withClusterRoles, owners.facts);
     // The stored records can allow more: by their stack, or because a restricted field stays as it is.
     if (refusal) {
       for (const key of new Set([...guards, ...operations].map((operation) => operation.key))) {

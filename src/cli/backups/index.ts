@@ -103,6 +103,7 @@ async function showEach(
   return code;
 }
 
+/** Deletes backups after a confirmation, and waits for the deletion unless their files stay. */
 async function deleteBackups(context: Context, input: BackupDeletion, yes: boolean): Promise<number> {
   const { ops, terminal } = context;
   const started = await withConfirmation(terminal, yes, (confirm) => ops.deleteBackups({ ...input, confirm }));
@@ -125,6 +126,7 @@ async function include(context: Context, name: string, isIncluded: boolean): Pro
   });
 }
 
+/** Prints the backups of all services or of a stack, or the snapshots of one service, and then their problems. */
 async function list(context: Context, name: string | undefined): Promise<void> {
   const { colour, err, out } = context.terminal;
   const stack = name === undefined ? undefined : await findStack(context, name, 'read');
@@ -136,16 +138,17 @@ async function list(context: Context, name: string | undefined): Promise<void> {
     err(changingFilesNote(found));
     if (found.some(({ snapshots }) => snapshots.some(({ repository }) => repository !== undefined)))
       err(`note: inherited backups do not expire. To delete them: ${commandLine('deleteInheritedBackups')}\n`);
-    for (const [why, some] of Map.groupBy(found, (backups) => backups.incomplete))
+    for (const [why, slots] of Map.groupBy(found, (backups) => backups.incomplete))
       if (why !== undefined)
         err(
-          `${paint(`${some.map((backups) => `${backups.service}/${backups.slot}`).join(', ')}: ${why}`, 'warn', colour)}\n`,
+          `${paint(`${slots.map((backups) => `${backups.service}/${backups.slot}`).join(', ')}: ${why}`, 'warn', colour)}\n`,
         );
     for (const problem of found.flatMap((backups) => backups.problems))
       err(`${paint(visible(problem), 'warn', colour)}\n`);
   });
 }
 
+/** Returns a table with a row for the backups of each slot. */
 function slotTable(found: readonly ListedBackups[], nowMs: number): string[][] {
   return [
     ['SLOT', 'NODE', 'BACKUPS', 'LAST', 'CONTENT', 'CHECKED', 'NEXT'],
@@ -159,6 +162,7 @@ function slotTable(found: readonly ListedBackups[], nowMs: number): string[][] {
   ];
 }
 
+/** Returns a table with a row for each backup. */
 function snapshotTable(found: readonly ListedBackups[], nowMs: number): string[][] {
   const rows = found.flatMap(({ service, slot, snapshots }) =>
     snapshots.map((snapshot) => [

@@ -16,6 +16,7 @@ import { showActivity } from '#cli/activities/show.ts';
 
 const forRows = `For rows of a database: ${commandLine('explainTopic', { topic: 'restore-rows' })}\n`;
 
+/** Adds `restore`, which restores a backup and follows the restore. */
 export function addRestoreCommand(group: Command): void {
   group
     .command('restore <service> [id]')
@@ -67,13 +68,14 @@ export function addRestoreCommand(group: Command): void {
 const ifNotReturned =
   'Run this command again only if rollout status shows that it has not: otherwise it restores once more';
 
+/** Restores a backup together with a rollback to a revision, waits for both, and returns the exit code. */
 async function withRevision(
   context: Context,
   input: RestoreRevisionInput,
   yes: boolean,
   flags: GrantFlags,
 ): Promise<number> {
-  const code = await withConsent(context, { ...flags, isStored: true }, (consent) =>
+  const code = await withConsent(context, { ...flags, isUnreviewed: true }, (consent) =>
     withConfirmation(context.terminal, yes, (confirm) =>
       showWait(context, context.ops.restoreRevision({ ...input, ...consent, confirm }), 0),
     ),

@@ -39,6 +39,7 @@ const toneOf = { covers: 'good', outdated: 'warn', unused: 'dim', invalid: 'bad'
   Tone
 >;
 
+/** Prints a table of the grants, each with its instances and its state. */
 async function list(context: Context): Promise<void> {
   printText(context, await context.ops.listGrants(), (grants) => {
     const records = grants.map((record) => ({ id: record.service, valid: true, record }));
@@ -54,7 +55,7 @@ async function list(context: Context): Promise<void> {
 
 async function add(context: Context, names: string[], flags: GrantFlags): Promise<number> {
   const services = names.map((name) => idOf('service', name));
-  const written = await withConsent(context, { ...flags, isStored: true }, (consent) =>
+  const written = await withConsent(context, { ...flags, isUnreviewed: true }, (consent) =>
     context.ops.addGrant({ services, ...consent }),
   );
   const shown = written.filter(({ action }) => action !== 'unchanged');
@@ -64,6 +65,7 @@ async function add(context: Context, names: string[], flags: GrantFlags): Promis
   return exitCodeOf(written);
 }
 
+/** Shows what a service would lose, asks for confirmation, revokes its grant, and waits for the effect. */
 async function revoke(context: Context, service: string, isConfirmed: boolean, timeoutMs: number): Promise<number> {
   const { terminal } = context;
   const { access, instances } = await context.ops.readForRevocation({ service });

@@ -50,6 +50,7 @@ function parseEntrypoint(text: string): string[] {
   return words;
 }
 
+/** Runs a command as a one-off job, prints its output, and returns its exit code. */
 async function run(
   context: Context,
   input: Omit<OneOffInput, 'id'>,
@@ -58,7 +59,7 @@ async function run(
 ): Promise<number> {
   const id = context.random.hex(3);
   const printer = new LogPrinter(context);
-  const ended = await withConsent(context, { allowHostAccess, isStored: true }, (consent) =>
+  const ended = await withConsent(context, { allowHostAccess, isUnreviewed: true }, (consent) =>
     follow(context.ops.runOnce({ ...input, ...consent, id }, ports), (event) => {
       // There is one instance: its lines need no prefix.
       if (event.type === 'warning') printWarnings(context, { warnings: [event.message] });

@@ -86,6 +86,7 @@ export function addNodeCommands(parent: Command, env: Environment, join: () => P
     );
 }
 
+/** Sets the labels `NAME=VALUE` of a node, and removes those given as `NAME-`. */
 async function label(context: Context, node: string, words: readonly string[]): Promise<void> {
   const set = words.filter((word) => word.includes('=')).map((word) => word.split(/=(.*)/s, 2) as [string, string]);
   const others = words.filter((word) => !word.includes('='));
@@ -114,6 +115,7 @@ async function drain(context: Context, input: InputOf<'drainNode'>, timeoutMs: n
     : showActivity(context, { kind: 'drain', name: started.id }, timeoutMs);
 }
 
+/** Drains a node and deletes it, shows the progress, and returns the exit code. */
 async function leave(context: Context, node: string, timeoutMs: number): Promise<number> {
   const leaving = context.ops.leaveNode({ node, timeoutMs });
   async function* wait(): AsyncGenerator<WaitEvent, NodeLeft> {
@@ -125,8 +127,8 @@ async function leave(context: Context, node: string, timeoutMs: number): Promise
       } else yield next.value;
     }
   }
-  const { code, ...left } = await followWait(context, wait(), timeoutMs);
-  if (left.outcome === 'done') return finishDeletion(context, left);
+  const { code, ...waited } = await followWait(context, wait(), timeoutMs);
+  if (waited.outcome === 'done') return finishDeletion(context, waited);
   context.terminal.err(`node/${node} was not deleted; to continue: ${commandLine('leaveNode', { node })}\n`);
   return code;
 }

@@ -36,6 +36,7 @@ export interface SecureOptions {
 /** Name of a test client in a cluster without nodes. */
 const nobody = 'photoncloud-check';
 
+/** Takes the next step of `store secure`: it prepares the members that lack TLS, or else sets the access rights. */
 export function secureStore(context: DirectContext, options: SecureOptions): Promise<number> {
   return asAdministrator(context, options.ca, async (administrator) => {
     const { storeCa, members, admin, access } = administrator;
@@ -120,6 +121,7 @@ interface PlannedRights {
   facts: StoreFacts & { count: number };
 }
 
+/** Plans the users and roles that secure the store. Throws if the endpoints leave out a member. */
 async function planRights({ admin, access }: Full, isOn: boolean): Promise<PlannedRights> {
   const { endpoints } = admin;
   const nodes = await nodesOf(admin);
@@ -152,6 +154,7 @@ export async function turnRightsOn(context: DirectContext, administrator: Full):
   return applyRights(context, administrator, await planRights(administrator, await administrator.access.isOn()));
 }
 
+/** Applies the planned permissions, turns authentication on, audits that, and tests the result. */
 async function applyRights(
   context: DirectContext,
   administrator: Full,
@@ -170,6 +173,7 @@ async function applyRights(
   return { steps, limits: storeLimits(facts), checked, configFile, nodes: nodes.length, version: facts.version, store };
 }
 
+/** Tests the store's permissions as a node, a sidecar and an operator. Without a node, it grants a temporary one. */
 async function checkAll(
   { admin, access, storeCa, foreignCa }: Full,
   existing: NodeClient | undefined,
@@ -200,6 +204,7 @@ async function checkAll(
 
 // ---------------------------------------------------------------- output
 
+/** Describes one change of the store's users and roles. */
 function textOf(step: StoreUserStep): string {
   switch (step.step) {
     case 'grant_right':
@@ -219,6 +224,7 @@ function textOf(step: StoreUserStep): string {
   }
 }
 
+/** Prints what securing the store would change. */
 function printPlan(
   context: DirectContext,
   plan: { isOn: boolean; steps: readonly StoreUserStep[]; limits: readonly StoreLimit[] },
@@ -247,6 +253,7 @@ interface Secured {
   store: string;
 }
 
+/** Prints the result of securing the store. The exit code is a failure if a test of a permission was wrong. */
 function printSecured(context: DirectContext, secured: Secured): number {
   const { steps, limits, checked, configFile, nodes, version } = secured;
   const wrote = configFile === undefined ? {} : { config_file: configFile };
@@ -264,6 +271,7 @@ function printSecured(context: DirectContext, secured: Secured): number {
   return checked.wrong.length === 0 ? exitCodes.done : exitCodes.failed;
 }
 
+/** Prints the result of `store secure`, and the limits of access control in that store. */
 function describeSecured(
   { terminal }: DirectContext,
   { steps, limits, checked, configFile, nodes, store }: Secured,

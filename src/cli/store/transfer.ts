@@ -13,6 +13,7 @@ const rightsText = {
   open: `authentication is off, so every client has full access: run ${commandLine('secureStore')}`,
 } as const;
 
+/** Prints how many keys were transferred, and what was left out. */
 export function printSummary(context: StoreContext, what: string, summary: TransferSummary): number {
   const { terminal } = context;
   const { count: keys, digest, leased = 0, revision, clusters = [], rights } = summary;
@@ -38,6 +39,7 @@ export function printExport(context: StoreContext, path: string, summary: Transf
   return code;
 }
 
+/** Copies the keys of one store into another, and prints a summary. */
 export async function copyStore(
   context: StoreContext,
   { from, to, force }: { from?: string; to: string; force: boolean },

@@ -92,6 +92,7 @@ export function addVolumeCommands(program: Command): void {
     });
 }
 
+/** Renders a table of volumes. It has columns for backups only if a volume has one. */
 function tableOf(rows: readonly VolumeRow[], { clock, terminal: { colour } }: Context): string {
   const hasBackups = rows.some((row) => row.backup_at !== undefined);
   const header = [
@@ -110,6 +111,7 @@ function tableOf(rows: readonly VolumeRow[], { clock, terminal: { colour } }: Co
   return renderTable(header, cells, colour);
 }
 
+/** Formats the facts of a volume as one line each. */
 function textOf({ data_of: dataOf, in_use: isUsed, is_own: isOwn, ...row }: VolumeRow, nowMs: number): string {
   const creator =
     isOwn === undefined ? 'unknown' : isOwn ? 'PhotonCloud' : 'another program: PhotonCloud never deletes it';

@@ -17,6 +17,7 @@ const step = 50;
 
 const shortName = (name: string): string => name.replace(/^spiffe:\/\/[^/]+\/[^/]+\//, '');
 
+/** Shows the audit log, with its filters and the verification of its signatures. */
 export function Audit() {
   const [search, setSearch] = useSearchParams();
   const [limit, setLimit] = useState(step);
@@ -43,8 +44,8 @@ export function Audit() {
         className="fields filter"
         onSubmit={(event) => {
           event.preventDefault();
-          const given = [...new FormData(event.currentTarget)] as [string, string][];
-          setSearch(given.filter(([, value]) => value !== ''));
+          const fields = [...new FormData(event.currentTarget)] as [string, string][];
+          setSearch(fields.filter(([, value]) => value !== ''));
         }}
       >
         {Object.entries(examples).map(([name, example]) => (
@@ -81,6 +82,7 @@ export function Audit() {
   );
 }
 
+/** Shows one entry of the audit log. */
 function Act({
   entry: { at, actor, action, subject, result, reason, changes = [], more_changes: more = 0, count: times = 1 },
 }: {
@@ -112,6 +114,7 @@ function Act({
   );
 }
 
+/** Verifies the audit log, and shows whether it is intact. */
 function Verification() {
   const verification = useOperation('verifyAudit', {}, { watch: [], everyMs: 600_000 });
   return (

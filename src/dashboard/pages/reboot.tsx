@@ -10,6 +10,7 @@ import { hasEnded, useActivities } from './activities.tsx';
 
 const timeoutMs = 30 * 60_000;
 
+/** Shows a notice if the node is being rebooted, or if its operating system needs attention. */
 export function SystemState({ node: { node_id: node, reboot } }: { node: RecordOf<'node'> }) {
   const { data: findings = [] } = useOperation(
     'diagnoseCluster',
@@ -57,7 +58,7 @@ export function RebootNode({ node }: { node: string }) {
   );
 }
 
-/** `name`: that of the activity. */
+/** Shows the progress of a node's reboot. `name` is that of its activity. */
 function RebootProgress({ node, name }: { node: string; name: string | undefined }) {
   const { data: [run] = [], isFetchedAfterMount } = useActivities('reboot');
   if (!isFetchedAfterMount) return <p role="status">Waiting for a controller</p>;

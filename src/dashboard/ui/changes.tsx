@@ -128,7 +128,7 @@ export function splitChanges(changes: Preview['changes']): { own: Change[]; inte
   return { own, internal: internal.filter(({ action }) => action !== 'unchanged') };
 }
 
-/** The result of a dry run, without its host access. */
+/** Shows the result of a dry run, without its host access. */
 export function Planned({ preview }: { preview: Preview }) {
   const { changes, actions, blocked, warnings = [] } = preview;
   const { own, internal } = splitChanges(changes);
@@ -158,6 +158,7 @@ export function Planned({ preview }: { preview: Preview }) {
   );
 }
 
+/** Shows which access to machines a service asks for, and what it would execute with it. */
 export function HostAccess({
   request,
   variables = [],

@@ -69,7 +69,7 @@ export function Section({
   );
 }
 
-/** Each tab has an address. */
+/** Shows tabs, of which each is a link to its own address. */
 export function Tabs({ tabs }: { tabs: readonly { label: string; href: string; isCurrent?: boolean }[] }) {
   const [location] = useLocation();
   return (
@@ -107,7 +107,7 @@ export function Notice({ tone, title, children }: { tone: Tone; title: ReactNode
   );
 }
 
-/** `children`: how to get the first one. */
+/** Shows that a list is empty. `children` say how to get the first entry. */
 export function Empty({ title, children }: { title: string; children?: ReactNode }) {
   return (
     <div className="empty">
@@ -127,7 +127,7 @@ export function Loading() {
   );
 }
 
-/** What failed, why, and what to do. */
+/** Shows what failed, why, and what to do. */
 export function Failure({ error }: { error: Error }) {
   const { advice, advice_actions: actions, expected, path } = error instanceof RequestError ? error.problem : {};
   return (
@@ -144,8 +144,8 @@ export function Failure({ error }: { error: Error }) {
 }
 
 /**
- * The last answer, and a dialog in it, outlast a failure of the controller. Without a connection, the frame has the
- * warning.
+ * Shows the result of a query, or that it is loading or has failed. The last result, and a dialog in it, outlast a
+ * failure of the controller. Without a connection, the frame has the warning.
  */
 export function Loaded<T>({
   query: { data, error },

@@ -15,7 +15,7 @@ export function count(number: number, noun: string): string {
   return `${number.toLocaleString('en')} ${noun}${number === 1 ? '' : 's'}`;
 }
 
-/** `rolled_back` as `Rolled back`. */
+/** Formats a code as words: `rolled_back` becomes `Rolled back`. */
 export function wordsOf(code: string): string {
   return code.replaceAll('_', ' ').replace(/^./, (first) => first.toUpperCase());
 }
@@ -39,7 +39,7 @@ function everyFewSeconds(notify: () => void): () => void {
   return () => clearInterval(timer);
 }
 
-/** A time in the past or the future: `5 min ago`, `in 89 d`. */
+/** Shows a time in the past or the future: `5 min ago`, `in 89 d`. */
 export function Time({ at }: { at: string | undefined }) {
   const text = useSyncExternalStore(everyFewSeconds, () => at && distanceOf(at));
   if (at === undefined) return <span className="muted">–</span>;
@@ -55,7 +55,7 @@ export function QuietButton(props: { onClick: () => void; children: ReactNode })
   return <button type="button" className="quiet" {...props} />;
 }
 
-/** Text to copy, such as a command or a token. */
+/** Shows text to copy, such as a command or a token. */
 export function Command({ text }: { text: string }) {
   const [copied, setCopied] = useState<string>();
   return (
@@ -74,7 +74,7 @@ interface SentenceProps {
   actions?: readonly AdviceAction[] | undefined;
 }
 
-/** A text of the API as a sentence. The words in backticks are code. */
+/** Shows a text of the API as a sentence. The words in backticks are code. */
 export function Sentence({ text, actions }: SentenceProps) {
   const parts = splitText(text, actions);
   const offers = parts.map(({ action }) => action && offerFor(action));
@@ -109,7 +109,7 @@ function keepDialog(event: MouseEvent<HTMLAnchorElement>): void {
   open(event.currentTarget.href, '_blank', 'noopener');
 }
 
-/** A `Sentence` as a paragraph of its own. */
+/** Shows a `Sentence` as a paragraph of its own. */
 export function Paragraph({ className, ...sentence }: SentenceProps & { className?: string }) {
   return (
     <p className={className}>
@@ -118,7 +118,7 @@ export function Paragraph({ className, ...sentence }: SentenceProps & { classNam
   );
 }
 
-/** Without the sequences that colour a terminal, and without characters that hide or reorder text. */
+/** Removes the sequences that colour a terminal, and replaces the characters that hide or reorder text. */
 export function printable(text: string): string {
   return (
     text
@@ -128,7 +128,7 @@ export function printable(text: string): string {
   );
 }
 
-/** What a program wrote. */
+/** Shows what a program wrote. */
 export function Output({ label, text }: { label: string; text: string }) {
   return (
     <pre className="output" role="group" aria-label={label} tabIndex={0}>

@@ -64,7 +64,7 @@ export function loginCommand(registry: string, stack?: string): Advice {
   return commandFor('loginRegistry', { registry, username: 'USER', stack });
 }
 
-/** `slot`: `SERVICE` or `SERVICE/SLOT`. */
+/** Returns the command that restores a database server to a time. `slot` is `SERVICE` or `SERVICE/SLOT`. */
 export function restoreToTimeCommand(slot: string, at: string, options: { isMachineOff?: true } = {}): Advice {
   return commandFor('startDatabaseRestore', { server: slot.split('/')[0] ?? slot, at, ...options });
 }

@@ -115,7 +115,8 @@ function rolesIn(role: UserRole, stacks: readonly string[] = []): RoleBinding[] 
 }
 
 /**
- * `actorOf`: returns the name in the audit log for the name of a token. No two tokens of one actor have the same name.
+ * Creates a token, and returns it with its secret. `actorOf` returns the name in the audit log for the name of a token.
+ * No two tokens of one actor have the same name.
  */
 async function createToken(
   context: CredentialsContext,
@@ -242,13 +243,8 @@ async function list(context: CredentialsContext, type: CredentialType): Promise<
   return valid.sort((a, b) => b.created_at.localeCompare(a.created_at));
 }
 
-const listCommands = { passkey: 'listPasskeys', session: 'listSessions', token: 'listApiTokens' } as const;
-
-async function end(
-  context: CredentialsContext,
-  type: keyof typeof listCommands,
-  id: string,
-): Promise<CredentialSummary> {
+/** Deletes a token, a session or a passkey that the caller owns or may manage. Throws `not_found` or `api_denied`. */
+async function end(context: CredentialsContext, type: CredentialType, id: string): Promise<CredentialSummary> {
   const { credentials, holder } = context.logins;
   const stored = isId(id) ? (await credentials.find(type, id))?.record : undefined;
   const record = stored && ((await credentials.current(stored)) ?? stored);

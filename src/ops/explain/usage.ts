@@ -136,10 +136,10 @@ function rangeOf({ since = '1h', until }: UsageHistoryQuery, nowMs: number): His
 }
 
 async function seriesOf(context: OpContext, { route, service, stack }: UsageHistoryQuery): Promise<Partial<Series>> {
-  const ofRoute = route === undefined ? {} : { route };
-  if (service === undefined) return { ...ofRoute, ...(stack !== undefined && { stack }) };
+  const routeField = route === undefined ? {} : { route };
+  if (service === undefined) return { ...routeField, ...(stack !== undefined && { stack }) };
   const { record } = await readValid(context, 'service', [idOf('service', service)]);
-  return { ...ofRoute, stack: record.stack ?? '', service: record.name };
+  return { ...routeField, stack: record.stack ?? '', service: record.name };
 }
 
 /** Asks the nodes at the same time. `answers`: by node. */
@@ -159,6 +159,7 @@ async function nodeIdsOf(context: OpContext): Promise<string[]> {
   return (await listKind(context, 'node')).map((entry) => keyIdsOf(entry)[0] ?? '');
 }
 
+/** Yields the current usage of a subject at intervals, until it is aborted. */
 async function* measure(
   context: AgentsContext,
   { node, subject }: UsageQuery,

@@ -61,6 +61,7 @@ export async function setSecret(context: SecretsContext, input: SetInput): Promi
   });
 }
 
+/** Returns how a new version of a secret reaches a service: by a restart, a signal or its file, or only later. */
 function effectOn(service: Service, { name }: SecretId): Effect {
   const uses = service.run?.secrets?.filter((use) => use.name === name) ?? [];
   const has = (mode: string): boolean => uses.some(({ on_change: onChange = 'restart' }) => onChange === mode);
@@ -81,6 +82,7 @@ export interface ListedSecret extends ListedVersion {
   stack?: string;
 }
 
+/** Reads the services, and returns a lookup of those that use a secret, or one version of it. */
 async function readUses(context: OpContext): Promise<(id: SecretId, version?: string) => string[]> {
   const services = await readRecords(context, 'service');
   const uses = Map.groupBy(

@@ -75,6 +75,7 @@ export async function* convertForNodes(
   return facts;
 }
 
+/** Gathers the facts that decide about the existing data of a stack's volumes. */
 async function readVolumeFacts(
   context: StackContext,
   { bundle, dataOn, ignoreDataOn, stack }: StackRequest,
@@ -131,7 +132,10 @@ async function* findPlaces(
   return { placed, placement };
 }
 
-/** `known`: the deployed services, whose warnings are not repeated. */
+/**
+ * Returns a warning for each service whose updates cause downtime. Those of the deployed services, `known`, are not
+ * repeated.
+ */
 function warnAboutDowntime(services: readonly Service[], known: readonly Service[]): MessageEvent[] {
   const warned = new Set(known.map((service) => downtimeWarning(service)?.text));
   const messages = services.flatMap((service) => downtimeWarning(service) ?? []);

@@ -131,6 +131,7 @@ async function readFiles(context: StackContext, request: StackRequest, { facts, 
   };
 }
 
+/** Returns what a deployment saves for later rollbacks: its files, the variables that it uses, and its directories. */
 async function readContentToKeep(context: StackContext, request: StackRequest, facts: Facts): Promise<Content> {
   const { bundle } = request;
   const { conversion, overrides, placed, state, variables } = facts;
@@ -160,6 +161,7 @@ function grantOptionsOf(request: StackRequest, { facts, plan }: PlannedStack): G
   return { ...request, hasUntrustedInput: facts.trust.hasUntrustedInput, deleted };
 }
 
+/** Throws if a change would grant host access to the image of an earlier build, which the user has not seen. */
 function refuseUnseenImages(
   changes: readonly Change[],
   grants: readonly GrantChange[],

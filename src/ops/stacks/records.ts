@@ -53,9 +53,9 @@ export async function* readStack(context: OpContext, name: string): AsyncGenerat
         ),
       };
   }
-  const ofStack = (found: Found<'service' | 'policy'>): boolean => stackOf(found) === name;
-  const otherServices = services.filter((found) => !ofStack(found));
-  return { services: services.filter(ofStack), policies: policies.filter(ofStack), otherServices };
+  const isInStack = (found: Found<'service' | 'policy'>): boolean => stackOf(found) === name;
+  const otherServices = services.filter((found) => !isInStack(found));
+  return { services: services.filter(isInStack), policies: policies.filter(isInStack), otherServices };
 }
 
 /** Reads a stack as `readStack` does, but throws `not_found` if there is none. */

@@ -54,10 +54,10 @@ export interface PlannedChange extends Pick<Written, 'kind' | 'id' | 'key' | 'no
 export function grantSubject({
   base,
   isValid,
-  manifest: { deployerInput, isStored = false, key, kind, supplied = [] },
+  manifest: { deployerInput, isUnreviewed = false, key, kind, supplied = [] },
   record,
 }: Change): Subject {
-  return { kind, key, record, before: isValid ? base : undefined, deployerInput, isStored, supplied };
+  return { kind, key, record, before: isValid ? base : undefined, deployerInput, isUnreviewed, supplied };
 }
 
 /** Returns the plain data of a change. */
@@ -75,6 +75,7 @@ export function plannedOf(change: Change): PlannedChange {
   };
 }
 
+/** Describes a change that concerns databases in a user's words, and marks its internal records and fields. */
 function inPlainWords({
   base,
   differences,

@@ -43,7 +43,7 @@ export interface Subject extends Pending {
   before: AnyRecord | undefined;
   /** As in `Manifest`. */
   supplied?: readonly SecretVersionId[];
-  isStored?: boolean;
+  isUnreviewed?: boolean;
   deployerInput?: string | Advice | undefined;
 }
 
@@ -68,7 +68,7 @@ export interface GrantPlan {
 
 /**
  * `hasUntrustedInput`: as in `ServiceChange`. `deleted`: the services that the same operation deletes.
- * `hasDocuments`: the subjects are the user's own documents, except those with `isStored`.
+ * `hasDocuments`: the subjects are the user's own documents, except those with `isUnreviewed`.
  */
 export type GrantOptions = Consent & {
   hasUntrustedInput?: boolean;
@@ -106,15 +106,15 @@ export async function planGrants(
     const mayGrant = await records.mayGrant();
     if (!mayGrant && verdict === 'renew' && !gapAfter(change)) continue;
     if (!mayGrant) plan.mayGrant = false;
-    const isStored = own.some((subject) => subject.isStored);
-    const isOwn = options.hasDocuments === true && !isStored && own.some(({ kind }) => kind === 'service');
+    const isUnreviewed = own.some((subject) => subject.isUnreviewed);
+    const isOwn = options.hasDocuments === true && !isUnreviewed && own.some(({ kind }) => kind === 'service');
     const asks =
       verdict === 'ask' && !(isOwn && isConsentImplied(change, (await records.valid('cluster'))[0]?.environment));
     const supplied = own.flatMap((subject) => subject.supplied ?? []);
     if (!mayGrant || asks)
       plan.requests.push({
         ...accessRequestOf(termsAfter(change), change, supplied),
-        ...(isStored && { is_stored: true }),
+        ...(isUnreviewed && { is_stored: true }),
       });
     plan.changes.push({ ...(await grantChangeOf(context, records, change)), with: carrier });
   }
@@ -181,13 +181,13 @@ async function changeOfService(
   own: readonly Subject[],
   { hasUntrustedInput = false, laterRevisions = false }: GrantOptions,
 ): Promise<{ change: ServiceChange; carrier: string } | undefined> {
-  const given = own.find(({ kind }) => kind === 'service');
+  const serviceSubject = own.find(({ kind }) => kind === 'service');
   const other = own.find(({ before, kind }) => kind === 'instance' || (kind === 'job-run' && !before));
-  const carrier = given ?? other;
+  const carrier = serviceSubject ?? other;
   if (!carrier) return undefined;
-  const after = (given?.record as Service | undefined) ?? (await records.valid('service', name))[0];
+  const after = (serviceSubject?.record as Service | undefined) ?? (await records.valid('service', name))[0];
   if (!after || (carrier.kind === 'instance' && after.run)) return undefined;
-  const before = given ? (given.before as Service | undefined) : after;
+  const before = serviceSubject ? (serviceSubject.before as Service | undefined) : after;
   const reserved = await records.reserved();
   if (
     after.run &&
@@ -199,7 +199,7 @@ async function changeOfService(
     return undefined;
   const [grants, revisions] = await Promise.all([records.grants(), records.valid('revision', name)]);
   const grant = grants.find(({ service }) => service === name);
-  const othersSecrets = await records.othersSecrets(after, before, given?.supplied ?? []);
+  const othersSecrets = await records.othersSecrets(after, before, serviceSubject?.supplied ?? []);
   return {
     change: { grant, before, after, registered, reserved, revisions, hasUntrustedInput, laterRevisions, othersSecrets },
     carrier: carrier.key,
@@ -260,6 +260,7 @@ async function checkDocument(records: GrantRecords, change: ServiceChange, own: 
   if (gap) throw uncoveredError(change.after.name, gap, requestedWorkload(change.after, change));
 }
 
+/** Returns the error for a grant that does not cover its service, with what it lacks. */
 function uncoveredError(name: string, gap: GrantGap, { image, spec }: Workload): PhotonError {
   const expected = {
     grant: 'a grant',
@@ -274,6 +275,7 @@ function uncoveredError(name: string, gap: GrantGap, { image, spec }: Workload):
   });
 }
 
+/** Plans the write or the deletion of a service's grant after a change. Throws if the grant would be invalid. */
 async function grantChangeOf(
   context: OpContext,
   records: GrantRecords,

@@ -16,7 +16,7 @@ export interface BackupKeys {
 
 export const recoveryFileIn = (caDir: string): string => join(caDir, 'recovery.key');
 
-/** Throws `invalid_config`, without a part of the text. */
+/** Parses the file with the keys for backups. Throws `invalid_config`, without a part of the text. */
 export function parseBackupKeys(text: string, where: string): BackupKeys {
   const [, recipient, macKey] = /^(age1[a-z0-9]{58}) ([0-9a-f]{64})\n$/.exec(text) ?? [];
   if (recipient !== undefined && macKey !== undefined) return { recipient, macKey };
@@ -28,7 +28,7 @@ export function parseBackupKeys(text: string, where: string): BackupKeys {
 
 export const backupKeysText = ({ macKey, recipient }: BackupKeys): string => `${recipient} ${macKey}\n`;
 
-/** Undefined if the cluster has no recovery key. */
+/** Reads the keys for the cluster's backups. Returns undefined if the cluster has no recovery key. */
 export async function readBackupKeys(caDir: string): Promise<BackupKeys | undefined> {
   const text = await diskFiles.read(recoveryFileIn(caDir));
   return text === undefined ? undefined : parseBackupKeys(text, recoveryFileIn(caDir));

@@ -20,8 +20,8 @@ export interface CertificateRequest {
 }
 
 /**
- * A PEM request for the key. By default it has an empty subject and no attributes: the cluster's signer decides every
- * field.
+ * Returns a PEM request for the key. By default it has an empty subject and no attributes: the cluster's signer decides
+ * every field.
  */
 export function createCsr(privateKey: KeyObject, asked?: { subject: der.Asn1; extensions: der.Asn1[] }): string {
   const info = der.sequence(
@@ -69,6 +69,7 @@ export function readCsr(pem: string): CertificateRequest {
   return { publicKey, askedNames: readAttributes(fields[3]) };
 }
 
+/** Returns the names that a certificate request asks for. Throws for a duplicate attribute, or a request to be a CA. */
 function readAttributes(node: der.Asn1 | undefined): CertificateRequest['askedNames'] {
   const names: CertificateRequest['askedNames'] = { uris: [], dns: [], ips: [], others: 0 };
   const seen = new Set<string>();

@@ -17,11 +17,15 @@ export interface Claim {
   isReadOnly?: boolean;
 }
 
-/** Paths and external volumes are no claims: they need a grant. */
+/**
+ * Returns the ports, volumes and networks that a service claims. Paths and external volumes are no claims: they need a
+ * grant.
+ */
 export function claimsOf(service: Service): Claim[] {
   return [...portClaims(service), ...volumeClaims(service), ...networkClaims(service)];
 }
 
+/** Returns the host names and the ports of machines that a service claims. */
 function portClaims(service: Service): Claim[] {
   const ports = [
     ...streamsOf(service).map(({ stream }) => stream),

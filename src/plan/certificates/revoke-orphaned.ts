@@ -101,6 +101,7 @@ interface Ownerless {
   afterMs: number;
 }
 
+/** Forgets an expired certificate, and revokes one that has had no owner for long enough. */
 function evaluate(
   look: Look,
   entry: Entry<CertificateBinding> | Entry<IssuedCertificate>,
@@ -114,6 +115,9 @@ function evaluate(
   if (monotonicMs - sinceMs >= ownerless.afterMs) revoke(look, entry, ownerless.reason);
 }
 
+/**
+ * Plans to revoke the certificates of a deleted node, or of a service that has left a node, and to delete their record.
+ */
 function revoke(
   look: Look,
   entry: Entry<CertificateBinding> | Entry<IssuedCertificate>,

@@ -61,8 +61,8 @@ function requestedBy(services: readonly Service[]): Usage {
   return usage;
 }
 
-function excess(scope: Scope, name: string, usage: Usage, most = maxBytes[scope]): Explained | undefined {
-  return usage.bytes > most ? explain('size_exceeded', { scope, name, ...usage, most }) : undefined;
+function excess(scope: Scope, name: string, usage: Usage, limitBytes = maxBytes[scope]): Explained | undefined {
+  return usage.bytes > limitBytes ? explain('size_exceeded', { scope, name, ...usage, most: limitBytes }) : undefined;
 }
 
 /**
@@ -128,6 +128,7 @@ export class InstanceSizes {
     for (const [scope, name] of scopesOf(start.service)) count(this.#usageOf(scope, name), startBytes(start));
   }
 
+  /** Returns the number and the size of the instances of a service or a stack. The result is cached. */
   #usageOf(scope: Scope, name: string): Usage {
     const known = this.#usages.get(`${scope} ${name}`);
     if (known) return known;

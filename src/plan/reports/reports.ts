@@ -62,6 +62,7 @@ function confirmedReport({ liveness }: ClusterTables, nodeId: string, { node }: 
   return session && node && node.modRevision > session.modRevision ? node.record : undefined;
 }
 
+/** Returns the action that copies a node's report into its record, if that changes it. A new address is audited. */
 function copyNode(
   tables: ClusterTables,
   { key, modRevision, record }: Entry<Node>,
@@ -90,6 +91,10 @@ function copyNode(
   return [{ ...copy, kind: 'node_move', reason: 'its agent answers at the new address', acts: [act] }];
 }
 
+/**
+ * Plans to copy an agent's report into the record of its instance, if the instance is assigned to that node and has
+ * changed.
+ */
 function copyInstance(
   tables: ClusterTables,
   nodeId: string,

@@ -84,7 +84,7 @@ async function whenUnlocked<T>(write: () => Promise<T>, signal: AbortSignal, ret
   });
 }
 
-/** If `use` meets damage, has the repository repaired, and calls it once more. */
+/** Calls `use`. If that meets damage, repairs the repository, and calls it once more. */
 async function withRepair<T>(restic: Restic, use: () => Promise<T>): Promise<T> {
   try {
     return await use();
@@ -106,6 +106,7 @@ async function noteSaved(file: string, id: string): Promise<string[]> {
   return saved;
 }
 
+/** Deletes the cluster's daily backups beyond the retention, and those inherited from before a restore if it may. */
 async function forgetOld(
   restic: Restic,
   meta: ClusterMeta,

@@ -134,12 +134,12 @@ function signalNumber(signal: string): number {
  * Merges the health checks of body and image, because Podman takes one of them whole. If the agent needs none, it runs
  * none.
  */
-function healthOf(own: HealthConfig | undefined, ofImage: HealthConfig | null | undefined): HealthConfig {
+function healthOf(own: HealthConfig | undefined, imageCheck: HealthConfig | null | undefined): HealthConfig {
   // Podman ignores a start interval, but may report it.
-  const given = [ofImage, own].flatMap((health) =>
+  const setFields = [imageCheck, own].flatMap((health) =>
     Object.entries(health ?? {}).filter(([name, value]) => value && name !== 'StartInterval'),
   );
-  const check: HealthConfig = { ...dockerHealth, ...Object.fromEntries(given) };
+  const check: HealthConfig = { ...dockerHealth, ...Object.fromEntries(setFields) };
   return own && check.Test?.[0] !== 'NONE' ? check : { Test: ['NONE'] };
 }
 
@@ -197,6 +197,7 @@ function unnamedVolumesOf(body: ContainerCreateOptions, image: PodmanImage): str
   return [...Object.keys(body.Volumes ?? {}), ...Object.keys(image.Config?.Volumes ?? {}).filter(isEtc)];
 }
 
+/** Converts Docker's mounts, volumes and devices into the fields of Podman's spec. */
 function storageOf(host: HostConfig, unnamed: readonly string[]): object {
   const { Mounts: mounts = [], Tmpfs: tmpfs = {} } = host;
   const access = ({ ReadOnly }: MountSettings): string => (ReadOnly ? 'ro' : 'rw');
@@ -243,11 +244,12 @@ function storageOf(host: HostConfig, unnamed: readonly string[]): object {
 function tmpfsOptionsOf(text: string): string[] {
   const own = text.split(',').filter((option) => option !== '' && !option.endsWith('atime'));
   const usual = ['exec', 'suid', 'dev'].filter((name) => !own.includes(name)).map((name) => `no${name}`);
-  const ofKernel = own.filter((option) => /^(mode|[ug]id|nr_inodes)=/.test(option));
-  const mode = ofKernel.length === 0 ? [] : [['mode=1777', ...ofKernel].join()];
-  return [...new Set([...usual, ...own.filter((option) => !ofKernel.includes(option)), ...mode, 'notmpcopyup'])];
+  const kernelOptions = own.filter((option) => /^(mode|[ug]id|nr_inodes)=/.test(option));
+  const mode = kernelOptions.length === 0 ? [] : [['mode=1777', ...kernelOptions].join()];
+  return [...new Set([...usual, ...own.filter((option) => !kernelOptions.includes(option)), ...mode, 'notmpcopyup'])];
 }
 
+/** Converts Docker's devices and GPUs into Podman's names. Throws for a path with a colon. */
 function devicesOf({ Devices: devices, DeviceRequests: requests = [] }: HostConfig): string[] {
   const paths = ((devices ?? []) as Record<string, string>[]).map(
     ({ PathOnHost = '', PathInContainer = '', CgroupPermissions }) => {
@@ -283,6 +285,7 @@ export function isOnBridge({ NetworkMode: mode = '' }: HostConfig): boolean {
   return !/^(host$|none$|container:)/.test(mode);
 }
 
+/** Converts the namespaces, ports and DNS settings of a request for Docker to the fields of Podman's API. */
 function namespacesOf({
   Domainname: domain,
   HostConfig: host = {},
@@ -320,6 +323,7 @@ function namespacesOf({
   };
 }
 
+/** Converts Docker's resource limits into the fields of Podman's spec. */
 function limitsOf(host: HostConfig): object {
   const { NanoCpus: nanoCpus, Ulimits: ulimits = [] } = host;
   const limit = (value: number | undefined): unknown => (value === -1 ? unlimited : value);

@@ -51,6 +51,7 @@ export function addDoctorCommand(program: Command, env: Environment): void {
     );
 }
 
+/** Runs the checks of these topics, prints the findings, and returns the exit code. */
 async function doctor(context: Context, requested: readonly Topic[], options: DoctorOptions): Promise<number> {
   const { terminal } = context;
   const findings = await checkMesh(options);
@@ -103,6 +104,9 @@ async function localFacts(
   return { agent, ...(authorities && { authorities }), isOwn: await servesOneUser(endpoints) };
 }
 
+/**
+ * Gathers the facts about this machine's agent for `doctor`. Throws if there is none, or it belongs to another cluster.
+ */
 async function agentFacts(
   { clock, clusterId, terminal }: Context,
   requested: readonly Topic[],
@@ -134,6 +138,7 @@ async function agentFacts(
 
 const tones = { pass: 'good', warn: 'warn', fail: 'bad' } as const;
 
+/** Renders findings as aligned lines, each with its advice. */
 function textOf(findings: readonly Finding[], colour: boolean): string {
   const width = Math.max(...findings.map(({ check }) => check.length)) + 2;
   return findings

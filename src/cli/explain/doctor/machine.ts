@@ -28,6 +28,7 @@ export interface MachineSettings {
   filter?: { table: string | undefined };
 }
 
+/** Reads what the doctor checks about this machine. A fact that can't be read is unknown. */
 export async function gatherMachine({ dataDir, file, filter, socket }: MachineSettings): Promise<MachineFacts> {
   return {
     volatile: await known(async () => inMemory.has((await statfs(dataDir)).type)),
@@ -101,7 +102,9 @@ export async function servesOneUser(endpoints: readonly string[]): Promise<boole
   });
 }
 
-/** Processes with an argument that ends with `word`, and their command lines. A space follows each argument. */
+/**
+ * Returns the processes with an argument that ends with `word`, and their command lines. A space follows each argument.
+ */
 async function processesGiven(word: string): Promise<{ pid: string; line: string }[]> {
   const found: { pid: string; line: string }[] = [];
   for (const pid of await readdir('/proc')) {

@@ -41,6 +41,7 @@ export function ServerPage({ name }: { name: string }) {
   );
 }
 
+/** Shows the problems, databases, backups and moves of a database server. */
 function Details(server: Server) {
   const { databases, server: name } = server;
   const { data: all, error } = useOperation('listProblems', {});
@@ -89,7 +90,7 @@ function Details(server: Server) {
   );
 }
 
-/** The upgrade, rotation or restore that is under way, or has ended within a day. */
+/** Shows the upgrade, rotation or restore that is under way, or has ended within a day. */
 function Change({ change, problem, server }: Server) {
   const activity = useActivities('database-change').data?.find(({ service }) => service === server);
   const text = problem ?? change;
@@ -196,6 +197,7 @@ function AddReplicas({ image, server, stack }: Server) {
   );
 }
 
+/** Lists the stacks that may create databases on a server, with buttons to change them. */
 function AllowedStacks({ allowed_stacks: allowed, server, stack: owner }: Server) {
   const { bind, reset, values } = useFields({ stack: '' });
   const common = (stack: string, allow: boolean) => {

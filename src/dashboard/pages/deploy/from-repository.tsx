@@ -49,6 +49,7 @@ function textsOf(stack: string, git: Git) {
   };
 }
 
+/** Shows the form that connects a stack to a git repository, or changes its source. */
 function Form({ name, isDefault, stacks }: { name: string; isDefault: boolean; stacks: readonly RecordOf<'stack'>[] }) {
   const gitOf = (stack: string): Git => stacks.find((candidate) => candidate.stack === stack)?.source?.git;
   const git = gitOf(name);
@@ -58,9 +59,9 @@ function Form({ name, isDefault, stacks }: { name: string; isDefault: boolean; s
   const url = values.url.trim();
   const host = hostOf(values.host);
   const isSsh = url !== '' && !/^https?:/.test(url);
-  const given = (field: keyof typeof values): string | undefined => values[field].trim() || undefined;
+  const valueOf = (field: keyof typeof values): string | undefined => values[field].trim() || undefined;
   const routes = [
-    ...(host ? [{ host, service: given('service'), port: Number(values.port) || undefined }] : []),
+    ...(host ? [{ host, service: valueOf('service'), port: Number(values.port) || undefined }] : []),
     ...(git?.routes?.slice(1) ?? []),
   ];
   const files = values.files.split(' ').filter(Boolean);
@@ -68,11 +69,11 @@ function Form({ name, isDefault, stacks }: { name: string; isDefault: boolean; s
   const input = {
     stack: values.stack.trim(),
     url,
-    ref: given('ref'),
-    path: given('path') ?? (git?.path && '.'),
+    ref: valueOf('ref'),
+    path: valueOf('path') ?? (git?.path && '.'),
     files: files.length > 0 || git?.files ? files : undefined,
     routes: routes.length > 0 || git?.routes ? routes : undefined,
-    ...(isSsh ? { fingerprint: given('fingerprint') } : { token: given('token') }),
+    ...(isSsh ? { fingerprint: valueOf('fingerprint') } : { token: valueOf('token') }),
     variables: Object.fromEntries(variables.filter(([key]) => key !== '')),
     prune,
   };
@@ -157,6 +158,7 @@ function VariableFields({ variables, onChange }: { variables: Variables; onChang
   );
 }
 
+/** Shows the button that connects a stack to a git repository, and deploys it. */
 function Connect({ input, git }: { input: InputOf<'connectStack'>; git: Git }) {
   const [events, setEvents] = useState<StackEvent[]>([]);
   const { stack, url, ref, path, files = [], routes = [], variables = {}, token, fingerprint, prune } = input;
@@ -199,6 +201,10 @@ function Connect({ input, git }: { input: InputOf<'connectStack'>; git: Git }) {
   );
 }
 
+/**
+ * Explains that a repository has denied access, and shows the deploy key if there is one. Returns false for other
+ * errors.
+ */
 function explainDenial({ problem: { code, deploy_key: key, detail } }: RequestError) {
   return (
     code === 'git_denied' && (

@@ -8,7 +8,7 @@ import { Facts, Section } from '#dashboard/ui/layout.tsx';
 import { Output, printable } from '#dashboard/ui/text.tsx';
 import { type OfService, useStackOf } from './service.ts';
 
-/** One line for each value, without the punctuation of JSON. */
+/** Formats a value as one line for each field, without the punctuation of JSON. */
 function linesOf(value: unknown, path = ''): string[] {
   const isPlain = (value: unknown): boolean => typeof value !== 'object' || value === null;
   if (value === undefined) return [];
@@ -27,6 +27,7 @@ const code = (lines: readonly string[]): ReactNode =>
     </div>
   ));
 
+/** Shows the settings of a service, and its whole record. */
 export default function Settings({ service }: OfService) {
   const { name, stack, run, ports, extra_ports: extra = [], after = [], mod_revision: _revision, ...others } = service;
   const facts = {
@@ -67,6 +68,7 @@ export default function Settings({ service }: OfService) {
   );
 }
 
+/** Shows the environment variables of a service, each with its origin. */
 function Environment({ service }: OfService) {
   const { name, stack, run: { env = {}, secrets = [] } = {} } = service;
   const record = useStackOf(service);

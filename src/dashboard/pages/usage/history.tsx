@@ -66,6 +66,7 @@ const markKinds = [
 
 const subjects = { service: 'routes', stack: 'services', node: 'nodes' } as const;
 
+/** Shows the usage of a subject over a time range, as charts and totals. */
 export default function UsageHistory({ kind, name }: UsageProps) {
   const [range, setRange] = useTimeRange(fallback);
   const [search] = useSearchParams();
@@ -132,6 +133,7 @@ export default function UsageHistory({ kind, name }: UsageProps) {
   );
 }
 
+/** Shows a chart for each figure that the history has, and a note if nodes have not responded. */
 function Charts({
   hasEnd,
   history,
@@ -146,7 +148,7 @@ function Charts({
   );
   const start = hasEnd ? 0 : Math.max(0, Math.min(first, all.length - minPoints));
   const points = useMemo(() => all.slice(start), [all, start]);
-  const known = charts.filter(({ lines }) => points.some((point) => lines.some((of) => point[of] !== undefined)));
+  const known = charts.filter(({ lines }) => points.some((point) => lines.some((field) => point[field] !== undefined)));
   return (
     <>
       {unanswered[0] && (
@@ -190,11 +192,13 @@ function Charts({
   );
 }
 
-function figure(title: string, of: keyof Row, format: (amount: number) => string): Column<Row> {
-  return { title, kind: 'number', cell: (row) => (typeof row[of] === 'number' ? format(row[of]) : unknown) };
+function figure(title: string, field: keyof Row, format: (amount: number) => string): Column<Row> {
+  return { title, kind: 'number', cell: (row) => (typeof row[field] === 'number' ? format(row[field]) : unknown) };
 }
 
-/** `kept`: the time range, as a part of an address. */
+/**
+ * Shows a table with the totals of each route or service. `kept` is the time range, as the query that its links keep.
+ */
 function Totals({
   kind,
   history: { rows, since, until },

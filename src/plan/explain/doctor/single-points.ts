@@ -52,7 +52,7 @@ export function singlePointsOf(
   const groupOf = (service: Service) =>
     replicatedVolumeOf(service.run) ? 'replicated' : nodesWithData(tables, service).length > 0 ? 'bound' : 'free';
   const { bound = [], free = [], replicated = [] } = Object.groupBy(services, groupOf);
-  const ofMachines = isPartial
+  const machinePoints = isPartial
     ? [unchecked('records', beyondStacks)]
     : [
         ...storePoints(voters),
@@ -62,7 +62,7 @@ export function singlePointsOf(
       ];
   return [
     ...(storeFull ? [unchecked('records', outdated)] : []),
-    ...ofMachines,
+    ...machinePoints,
     ...portPoints(services),
     ...replicaPoints(tables, free),
     ...dataPoints(tables, bound),
@@ -75,6 +75,7 @@ function unchecked(part: SinglePoint['part'], { next, unknown }: Unknown): Singl
   return { part, message: `not checked: ${unknown}`, ...adviceFields(next) };
 }
 
+/** Returns a single point of failure if the store would lose its quorum with one machine, or has no quorum. */
 function storePoints(voters: Known<readonly Voter[]>): SinglePoint[] {
   if (!isKnown(voters)) return [unchecked('store', voters)];
   const all = voters.value;
@@ -93,6 +94,7 @@ function storePoints(voters: Known<readonly Voter[]>): SinglePoint[] {
   return [{ part: 'store', message, ...adviceFields(advice) }];
 }
 
+/** Returns a single point of failure unless at least two machines have a working controller. */
 function controllerPoints({ controllers, masterKeys }: ClusterTables): SinglePoint[] {
   const key = masterKeys?.record.current;
   const all = [...controllers.values()].map(({ record }) => record);
@@ -126,6 +128,7 @@ const ingressNodesOf = ({ nodes }: ClusterTables): Node[] =>
 const isSpread = (tables: ClusterTables, nodes: readonly string[]): boolean =>
   new Set(nodes.map((id) => machineOf(tables, id))).size > 1;
 
+/** Returns the single points of failure among the ingress nodes: for routes, the dashboard, and certificates. */
 function ingressPoints(
   tables: ClusterTables,
   services: readonly Service[],
@@ -156,7 +159,7 @@ function ingressPoints(
   ];
 }
 
-/** Each ingress node orders its own certificates. */
+/** Lists the host names whose certificate is on one machine only. Each ingress node orders its own certificates. */
 function certificatePoints(
   tables: ClusterTables,
   certificates: readonly HostCertificate[],
@@ -175,6 +178,7 @@ function certificatePoints(
   );
 }
 
+/** Returns a single point of failure if clients have no address that moves between ingress nodes. */
 function addressPoints(tables: ClusterTables, nowMs: number): SinglePoint[] {
   const meta = tables.meta?.record;
   const nodes = [...tables.nodes.values()].map(({ record }) => record);
@@ -226,6 +230,7 @@ function adviceOnAbsent({ instances, liveness, volumes }: ClusterTables, service
     : undefined;
 }
 
+/** Lists the services that have no ready instance on a second machine, grouped by their advice. */
 function replicaPoints(tables: ClusterTables, services: readonly Service[]): SinglePoint[] {
   const usual = 'run them on two machines, such as with replicas: 2 and placement.max_per_node: 1';
   const alone = services.flatMap((service) => {
@@ -248,7 +253,10 @@ function replicaPoints(tables: ClusterTables, services: readonly Service[]): Sin
   );
 }
 
-/** A record of a volume stays after its service has stopped using it. */
+/**
+ * Returns the nodes that have data which a service uses. A record of a volume alone does not show that: it stays after
+ * its use.
+ */
 function nodesWithData({ volumes }: ClusterTables, service: Service): string[] {
   const { mode, name, replicas = 1, run } = service;
   if (!mayWrite(run) && shareableVolumes(run).length === 0) return [];
@@ -264,6 +272,9 @@ function dataPoints(tables: ClusterTables, services: readonly Service[]): Single
   return listing('data', 'these services have volumes that exist on one machine only', names, advice);
 }
 
+/**
+ * Returns the risks of services with members: losing one machine would leave too few, or their health has a warning.
+ */
 function memberPoints(tables: ClusterTables, services: readonly Service[]): SinglePoint[] {
   return services.flatMap((service): SinglePoint[] => {
     const { kind, name } = service;
@@ -300,7 +311,10 @@ function memberPoints(tables: ClusterTables, services: readonly Service[]): Sing
   });
 }
 
-/** Other invalid records only add points, as they count as not working. */
+/**
+ * Says that the result is incomplete if a service, a volume or the cluster has an invalid record. Other invalid records
+ * only add points, as they count as not working.
+ */
 function recordPoints({ invalid }: ClusterTables): SinglePoint[] {
   const broken = [...invalid.values()].find(
     ({ kind }) => kind === 'service' || kind === 'volume' || kind === 'cluster',

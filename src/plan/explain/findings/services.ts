@@ -14,13 +14,13 @@ import { type ClusterFinding, findingOf, quiet, serviceSubject } from './finding
 import { repeatsRecord } from './records.ts';
 
 export function serviceFindings(facts: IndexedFacts): ClusterFinding[] {
-  const ofStatuses = [...facts.tables.statuses].flatMap(([service, { record: status }]) => [
+  const perService = [...facts.tables.statuses].flatMap(([service, { record: status }]) => [
     ...conditionFindings(facts, service, status),
     ...movedSlotFindings(facts, service, status),
     ...blockedFindings(service, status),
     ...rolloutFindings(facts, service, status),
   ]);
-  return [...unseenChangeFindings(facts), ...ofStatuses, ...moduleFindings(facts)];
+  return [...unseenChangeFindings(facts), ...perService, ...moduleFindings(facts)];
 }
 
 function unseenChangeFindings({ access, leader, tables }: IndexedFacts): ClusterFinding[] {
@@ -63,6 +63,7 @@ const rolloutWaits: ReadonlySet<string> = new Set<ReasonCode>([
   'ungranted_writer',
 ]);
 
+/** Returns a finding for each reason that blocks a service. Normal waits are quiet. */
 function blockedFindings(service: string, { blocked, conditions, rollout }: ServiceStatus): ClusterFinding[] {
   const reasons = [...conditions.map(({ type }) => type), ...blocked.map(({ reason }) => reason)];
   const isBuilding = reasons.includes('image_building');
@@ -78,6 +79,7 @@ function blockedFindings(service: string, { blocked, conditions, rollout }: Serv
   });
 }
 
+/** Returns a finding if a service's rollout has failed or was rolled back. */
 function rolloutFindings(facts: IndexedFacts, service: string, status: ServiceStatus): ClusterFinding[] {
   const { rollout } = status;
   if (rollout?.state !== 'failed' && rollout?.state !== 'rolled_back') return [];

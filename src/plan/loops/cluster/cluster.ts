@@ -141,6 +141,7 @@ const rank = Object.fromEntries(Object.keys(clusterActionKinds).map((kind, at) =
   number
 >;
 
+/** Returns the sorted names of all services that have any record, even an invalid one. */
 function serviceNames(context: PlanContext): string[] {
   const { tables } = context.snapshot;
   const names = new Set<string>(tables.services.keys());
@@ -159,6 +160,9 @@ function serviceNames(context: PlanContext): string[] {
   return [...names].sort();
 }
 
+/**
+ * Plans one service, unless the cache says that nothing has changed. A service with nothing to do enters that cache.
+ */
 function planService(context: PlanContext, cache: PlanCache | undefined, ingress: IngressPlan, name: string): void {
   const dependsOnOthers =
     ingress.conflicts.has(name) ||
@@ -178,6 +182,7 @@ function planService(context: PlanContext, cache: PlanCache | undefined, ingress
     cache?.noteService(context.snapshot, name);
 }
 
+/** Reports in a service's status that planning it has thrown, and keeps its previous counts. */
 function reportFault(context: PlanContext, name: string, thrown: unknown): void {
   const problem = `the controller could not plan this service, and leaves it unchanged: ${String(thrown)}; please report this bug`;
   const fault = explain('internal', { problem });

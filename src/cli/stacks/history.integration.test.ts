@@ -178,7 +178,7 @@ test('a failed job has its advice in the status, and a redirect is no address of
   const { key, value } =
     (await context.store.list(prefixOf('demo', 'job-run'))).kvs[0] ?? assert.fail('the job has no run');
   await putAs(context, key, { ...(JSON.parse(value) as object), state: 'failed' });
-  await expect(stack(['status']), 0, /shop-migrate: do: .*job logs shop-migrate\/.*job run shop-migrate\n/);
+  await expect(stack(['status']), 0, /shop-migrate: do: .*logs --run shop-migrate\/.*job run shop-migrate\n/);
   await expect(run(context, ['job', 'run', 'shop-migrate', '--detach', '--wait']), 0);
 });
 
@@ -744,7 +744,7 @@ test('the record of another cluster brings no variables, and missing ones name a
   await expect(run(context, ['apply', '-f', '-'], { input }), 0, /variables is ignored/);
   assert.deepEqual(await record(), { stack: 'shop' });
   await changeStackRecord(context, 'shop', () => copied);
-  await expect(stack(['env set', 'B'], { input: 'c' }), 2, /is missing[^]*stack unset-env shop A\./);
+  await expect(stack(['env set', 'B'], { input: 'c' }), 2, /is missing[^]*env unset stack\/shop A\./);
   await expect(stack(['env unset', 'A']), 0);
   await deploy(web());
 });

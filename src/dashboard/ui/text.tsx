@@ -50,7 +50,7 @@ export function Time({ at }: { at: string | undefined }) {
   );
 }
 
-/** A button that looks like text. */
+/** Shows a button that looks like text. */
 export function QuietButton(props: { onClick: () => void; children: ReactNode }) {
   return <button type="button" className="quiet" {...props} />;
 }

@@ -243,8 +243,14 @@ async function list(context: CredentialsContext, type: CredentialType): Promise<
   return valid.sort((a, b) => b.created_at.localeCompare(a.created_at));
 }
 
+const listCommands = { passkey: 'listPasskeys', session: 'listSessions', token: 'listApiTokens' } as const;
+
 /** Deletes a token, a session or a passkey that the caller owns or may manage. Throws `not_found` or `api_denied`. */
-async function end(context: CredentialsContext, type: CredentialType, id: string): Promise<CredentialSummary> {
+async function end(
+  context: CredentialsContext,
+  type: keyof typeof listCommands,
+  id: string,
+): Promise<CredentialSummary> {
   const { credentials, holder } = context.logins;
   const stored = isId(id) ? (await credentials.find(type, id))?.record : undefined;
   const record = stored && ((await credentials.current(stored)) ?? stored);

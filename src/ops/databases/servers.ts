@@ -332,7 +332,10 @@ function describeServer(server: Server, instances: ServiceInstance[], facts: Ser
 
   const change = facts.changes.find((candidate) => candidate.service === service.name);
   const isUpgrading = change?.upgrade && change.outcome === undefined;
-  const adding = isReplicated && !members ? `it gets replicas; see: photoncloud-ctl why ${service.name}` : undefined;
+  const adding =
+    isReplicated && !members
+      ? `it gets replicas; see: ${commandLine('explainSubject', { subject: service.name })}`
+      : undefined;
 
   const backup = facts.backups.find(isOwn);
   const [missing] = backup ? missingFindings(backup) : [];
@@ -359,7 +362,7 @@ function describeServer(server: Server, instances: ServiceInstance[], facts: Ser
     members,
     restore: change && databaseRestoreOf(change),
     problem: change && changeFailure(change, nowMs)?.message,
-    missing: missing && { message: missing.message, advice: adviceOn(missing.reason, {}, missing.details) },
+    missing: missing && { message: missing.message, ...adviceFields(adviceOn(missing.reason, {}, missing.details)) },
     change: adding ?? (change && describeChange(change, nowMs)),
     windows: windowsOf(archives, facts),
     archive_problems: archiveProblems.map(({ message }) => message),

@@ -90,7 +90,7 @@ interface Deletion {
   names: readonly string[];
   record: Stack | undefined;
   /** A sentence for each volume and database that stays, with how to delete it. */
-  data: readonly string[];
+  data: readonly (string | Advice)[];
   purge: boolean;
 }
 
@@ -136,7 +136,7 @@ function* describeHistoryAndSecrets(
 ): Generator<StackEvent> {
   const hasData = data.length > 0;
   const history = describeHistory(record);
-  const stays = `Its history and variables stay with its data. To delete them after the data: ${purgeCommand(stack)}`;
+  const stays = advise`Its history and variables stay with its data. To delete them after the data: ${purgeCommand(stack)}`;
   if (failure && !purge)
     yield {
       type: 'warning',

@@ -229,7 +229,7 @@ function whyNotRecovered(request: RestoreRequest, sources: readonly string[]): O
   if (request.trigger !== 'recover' || path === undefined) return undefined;
   return {
     problem: `${path} belongs to the machine`,
-    advice: `restore it yourself: ${restoreCommand(slotName(request))} --machine-is-off`,
+    ...adviceFields(advise`restore it yourself: ${restoreCommand(slotName(request), { isMachineOff: true })}`),
   };
 }
 
@@ -438,7 +438,7 @@ function choosePart(
   if (target === undefined)
     return {
       problem: `${slotName(id)} runs with it, and has no backup of ${sources[0]}`,
-      advice: `to do without that data: photoncloud-ctl volume release ${slotName(id)}`,
+      ...adviceFields(advise`to do without that data: ${commandFor('releaseVolumes', { slots: [slotName(id)] })}`),
     };
 
   // An automatic recovery uses exactly the snapshot whose age has allowed it.

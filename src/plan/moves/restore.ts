@@ -223,7 +223,9 @@ function planOrder(step: Step, restore: Restore, part: RestorePart, id: string):
     const snapshot = backups?.snapshots.find(({ id }) => id === part.snapshot) ?? { id: part.snapshot ?? '' };
     const refusal = whyNotLoaded(context, { ...ids, revision: revision.revision, run }, snapshot);
     if (refusal !== undefined)
-      return { problem: `${refusal}. Check the service, then run: ${restoreCommand(slotName(move))} --machine-is-off` };
+      return {
+        problem: `${refusal}. Check the service, then run: ${restoreCommand(slotName(move), { isMachineOff: true }).text}`,
+      };
   }
 
   const image = imageDigest ? { image_digest: imageDigest } : {};

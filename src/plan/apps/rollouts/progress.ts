@@ -8,7 +8,6 @@ import { editCommand, outputPlace, releaseCommand, rollbackAdvice } from '#model
 import { replacementOf, type ServiceRequest } from './replaced-change.ts';
 import { failedUpdateOf } from './requested-revision.ts';
 import { type ExplainedReason, reasonIn } from '#plan/core/explained-reason.ts';
-import { withoutUndefined } from '#model/core/json.ts';
 
 /** A service to wait for. */
 export interface Target {
@@ -84,8 +83,8 @@ export function progressOf(target: Target, observed: Observed): Progress {
 
   // A global service without a node has all the instances that it needs, but its revision has not run.
   if (target.request?.revision !== undefined && observed.replicas === undefined && summary.desired === 0) {
-    const toCheck = 'compare its placement with the roles and labels of the nodes: photoncloud-ctl node list';
-    return { state: 'waiting', text: `${counts}: ${why || 'no node can run it'}`, advice: advice ?? toCheck };
+    const toCheck = advise`compare its placement with the roles and labels of the nodes: ${commandFor('listNodes')}`;
+    return { state: 'waiting', text: `${counts}: ${why || 'no node can run it'}`, ...adviceFields(advice ?? toCheck) };
   }
 
   return rolloutProgressOf(observed, summary);
@@ -146,8 +145,12 @@ function findFailure(service: string, { instances }: Observed, summary: Summary)
     if (why) text += `; ${why}`;
 
     const update = failedUpdateOf(status);
-    if (update) return { state: 'failed', text, advice: adviceOn(update.type, {}, update.details) };
-    return { state: 'failed', text, advice: summary.advice ?? adviceOn(`rollout_${rollout.state}`, { service }) };
+    if (update) return { state: 'failed', text, ...adviceFields(adviceOn(update.type, {}, update.details)) };
+    return {
+      state: 'failed',
+      text,
+      ...adviceFields(summary.advice ?? adviceOn(`rollout_${rollout.state}`, { service })),
+    };
   }
 
   const failed = instances.find(
@@ -170,8 +173,8 @@ function canaryProgressOf(
   const areAllReady = canary.ready_at !== undefined && previous === desired && status.updated === canary.instances;
   const hasNoOthers = instances.length === desired + canary.instances;
   if (areAllReady && hasNoOthers)
-    return { state: 'done', text: `${text}; next: ${adviceOn('canary_waiting', { service })}` };
-  return withoutUndefined<Progress>({ state: 'waiting', text, advice });
+    return { state: 'done', text: `${text}; next: ${adviceOn('canary_waiting', { service }).text}` };
+  return { state: 'waiting', text, ...adviceFields(advice) };
 }
 
 /** Returns the progress of a rollout that has not failed, and has no canaries. */
@@ -190,7 +193,7 @@ function rolloutProgressOf({ instances, replicas, unreadable, versions = [] }: O
   let text = counts;
   if (hasAllInstances && withOldSecrets > 0) text += `, ${withOldSecrets} with a previous version of a secret`;
   if (why) text += `: ${why}`;
-  return withoutUndefined<Progress>({ state: 'waiting', text, advice, ...shareOf(summary.obstacle) });
+  return { state: 'waiting', text, ...adviceFields(advice), ...shareOf(summary.obstacle) };
 }
 
 /** Returns the progress bar of an obstacle that is the pull of an image. */

@@ -1,5 +1,5 @@
 // Decides whether a service has reached its desired state, for --wait. Pure.
-import { adviceFields, advise, commandFor, type WithActions } from '#model/core/advice.ts';
+import { type Advice, adviceFields, advise, commandFor, type WithActions } from '#model/core/advice.ts';
 import { desiredOf } from '#model/apps/defaults.ts';
 import type { ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
 import { adviceOn } from '#model/explain/advice.ts';
@@ -104,7 +104,7 @@ interface Summary {
   why: string;
   /** The obstacle that the operator should fix first. */
   obstacle: Obstacle | undefined;
-  advice: Progress['advice'] | undefined;
+  advice: Advice | undefined;
 }
 
 /** Counts the instances of a service, and gathers its obstacles. */

@@ -6,8 +6,10 @@
 
 export const changesPath = '/v1/changes';
 
+export const operationsPrefix = '/v1/operations/';
+
 export function operationPath(name: string): string {
-  return `/v1/operations/${name.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`;
+  return `${operationsPrefix}${name.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`;
 }
 
 export const mediaTypes = { lines: 'application/x-ndjson', error: 'application/problem+json' } as const;

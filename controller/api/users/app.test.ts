@@ -109,6 +109,12 @@ test('a request with an idempotency key runs once, and another controller repeat
   assert.equal((await apply('other', 1)).status, 400);
 });
 
+test('a client of another release learns that its operation is gone, and that its work continues', async () => {
+  const error = (await api.call('waitDrained', { node: 'a' }, { certificate })).body as ApiError;
+  assert.deepEqual([error.code, error.path], ['not_found', '/v1/operations/wait-drained']);
+  assert.match(error.advice ?? '', /same release as the controllers.*continues/);
+});
+
 test('a failed request may be repeated with its key, and a secret result is not kept', async () => {
   const headers = { 'idempotency-key': randomUUID() };
   assert.equal((await api.call('restartService', { service: 'late' }, { certificate, headers })).status, 404);

@@ -6,8 +6,9 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import cookies from '@fastify/cookie';
 import { addDashboardRoute } from '#controller/dashboard/route.ts';
 import Fastify, { type FastifyPluginAsync, type FastifyReply, type FastifyRequest } from 'fastify';
-import { mediaTypes } from '#api/user-protocol.ts';
+import { mediaTypes, operationsPrefix } from '#api/user-protocol.ts';
 import { paths } from '#api/protocol.ts';
+import { unknownOperation } from '#api/unknown-operation.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Principal } from '#plan/access/principal.ts';
 import { addDocumentRoutes } from '#controller/api/openapi/serve.ts';
@@ -53,6 +54,17 @@ export interface UserApi {
   close(): void;
 }
 
+/** A client of another release prints this error as it is, so it must explain an unknown operation by itself. */
+function unknownPath({ method, url }: FastifyRequest): PhotonError {
+  const isOperation = method === 'POST' && url.startsWith(operationsPrefix);
+  if (isOperation) return unknownOperation(url.slice(0, maxEchoedLength));
+  return new PhotonError('not_found', `the API has no such path for ${method}`, {
+    next: 'See its documentation: /v1/docs',
+  });
+}
+
+const maxEchoedLength = 100;
+
 export async function createUserApi(given: AppOptions): Promise<UserApi> {
   const { clock, log, random } = given;
   const limits = { computations: new Computations(given), acts: limitOfActs(clock) };
@@ -92,10 +104,8 @@ export async function createUserApi(given: AppOptions): Promise<UserApi> {
   // A form of a foreign page can send text/plain.
   app.removeContentTypeParser('text/plain');
   app.setErrorHandler(refuse);
-  app.setNotFoundHandler(({ method }) => {
-    throw new PhotonError('not_found', `the API has no such path for ${method}`, {
-      next: 'See its documentation: /v1/docs',
-    });
+  app.setNotFoundHandler((request) => {
+    throw unknownPath(request);
   });
   addOperationRoutes(app, options);
   addControllersRoute(app, options);

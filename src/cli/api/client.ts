@@ -7,6 +7,7 @@ import { relayPath } from '#api/agent-protocol.ts';
 import { debugPath } from '#api/debug-protocol.ts';
 import { answerPath, type OperationLine, operationPath, portsHeader, type Question } from '#api/user-protocol.ts';
 import { tunnelPath } from '#api/tunnel-protocol.ts';
+import { isUnknownOperation, unknownOperation } from '#api/unknown-operation.ts';
 import { follow } from '#ops/core/stream.ts';
 import type { Channels } from '#ops/core/agents.ts';
 import type { OperationName } from '#ops/types.ts';
@@ -102,6 +103,7 @@ export class ApiClient {
   /** Tries the next controller only if the caller has seen no event. */
   async *#atAnyController(call: Call, pass: (event: unknown) => unknown): AsyncGenerator<unknown, unknown> {
     const key = this.#options.random.hex(16);
+    const path = operationPath(call.name);
     // A change that fails at a controller without the store is not sent to another.
     if (operationRules[call.name].changes) await this.#options.probed;
     let first: unknown;
@@ -116,6 +118,12 @@ export class ApiClient {
           if (event !== undefined) yield event;
         }
       } catch (thrown) {
+        // During an upgrade, another controller may have the operation.
+        if (isUnknownOperation(thrown, path)) {
+          first ??= unknownOperation(path);
+          continue;
+        }
+
         // After an error of the store, a change may have been written.
         const mayRepeat = operationRules[call.name].changes ? thrown instanceof NoAnswer : isUnanswered(thrown);
         if (call.signal.aborted || hasEvents || !mayRepeat) throw thrown;

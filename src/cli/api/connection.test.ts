@@ -103,3 +103,29 @@ test('a controller that does not respond leads to the topic on recovery', () => 
       /explain recovery$/,
     );
 });
+
+/** Responds as release 2.0.0 does to an operation that it lacks. */
+function refuseAsRelease2(_path: string, response: ServerResponse): void {
+  const error = { status: 404, code: 'not_found', detail: 'the API has no such path for POST' };
+  response.writeHead(404, { 'content-type': mediaTypes.error }).end(JSON.stringify(error));
+}
+
+test('an operation that no controller has fails with advice on the release', async (t) => {
+  const client = new ApiClient(await connect(t, refuseAsRelease2), testContext());
+  await assert.rejects(client.ops.followActivity({ kind: 'drain', name: 'n1' }).next(), {
+    code: 'not_found',
+    where: '/v1/operations/follow-activity',
+    next: /same release as the controllers.*continues/,
+  });
+});
+
+test('during an upgrade, an operation goes to the controller that has it', async (t) => {
+  const connection = await connect(t, refuseAsRelease2);
+  const [upgraded] = (await connect(t, (_path, response) => response.end('{"result":{"changed":true}}\n'))).servers;
+  const [earlier] = connection.servers;
+  assert.ok(earlier?.ca && upgraded?.ca);
+  connection.learn({ urls: [earlier.url, upgraded.url], ca_pem: earlier.ca + upgraded.ca });
+
+  const client = new ApiClient(connection, testContext());
+  assert.deepEqual(await client.ops.cancelActivity({ kind: 'rebalance' }), { changed: true });
+});

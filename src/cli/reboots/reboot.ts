@@ -2,6 +2,7 @@
 import { type Command, Option } from '@commander-js/extra-typings';
 import { count } from '#model/core/count.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
+import { rebootId } from '#plan/activities/reboot.ts';
 import { readMachineId } from '#platform/system/machine-id.ts';
 import { timeoutFlag, yesFlag } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
@@ -80,5 +81,7 @@ async function start(context: Context, verb: Verb, names: string[], flags: Reboo
     throw new PhotonError('invalid_argument', `the ${noun} was not confirmed; nothing was changed`, {
       next: 'To accept this, add --yes',
     });
-  return showActivity(context, await ops.startReboot({ steps, timeoutMs: wait }), wait);
+  // A controller of release 2.0.0 does not return the activity.
+  await ops.startReboot({ steps, timeoutMs: wait });
+  return showActivity(context, rebootId({ steps }), wait);
 }

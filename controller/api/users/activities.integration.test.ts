@@ -24,6 +24,8 @@ test('a deployer of a stack sees only its activities, and cancels only the chang
     });
     await api.put(keyOf('demo', 'move', service, 'm1'), move);
     await api.put(keyOf('demo', 'database-change', service), change);
+    const request = { service, request_id: 'r1', task: 'backup', created_at: since };
+    await api.put(keyOf('demo', 'backup-request', service, 'r1'), request);
     await api.put(keyOf('demo', 'takeover', stack), { ...takeover, phase: 'starting' });
   }
   const steps = [{ service: 'shop-db', slot: 0, from: 'n1', to: 'n2' }];
@@ -45,6 +47,7 @@ test('a deployer of a stack sees only its activities, and cancels only the chang
   assert.deepEqual(
     own.sort((a, b) => String(a).localeCompare(String(b))),
     [
+      ['backup-request', 'shop-db/r1', false],
       ['database-change', 'shop-db/abcdef', true],
       ['move', 'shop-db/m1', false],
       ['takeover', 'shop', false],
@@ -53,10 +56,25 @@ test('a deployer of a stack sees only its activities, and cancels only the chang
 
   for (const kind of ['rebalance', 'reboot', 'os-update', 'drain', 'backup-deletion'])
     assert.equal((await deployer('followActivity', { kind, name: 'n1', timeoutMs: 1 })).status, 403, kind);
-  const foreign = await deployer('followActivity', { kind: 'move', name: 'blog-db/m1' });
-  assert.deepEqual(foreign.body, { outcome: 'failed', pending: {} });
+  const foreign = {
+    move: 'blog-db/m1',
+    'database-change': 'blog-db/abcdef',
+    'backup-request': 'blog-db/r1',
+    takeover: 'blog',
+    'hand-back': 'blog',
+  };
+  for (const [kind, name] of Object.entries(foreign))
+    assert.deepEqual((await deployer('followActivity', { kind, name })).body, { outcome: 'failed', pending: {} }, kind);
 
-  const all = await listOf(viewer);
+  const mixed = callerOf(
+    await api.token([
+      { role: 'deployer', stack: 'shop' },
+      { role: 'viewer', stack: 'blog' },
+    ]),
+  );
+  assert.equal((await mixed('cancelActivity', { kind: 'database-change', name: 'blog-db' })).status, 403);
+
+  const all = (await listOf(viewer)).filter(({ kind }) => kind !== 'backup-request');
   assert.equal(all.length, 8);
   for (const { kind, name } of all) {
     const isOwnChange = name === 'shop-db/abcdef';

@@ -111,6 +111,31 @@ test('the list has what is under way, and what has ended within a day', async ()
   await assert.rejects(run(context, 'activity follow os-update'), { code: 'not_found' });
 });
 
+test('follow waits for a request that is under way, although an earlier one has succeeded since it was made', async () => {
+  const { context, records, since } = await start();
+  const queued = { service: 'notes', request_id: 'r2', task: 'backup', created_at: since };
+  const putQueued = (fields: object) =>
+    putAs(context, keyOf('demo', 'backup-request', 'notes', 'r2'), { ...queued, ...fields });
+  await putQueued({});
+  await context.clock.advance(1000);
+  const ended = { ended_at: timestamp(context.clock.now()) };
+  await records.backup({ results: [{ snapshot: '4bba301e' }], ...ended });
+
+  context.clock.after(1000, () => void putQueued({ results: [{ problem: 'full' }], ...ended }));
+  assert.equal(await run(context, 'activity follow backup-request'), exitCodes.failed);
+});
+
+test('a deletion of backups without a name does not count as succeeded', async () => {
+  const { context } = await start();
+  await assert.rejects(context.ops.followActivity({ kind: 'backup-deletion' }).next(), { code: 'invalid_argument' });
+});
+
+test('a copy that is done has nothing to cancel', async () => {
+  const { context, records, since } = await start();
+  await records.move({ copy_as: 'notes_copy', phase: 'done', ended_at: since });
+  assert.deepEqual(await context.ops.cancelActivity({ kind: 'move', name: 'notes/notes-1' }), { changed: false });
+});
+
 test('each machine of a reboot has the whole timeout, and without a controller the wait times out', async () => {
   const { context, records } = await start();
   await records.reboot({});

@@ -2,6 +2,7 @@
 import type { Command } from '@commander-js/extra-typings';
 import { type ActivityId, activityIdText, type ActivityKind, activityKinds } from '#model/activities/activity.ts';
 import { PhotonError } from '#model/core/errors.ts';
+import { hasOutcome } from '#model/stacks/deployments.ts';
 import { splitKind } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
 import { showActivity } from './show.ts';
@@ -38,9 +39,10 @@ async function list(context: Context, filter: ActivityId | undefined): Promise<v
   ]);
 }
 
-/** Follows the newest activity that matches. */
+/** Follows the newest matching activity that is under way, or else the one that has ended last. */
 async function follow(context: Context, id: ActivityId): Promise<number> {
-  const [activity] = await context.ops.listActivities(id);
+  const matching = await context.ops.listActivities(id);
+  const activity = matching.find((candidate) => !hasOutcome(candidate)) ?? matching[0];
   if (!activity)
     throw new PhotonError('not_found', `there is no ${activityIdText(id)} to follow`, {
       next: 'To list all activities: photoncloud-ctl activity list',

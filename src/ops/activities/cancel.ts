@@ -71,7 +71,8 @@ async function cancelMove(context: OpContext, id: ActivityId): Promise<Cancellat
   if (!move) throw new PhotonError('not_found', `there is no move of ${name}`);
 
   return changeRecord(context, 'move', [move.service, move.move_id], (record) => {
-    if (record.switched_at === undefined) return { ...record, desired: 'cancelled' };
+    // A copy is done without a switch.
+    if (record.switched_at === undefined) return record.phase === 'done' ? record : { ...record, desired: 'cancelled' };
     throw new PhotonError('unsupported', `can't cancel its move: the data is on node ${record.to} already`, {
       where: `volume ${name}`,
       next: `To move it back: photoncloud-ctl volume move ${slotName(record)} --to ${record.from ?? 'NODE'}`,

@@ -32,7 +32,7 @@ export const lostProgress: Progress = {
 
 /**
  * Waits until an activity has its outcome. The wait is `done` only if the activity has succeeded. Throws `api_denied`
- * if the kind needs a role for the cluster.
+ * if the kind needs a role for the cluster, and `invalid_argument` if the name is missing.
  * @role viewer for stacks
  */
 export async function* followActivity(
@@ -41,6 +41,8 @@ export async function* followActivity(
 ): AsyncGenerator<WaitEvent, FollowResult> {
   const refusal = whyHidden(context, kind);
   if (refusal !== undefined) throw new PhotonError('api_denied', refusal);
+  if (!name && kind !== 'rebalance')
+    throw new PhotonError('invalid_argument', `the name of the ${kind} is missing`, { where: 'name' });
 
   const watched = activityPrefixes(context, kind, name);
   const readTables = tableReader(context.clusterId, watched);

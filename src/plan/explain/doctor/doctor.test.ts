@@ -632,6 +632,19 @@ describe('doctor', () => {
     });
   }
 
+  test('a fault that keeps this node from its work fails, but not that of another node or of a stopped agent', () => {
+    const conditions = [{ type: 'disk_full', ...explain('no_space', { path: '/' }), since: at(0) }];
+    const withFullDisk = (nodeId: string, alive: string[]): string[] =>
+      found((facts) => {
+        set(facts.store.nodes, [{ node_id: nodeId, ip: '10.0.0.1', last_heartbeat: at(0), conditions }]);
+        set(facts.store.alive, new Set(alive));
+      }).map(({ check, reason, result }) => `${check} ${result} ${reason}`);
+
+    assert.deepEqual(withFullDisk('node-1', ['node-1']), ['node_faults fail disk_full']);
+    assert.deepEqual(withFullDisk('node-2', ['node-1', 'node-2']), []);
+    assert.deepEqual(withFullDisk('node-1', []), []);
+  });
+
   test('without a store no check that needs it passes', () => {
     const facts = well();
     const known = Object.keys(facts.store).filter((key) => key !== 'broken');

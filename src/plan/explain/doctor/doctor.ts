@@ -14,6 +14,7 @@ import { type Finding, isKnown, type Known } from '#plan/core/finding.ts';
 import { checkCertificatesInUse } from './certificates.ts';
 import { checkHolders } from './own-certificates.ts';
 import { checkCaddyVersions, checkIngress } from './ingress.ts';
+import { checkFaults } from './faults.ts';
 import { checkMachine } from './machine.ts';
 import { checkNetwork } from './network.ts';
 import { checkOs } from './os.ts';
@@ -114,5 +115,5 @@ function checkCertificates(facts: DoctorFacts): Finding[] {
 function checkHost({ agent, store }: DoctorFacts): Finding[] {
   if (!isKnown(agent)) return [];
   const { machine, nodeId } = agent.value;
-  return [...checkMachine(machine), ...checkNetwork(machine, store.nodes, nodeId)];
+  return [...checkMachine(machine), ...checkFaults(store, nodeId), ...checkNetwork(machine, store.nodes, nodeId)];
 }

@@ -74,6 +74,7 @@ const criticalDespiteReplicas: ReadonlySet<string> = new Set<ReasonCode>([
   'database_unchecked',
   'no_ingress',
   'no_writable_primary',
+  'route_closed',
   'route_fails',
   'routes_too_large',
   'subset_empty',

@@ -47,18 +47,21 @@ function hostFindings({ all, nowMs, tables }: IndexedFacts): ClusterFinding[] {
 }
 
 /** Finds the TCP and UDP routes that are not served, unless a condition says why. */
-function streamFindings({ tables }: IndexedFacts): ClusterFinding[] {
-  const ingress = recordsOf(tables.nodes).filter(
-    ({ node_id: id, roles }) => roles?.includes(ingressRole) && tables.liveness.has(id),
-  );
+function streamFindings({ silent, tables }: IndexedFacts): ClusterFinding[] {
+  const ingress = recordsOf(tables.nodes).filter(({ roles }) => roles?.includes(ingressRole));
+  const alive = ingress.filter(({ node_id: id }) => tables.liveness.has(id));
+  // Such a node has a finding of its own, and its sidecar may still serve the routes.
+  const isAgentMissing = ingress.some(({ node_id: id }) => silent.has(id));
+
   return recordsOf(tables.services).flatMap((record) => {
     const { name: service } = record;
-    const { missing } = streamStates(record, ingress, tables.statuses.get(service)?.record.conditions);
+    const { missing } = streamStates(record, alive, tables.statuses.get(service)?.record.conditions);
     return missing.flatMap(({ node, reason }) => {
       const about = { node: node ?? 'NODE', edit: editCommand('node', node ?? 'NODE') };
       const finding = findingOf(serviceSubject(service), reason, { service, about });
       if (reason.reason === 'routes_pending') return quiet(finding);
-      return reason.reason === 'no_ingress' ? finding : [];
+      if (reason.reason !== 'no_ingress') return [];
+      return isAgentMissing ? quiet(finding) : finding;
     });
   });
 }

@@ -56,7 +56,7 @@ const caddyFaults: ReadonlySet<string> = new Set<ReasonCode>([
 
 function reportedFindings(facts: IndexedFacts, { conditions = [], node_id: node }: Node): ClusterFinding[] {
   const table = facts.tables.ingress.get(node)?.record;
-  const hasRoutes = table !== undefined && table.routes.length > 0;
+  const hasRoutes = table !== undefined && (table.routes.length > 0 || table.dashboard !== undefined);
   return conditions.flatMap((condition) => {
     const { type } = condition;
     if (type === 'node_lost' || type === 'mass_loss' || isRouteReport(condition)) return [];

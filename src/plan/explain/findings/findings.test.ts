@@ -1,0 +1,66 @@
+// The severity and the start of findings, as `problems` and `why` show them.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Condition, Service } from '#model/core/generated.ts';
+import { timestamp } from '#model/core/time.ts';
+import { explain } from '#model/explain/reasons.ts';
+import { askProblems, askWhy } from '#plan/explain/testing/ask.ts';
+import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
+
+const withTcpRoute: Partial<Service> = { protocol: 'tcp', ports: { tcp: 5432 }, routes: [{ listen: 5432 }] };
+
+/** A cluster whose service `db` runs on `worker`. */
+function running(fields: Partial<Service> = {}): ModelCluster {
+  const cluster = new ModelCluster();
+  cluster.addNode('worker');
+  cluster.put('service', serviceOf('db', fields));
+  cluster.settle();
+  return cluster;
+}
+
+function report(cluster: ModelCluster, condition: Omit<Condition, 'since'>): string {
+  const since = timestamp(cluster.nowMs);
+  cluster.put('node', { ...(cluster.node('worker') ?? assert.fail()), conditions: [{ ...condition, since }] });
+  return since;
+}
+
+function lines(cluster: ModelCluster): string[] {
+  return askProblems(cluster).map(({ reason, severity, subject }) => `${severity} ${subject} ${reason}`);
+}
+
+test('a sidecar that is down is critical, since the same time in problems and in why', () => {
+  const cluster = running();
+  const since = report(cluster, { type: 'sidecar_down', ...explain('crashed', { problem: 'it exits repeatedly' }) });
+  cluster.pass(5);
+
+  const expected = [{ reason: 'sidecar_down', severity: 'critical', since }];
+  assert.partialDeepStrictEqual(askProblems(cluster), expected);
+  assert.partialDeepStrictEqual(askWhy(cluster, { kind: 'node', ids: ['worker'] })?.blocked, expected);
+});
+
+test('a finding whose records have no time begins when the history first had it, and never with the query', () => {
+  const cluster = running();
+  const since = timestamp(cluster.nowMs - 60_000);
+  const history = [{ subject: 'cluster', reason: 'no_leader', since }];
+
+  assert.equal(askProblems(cluster, { leader: undefined })[0]?.since, undefined);
+  assert.equal(askProblems(cluster, { leader: undefined, history })[0]?.since, since);
+});
+
+test('a TCP route without an ingress node is critical, but a missing agent is only a problem of its node', () => {
+  const cluster = running(withTcpRoute);
+  assert.deepEqual(lines(cluster), ['critical service/db no_ingress']);
+
+  cluster.addNode('edge', { roles: ['ingress'] });
+  cluster.settle();
+  cluster.die('edge');
+  assert.deepEqual(lines(cluster), ['critical node/edge node_doubt']);
+});
+
+test('a closed route is critical, although its service has a ready instance', () => {
+  const cluster = running();
+  const details = { listen: 5432, protocol: 'tcp', service: 'db', cause: 'instance', problem: 'the port is in use' };
+  const closed = { type: 'route_closed', ...explain('route_closed', details), since: timestamp(cluster.nowMs) };
+  cluster.put('service-status', { ...(cluster.status('db') ?? assert.fail()), conditions: [closed] }, 'db');
+  assert.deepEqual(lines(cluster), ['critical service/db route_closed']);
+});

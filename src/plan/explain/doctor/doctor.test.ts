@@ -634,11 +634,13 @@ describe('doctor', () => {
 
   test('a fault that keeps this node from its work fails, but not that of another node or of a stopped agent', () => {
     const conditions = [{ type: 'disk_full', ...explain('no_space', { path: '/' }), since: at(0) }];
-    const withFullDisk = (nodeId: string, alive: string[]): string[] =>
-      found((facts) => {
-        set(facts.store.nodes, [{ node_id: nodeId, ip: '10.0.0.1', last_heartbeat: at(0), conditions }]);
-        set(facts.store.alive, new Set(alive));
-      }).map(({ check, reason, result }) => `${check} ${result} ${reason}`);
+    const withFullDisk = (nodeId: string, alive: string[]): string[] => {
+      const facts = well();
+      set(facts.store.nodes, [{ node_id: nodeId, ip: '10.0.0.1', conditions }]);
+      set(facts.store.alive, new Set(alive));
+      const troubles = diagnose(facts, ['machine']).filter(({ result }) => result !== 'pass');
+      return troubles.map(({ check, reason, result }) => `${check} ${result} ${reason}`);
+    };
 
     assert.deepEqual(withFullDisk('node-1', ['node-1']), ['node_faults fail disk_full']);
     assert.deepEqual(withFullDisk('node-2', ['node-1', 'node-2']), []);

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Condition, Service } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
-import { explain } from '#model/explain/reasons.ts';
+import { explain, reasonFields, reasonOf } from '#model/explain/reasons.ts';
 import { askProblems, askWhy } from '#plan/explain/testing/ask.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 
@@ -63,4 +63,18 @@ test('a closed route is critical, although its service has a ready instance', ()
   const closed = { type: 'route_closed', ...explain('route_closed', details), since: timestamp(cluster.nowMs) };
   cluster.put('service-status', { ...(cluster.status('db') ?? assert.fail()), conditions: [closed] }, 'db');
   assert.deepEqual(lines(cluster), ['critical service/db route_closed']);
+});
+
+test('an unhealthy instance is a problem even if its node has no record', () => {
+  const cluster = running();
+  const [instance = assert.fail()] = cluster.instances('db');
+  const fault = reasonFields(reasonOf('probe_failed', { problem: 'refused' }));
+  cluster.put('instance', {
+    ...instance,
+    instance_id: 'db-outside',
+    node_id: 'elsewhere',
+    state: 'unhealthy',
+    ...fault,
+  });
+  assert.deepEqual(lines(cluster), ['warning service/db probe_failed']);
 });

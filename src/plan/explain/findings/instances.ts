@@ -41,7 +41,9 @@ export function instanceFindings(facts: IndexedFacts): ClusterFinding[] {
 function causeOf(facts: IndexedFacts, record: ServiceInstance): Cause | undefined {
   const { node_id: node, reason, reason_code: code, state } = record;
   const { entry, health } = facts.nodes.get(node);
-  if (!entry && health !== 'unknown') return explain('node_deleted', { node });
+  // An instance that was registered by hand needs no node, and may still have a fault of its own.
+  const hasOwnFault = state === 'unhealthy' && reason !== undefined && code !== 'node_lost';
+  if (!entry && health !== 'unknown' && !hasOwnFault) return explain('node_deleted', { node });
   if (code === 'node_lost') return undefined;
 
   const isEnding = state === 'draining' || desiredOf(record) !== 'running';

@@ -213,7 +213,7 @@ test('a move waits for a link that is cut during the copy, and during the last p
 test('a cancel in the last pass of a drain returns the service to the draining node; another drain moves it', async (t) => {
   const { source, target } = await sides();
   await untilLastPass(source, 'node', 'drain', source.name);
-  await ctl('volume', 'move', 'db-data', '--cancel');
+  await ctl('activity', 'cancel', 'move', 'db-data');
   await reach('cancelled');
   await assertWhole(source);
   assert.doesNotMatch(await target.must('docker volume ls --quiet'), /^db-data$/m);

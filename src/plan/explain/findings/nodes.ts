@@ -105,7 +105,7 @@ function massLossFindings({ nodes, tables }: IndexedFacts): ClusterFinding[] {
   return [findingOf('cluster', reason, { since, about: missing ? { node: missing.id } : {} })];
 }
 
-/** Finds the failure of the last rolling reboot. It also affects the nodes whose turn has not come. */
+/** Finds the failure of the last rolling reboot. It also affects the nodes that it has not reached. */
 function rollingRebootFindings({ nowMs, tables }: IndexedFacts): ClusterFinding[] {
   const run = tables.reboot?.record;
   const failure = run && rebootFailure(run, nowMs);

@@ -13,6 +13,7 @@ export interface ControllerMetrics {
   watch: (controller: Controller) => void;
 }
 
+/** Registers the controller's metrics, and returns the callbacks that update them. */
 export function createControllerMetrics(registry: Registry): ControllerMetrics {
   const { counter, gauge, histogram } = metricsIn(registry, 'photoncloud_controller_');
   const passes = histogram(
@@ -55,6 +56,7 @@ export function createControllerMetrics(registry: Registry): ControllerMetrics {
   };
 }
 
+/** Registers the gauges that are read from the controller at each scrape. */
 function watch(registry: Registry, controller: Controller): void {
   const gauge = <L extends string>(
     name: string,

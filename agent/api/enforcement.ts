@@ -39,6 +39,10 @@ export class Enforcement implements Part {
     return [...new Set(records.flatMap((record) => laggingBehind(applied, record)))];
   }
 
+  /**
+   * Reads a record from the store, and checks whether every sidecar has that version. `known` has the texts of each
+   * sidecar.
+   */
   async #read(key: string, known: Awaited<ReturnType<SidecarAdmin['recordTexts']>>[]): Promise<CurrentRecord> {
     const { clusterId, store } = this.#options;
     const { ids = {}, kind } = parseKey(clusterId, key) ?? {};
@@ -63,7 +67,10 @@ export interface EnforcementSource {
   enforcement: () => Pick<Enforcement, 'lagging'> | undefined;
 }
 
-/** No policy of the node turns this off: the response has nothing of the machine. */
+/**
+ * Responds with the parts of this node that do not enforce these records yet. No policy of the node turns this off, as
+ * the response reveals nothing of the machine.
+ */
 export async function answerEnforcement(
   source: EnforcementSource,
   keys: readonly string[],

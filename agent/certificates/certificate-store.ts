@@ -66,37 +66,37 @@ export class Certificates {
     if (!this.#current) return undefined;
     const { fingerprint, notBefore, notAfter, issuer } = this.#current;
     // The fingerprint spreads renewals over time, with the same result after a restart.
-    const chance = jitterOf(fingerprint);
+    const jitter = jitterOf(fingerprint);
     const atMs = issuedAtOf({ notBefore, notAfter });
     const directory = `${this.#place.directory}/${fingerprint}`;
     return {
       fingerprint,
       notAfter,
-      state: certificateState({ notBefore, notAfter }, chance, this.#place.clock.now()),
-      renewAt: renewalAt({ notBefore, notAfter }, chance),
+      state: certificateState({ notBefore, notAfter }, jitter, this.#place.clock.now()),
+      renewAt: renewalAt({ notBefore, notAfter }, jitter),
       certFile: `${directory}/cert.pem`,
       keyFile: `${directory}/key.pem`,
       ...(issuer !== undefined && {
-        issuer: { caId: issuer, atMs, turnMs: replacementDelayMs({ notBefore, notAfter }, atMs, chance) },
+        issuer: { caId: issuer, atMs, turnMs: replacementDelayMs({ notBefore, notAfter }, atMs, jitter) },
       }),
     };
   }
 
-  /** Directories of all other certificates, also of incomplete ones. */
+  /** Returns the directories of all other certificates, also of incomplete ones. */
   previous(): string[] {
     return this.#names.filter((name) => name !== this.#current?.fingerprint);
   }
 
-  /** Reads the directory again. */
+  /** Reads the certificates in the directory, and finds the current one. */
   async scan(): Promise<void> {
     const { files, directory } = this.#place;
     const names = (await files.list(directory)).filter((name) => /^[0-9a-f]{64}$/.test(name));
     let current: StoredCertificate | undefined;
     const known = new Map<string, ReadCertificate>();
     for (const name of names) {
-      const read = await this.#read(name);
-      known.set(name, read);
-      if (read.found && (!current || isNewer(read.found, current))) current = read.found;
+      const certificate = await this.#read(name);
+      known.set(name, certificate);
+      if (certificate.found && (!current || isNewer(certificate.found, current))) current = certificate.found;
     }
     this.#known = known;
     this.#names = names;
@@ -220,7 +220,10 @@ export class Certificates {
   }
 }
 
-/** Certificates have times in whole seconds: if two begin in the same second, the one with the later expiry counts. */
+/**
+ * Checks whether certificate `a` begins after `b`. If both begin in the same second, the one with the later expiry is
+ * newer.
+ */
 function isNewer(a: StoredCertificate, b: StoredCertificate): boolean {
   return a.notBefore > b.notBefore || (a.notBefore === b.notBefore && a.notAfter > b.notAfter);
 }

@@ -123,6 +123,7 @@ async function meshKeyOf(files: Files, dataDir: string): Promise<string> {
   );
 }
 
+/** Saves the key and the first state of WireGuard after a join, or removes both if the join gave none. */
 async function saveMesh(files: Files, dataDir: string, { cluster, wireguard }: Joined, meshKey: string): Promise<void> {
   const paths = pathsOf(dataDir);
   if (!wireguard) {
@@ -223,15 +224,15 @@ async function recordedIp(
   return (await askAddresses(asking, { peers: [nodeId] }).catch(() => []))[0]?.ip;
 }
 
-/** Flags must match an existing configuration. */
+/** Throws `invalid_argument` if `--node-id` or `--data-dir` contradicts the existing configuration. */
 function refuseFlags(config: AgentConfig, { configFile, nodeId, dataDir }: JoinOptions): void {
   const pairs = [
     ['--node-id', nodeId, '$.node.node_id', config.node.node_id],
     ['--data-dir', dataDir, '$.data_dir', config.data_dir],
   ] as const;
-  for (const [flag, given, path, current] of pairs) {
-    if (given === undefined || given === current) continue;
-    throw new PhotonError('invalid_argument', `${flag} is ${given}, but ${path} is ${current}`, {
+  for (const [flag, flagValue, path, current] of pairs) {
+    if (flagValue === undefined || flagValue === current) continue;
+    throw new PhotonError('invalid_argument', `${flag} is ${flagValue}, but ${path} is ${current}`, {
       where: configFile,
       next: `Omit ${flag}, or edit the file`,
     });
@@ -295,6 +296,7 @@ interface Candidate {
   meshKey: string;
 }
 
+/** Asks a controller to admit this machine, and repeats that while it waits for an operator. */
 async function ask(
   interfaces: JoinInterfaces,
   options: JoinOptions,
@@ -304,7 +306,7 @@ async function ask(
   const { clock, facts, say } = interfaces;
   const { machineId, hostname, cpuMillicores, memoryBytes } = facts;
   const ip = options.ip ?? (await interfaces.outwardAddress(root.localAddress));
-  const who = {
+  const applicant = {
     ...(options.token !== undefined && { token: options.token }),
     ...(nodeId !== undefined && { node_id: nodeId }),
     machine_id: machineId,
@@ -314,16 +316,20 @@ async function ask(
   };
   const next = options.token === undefined ? adviceForWaiting : adviceForToken;
   let isAnnounced = false;
-  let ofMesh: { wireguard_key?: string } = {};
+  let meshFields: { wireguard_key?: string } = {};
   for (;;) {
     // After a lost answer, the same request with the same key is accepted again.
     const outcome = await insist(interfaces, options.apis, signal, (api) =>
-      askToJoin(api, { ...who, ...ofMesh, csr_pem: createCsr(key.privateKey) }, { rootPem: root.rootPem, clock, next }),
+      askToJoin(
+        api,
+        { ...applicant, ...meshFields, csr_pem: createCsr(key.privateKey) },
+        { rootPem: root.rootPem, clock, next },
+      ),
     );
     if (outcome.joined) return outcome;
     if ('wireguardRange' in outcome) {
       await interfaces.checkWireguard(outcome.wireguardRange);
-      ofMesh = { wireguard_key: publicKeyOf(meshKey) };
+      meshFields = { wireguard_key: publicKeyOf(meshKey) };
       continue;
     }
     if (!isAnnounced) say(waitingText(machineId, outcome.keySha256));
@@ -378,6 +384,7 @@ interface Answered {
   joined: Joined;
 }
 
+/** Writes the agent's first configuration file after a join, and returns the configuration. */
 async function makeConfig(
   interfaces: JoinInterfaces,
   { apis, configFile }: JoinOptions,

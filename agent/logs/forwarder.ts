@@ -102,6 +102,9 @@ export class LogForwarder implements Part {
     this.#options = options;
   }
 
+  /**
+   * Starts, replaces or stops the forwarder as the cluster's settings and the policy say, and gives it the instances.
+   */
   async follow({
     reading,
     work,
@@ -152,6 +155,7 @@ class Forwarder {
     this.since = since;
   }
 
+  /** Loads the saved positions in the logs, and starts the timers that send lines and save positions. */
   async start(): Promise<this> {
     const { clock, files, paths } = this.#options;
     const parse = (text: string): { sources: Source[]; loss?: Saved['loss'] } => {
@@ -171,6 +175,7 @@ class Forwarder {
     return this;
   }
 
+  /** Takes the instances of a pass as the sources of logs, and notes which have changed or are gone. */
   follow(work: PassResult['work']): void {
     const present = new Set<Source>();
     for (const { assignment, unit } of work) {
@@ -186,6 +191,7 @@ class Forwarder {
     this.#noteGone(present, false);
   }
 
+  /** Returns the node's conditions about forwarding: that it fails, is late, or has lost lines. */
   conditions(): ConditionView[] {
     const failure = this.#failure;
     const loss = this.#recentLoss();
@@ -224,9 +230,9 @@ class Forwarder {
     this.#noteGone(new Set(programs), true);
   }
 
-  #noteGone(present: ReadonlySet<Source>, ofPrograms: boolean): void {
+  #noteGone(present: ReadonlySet<Source>, isOwnPrograms: boolean): void {
     for (const source of this.#sources.values()) {
-      if ((source.service === ownPrograms) !== ofPrograms) continue;
+      if ((source.service === ownPrograms) !== isOwnPrograms) continue;
       source.isGone = !present.has(source);
       if (source.isGone) this.#note(source, 'removed');
     }
@@ -247,7 +253,10 @@ class Forwarder {
     if (!source.reader) void this.#readWhileDue(source);
   }
 
-  /** Never rejects. */
+  /**
+   * Reads the output of a source as long as it may have more, and retries after failures. Waits while the buffer is
+   * full. Never rejects.
+   */
   async #readWhileDue(source: Source): Promise<void> {
     const { clock, log, random } = this.#options;
     const { signal } = this.#stop;
@@ -381,8 +390,8 @@ class Forwarder {
     logsErrors: boolean,
   ): Promise<Delivery & { step: ReturnType<typeof stepAfter> }> {
     const { clock, log, send } = this.#options;
-    const push = (some: readonly LogStream[]): Promise<Delivery> =>
-      send(some).catch((err: unknown) => {
+    const push = (batch: readonly LogStream[]): Promise<Delivery> =>
+      send(batch).catch((err: unknown) => {
         if (logsErrors) log.warn({ err }, 'could not send logs to a controller');
         // The message differs in each attempt.
         return { problem: `no controller accepted them (${asPhotonError(err).code})` };

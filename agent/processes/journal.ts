@@ -110,6 +110,7 @@ export async function* readJournal(
   }
 }
 
+/** Runs journalctl for a unit, and yields its entries in batches. */
 async function* entriesOf(
   { namespace, unit }: JournalSource,
   flags: readonly string[],
@@ -141,6 +142,7 @@ async function* entriesOf(
   }
 }
 
+/** Parses a line of journalctl's JSON. Its bytes end with a newline, unless the journal has split a long line. */
 function entryOf(line: string): Entry {
   const {
     __CURSOR: cursor,

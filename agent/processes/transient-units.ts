@@ -34,7 +34,7 @@ const signalled = 128;
 /** Of all credentials of a unit. */
 const maxCredentialBytes = 2 ** 20;
 
-const ofEveryUnit = [
+const commonProperties = [
   'Type=exec',
   'CollectMode=inactive-or-failed',
   // At a shutdown, the agent drains and stops its apps first: see docker-scope.conf.
@@ -57,9 +57,11 @@ const ofEveryUnit = [
   'RestrictRealtime=yes',
 ];
 /** As in the agent's own unit. */
-const ofOthers = ['CapabilityBoundingSet=~CAP_SYS_MODULE CAP_SYS_BOOT CAP_SYS_TIME CAP_SYS_RAWIO CAP_WAKE_ALARM'];
+const unsandboxedProperties = [
+  'CapabilityBoundingSet=~CAP_SYS_MODULE CAP_SYS_BOOT CAP_SYS_TIME CAP_SYS_RAWIO CAP_WAKE_ALARM',
+];
 /** The capabilities are those that the script needs before it changes the user. */
-const ofSandboxed = [
+const sandboxedProperties = [
   'CapabilityBoundingSet=CAP_DAC_OVERRIDE CAP_CHOWN CAP_SETUID CAP_SETGID',
   'RestrictNamespaces=yes',
   'SystemCallFilter=~@clock @cpu-emulation @module @obsolete @raw-io @reboot @swap bpf userfaultfd',
@@ -67,8 +69,8 @@ const ofSandboxed = [
 ];
 
 /**
- * Whether this process is the agent's own unit. Any other agent may have other namespaces than those in which systemd
- * starts units.
+ * Checks whether this process is the agent's own unit. Any other agent may have other namespaces than those in which
+ * systemd starts units.
  */
 export function isAgentUnit(): boolean {
   const isUnit = /^0::(\/[^/]+\.slice)+\/photoncloud-agent\.service$/m.test(readOrEmpty('/proc/self/cgroup'));
@@ -142,7 +144,7 @@ export class TransientUnits {
     };
   }
 
-  /** Resolves with the pid once the program starts. Throws `process_failed`. */
+  /** Starts a process in a transient unit of systemd, and returns its pid. Throws `process_failed`. */
   async start(run: UnitRun): Promise<number> {
     const { name } = run.spec;
     new Cgroups().requireControllers(name, run.spec);
@@ -225,6 +227,7 @@ export class TransientUnits {
     return join(cgroupRoot, hierarchy, 'system.slice', this.unitOf(spec.name));
   }
 
+  /** Returns the properties of the systemd unit that runs a process. */
   #properties(spec: ProcessSpec): string[] {
     const { cpuMillicores, isSandboxed, memoryBytes, name } = spec;
     // Node.js has raised this limit for the agent, and detached processes inherit it.
@@ -235,8 +238,8 @@ export class TransientUnits {
       `LoadCredential=start:${this.#file(name, 'start')}`,
       `ExecStopPost=-/bin/sh ${this.#file(name, 'stop')}`,
       `LimitNOFILE=${openFiles}`,
-      ...ofEveryUnit,
-      ...(isSandboxed ? ofSandboxed : ofOthers),
+      ...commonProperties,
+      ...(isSandboxed ? sandboxedProperties : unsandboxedProperties),
       ...(cpuMillicores === undefined ? [] : [`CPUQuota=${cpuMillicores / 10}%`]),
       ...(memoryBytes === undefined ? [] : [`MemoryMax=${memoryBytes}`, 'MemorySwapMax=0']),
     ];
@@ -271,6 +274,10 @@ export class TransientUnits {
     });
   }
 
+  /**
+   * Waits until the process of a unit has finished its setup, and returns its pid. Throws `process_failed` if it exits
+   * or times out.
+   */
   async #started({ spec, token }: UnitRun): Promise<number> {
     const { name } = spec;
     for (const until = this.#clock.monotonic() + setupTimeoutMs; ; await this.#clock.sleep(pollMs)) {

@@ -10,6 +10,7 @@ import { commit, type WriteGroup } from '#store/commit.ts';
 
 const everyMs = 3_600_000;
 
+/** Deletes expired join tokens, waiting machines and certificates at intervals, until it is cancelled. */
 export function startSweeping(options: ClusterPorts): { cancel(): void } {
   const { clock, random, log } = options;
   let timer: Timer | undefined;
@@ -32,7 +33,7 @@ export function startSweeping(options: ClusterPorts): { cancel(): void } {
 export async function sweep({ store, clock, clusterId }: ClusterPorts): Promise<number> {
   const kinds = ['join-token', 'waiting-machine', 'client-certificate', 'credential'] as const;
   const lists = await Promise.all(kinds.map((kind) => store.list(prefixOf(clusterId, kind))));
-  const old = lists
+  const expired = lists
     .flatMap(({ kvs }) => kvs)
     .filter((kv) => {
       const parsed = parseEntry(clusterId, kv);
@@ -44,7 +45,7 @@ export async function sweep({ store, clock, clusterId }: ClusterPorts): Promise<
     });
   const outcomes = await commit(
     store,
-    old.map(({ key, modRevision }): WriteGroup => ({ writes: [{ key, expect: modRevision }] })),
+    expired.map(({ key, modRevision }): WriteGroup => ({ writes: [{ key, expect: modRevision }] })),
   );
   return outcomes.filter(({ status }) => status === 'done').length;
 }

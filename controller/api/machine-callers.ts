@@ -121,6 +121,7 @@ export class MachineCallers {
     return this.#options.log.child({ request_id: request.id, remote: remoteOf(request) });
   }
 
+  /** Converts the error of a machine's request into a response, and logs and counts it. */
   refusal(thrown: unknown, request: FastifyRequest): Answer {
     const requestId = request.id;
     const remote = remoteOf(request);
@@ -143,6 +144,9 @@ export class MachineCallers {
     return answer;
   }
 
+  /**
+   * Responds 401 to a caller with a wrong token or certificate, and audits it. After many failures, it responds 429.
+   */
   #unauthenticated(thrown: WrongToken | Unauthenticated, request: FastifyRequest): Answer {
     const remote = remoteOf(request);
     const { refusals, onOutcome } = this.#options;
@@ -197,7 +201,10 @@ const requestErrors: ReadonlySet<ErrorCode> = new Set([
   'identity_taken',
 ]);
 
-/** Errors in the request are returned to the caller; other reasons appear only in the log. */
+/**
+ * Returns the HTTP response for an error. The caller learns only of faults in its request; other reasons appear only in
+ * the log.
+ */
 function answerOf(error: PhotonError, requestId: string): Answer {
   const seeLog = `; see the controller's log (request ${requestId})`;
   if (requestErrors.has(error.code)) {

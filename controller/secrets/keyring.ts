@@ -119,6 +119,7 @@ export class Keyring implements VaultKeys {
     this.#running = this.#running.then(() => this.#pass());
   }
 
+  /** Reads this controller's keys, and carries out what the plan for the master keys asks of it. */
   async #pass(): Promise<void> {
     const { isTrusted, known } = this.#options;
     const errors = new Set<string>();
@@ -157,6 +158,7 @@ export class Keyring implements VaultKeys {
     }
   }
 
+  /** Carries out one planned step on the master keys: fetch, save, remove, switch or retire. */
   async #apply(action: KeyAction, entry: Entry<MasterKeys>): Promise<void> {
     const { authorities, log, store } = this.#options;
     switch (action.type) {

@@ -178,6 +178,7 @@ function portsOf(
   return [{ ...shared, protocol, ...addresses(main, path), ...(hasEveryPort && { everyPort: { except } }) }, ...others];
 }
 
+/** Returns the files of a service's identity. Only the mode `plain` may have none; otherwise it throws. */
 function identityOf(mtls: ConfigFile['mtls'], file: string): IdentityFiles | undefined {
   const { ca_cert_path: bundle, cert_path: cert, key_path: key } = mtls;
   if (bundle !== undefined && cert !== undefined && key !== undefined) return { bundle, cert, key };
@@ -209,6 +210,7 @@ function checkSubnet(value: string, file: string, path: string): string {
   return value;
 }
 
+/** Throws if two listeners of a service have the same address, or two instances the same id. */
 function checkListeners(config: ServiceConfig): void {
   const seen = new Map<string, string>();
   const claim = (address: LocalAddress | undefined, path: string): void => {

@@ -151,6 +151,7 @@ class Exchange implements RequestUser, AnswerUser {
     this.#finish({ end: 'cut', by: 'client', headMs: this.#headMs });
   }
 
+  /** Forwards the head of a response to the client, and returns how its body is framed. */
   answerHead(text: string): Framing | Followed {
     const { downstream, request, addToAnswer = '', dropFromAnswer, closeAfter } = this.#options;
     const answer = readAnswerHead(text, request.method);
@@ -242,6 +243,7 @@ class Exchange implements RequestUser, AnswerUser {
     this.answerLost(new Error(`no response within ${Math.round(this.#options.headTimeoutMs)} ms`));
   }
 
+  /** Ends the attempt on an endpoint that does not respond, if the request may move to another one. */
   endpointSilent(): void {
     if (!this.#options.mayMove?.(true)) return;
     this.#upstream?.reset();
@@ -255,6 +257,10 @@ class Exchange implements RequestUser, AnswerUser {
     });
   }
 
+  /**
+   * Handles a connection that ends before the response is complete: it cuts the client off, repeats the request, or
+   * reports no response.
+   */
   answerLost(error: Error): void {
     if (this.#done) return;
     const { downstream, pool, request } = this.#options;
@@ -285,6 +291,7 @@ class Exchange implements RequestUser, AnswerUser {
     }
   }
 
+  /** Sends the head of the request on an upstream connection, and starts to pass its body on. */
   #send(upstream: Upstream): void {
     const { downstream, pool, head } = this.#options;
     // The client disconnected while the connection opened.

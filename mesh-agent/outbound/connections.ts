@@ -101,6 +101,7 @@ export class Connections {
     return kept;
   }
 
+  /** Returns the connection pools for a route to a target, and creates them at the first use. */
   #keptFor(target: string, route: Route): Kept {
     const key = this.#keyOf(target, route);
     const found = this.#kept.get(key);
@@ -132,6 +133,7 @@ export class Connections {
     return route.transport === 'plain' ? open() : this.keptFor(target, route).dials.take(open);
   }
 
+  /** Opens a connection to an endpoint, and tracks it so that a later revocation or policy can close it. */
   async #open(target: string, route: Route): Promise<Socket> {
     const { discovery, clock, metrics, refusals, service, log } = this.#options;
     const identity = this.#options.identity();
@@ -226,16 +228,16 @@ export class Connections {
     for (const target of new Set([...this.#kept.values()].map((kept) => kept.target)))
       for (const route of this.#routing.table(target)?.routes ?? []) current.add(this.#keyOf(target, route));
     // Several ports of an app may share a mesh port.
-    const left = new Map<string, Pick<Kept, 'route' | 'target'>>();
+    const unrouted = new Map<string, Pick<Kept, 'route' | 'target'>>();
     for (const [key, { pool, route, sessions, target }] of this.#kept) {
       if (current.has(key)) continue;
       this.#kept.delete(key);
       pool.retire();
       sessions.retire();
       const isRouted = this.#routing.table(target)?.routes.some((candidate) => candidate.key === route.key);
-      if (!isRouted && route.transport === 'mtls') left.set(route.key, { route, target });
+      if (!isRouted && route.transport === 'mtls') unrouted.set(route.key, { route, target });
     }
-    for (const { route, target } of left.values()) this.#confirmLeaving(target, route).catch(() => undefined);
+    for (const { route, target } of unrouted.values()) this.#confirmLeaving(target, route).catch(() => undefined);
     for (const [stream, live] of this.#live) this.#recheck(stream, live);
   }
 
@@ -287,6 +289,10 @@ export class Connections {
     }));
   }
 
+  /**
+   * Closes an open connection if a certificate is revoked, a policy now needs more, or its endpoint has left the
+   * subset.
+   */
   #recheck(stream: Socket, { target, endpoint, transport, far, own }: Live): void {
     const { discovery, identity, log } = this.#options;
     // Without a newer certificate the own one stays in use: refusing it is the server's task.

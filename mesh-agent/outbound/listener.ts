@@ -231,6 +231,7 @@ export class Outbound {
     socket.destroySoon();
   }
 
+  /** Forwards an app's HTTP/1 request, or opens a tunnel for CONNECT, and logs the call. */
   async #request(downstream: Downstream, request: RequestHead): Promise<void> {
     const fixed = this.#fixed.get(downstream.stream);
     const traceparent = request.fields.get(traceField) ?? beginTrace();
@@ -261,6 +262,7 @@ export class Outbound {
     });
   }
 
+  /** Forwards an app's HTTP/2 request, and logs the call. */
   async #relay(request: Http2Request, connection: Duplex): Promise<void> {
     const fixed = this.#fixed.get(connection);
     const traceparent = request.get(traceField) ?? beginTrace();
@@ -387,6 +389,7 @@ export class Outbound {
     }
   }
 
+  /** Counts a finished call, and writes it to the access log if that wants it. */
   #finished(call: Call, ended: Ended, label = call.target): void {
     const { metrics, service: source, accessLog, clock } = this.#options;
     const { status, code, headMs, instance, transport } = ended;
@@ -408,6 +411,9 @@ export class Outbound {
 
 const ownAndHost = new Set([...ownInRequests, 'host']);
 
+/**
+ * Returns the head of a request for the upstream: without the sidecar's own headers, and with a host and a trace id.
+ */
 function headOf(
   request: RequestHead,
   destination: Destination | undefined,

@@ -25,7 +25,10 @@ export class UnansweredConnections<T> {
     this.#options = options;
   }
 
-  /** Call when a connection has opened. The checks end with the last connection. */
+  /**
+   * Starts the regular checks for unanswered connections, which end with the last connection. Call it when a connection
+   * has opened.
+   */
   watch(): void {
     this.#timer ??= repeat(this.#options.clock, everyMs, 'unanswered connections', () => this.#check());
   }
@@ -35,6 +38,7 @@ export class UnansweredConnections<T> {
     this.#timer = undefined;
   }
 
+  /** Reports the connections that have sent bytes and received none since the last check. */
   #check(): void {
     const { onUnanswered, open } = this.#options;
     if (open.size === 0) return this.close();

@@ -129,8 +129,8 @@ export class PasswordChecks {
     const same = queue.waiting.get(key);
     if (same) return repeat(queue, same);
 
-    const ofSender = [...queue.waiting.values()].filter((other) => other.login.sender === sender);
-    if (ofSender.length >= maxWaitingPerSender) return 'limited';
+    const fromSender = [...queue.waiting.values()].filter((other) => other.login.sender === sender);
+    if (fromSender.length >= maxWaitingPerSender) return 'limited';
 
     const result = Promise.withResolvers<PasswordResult>();
     queue.waiting.set(key, { key, login, result, repeats: 0 });
@@ -154,6 +154,7 @@ export class PasswordChecks {
     this.#routes.delete(route);
   }
 
+  /** Checks the next waiting password of a route, and notes the sender of a wrong one. */
   async #compareNext(queue: RouteQueue): Promise<void> {
     const [next] = inTurn(queue, this.#failures);
     if (!next) return;

@@ -100,7 +100,10 @@ function isName(value: unknown): value is string {
   return typeof value === 'string' && /^[a-z0-9-]{1,100}$/.test(value);
 }
 
-/** Resolves if the server has the key of one of the node's certificates. Sends no request. Throws `api_unreachable`. */
+/**
+ * Checks that a node's agent is reachable, and has the key of one of the node's certificates. Sends no request. Throws
+ * `api_unreachable`.
+ */
 export async function reachAgent(server: AgentServer): Promise<void> {
   const socket = await openSocket(server, undefined, new AbortController().signal).catch((error: unknown) => {
     throw unreachable(server, error);
@@ -227,6 +230,7 @@ function itemOf({ at, cut, dropped, live, text, time }: Fields): LogItem | undef
   return { time, text, at, ...(cut === true && { cut }) };
 }
 
+/** Opens a TLS connection to an agent, and verifies the server by its fingerprint or by the root CA. */
 function openSocket(
   { certificates, host, port }: AgentServer,
   own: AgentRequest['own'],
@@ -261,6 +265,7 @@ function openSocket(
 
 const codes = { 401: 'api_denied', 403: 'policy_refused', 404: 'not_found', 409: 'conflict' } as const;
 
+/** Converts an agent's error response into an error with its status and reason. */
 async function readAgentError(
   response: IncomingMessage,
   server: AgentServer,

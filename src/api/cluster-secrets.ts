@@ -149,7 +149,7 @@ async function post(api: string, call: Omit<ApiCall, 'method'>): Promise<ApiAnsw
   return answer.fields;
 }
 
-/** Implements `askAboutKey` of operations. */
+/** Sends a request about the master key to the controllers, with the certificate of the user. */
 export async function askAboutKey(
   options: UserIdentityOptions,
   body: KeyRequest,
@@ -165,6 +165,7 @@ export async function askAboutKey(
   }
 }
 
+/** Returns the request that sends a secret's value to a controller. Throws if the value is too large. */
 function requestOf(action: SecretsRequest['action'], content: SecretContent): SecretsRequest {
   const { isByDeployer, isEncrypted, name, scope, value } = content;
   if (value.length > maxSecretBytes)

@@ -28,19 +28,20 @@ interface Item {
 /** Changed lines; more would take minutes. */
 const maxEditLength = 5000;
 
+/** Lists what was added, changed or removed between two bundles, with a patch if the content may be shown. */
 export function compareBundles(stack: string, before: Side | undefined, after: Side): FileChange[] {
   const isDeployed = after.directories !== undefined;
   const had = before ? itemsOf(stack, before, isDeployed) : new Map<string, Item>();
   const has = itemsOf(stack, after, isDeployed);
   return [...new Set([...had.keys(), ...has.keys()])].sort().flatMap((name): FileChange[] => {
-    const old = had.get(name);
+    const previous = had.get(name);
     const next = has.get(name);
-    if (old?.value === next?.value) return [];
+    if (previous?.value === next?.value) return [];
     const options = { context: 3, maxEditLength, headerOptions: FILE_HEADERS_ONLY };
     const patch =
-      [old, next].every((item) => !item || item.isShown) &&
-      createTwoFilesPatch(name, name, old?.value ?? '', next?.value ?? '', undefined, undefined, options);
-    return [{ name, action: !old ? 'added' : next ? 'changed' : 'removed', ...(patch && { patch }) }];
+      [previous, next].every((item) => !item || item.isShown) &&
+      createTwoFilesPatch(name, name, previous?.value ?? '', next?.value ?? '', undefined, undefined, options);
+    return [{ name, action: !previous ? 'added' : next ? 'changed' : 'removed', ...(patch && { patch }) }];
   });
 }
 

@@ -132,6 +132,7 @@ export class Connection implements Carrier {
     this.#listen();
   }
 
+  /** Sends the start of the connection: a client's preface, the settings, and the connection's window. */
   #greet(): void {
     const { maxStreams, firstWindowBytes, headerBytes, connectionWindowBytes } = this.limits;
     if (!this.#isServer) this.#sender.send(preface);
@@ -145,6 +146,7 @@ export class Connection implements Carrier {
     this.#sender.send(numberFrame(frameTypes.window, 0, connectionWindowBytes - defaultWindow));
   }
 
+  /** Starts to read from the socket, and handles its end. A server also sets a deadline for the peer's settings. */
   #listen(): void {
     const { socket } = this;
     const late = (): void => {
@@ -205,7 +207,9 @@ export class Connection implements Carrier {
     return this.#held;
   }
 
-  /** Client side only, and only if `room` is above 0. */
+  /**
+   * Opens a stream, and sends the head of a request. Call it only on the client side, and only if `room` is above 0.
+   */
   request(fields: readonly Field[], isEnd: boolean, user: StreamUser): Stream {
     const stream = this.#open(this.#nextId);
     this.#nextId += 2;
@@ -246,7 +250,7 @@ export class Connection implements Carrier {
     this.ping(refuse);
   }
 
-  /** The peer broke a rule or a limit of the user: it gets the reason. */
+  /** Ends the connection because the peer broke a rule or a limit, and sends it the reason. */
   refuse(code: number, message: string): void {
     this.#fail(new Http2Error(code, message));
   }
@@ -298,7 +302,10 @@ export class Connection implements Carrier {
     this.#whole(() => this.#sender.trailers(stream, section));
   }
 
-  /** After an exception the peer may lack part of a message or of the header table: only closing is safe. */
+  /**
+   * Runs `send`, and closes the connection if it throws: the peer may then lack part of a message or of the header
+   * table.
+   */
   #whole(send: () => void): void {
     try {
       send();
@@ -315,14 +322,14 @@ export class Connection implements Carrier {
     this.#grantWindow(stream);
   }
 
-  /** `bytes` is the change in what is kept for the request until the stream ends. */
+  /** Adds to the bytes that are kept for a request until its stream ends; `bytes` may be negative. */
   keep(stream: Stream, bytes: number): void {
     if (stream.isOver) return;
     stream.keptBytes += bytes;
     this.#sender.keep(bytes);
   }
 
-  /** While paused, the peer gets no more of the connection's window. */
+  /** Pauses or resumes receiving. While it is paused, the peer gets no more of the connection's window. */
   pauseReceiving(isPaused: boolean): void {
     this.#isPaused = isPaused;
     this.#openWindow();
@@ -340,10 +347,10 @@ export class Connection implements Carrier {
     if (stream.isReceived || stream.isOver) return;
     const { firstWindowBytes, windowBytes, unconsumedBytes, backlog } = this.limits;
     if (backlog.isHigh && stream.held > 0) return;
-    const most = this.#held > unconsumedBytes ? firstWindowBytes : windowBytes;
-    const more = most - stream.held - stream.receiveWindow;
+    const targetWindow = this.#held > unconsumedBytes ? firstWindowBytes : windowBytes;
+    const more = targetWindow - stream.held - stream.receiveWindow;
     // Extend the window before the peer has used it up, but never for a few bytes.
-    if (more < Math.max(minGrant, Math.min(stream.receiveWindow, most / 2))) return;
+    if (more < Math.max(minGrant, Math.min(stream.receiveWindow, targetWindow / 2))) return;
     this.#sender.send(numberFrame(frameTypes.window, stream.id, more));
     stream.receiveWindow += more;
   }
@@ -378,7 +385,7 @@ export class Connection implements Carrier {
     });
   }
 
-  /** The peer broke a rule of the stream: it gets a reset, the user gets the message. */
+  /** Resets a stream whose rule the peer broke, and gives the message to the stream's user. */
   #refuseStream(stream: Stream, { code, message }: Http2Error): void {
     this.reset(stream, code);
     stream.giveReset({ code, by: 'fault', isUnprocessed: false, message });
@@ -404,7 +411,7 @@ export class Connection implements Carrier {
     if (stream.isSent) this.#over(stream, undefined);
   }
 
-  /** `reset`: what to report to the user. */
+  /** Ends a stream, and frees what it holds. `reset` is what to report to its user. */
   #over(stream: Stream, reset: Reset | undefined): void {
     if (stream.isOver) return;
     stream.isOver = true;
@@ -430,6 +437,7 @@ export class Connection implements Carrier {
 
   // ---------------------------------------------------------------- received frames
 
+  /** Parses received bytes into frames, and then sends what they have allowed. A protocol error ends the connection. */
   #read(bytes: Buffer): void {
     this.lastReceivedAt = this.#clock.monotonic();
     if (this.#isClosing) return;
@@ -454,6 +462,7 @@ export class Connection implements Carrier {
     return bytes.subarray(length);
   }
 
+  /** Hands a frame to the handler of its type. Throws Http2Error if it is not allowed now. */
   #frame = (type: number, flagged: number, id: number, payload: Buffer): void => {
     if (this.#isClosing) return;
     if (!this.#isReady && type !== frameTypes.settings)
@@ -489,8 +498,8 @@ export class Connection implements Carrier {
   };
 
   /**
-   * Frames without effect cost processor time: their rate is limited. `cost`: how many others the frame costs as much
-   * as.
+   * Counts a frame without effect, and throws if there are too many: they cost processor time. It counts as `cost`
+   * frames.
    */
   #onIdleFrame(cost = 1): void {
     if (this.#idleFrames.spend(cost)) return;
@@ -498,13 +507,14 @@ export class Connection implements Carrier {
     if (!this.#idleFrames.spend(cost)) throw new Http2Error(errors.enhanceYourCalm, 'too many frames without effect');
   }
 
-  /** The stream of a frame, or undefined if it ended before the peer could know. */
+  /** Returns the stream of a frame, or undefined if it ended before the peer could know. */
   #streamOf(id: number): Stream | undefined {
     const begun = this.#isServer ? this.#lastPeerId : this.#nextId - 2;
     if (id % 2 === 0 || id > begun) throw new Http2Error(errors.protocol, `stream ${id} does not exist`);
     return this.#streams.get(id);
   }
 
+  /** Handles a DATA frame: charges the connection's window, and passes the body to its stream. */
   #onData(flagged: number, id: number, payload: Buffer): void {
     const stream = this.#streamOf(id);
     this.#receiveWindow -= payload.length;
@@ -518,6 +528,7 @@ export class Connection implements Carrier {
     else if (!this.#resetIds.has(id)) this.#onLate(id);
   }
 
+  /** Gives received data to a stream and charges its window. Data that the stream must not get resets it. */
   #takeData(stream: Stream, body: Buffer, padding: number, isEnd: boolean): void {
     this.lastResponseAt = this.lastReceivedAt;
     stream.receiveWindow -= body.length + padding;
@@ -531,7 +542,7 @@ export class Connection implements Carrier {
     else this.#grantWindow(stream);
   }
 
-  /** A frame for a stream that had ended in both directions. */
+  /** Answers a frame for a stream that had ended in both directions with a reset. */
   #onLate(id: number): void {
     this.#onIdleFrame();
     this.#sender.send(numberFrame(frameTypes.reset, id, errors.streamClosed));
@@ -549,6 +560,7 @@ export class Connection implements Carrier {
     else this.#onAnswer(stream, fields, isEnd);
   }
 
+  /** Opens a stream for the head of a new request, and passes it on, unless it is invalid or beyond the limits. */
   #onRequest({ id, fields, isEnd }: HeaderBlock): void {
     if (id % 2 === 0) throw new Http2Error(errors.protocol, `a client cannot open stream ${id}`);
     if (id <= this.#lastPeerId) {
@@ -584,6 +596,7 @@ export class Connection implements Carrier {
     }
   }
 
+  /** Validates the head of a response, and passes it to the stream's user. */
   #onAnswer(stream: Stream, fields: readonly Field[], isEnd: boolean): void {
     const { fault, length, status } = checkAnswer(fields);
     const isFinal = status >= 200;
@@ -598,6 +611,7 @@ export class Connection implements Carrier {
     if (isEnd) this.#receivedAll(stream);
   }
 
+  /** Validates trailers, passes them to the stream's user, and ends the receiving side. */
   #onTrailers(stream: Stream, fields: readonly Field[], isEnd: boolean): void {
     const fault = checkTrailers(fields) ?? (isEnd ? undefined : 'trailers must end the stream');
     const wrong = stream.take(0, true) ?? (fault === undefined ? undefined : new Http2Error(errors.protocol, fault));
@@ -608,6 +622,7 @@ export class Connection implements Carrier {
     this.#receivedAll(stream);
   }
 
+  /** Handles RST_STREAM: ends the stream, and reports whether the peer has left the request unprocessed. */
   #onReset(id: number, payload: Buffer): void {
     if (payload.length !== 4) throw new Http2Error(errors.frameSize, 'RST_STREAM must have 4 bytes');
     const stream = this.#streamOf(id);
@@ -628,11 +643,12 @@ export class Connection implements Carrier {
     });
   }
 
-  /** Cancelled requests cost as much as others: their rate is limited. */
+  /** Counts a cancelled request, and throws if there are too many: they cost as much as others. */
   #onGivenUp(): void {
     if (!this.#resets.spend()) throw new Http2Error(errors.enhanceYourCalm, 'too many cancelled requests');
   }
 
+  /** Applies and acknowledges the peer's settings. The first ones make the connection ready. */
   #onSettings(flagged: number, id: number, payload: Buffer): void {
     const isAck = (flagged & flags.ack) !== 0;
     if (id !== 0 || (isAck && !this.#isReady))
@@ -655,6 +671,7 @@ export class Connection implements Carrier {
     this.#user.onReady?.();
   }
 
+  /** Applies one setting of the peer, and ignores an unknown one. Throws Http2Error for an invalid value. */
   #setting(setting: number, value: number): void {
     switch (setting) {
       case settings.headerTable:
@@ -695,6 +712,7 @@ export class Connection implements Carrier {
     this.#sender.send(pingFrame(payload, true));
   }
 
+  /** Handles GOAWAY. A client then opens no more streams, and ends those that the server has not processed. */
   #onGoaway(id: number, payload: Buffer): void {
     if (id !== 0) throw new Http2Error(errors.protocol, 'GOAWAY must be on stream 0');
     if (payload.length < 8) throw new Http2Error(errors.frameSize, 'GOAWAY is truncated');
@@ -719,6 +737,7 @@ export class Connection implements Carrier {
     for (const stream of this.#streams.values()) if (stream.id > last) this.#over(stream, reset);
   }
 
+  /** Handles WINDOW_UPDATE: extends the window of the connection or of a stream for sending. */
   #onWindow(id: number, payload: Buffer): void {
     if (payload.length !== 4) throw new Http2Error(errors.frameSize, 'WINDOW_UPDATE must have 4 bytes');
     this.#onIdleFrame();
@@ -733,7 +752,7 @@ export class Connection implements Carrier {
     this.#refuseStream(stream, wrong);
   }
 
-  /** Priorities have no effect (RFC 9113 §5.3.2). */
+  /** Checks the form of a PRIORITY frame, which has no effect (RFC 9113 §5.3.2). */
   #onPriority(id: number, payload: Buffer): void {
     if (id === 0) throw new Http2Error(errors.protocol, 'PRIORITY must name a stream');
     if (payload.length === 5) return;

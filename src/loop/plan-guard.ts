@@ -105,8 +105,8 @@ export class PlanGuard {
   }
 
   /**
-   * The first timeout suspects the new inputs, and the second one all. After that, the cluster is just large. If the
-   * longest time is too short as well, the search begins again.
+   * Reacts to a plan that took too long. The first timeout suspects the new inputs, and the second one all. After that,
+   * the cluster is just large. If the longest time is too short as well, the search begins again.
    */
   #noteTimeout(step: Step): void {
     this.#beWary();
@@ -259,8 +259,8 @@ export class PlanGuard {
     /** Inputs of which at least one does not fit. */
     let tooMany: I[] = [];
     for (;;) {
-      const left = sorted.filter((input) => this.#isNew(input));
-      const [next] = left;
+      const unexamined = sorted.filter((input) => this.#isNew(input));
+      const [next] = unexamined;
       if (!next) return;
 
       if (tooMany.length === 1) {
@@ -268,7 +268,7 @@ export class PlanGuard {
         tooMany = [];
         continue;
       }
-      const added = tooMany.length === 0 ? left : tooMany.slice(0, Math.ceil(tooMany.length / 2));
+      const added = tooMany.length === 0 ? unexamined : tooMany.slice(0, Math.ceil(tooMany.length / 2));
       tooMany = (await tryToAccept(added, next.owner)) ? tooMany.slice(added.length) : added;
     }
   }
@@ -294,6 +294,7 @@ export class PlanGuard {
     return false;
   }
 
+  /** Checks whether `plan` ends within `maxMs`. If not, it rests afterwards. */
   async #fits(maxMs: number, plan: () => unknown): Promise<boolean> {
     const { clock, runWithin, watchdog } = this.#ports;
     const endsInTime = (): boolean => {

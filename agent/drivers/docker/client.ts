@@ -38,6 +38,9 @@ const attachHeaders = { Connection: 'Upgrade', Upgrade: 'tcp', 'Content-Length':
 /** The negotiated version of the API, by the path of the socket. */
 const versions = new Map<string | undefined, string>();
 
+/**
+ * Creates a client for Docker or Podman that negotiates the API version, and does so again if the engine refuses it.
+ */
 export function dockerClient(options: ClientOptions): Docker {
   const docker = plainClient(options);
   const modem = docker.modem as object as Modem;
@@ -84,6 +87,7 @@ async function negotiate(options: ClientOptions, abortSignal?: AbortSignal): Pro
   return version;
 }
 
+/** Creates a client with a fixed API version. It follows no redirects, and its errors name their request. */
 function plainClient({ socketPath, timeout }: ClientOptions, version?: string): Docker {
   const docker = new Docker({
     version,
@@ -94,9 +98,9 @@ function plainClient({ socketPath, timeout }: ClientOptions, version?: string): 
   const dial = modem.dial.bind(modem);
   modem.dial = (request, done) => {
     const { method, path } = request;
-    const read = imageReaderOf(request);
-    dial(read ? { ...request, isStream: true } : request, (error, answer) => {
-      if (read && !error) callbackify(read)(answer as AsyncIterable<Buffer>, done);
+    const imageReader = imageReaderOf(request);
+    dial(imageReader ? { ...request, isStream: true } : request, (error, answer) => {
+      if (imageReader && !error) callbackify(imageReader)(answer as AsyncIterable<Buffer>, done);
       else done(error && Object.assign(error, { request: { method, path } satisfies EngineRequest }), answer);
     });
   };

@@ -72,6 +72,7 @@ import { StartQueue } from './start-queue.ts';
 import { EngineStorage, type StorageInfo } from './storage.ts';
 import { DockerVolumes } from './volumes.ts';
 import type { Subnet } from '#plan/core/subnet.ts';
+import { withoutUndefined } from '#model/core/json.ts';
 
 /** How to reach Docker, and which of its containers belong to this node. */
 export interface DockerOptions extends EngineSocket, NetworkOptions {
@@ -278,32 +279,44 @@ export class DockerEngine implements ContainerEngine {
     return this.#isNftables;
   }
 
+  /** Returns the containers of this node, sorted by instance. Also deletes the files of those that are gone. */
   async list(): Promise<Unit[]> {
     await this.#mounts.clean();
     const written = await this.#configFiles.written();
     const listed = await this.#recentContainers.get(() => this.#listed());
     await this.#dataRoot.check();
-    // It may be `nftables+firewalld`.
+    // The name of the backend may be `nftables+firewalld`.
     this.#isNftables = (await this.#asked()).FirewallBackend?.Driver?.startsWith('nftables') === true;
     if (written.length > 0 && !this.oneShots.isStarting) await this.#pruneFiles(written, listed);
-    const units: Unit[] = [];
-    const queue = [...listed];
+
+    const units = await this.#observeAll(listed);
+    this.#forgetAllBut(new Set(listed.map((container) => container.Id)));
+    return units.sort((a, b) => (a.labels.instance < b.labels.instance ? -1 : 1));
+  }
+
+  /** Inspects the containers, `inspectAtOnce` at a time. Leaves out those that are gone meanwhile. */
+  async #observeAll(containers: readonly Docker.ContainerInfo[]): Promise<Unit[]> {
     let subnets: Promise<Subnet[]> | undefined;
-    const host = (): Promise<Subnet[]> => (subnets ??= hostSubnets());
+    const readSubnetsOnce = (): Promise<Subnet[]> => (subnets ??= hostSubnets());
+
+    const units: Unit[] = [];
+    const queue = [...containers];
     const worker = async (): Promise<void> => {
       for (let next = queue.pop(); next; next = queue.pop()) {
-        const unit = await this.#observeUnlessStuck(next, host);
+        const unit = await this.#observeUnlessStuck(next, readSubnetsOnce);
         if (unit) units.push(unit);
       }
     };
     await Promise.all(Array.from({ length: Math.min(inspectAtOnce, queue.length) }, worker));
-    const alive = new Set(listed.map((container) => container.Id));
-    for (const known of this.#remembered.keys()) if (!alive.has(known)) this.#remembered.delete(known);
-    for (const known of this.#oomKills.keys()) if (!alive.has(known)) this.#oomKills.delete(known);
-    for (const known of this.#ours) if (!alive.has(known)) this.#ours.delete(known);
-    for (const known of this.#last.keys())
-      if (!alive.has(known) && !this.#changing.has(known)) this.#last.delete(known);
-    return units.sort((a, b) => (a.labels.instance < b.labels.instance ? -1 : 1));
+    return units;
+  }
+
+  /** Drops the cached facts of all containers except those with these ids. */
+  #forgetAllBut(existing: ReadonlySet<string>): void {
+    for (const id of this.#remembered.keys()) if (!existing.has(id)) this.#remembered.delete(id);
+    for (const id of this.#oomKills.keys()) if (!existing.has(id)) this.#oomKills.delete(id);
+    for (const id of this.#ours) if (!existing.has(id)) this.#ours.delete(id);
+    for (const id of this.#last.keys()) if (!existing.has(id) && !this.#changing.has(id)) this.#last.delete(id);
   }
 
   /** Returns the ids of the containers with a process, from the names of cgroups; undefined if /proc can't be read. */
@@ -314,6 +327,9 @@ export class DockerEngine implements ContainerEngine {
     return new Set(cgroups.join().match(/[0-9a-f]{64}/g));
   }
 
+  /**
+   * Lists this node's containers, or those of one instance. It removes a damaged container that makes the list fail.
+   */
   async #listed(instance?: string): Promise<Docker.ContainerInfo[]> {
     const { clusterId, nodeId } = this.#options;
     const label = [`${labelNames.cluster}=${clusterId}`, `${labelNames.node}=${nodeId}`];
@@ -375,24 +391,34 @@ export class DockerEngine implements ContainerEngine {
     return { id, labels: labelsOf(labels), state: 'created' };
   }
 
-  async #observe(id: string, state: string, host: () => Promise<Subnet[]>): Promise<Unit | undefined> {
-    const known = this.#remembered.get(id);
-    if (known?.state === state && this.#clock.monotonic() < known.untilMs) return known.unit;
+  /** Returns a container as a unit: from the cache if that still has this `state`, or else from the engine. */
+  async #observe(id: string, state: string, readSubnets: () => Promise<Subnet[]>): Promise<Unit | undefined> {
+    const cached = this.#remembered.get(id);
+    if (cached?.state === state && this.#clock.monotonic() < cached.untilMs) return cached.unit;
+    // While the agent starts or stops a container, its last known state counts.
     const last = this.#changing.has(id) ? this.#last.get(id) : undefined;
     if (last) return last;
-    const before = this.#changes;
-    const found = await this.#inspect(id);
-    if (!found) return undefined;
-    const needsHost = found.State.Running && fixedAddressOf(found) === undefined;
-    const unit = unitOf(found, needsHost ? await host() : [], this.#oomKills.get(id));
+
+    const changesBefore = this.#changes;
+    const inspected = await this.#inspect(id);
+    if (!inspected) return undefined;
+    const needsSubnets = inspected.State.Running && fixedAddressOf(inspected) === undefined;
+    const unit = unitOf(inspected, needsSubnets ? await readSubnets() : [], this.#oomKills.get(id));
     this.#ours.add(id);
     this.#last.set(id, unit);
-    // No event announces another note.
-    const keptMs =
-      this.#options.isPodman && unit.health ? podmanHealthMs : unit.health?.note === undefined ? Infinity : 10_000;
-    const untilMs = this.#clock.monotonic() + keptMs;
-    if (this.#live && before === this.#changes) this.#remembered.set(id, { state: found.State.Status, unit, untilMs });
+
+    // The result is cached only if events would announce a change, and none has arrived during the request.
+    const untilMs = this.#clock.monotonic() + this.#cacheMsOf(unit);
+    if (this.#live && changesBefore === this.#changes)
+      this.#remembered.set(id, { state: inspected.State.Status, unit, untilMs });
     return unit;
+  }
+
+  /** Returns how long a unit may stay in the cache without an event. */
+  #cacheMsOf({ health }: Unit): number {
+    if (this.#options.isPodman && health) return podmanHealthMs;
+    // No event announces that the note of a health check has changed.
+    return health?.note === undefined ? Infinity : 10_000;
   }
 
   async #inspect(id: string): Promise<Docker.ContainerInspectInfo | undefined> {
@@ -404,6 +430,7 @@ export class DockerEngine implements ContainerEngine {
     }
   }
 
+  /** Creates the container of a unit, with its volumes and files, and returns its id. Does not start it. */
   async create(spec: UnitSpec): Promise<string> {
     const { clusterId, nodeId } = this.#options;
     if (spec.labels.cluster !== clusterId || spec.labels.node !== nodeId) {
@@ -434,6 +461,7 @@ export class DockerEngine implements ContainerEngine {
     return id;
   }
 
+  /** Creates a container together with its configuration files. Throws if the engine could not read private files. */
   async #createWithFiles(spec: UnitSpec, secretEnv: Record<string, string>): Promise<string> {
     const { files = [] } = spec.container ?? {};
     if (files.length === 0 && !spec.secrets?.mounts.length) return this.#create(spec, secretEnv);
@@ -448,56 +476,73 @@ export class DockerEngine implements ContainerEngine {
     return this.#configFiles.provide(files, (mounts) => this.#create(spec, secretEnv, mounts));
   }
 
+  /** Creates the container of a spec, and returns its id. If the instance already has one, returns the id of that. */
   async #create(spec: UnitSpec, secretEnv: Record<string, string>, files: FileMount[] = []): Promise<string> {
     const name = containerName(this.#options.clusterId, spec.labels.instance);
-    const machine = await this.#asked();
-    const { NCPU: cpus, LoggingDriver: logs, CgroupDriver: cgroupDriver } = machine;
-    const { check, image = '' } = spec;
-    const ofImage = await this.images.configOf(image);
-    const healthcheck = healthcheckOf(check, ofImage.Healthcheck, hasApi(machine, '1.44'));
-    const protectsSubmounts = hasRecursiveReadOnly(machine);
-    const body = containerBody({ ...spec, image: await this.images.localName(image) }, secretEnv, {
-      cgroupDriver,
-      cpus,
-      etcCopy: this.#options.isPodman ? [] : etcCopyMounts(spec, healthcheck, ofImage),
-      files,
-      hasEndpointSysctls: hasApi(machine, '1.46'),
-      healthcheck,
-      logs,
-      missingLimits: missingLimits(machine),
-      protectsSubmounts,
-      readsFiles: canReadPrivateFiles(machine),
-      replacesSeccomp: hasUsualSeccomp(machine),
-    });
-    const until = this.#clock.monotonic() + lingerMs;
+    const body = await this.#requestBody(spec, secretEnv, files);
+
+    const deadlineMs = this.#clock.monotonic() + lingerMs;
     for (;;) {
       try {
-        // _query and _body keep the environment out of the URL, and so out of logs.
-        const request = { _query: { name }, _body: body } as Docker.ContainerCreateOptions;
-        const made = await this.#work.createContainer(request).finally(() => this.#recentContainers.forget());
-        this.#ours.add(made.id);
-        const { address, joined, labels } = spec;
-        this.#last.set(made.id, {
-          id: made.id,
-          labels,
-          state: 'created',
-          ...(address !== undefined && { address }),
-          ...(joined !== undefined && { joined }),
-        });
-        return made.id;
+        return await this.#sendCreate(name, body, spec);
       } catch (error) {
-        const { resolvConf, ...rest } = spec;
-        // In a joined network, Docker would mount the file writable as soon as it exists.
-        if (resolvConf !== undefined && !spec.container?.join?.network && isSourceMissing(error, resolvConf))
-          return this.#create(rest, secretEnv);
-        if (statusOf(error) !== 409) throw engineError(error, `create ${name}`);
+        // If our resolv.conf is missing, the container gets Docker's own. Not so in a joined network, where
+        // Docker would mount the file writable as soon as it exists.
+        const { resolvConf, ...withoutResolvConf } = spec;
+        const lacksResolvConf = resolvConf !== undefined && isSourceMissing(error, resolvConf);
+        if (lacksResolvConf && !spec.container?.join?.network) return this.#create(withoutResolvConf, secretEnv);
+
+        const isNameInUse = statusOf(error) === 409;
+        if (!isNameInUse) throw engineError(error, `create ${name}`);
         const existing = await this.#existing(name);
         if (existing) return existing;
-        // The name is in use until the previous container is removed.
-        if (this.#clock.monotonic() >= until) throw engineError(error, `create ${name}`);
+
+        // The engine is still removing a previous container of this name.
+        if (this.#clock.monotonic() >= deadlineMs) throw engineError(error, `create ${name}`);
         await this.#clock.sleep(lingerStepMs);
       }
     }
+  }
+
+  /** Returns the request that creates a container, adapted to its image and to the features of this engine. */
+  async #requestBody(
+    spec: UnitSpec,
+    secretEnv: Record<string, string>,
+    files: FileMount[],
+  ): Promise<Docker.ContainerCreateOptions> {
+    const { check, image = '' } = spec;
+    const machine = await this.#asked();
+    const imageConfig = await this.images.configOf(image);
+    const healthcheck = healthcheckOf(check, imageConfig.Healthcheck, hasApi(machine, '1.44'));
+
+    return containerBody({ ...spec, image: await this.images.localName(image) }, secretEnv, {
+      cgroupDriver: machine.CgroupDriver,
+      cpus: machine.NCPU,
+      etcCopy: this.#options.isPodman ? [] : etcCopyMounts(spec, healthcheck, imageConfig),
+      files,
+      hasEndpointSysctls: hasApi(machine, '1.46'),
+      healthcheck,
+      logs: machine.LoggingDriver,
+      missingLimits: missingLimits(machine),
+      protectsSubmounts: hasRecursiveReadOnly(machine),
+      readsFiles: canReadPrivateFiles(machine),
+      replacesSeccomp: hasUsualSeccomp(machine),
+    });
+  }
+
+  /** Sends the request once, remembers the new container, and returns its id. */
+  async #sendCreate(
+    name: string,
+    body: Docker.ContainerCreateOptions,
+    { address, joined, labels }: UnitSpec,
+  ): Promise<string> {
+    // _query and _body keep the environment out of the URL, and so out of logs.
+    const request = { _query: { name }, _body: body } as Docker.ContainerCreateOptions;
+    const { id } = await this.#work.createContainer(request).finally(() => this.#recentContainers.forget());
+
+    this.#ours.add(id);
+    this.#last.set(id, withoutUndefined<Unit>({ id, labels, state: 'created', address, joined }));
+    return id;
   }
 
   /**
@@ -551,6 +596,7 @@ export class DockerEngine implements ContainerEngine {
     return true;
   }
 
+  /** Starts a container unless it runs. Throws `unit_broken` if it must be created again to be safe. */
   async start(id: string, usedCopies?: readonly string[]): Promise<void> {
     if (this.#stuck.has(id))
       throw new PhotonError(
@@ -560,10 +606,12 @@ export class DockerEngine implements ContainerEngine {
           next: 'On its machine, end the process "runc init" if there is one, or restart Docker',
         },
       );
+
     const found = (await this.#present(id)) ? await this.#inspect(id) : undefined;
     if (!found)
       throw new PhotonError('engine_failed', `could not start container ${id.slice(0, 12)}: it no longer exists`);
     if (found.State.Running) return;
+
     if (lacksLimits(found.Config.Labels, missingLimits(await this.#asked())))
       throw new PhotonError(
         'unit_broken',
@@ -571,12 +619,16 @@ export class DockerEngine implements ContainerEngine {
       );
     if (!this.#options.isPodman && found.State.Status === 'created' && lacksEtcCopy(found))
       throw new PhotonError('unit_broken', `could not start container ${id.slice(0, 12)}: it lacks a copy of /etc`);
-    // Not for the containers beside an app, which would take its private files from it.
+
+    // Only an app relabels its files for SELinux: a container beside it would take the app's private files from it.
     const start = (): Promise<void> => this.#startInTurn(id, found, usedCopies, () => this.#mounts.relabel(found));
     await (isAttached(found) ? this.held.hold(id, start) : start());
   }
 
-  /** `prepare` runs once all mounted directories exist. */
+  /**
+   * Starts a container through the queue of starts, with its mounts checked. `prepare` runs once all mounted
+   * directories exist.
+   */
   async #startInTurn(
     id: string,
     found: Docker.ContainerInspectInfo,
@@ -598,6 +650,7 @@ export class DockerEngine implements ContainerEngine {
     }
   }
 
+  /** Asks the engine to start a container, once its ports are free and no foreign container writes to its data. */
   async #start(found: Docker.ContainerInspectInfo, usedCopies: readonly string[]): Promise<void> {
     const short = found.Id.slice(0, 12);
     await checkPortsFree(found.HostConfig);
@@ -607,6 +660,7 @@ export class DockerEngine implements ContainerEngine {
       await this.foreign.refuseWriters(writtenBy(found), labelsOf(found.Config.Labels).service, usedCopies);
     await this.#names.give(found);
     this.#oomKills.delete(found.Id);
+
     try {
       await this.#work.getContainer(found.Id).start();
     } catch (error) {
@@ -646,19 +700,16 @@ export class DockerEngine implements ContainerEngine {
     if (await this.#present(id)) await this.#kill(id, signal);
   }
 
+  /** Sends a container its stop signal, and SIGKILL after `timeoutS`. Throws `engine_failed` if it survives that. */
   async stop(id: string, signal: string | undefined, timeoutS: number): Promise<void> {
     if (!(await this.#present(id))) return;
     this.#changing.add(id);
     try {
       if (timeoutS > 0) {
-        const declared = signal === undefined ? await this.#declaredSignal(id) : undefined;
-        // The engine refuses an invalid signal of an image.
-        const sent = this.#kill(id, signal ?? declared ?? defaultStopSignal).catch((error: unknown) =>
-          declared === undefined ? Promise.reject(error) : this.#kill(id, defaultStopSignal),
-        );
-        if (!(await sent)) return;
+        if (!(await this.#sendStopSignal(id, signal))) return;
         if (await this.#waitForExit(id, timeoutS * 1000)) return;
       }
+
       if (!(await this.#kill(id, 'SIGKILL'))) return;
       if (await this.#waitForExit(id, killTimeoutMs)) return;
       throw new PhotonError(
@@ -668,6 +719,18 @@ export class DockerEngine implements ContainerEngine {
     } finally {
       this.#changing.delete(id);
       this.#forget(id);
+    }
+  }
+
+  /** Sends `signal`, or else the stop signal of the image, or else the default. Returns whether the container ran. */
+  async #sendStopSignal(id: string, signal: string | undefined): Promise<boolean> {
+    const declared = signal === undefined ? await this.#declaredSignal(id) : undefined;
+    try {
+      return await this.#kill(id, signal ?? declared ?? defaultStopSignal);
+    } catch (error) {
+      if (declared === undefined) throw error;
+      // The engine refuses an invalid signal of an image.
+      return this.#kill(id, defaultStopSignal);
     }
   }
 
@@ -689,16 +752,16 @@ export class DockerEngine implements ContainerEngine {
     }
   }
 
-  /** Waits until the container has exited. After a lost connection it checks again. */
+  /** Waits until the container has exited, and returns false after the timeout. Outlasts a lost connection. */
   async #waitForExit(id: string, timeoutMs: number): Promise<boolean> {
     const until = this.#clock.monotonic() + timeoutMs;
     for (;;) {
-      const left = until - this.#clock.monotonic();
+      const remainingMs = until - this.#clock.monotonic();
       const found = await this.#inspect(id);
       if (!found || !found.State.Running) return true;
-      if (left <= 0) return false;
+      if (remainingMs <= 0) return false;
       const abort = new AbortController();
-      const timer = this.#clock.after(left, () => abort.abort());
+      const timer = this.#clock.after(remainingMs, () => abort.abort());
       try {
         await this.#stream
           .getContainer(id)
@@ -712,6 +775,7 @@ export class DockerEngine implements ContainerEngine {
     }
   }
 
+  /** Removes a container, even a running one, and keeps its volumes. Does nothing if it is gone. */
   async remove(id: string): Promise<void> {
     if (!(await this.#present(id))) return;
     this.#changing.add(id);
@@ -731,7 +795,10 @@ export class DockerEngine implements ContainerEngine {
     await this.#removeEtcCopies();
   }
 
-  /** Never rejects: the next removal of a container repeats it. */
+  /**
+   * Deletes the copies of /etc that no container uses. A failure is only logged: the next removal of a container tries
+   * again.
+   */
   async #removeEtcCopies(): Promise<void> {
     const { clusterId: cluster, isPodman, nodeId: node } = this.#options;
     if (isPodman) return;
@@ -740,6 +807,7 @@ export class DockerEngine implements ContainerEngine {
     );
   }
 
+  /** Returns the last lines of a container's output. They are empty if it is gone, or was attached. */
   async output(id: string): Promise<Output> {
     const found = (await this.#present(id)) ? await this.#inspect(id) : undefined;
     if (!found || isAttached(found)) return { text: '', cut: false };
@@ -763,6 +831,7 @@ export class DockerEngine implements ContainerEngine {
     }
   }
 
+  /** Calls `onChange` when a container changes. The engine's events are followed only while there is a subscriber. */
   subscribe(onChange: (instance?: string) => void): { cancel(): void } {
     this.#subscribers.add(onChange);
     this.#events ??= this.#follow();
@@ -781,6 +850,7 @@ export class DockerEngine implements ContainerEngine {
     for (const tell of this.#subscribers) tell(instance);
   }
 
+  /** Follows the engine's events, and drops from the caches what they report as changed. */
   #follow(): DockerEvents {
     const { clusterId, isPodman, nodeId } = this.#options;
     return new DockerEvents({

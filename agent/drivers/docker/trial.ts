@@ -95,6 +95,7 @@ class NetworkTrial {
     });
   }
 
+  /** Creates two networks, and tests a call between them. Returns a refusal if the engine can't create them. */
   async run(): Promise<Trial> {
     const nowMs = systemClock.now();
     const networks: UnitNetwork[] = [];
@@ -117,23 +118,24 @@ class NetworkTrial {
     for (const remove of this.#removals.toReversed()) await remove().catch(() => undefined);
   }
 
-  async #send(ofApp: UnitNetwork, ofCaller: UnitNetwork, range: string | undefined): Promise<Trial> {
+  /** Starts an app and a caller in test containers, and reports which calls and DNS queries get through. */
+  async #send(appNetwork: UnitNetwork, callerNetwork: UnitNetwork, range: string | undefined): Promise<Trial> {
     const { data_dir: dataDir, mesh } = this.#config;
     const [image, outside] = await Promise.all([this.#emptyImage(), reachableHosts(this.#config)]);
     // Its labels make the agent look at the networks now.
-    const server = await this.#create(image, ofApp, [appScript]);
+    const server = await this.#create(image, appNetwork, [appScript]);
     // So does its removal, which therefore follows that of the networks if the engine allows that.
-    for (const { name } of [ofApp, ofCaller]) this.#removals.push(() => this.#networks.remove(name));
+    for (const { name } of [appNetwork, callerNetwork]) this.#removals.push(() => this.#networks.remove(name));
     this.#removals.push(() => server.stop());
-    await this.#awaitRules([ofApp, ofCaller]);
+    await this.#awaitRules([appNetwork, callerNetwork]);
     await server.start();
-    const host = (await server.inspect()).NetworkSettings.Networks[ofApp.name]?.IPAddress ?? '';
+    const host = (await server.inspect()).NetworkSettings.Networks[appNetwork.name]?.IPAddress ?? '';
     const app = { host, port: appPort };
     const byRoot = await this.#until(async () => (await connects(app)) || !(await server.inspect()).State.Running);
     const byUser = await asOtherUser(() => connects(app));
     const hasSidecar = mesh.isolation === 'node' || (await diskFiles.list(pathsOf(dataDir).meshConfig)).length > 0;
     const input = { app, outside, hasSidecar, trialHost, connectMs, resultBase };
-    const caller = await this.#create(image, ofCaller, [callerScript, JSON.stringify(input)]);
+    const caller = await this.#create(image, callerNetwork, [callerScript, JSON.stringify(input)]);
     await caller.start();
     const { StatusCode: code } = (await caller.wait({ abortSignal: this.#signal })) as { StatusCode: number };
     if (code >> 4 !== resultBase >> 4 || !(await server.inspect()).State.Running)
@@ -143,9 +145,9 @@ class NetworkTrial {
       );
     const bit = (at: number): boolean => (code & (1 << at)) !== 0;
     return {
-      hasBridge: ofApp.bridge !== undefined,
+      hasBridge: appNetwork.bridge !== undefined,
       pool:
-        range !== undefined && isInRange(range, ofCaller.gateway)
+        range !== undefined && isInRange(range, callerNetwork.gateway)
           ? range
           : (this.#config.docker.network_pool ?? defaultNetworkPool),
       app: { byRoot, byUser, byService: bit(0) },
@@ -154,6 +156,7 @@ class NetworkTrial {
     };
   }
 
+  /** Imports an empty image for the trial and returns its name. It first removes those of old trials. */
   async #emptyImage(): Promise<string> {
     const remove = (name: string): Promise<unknown> => this.#docker.getImage(name).remove();
     for (const { Created, Id } of await this.#docker.listImages({ filters: { label: [imageLabel] } }))
@@ -168,6 +171,7 @@ class NetworkTrial {
     return `${repo}:${tag}`;
   }
 
+  /** Creates a container that runs a Node.js script on a network, and registers its removal. */
   async #create(image: string, { name: network, service }: UnitNetwork, script: string[]): Promise<Docker.Container> {
     this.#signal.throwIfAborted();
     const { cluster, data_dir: dataDir, node } = this.#config;

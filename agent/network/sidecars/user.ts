@@ -74,6 +74,7 @@ function sharedWith(files: Files, gid: number): Files {
 /** What the group of the user may do. Among the sockets, the sticky bit protects entries of other users. */
 const modes = { file: 0o040, directory: 0o050, enter: 0o010, sockets: 0o1070 };
 
+/** Gives the sidecars' user access to the directories and sockets that it needs, and trusts it in the firewall. */
 async function prepare({ cluster, data_dir: dataDir, mesh, node }: AgentConfig, { uid, gid }: UserIds): Promise<void> {
   const paths = pathsOf(dataDir);
   const state = join(paths.mesh, 'state');
@@ -100,7 +101,7 @@ async function shareAll(directory: string, gid: number): Promise<void> {
     await share(join(entry.parentPath, entry.name), gid, entry.isDirectory() ? modes.directory : modes.file);
 }
 
-/** Files may disappear meanwhile. */
+/** Gives a file to a group, and adds these permissions. Ignores a symlink, and a file that has disappeared. */
 async function share(path: string, gid: number, mode: number): Promise<void> {
   try {
     const found = await lstat(path);

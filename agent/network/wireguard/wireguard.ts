@@ -118,6 +118,7 @@ export class Wireguard implements WireguardPart {
     await this.#turn();
   }
 
+  /** Starts to follow the peers in the store, and to keep the interface and its rules up to date. */
   #open(): void {
     const { clock, config, store } = this.#options;
     const mirror = openMirror(store, [prefixOf(config.cluster.cluster_id, 'peer')], this.#options);
@@ -194,6 +195,10 @@ export class Wireguard implements WireguardPart {
       }));
   }
 
+  /**
+   * Applies the desired peers to the WireGuard interface, and saves the result unless another program has changed the
+   * file.
+   */
   async #update(): Promise<void> {
     const { clock } = this.#options;
     await this.#followContainerMesh();
@@ -274,6 +279,10 @@ export class Wireguard implements WireguardPart {
     ));
   }
 
+  /**
+   * Returns the desired state of WireGuard, with its peers and open ports. Until the peers are known, it is the saved
+   * state.
+   */
   #desired({ publicKey, state: saved }: Saved): WireguardState {
     const { controllers, storeEndpoints } = this.#options;
     const known = this.#trustedPeers();

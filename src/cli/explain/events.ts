@@ -4,6 +4,7 @@ import { follow } from '#ops/core/stream.ts';
 import { type EventDocument, type EventSelection, needsController } from '#ops/explain/events.ts';
 import type { ListedEvent } from '#plan/explain/past-events.ts';
 import type { Context } from '#cli/core/context.ts';
+import { completeSubject } from '#cli/core/service-or-stack.ts';
 import { type TableRecord, recordTable } from '#cli/output/columns.ts';
 import { printEvent, printResult } from '#cli/output/result.ts';
 import { growingTable, printRecords, viewOf } from '#cli/output/view.ts';
@@ -27,7 +28,7 @@ export function addEventsCommand(program: Command): void {
     .option('--until <time>', 'end at this time, or this long ago')
     .option('--notable', 'print only deployments, crashes, lost nodes, reboots, failures, and changes by users')
     .run(async (context, { follow: isFollowed, for: name, notable, since, until }) => {
-      const subject = name && (await context.ops.completeName({ name, orNode: true, orStack: true }));
+      const subject = name && (await completeSubject(context, name, { orNode: true }));
       return isFollowed ? printNew(context, subject) : printListed(context, { subject, since, until, notable });
     });
 }
@@ -52,15 +53,16 @@ export function warnIfCut({ terminal }: Context, listed: readonly unknown[]): vo
     terminal.err(`these are only the newest ${maxListed}; for older ones, add --until\n`);
 }
 
+/** Prints the selected events as a table. */
 async function printListed(context: Context, selection: EventSelection): Promise<void> {
   const isPast = needsController(selection);
   const listed = await context.ops.listEvents(isPast ? { ...selection, limit: maxListed } : selection);
   if (isPast) warnIfCut(context, listed);
   await printResult(context, listed, async (events) => {
-    const of = selection.subject === undefined ? '' : ` of ${selection.subject}`;
+    const subjectText = selection.subject === undefined ? '' : ` of ${selection.subject}`;
     if (events.length === 0)
       context.terminal.err(
-        `no events${of} ${isPast ? 'in this time' : 'in the last hours; for older ones, add --since 30d'}\n`,
+        `no events${subjectText} ${isPast ? 'in this time' : 'in the last hours; for older ones, add --since 30d'}\n`,
       );
     else if (isPast) growingTable(context.terminal)(...timedTable(context, events));
     else await printRecords(context, 'event', events.map(tableRecord));

@@ -59,13 +59,14 @@ async function renderTables(context: Context, status: ClusterStatus): Promise<st
   const shown = records.filter(({ id, kind }) => wide || kind !== 'service' || names.has(id));
 
   return kinds.flatMap((kind) => {
-    const ofKind = shown.filter((record) => record.kind === kind);
-    if (ofKind.length === 0) return [];
-    const { header, rows } = recordTable(kind, ofKind, view, wide);
+    const sameKind = shown.filter((record) => record.kind === kind);
+    if (sameKind.length === 0) return [];
+    const { header, rows } = recordTable(kind, sameKind, view, wide);
     return `\n${renderTable(header, rows, terminal.colour)}`;
   });
 }
 
+/** Prints the overview of the cluster, then these tables, then what needs attention. */
 function printStatus({ clusterId, terminal }: Context, status: ClusterStatus, tables: readonly string[]): void {
   const { meta, environment, leader, revision, counts, findings } = status;
   const { colour, out } = terminal;

@@ -95,8 +95,8 @@ export async function deployFrom(
   };
   const input: ConnectInput = { stack, url, ref, path, ...lists, token, fingerprint, newKey, prune };
   if (flags.dryRun) return preview(context, context.ops.diffRepository(input));
-  const connect = (given: ConnectInput) =>
-    follow(context.ops.connectStack(given), (event) => printStackEvent(terminal, event));
+  const connect = (connectInput: ConnectInput) =>
+    follow(context.ops.connectStack(connectInput), (event) => printStackEvent(terminal, event));
   const request = await connect(input).catch(async (thrown: unknown) => {
     const error = asPhotonError(thrown);
     const { scheme } = parseGitUrl(url);
@@ -189,6 +189,7 @@ async function printBuild(
   timer.cancel();
 }
 
+/** Approves a commit that waits for consent, and follows its deployment unless `detach` is set. */
 async function approve(
   context: Context,
   stack: string,
@@ -196,7 +197,7 @@ async function approve(
   flags: GrantFlags & DeploymentFlags,
 ): Promise<number> {
   const { terminal } = progressContext(context);
-  const approved = await withConsent(context, { ...flags, isStored: true }, (consent) =>
+  const approved = await withConsent(context, { ...flags, isUnreviewed: true }, (consent) =>
     followCompose(terminal, context.ops.approveCommit({ stack, commit, ...consent }), consent.confirmed !== undefined),
   );
   if (!approved) return exitCodes.invalid;

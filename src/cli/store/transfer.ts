@@ -12,6 +12,7 @@ const rightsText = {
   open: 'authentication is off, so every client has full access: run photoncloud-ctl store secure',
 } as const;
 
+/** Prints how many keys were transferred, and what was left out. */
 export function printSummary(context: StoreContext, what: string, summary: TransferSummary): number {
   const { terminal } = context;
   const { count: keys, digest, leased = 0, revision, clusters = [], rights } = summary;
@@ -37,6 +38,7 @@ export function printExport(context: StoreContext, path: string, summary: Transf
   return code;
 }
 
+/** Copies the keys of one store into another, and prints a summary. */
 export async function copyStore(
   context: StoreContext,
   { from, to, force }: { from?: string; to: string; force: boolean },

@@ -20,6 +20,7 @@ import {
 } from './subjects.tsx';
 import { ActivitiesUnderWay } from './activities.tsx';
 
+/** Shows the start page: problems, services, nodes and recent changes. */
 export function Overview() {
   const problems = useOperation('listProblems', {});
   const services = useOperation('listServices', {}, { watch: serviceKinds });
@@ -84,6 +85,7 @@ export function Overview() {
 const maxMarks = 24;
 const firstStacks = 12;
 
+/** Shows a card for each stack, the most urgent first. */
 function Stacks({ services }: { services: readonly ServiceSummary[] }) {
   const [limit, setLimit] = useState(firstStacks);
   const [search, setSearch] = useState('');

@@ -139,6 +139,7 @@ export async function renewTarget(
   }
 }
 
+/** Records that the other machines of a restored cluster are lost. Throws `conflict` if an agent still runs on one. */
 async function recordLoss(
   context: InstallContext,
   successor: Successor,
@@ -212,8 +213,8 @@ async function restoreWithImages(host: InstallHost, context: InstallContext, nod
 
   const stacks = [...new Set(unbuilt.flatMap(({ stack }) => stack ?? []))];
   context.terminal.out(`building the images of ${count(stacks.length, 'stack')}\n`);
-  const left = await awaitAll(host, context, rebuildRows(context, stacks), buildsMs);
-  const failed = left.map(([{ name }, { text }]) => ({
+  const unfinished = await awaitAll(host, context, rebuildRows(context, stacks), buildsMs);
+  const failed = unfinished.map(([{ name }, { text }]) => ({
     name: `stack ${name}`,
     services: unbuilt.filter(({ stack }) => stack === name).map((service) => service.name),
     problem: `its images are lost: ${text}`,
@@ -222,6 +223,7 @@ async function restoreWithImages(host: InstallHost, context: InstallContext, nod
   return [...failed, ...(await restoreData(host, context, nodeId))];
 }
 
+/** Returns the rows that show the progress of building these stacks again. */
 function rebuildRows({ clusterId }: InstallContext, stacks: readonly string[]): Rows {
   const kinds = ['service', 'service-status', 'node', 'liveness', 'stack', 'stack-status'] as const;
   const watched = kinds.map((kind) => prefixOf(clusterId, kind));
@@ -236,6 +238,9 @@ function rebuildRows({ clusterId }: InstallContext, stacks: readonly string[]): 
   return { rows, watched };
 }
 
+/**
+ * Restores the volumes onto this node, deletes the lost nodes that are then empty, and returns what is still missing.
+ */
 async function restoreData(host: InstallHost, context: InstallContext, nodeId: string): Promise<Shortfall[]> {
   const { running: moves, start } = planRestores(createContext(await snapshotOf(context)), nodeId);
   for (const move of start) moves.push((await createMove(context, move)).move);
@@ -335,6 +340,7 @@ async function awaitAll(
   return [...last].filter(([, { state }]) => state !== 'done');
 }
 
+/** Prints what was not restored and what to check, and returns the exit code. */
 function report({ terminal }: InstallContext, shortfalls: readonly Shortfall[], warnings: readonly string[]): number {
   if (warnings.length > 0)
     terminal.out(`\nCheck this data:\n${warnings.map((text) => `  ${visible(text)}\n`).join('')}`);

@@ -104,17 +104,18 @@ async function* checkFindings(conversion: Conversion): AsyncGenerator<FindingEve
     throw new PhotonError('invalid_record', 'the compose files have keys that are refused; nothing was written');
 }
 
+/** Returns, for each image, the volumes that it declares, and the running services that keep such volumes. */
 function volumesByImage(
   bundle: ComposeBundle,
   images: readonly string[],
   running: readonly Service[],
 ): Map<string, ImageVolumes> {
   const keptBy = running.filter(({ run }) => run?.image_volumes !== undefined).map(({ name }) => name);
-  const of = (image: string): ImageVolumes => ({
+  const volumesOfImage = (image: string): ImageVolumes => ({
     paths: ownField(bundle.image_volumes ?? {}, image) as string[] | undefined,
     keptBy,
   });
-  return new Map(images.map((image) => [image, of(image)]));
+  return new Map(images.map((image) => [image, volumesOfImage(image)]));
 }
 
 /**

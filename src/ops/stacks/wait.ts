@@ -39,6 +39,7 @@ export async function* waitDeployed(
   return yield* waitRows(context, rowsOf(context, services.map(targetOf), runs), timeoutMs);
 }
 
+/** Waits for a deployment and its services, and yields their progress. After a failure, it names the failed service. */
 async function* followDeployment(context: OpContext, [stack = '', number = '']: string[], timeoutMs: number): Wait {
   const { clock, clusterId } = context;
   const untilMs = clock.monotonic() + timeoutMs;
@@ -69,6 +70,7 @@ async function* followDeployment(context: OpContext, [stack = '', number = '']: 
   return service === undefined ? result : { ...result, unfinished: [service] };
 }
 
+/** Converts the status of a deployment to the progress of a wait: waiting, done or failed. */
 function progressOfDeployment(status: DeploymentStatus | undefined): Progress {
   const text = describeStatus(status);
   if (status?.state === 'succeeded' || status?.state === 'paused') return { state: 'done', text };
@@ -130,7 +132,10 @@ export async function stackRows(context: OpContext, { leaving, services, stack }
   return rowsOf(context, targets, runs, leaving);
 }
 
-/** `runIds`: the job and the id of each run. */
+/**
+ * Returns the rows to wait for: one for each run, and one for each other service. `runIds` has the job and the id of
+ * each run.
+ */
 function rowsOf(
   context: OpContext,
   all: readonly Target[],

@@ -105,7 +105,7 @@ export async function saveAuthorities(
   return dir;
 }
 
-/** If root creates files in another user's directory, they belong to that user. */
+/** Gives a directory and its files to the owner of `parent`, if this process is root. */
 async function matchOwner(dir: string, parent: string): Promise<void> {
   if (process.getuid?.() !== 0) return;
   const { uid, gid } = await stat(parent);
@@ -117,7 +117,7 @@ function notWritten(where: string, thrown: unknown): PhotonError {
   return refused(path, `could not be written: ${code ?? String(thrown)}`, 'Choose a directory that you can write to');
 }
 
-/** Ids of the issuing CAs in a CA directory. Throws `invalid_config` if it is unreadable. */
+/** Returns the ids of the issuing CAs in a CA directory. Throws `invalid_config` if it is unreadable. */
 export async function listGenerations(caDir: string): Promise<string[]> {
   const names = await readdir(caDir).catch((error: unknown) => {
     throw refused(caDir, `could not be read: ${(error as NodeJS.ErrnoException).code ?? String(error)}`, createAdvice);
@@ -131,8 +131,8 @@ export async function listGenerations(caDir: string): Promise<string[]> {
  */
 export async function hasGenerationOf(caDir: string, clusterId: string): Promise<boolean> {
   const ids = await listGenerations(caDir).catch(() => []);
-  const read = await Promise.allSettled(ids.map((id) => loadCertificate(join(caDir, id, authorityFiles.rootCert))));
-  return read.some((result) => result.status === 'fulfilled' && clusterOf(result.value.certificate) === clusterId);
+  const roots = await Promise.allSettled(ids.map((id) => loadCertificate(join(caDir, id, authorityFiles.rootCert))));
+  return roots.some((result) => result.status === 'fulfilled' && clusterOf(result.value.certificate) === clusterId);
 }
 
 /** Reads all generations of a CA directory, oldest first: at least one, and of one cluster. Throws `invalid_config`. */
@@ -150,7 +150,7 @@ export async function loadAuthorities(caDir: string, passphrase?: string): Promi
   return [first, ...others];
 }
 
-/** When the generation was created. */
+/** Returns when the generation was created. */
 export function createdAt({ issuing }: Authorities): number {
   return readCertificate(issuing.certificate.raw).notBefore;
 }
@@ -160,7 +160,7 @@ export function isUnexpired({ issuing }: Authorities, nowMs: number): boolean {
   return nowMs < issuing.certificate.validToDate.getTime();
 }
 
-/** The `invalid_config` error for a CA directory without a CA, with advice. */
+/** Returns the `invalid_config` error for a CA directory without a CA, with advice. */
 export function noGeneration(caDir: string): PhotonError {
   return new PhotonError('invalid_config', 'contains no CA', {
     where: caDir,
@@ -226,6 +226,7 @@ export async function writeNew(path: string, content: string, mode: number): Pro
   await file.sync();
 }
 
+/** Reads the certificate of a CA from a file. Throws unless that has exactly one, of an authority with a P-256 key. */
 async function loadCertificate(path: string): Promise<{ certPem: string; certificate: X509Certificate; caId: string }> {
   const pem = await readFile(path, 'utf8').catch((error: unknown) => {
     throw refused(path, `could not be read: ${(error as NodeJS.ErrnoException).code ?? String(error)}`);
@@ -257,8 +258,8 @@ async function loadKey(path: string, certificate: X509Certificate, passphrase: s
 }
 
 /**
- * The cluster id, from an anchor or from the organization of the subject. It is a DNS label, so node's text needs no
- * unescaping.
+ * Returns the cluster id, from an anchor or from the organization of the subject. It is a DNS label, so node's text
+ * needs no unescaping.
  */
 export function clusterOf(certificate: X509Certificate): string | undefined {
   return anchoredCluster(certificate) ?? /^O=([a-z0-9-]+)$/m.exec(certificate.subject)?.[1];

@@ -146,6 +146,7 @@ export class StoreUsage {
     return previous;
   }
 
+  /** Adds a record's bytes to the totals of its name and its group, or subtracts them if `sign` is -1. */
   #add({ name, records, reserved, revisions, runGrowth, waitingRuns }: Charge, sign: 1 | -1): void {
     const word = firstWordOf(name);
     const group = this.#groups.get(word) ?? { total: 0, byName: new Map<string, Bytes>() };
@@ -165,6 +166,7 @@ export class StoreUsage {
     else this.#groups.set(word, group);
   }
 
+  /** Returns who pays for a record in the store, and how many bytes; undefined if it is not counted. */
   #chargeOf(key: string, value: string | undefined): Charge | undefined {
     const parsed = parseKey(this.#clusterId, key);
     if (!value || !parsed || !countedKinds.includes(parsed.kind)) return undefined;

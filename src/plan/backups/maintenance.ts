@@ -36,6 +36,7 @@ const maxListed = 200;
 
 const byKey = (a: { key: string }, b: { key: string }): number => (a.key < b.key ? -1 : 1);
 
+/** Plans the maintenance of repositories that is due, and deletes obsolete work and ended orders. */
 export function planMaintenance(context: PlanContext): void {
   const { nowMs, tables } = context.snapshot;
   const turns: Turn[] = [];
@@ -103,6 +104,7 @@ function nodesOf({ volumes }: ClusterTables, record: Catalog, work: Work): strin
   return [work.node_id, home, 'node_id' in record ? record.node_id : undefined].filter((node) => node !== undefined);
 }
 
+/** Records the result of a maintenance task once there is one. A task that is two days late has failed. */
 function planWork(turn: Turn): void {
   const { context, entry, work } = turn;
   const { nowMs, tables } = context.snapshot;
@@ -146,6 +148,7 @@ function resultOf(turn: Turn, target: BackupTarget): Result | undefined {
   return memory.maintained?.get(id);
 }
 
+/** Has a live node do maintenance work: writes its order, and returns its result. Undefined while that is pending. */
 function resultOfNode(
   { context, entry, id, work }: Turn,
   fields: Pick<VolumeOrder, 'maintenance' | 'repository'>,
@@ -177,6 +180,9 @@ function resultOfNode(
     : { problem: problem ?? 'the agent reported no result' };
 }
 
+/**
+ * Returns the record of a backup or an archive after successful maintenance, with its damaged and deleted snapshots.
+ */
 function recordAfter(record: Catalog, work: Work, result: Success, nowMs: number): Catalog {
   if (work.work === 'delete_inherited') return withoutPlace(record, work);
   if (work.work === 'list')
@@ -205,6 +211,9 @@ function archiveWithout(record: Archive, deleted: readonly string[]): Archive {
   return { ...record, bases: record.bases.filter(stays).map((base) => ({ ...base, wal: base.wal.filter(stays) })) };
 }
 
+/**
+ * Adds the snapshots that were found at a target to the record, if it lacks them, and sorts all by time, newest first.
+ */
 function withFound(
   record: Backup,
   { repository, target }: Work,

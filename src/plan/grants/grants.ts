@@ -37,6 +37,7 @@ type Execution = Pick<Assignment, 'backup' | 'health' | 'pre_stop' | 'protocol'>
 /** In place of the mesh mode: by adding `stack`, a deployer would open ports that the operator has not seen. */
 const everyPort = 'every_port';
 
+/** Returns a workload's host access with a hash of all that it executes. Without host access, there is no hash. */
 function workloadOf(
   run: Run,
   { access, unreserved }: Workload,
@@ -162,14 +163,18 @@ export function workloadOfAssignment(assignment: Assignment, reserved: Reserved)
 }
 
 /** Returns the workload of an instance with the access of a route that is to lead to it. */
-export function workloadWithRoute(assignment: Assignment, reserved: Reserved, ofRoute: readonly string[]): Workload {
+export function workloadWithRoute(
+  assignment: Assignment,
+  reserved: Reserved,
+  routeAccess: readonly string[],
+): Workload {
   const { app, host_access: access = [], image_digest: digest, managed, mesh, run } = assignment;
-  if (!managed || !run) return { access: [...access, ...ofRoute] };
+  if (!managed || !run) return { access: [...access, ...routeAccess] };
   const image = digest ?? run.image;
   return {
     ...workloadOf(
       run,
-      accessOf(assignment.service, run, reserved, [...ofRoute, ...unitAccessOf(assignment)]),
+      accessOf(assignment.service, run, reserved, [...routeAccess, ...unitAccessOf(assignment)]),
       app?.container_port,
       mesh.every_port ? everyPort : mesh.mode,
       assignment,
@@ -196,6 +201,7 @@ type Terms = Pick<Grant, 'access' | 'image' | 'later_revisions' | 'spec_sha256'>
 /** The digest of registered instances among the previous terms of a grant. */
 export const withoutSpec = sha256Hex('');
 
+/** Returns what a grant lacks to cover a workload: access, its spec or its image. Undefined if it covers it. */
 function gapIn(terms: Terms, workload: Workload): GrantGap | undefined {
   const { access, image, spec } = workload;
   const beyond = accessBeyond(terms.access, terms.later_revisions ? accessForLater(workload) : access);

@@ -37,6 +37,7 @@ export interface InstallRequest {
   backupAt?: string | undefined;
 }
 
+/** Plans the changes that make this machine a new, restored or repaired installation, and lists what prevents them. */
 export function planInstall(facts: MachineFacts, files: ClusterFiles, request: InstallRequest): Planned<InstallChange> {
   const { configured } = facts;
   const isRestore = request.backupAt !== undefined;
@@ -104,6 +105,7 @@ function planCluster({ networks }: MachineFacts, { serviceRange: named }: Instal
   };
 }
 
+/** Plans an install from a backup. An existing store, an interrupted install or a member of etcd prevents it. */
 function planRestore(
   { configured }: MachineFacts,
   { hasJoined, hasStore, hasUnfinishedStore }: ClusterFiles,

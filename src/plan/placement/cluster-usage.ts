@@ -71,6 +71,7 @@ export class ClusterUsage {
     }
   }
 
+  /** Adds what a service's assignments use, and its instances that have no assignment. */
   #add({ memory, tables }: ClusterSnapshot, name: string, recalled: readonly Assignment[] = []): void {
     const existing = [...(tables.assignments.get(name)?.values() ?? [])].map(({ record }) => record);
     const instances = [...(tables.instances.get(name)?.values() ?? [])].map(({ record }) => record);
@@ -192,6 +193,7 @@ function dropShared(use: NodeUse, service: string): void {
   use.shared.delete(service);
 }
 
+/** Returns the empty usage of a node. The nodes of one machine share their ports through `machines`. */
 function useOf(
   snapshot: ClusterSnapshot,
   machines: Map<string, MachinePorts>,
@@ -248,6 +250,7 @@ function shareLocal(
   }
 }
 
+/** Calls `each` for every address and port that an assignment occupies on its node. */
 function eachPort(
   { app, extra_ports: extra = [], mesh, run }: Assignment,
   each: (addr: string, port: number) => void,

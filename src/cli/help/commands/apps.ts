@@ -2,7 +2,7 @@
 import type { CommandTexts } from './text.ts';
 
 const run = 'id of the run, from `job list JOB`';
-const ofStack = { service: 'after a stack: its services, as the compose file names them; by default all' };
+const stackArguments = { service: 'after a stack: its services, as the compose file names them; by default all' };
 const registry = { host: 'host name of the registry, as in the names of its images' };
 
 export const appTexts: CommandTexts = {
@@ -19,13 +19,13 @@ export const appTexts: CommandTexts = {
   },
   'rollout status': {
     summary: 'show the progress of a rollout',
-    text: 'Show the progress of a rollout. The exit code is 1 if it has failed.',
+    text: 'Show the progress of a rollout. The exit code is 1 if it has failed.\nFor a stack, its latest deployment counts too: --wait follows it to its outcome, and the exit code is 1 if it has failed.',
     examples: { 'Wait for the end of an update': 'rollout status shop-web --wait' },
   },
   'rollout restart': {
     summary: 'restart a service or a stack, one instance at a time',
     text: 'Replace all instances without changing their settings. Files outside of volumes are lost.\nIf you name a stack, its services keep their images. If you name a service whose image has only a tag, it runs the image that the tag names now, even for a database, unless you add --keep-image. A database server whose tag names no version, such as latest, needs that option.',
-    args: ofStack,
+    args: stackArguments,
     examples: {
       'Restart a service': 'rollout restart shop-web --keep-image --wait',
       'Restart a stack': 'rollout restart shop --wait',
@@ -59,7 +59,7 @@ export const appTexts: CommandTexts = {
   },
   'rollout promote': {
     summary: 'roll out the revision of the canaries',
-    text: 'Replace all instances with the revision of the canaries. `explain rolling-update` shows how a service gets canaries.',
+    text: 'Replace all instances with the revision of the canaries. For a stack, promote each service that has canaries. `explain rolling-update` shows how a service gets canaries.',
     examples: { 'Finish a canary deployment': 'rollout promote shop-web --wait' },
     guides: ['canary'],
   },
@@ -111,7 +111,7 @@ export const appTexts: CommandTexts = {
   'env list': {
     summary: 'print the environment variables of a stack or its service',
     text: 'Print the environment variables of the services of a stack, with their values. This needs the role deployer, and is recorded in the audit log.',
-    args: ofStack,
+    args: stackArguments,
     examples: { 'Print those of all services': 'env list shop', 'Print those of one service': 'env list shop-web' },
   },
   'env set': {

@@ -206,6 +206,7 @@ function RemoveTarget({ backups, name, services }: Target) {
   );
 }
 
+/** Shows the state of the cluster's own backup, and what a restore needs. */
 function Recovery({ targets }: { targets: readonly Target[] }) {
   const controllers = useRecords('controller');
   return (
@@ -237,6 +238,7 @@ function Recovery({ targets }: { targets: readonly Target[] }) {
 /** Backups are daily. */
 const oldestMs = 26 * 3_600_000;
 
+/** Shows when the cluster itself was last backed up to another machine, or why it was not. */
 function ClusterBackup({
   controllers,
   targets,

@@ -29,6 +29,7 @@ interface Draft {
 const drafts = new Map<string, Draft>();
 addEventListener('beforeunload', (event) => drafts.size > 0 && event.preventDefault());
 
+/** Loads a file of the stack's current deployment, and shows the form that edits it. */
 export default function Edit({ stack, record }: OfStack) {
   const file = useSearchParams()[0].get('file') ?? undefined;
   const latest = record?.deployment;
@@ -65,6 +66,10 @@ function useDraft(stack: string, { file, text = '' }: StackFile): [Draft | undef
   return [kept?.text === text ? undefined : kept, keep];
 }
 
+/**
+ * Shows the editor for a file of a stack, with a review of the changes. Warns if another deployment has changed the
+ * file.
+ */
 function Form({ stack, record, stored }: Omit<OfStack, 'services'> & { stored: StackFile }) {
   const { file, files, number } = stored;
   const [draft, keep] = useDraft(stack, stored);

@@ -187,6 +187,7 @@ export function waitGone(
   return waitRows(context, { rows, watched }, timeoutMs);
 }
 
+/** Reads what a wait needs to know about a service from the mirror. */
 function observe(clusterId: string, mirror: Mirror, service: string): Observed {
   const record = mirror.get(keyOf(clusterId, 'service', service));
   const desired = mirroredEntry(clusterId, mirror, 'service', service)?.record;
@@ -206,16 +207,17 @@ function observe(clusterId: string, mirror: Mirror, service: string): Observed {
   };
 }
 
+/** Returns the progress of a service's deletion, which is done when no instance is left. */
 function goneProgress(clusterId: string, mirror: Mirror, service: string): Progress {
   const observed = observe(clusterId, mirror, service);
   if (observed.service !== undefined) return { state: 'failed', text: 'its record was created again' };
-  const left = observed.instances.length + observed.unreadable;
-  if (left === 0) return { state: 'done', text: 'gone' };
+  const remaining = observed.instances.length + observed.unreadable;
+  if (remaining === 0) return { state: 'done', text: 'gone' };
   const states = Object.entries(Object.groupBy(observed.instances, ({ state }) => state)).map(
-    ([state, some]) => `${some?.length} ${state}`,
+    ([state, group]) => `${group?.length} ${state}`,
   );
   return {
     state: 'waiting',
-    text: `${count(left, 'instance')} left${states.length > 0 ? `: ${states.join(', ')}` : ''}`,
+    text: `${count(remaining, 'instance')} left${states.length > 0 ? `: ${states.join(', ')}` : ''}`,
   };
 }

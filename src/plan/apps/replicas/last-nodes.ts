@@ -60,6 +60,9 @@ export function lastNodesOf(
   return replicas === 0 ? found : renumbered(found, replicas);
 }
 
+/**
+ * Returns the node that a slot remembers for its instance, whether the slot is bound to it, and which node it has left.
+ */
 function nodeOfInstance(
   context: PlanContext,
   service: Service,
@@ -73,13 +76,13 @@ function nodeOfInstance(
   if (!before || before.node === node.id)
     return { node: node.id, isBound: hasStarted || before?.isBound === true, left: before?.left };
   const problem = whyReleased(context, service, before.node);
-  const left = {
+  const departure = {
     from: before.node,
     at: timestamp(context.snapshot.nowMs),
     use,
     ...(problem !== undefined && { problem }),
   };
-  return { node: node.id, isBound: hasStarted, left: before.isBound ? left : undefined };
+  return { node: node.id, isBound: hasStarted, left: before.isBound ? departure : undefined };
 }
 
 /**

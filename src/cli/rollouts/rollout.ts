@@ -174,7 +174,7 @@ async function showStatus(context: Context, subject: ServiceOrStack): Promise<nu
     if (!canary) return result;
     const { calls, lines } = await readCanaryCalls(context, service);
     canaryLines.push(...lines);
-    if (canary.ready_at !== undefined) canaryLines.push(`next: ${adviceOn('canary_waiting', { service })}`);
+    if (canary.ready_at !== undefined) canaryLines.push(`next: ${adviceOn('canary_waiting', { service }).text}`);
     return { ...result, ...(calls && { calls }) };
   });
   const results = [found].flat();

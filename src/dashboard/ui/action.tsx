@@ -7,7 +7,6 @@ import { call, RequestError } from '#dashboard/api/client.ts';
 import { noteChanges } from '#dashboard/api/live.ts';
 import { useMay } from '#dashboard/api/current-user.ts';
 import type { InputOf, OperationName, ProgressOf, ResultOf } from '#dashboard/api/types.ts';
-import { scopeOfError } from './advice.ts';
 import { type AccessRequest, type Change, Changes, HostAccess, Planned } from './changes.tsx';
 import { Failure } from './layout.tsx';
 import { Outcome, useDryRun } from './review.tsx';
@@ -194,7 +193,6 @@ function Confirmation<N extends OperationName>(props: ActionProps<N>) {
   const { label, title, changes, command, look, isIncomplete, children, showError, showResult, onDone, onClose } =
     props;
   const { dryRun, change, requests, values, isAsked, isExplained } = useConfirmation(props);
-  const scope = scopeOfError(props.operation, props.input);
   const [agreed, setAgreed] = useState('');
   const dialog = useRef<HTMLDialogElement>(null);
   const titleId = useId();
@@ -228,7 +226,7 @@ function Confirmation<N extends OperationName>(props: ActionProps<N>) {
             {children}
             {changes && <Changes changes={changes} />}
             {dryRun && (
-              <Outcome dryRun={dryRun} scope={scope} isBrief>
+              <Outcome dryRun={dryRun} isBrief>
                 {(preview) => <Planned preview={preview} />}
               </Outcome>
             )}
@@ -249,9 +247,7 @@ function Confirmation<N extends OperationName>(props: ActionProps<N>) {
             </div>
             {change.error &&
               !isExplained &&
-              ((change.error instanceof RequestError && showError?.(change.error)) || (
-                <Failure error={change.error} scope={scope} />
-              ))}
+              ((change.error instanceof RequestError && showError?.(change.error)) || <Failure error={change.error} />)}
           </div>
         )}
         <footer className="row">

@@ -1,5 +1,6 @@
 // Deletes a node and all keys that it has written, revokes its certificates, and revokes tokens and approvals for its
 // id.
+import { type Advice, advise, commandFor, commandName, warningFields, type WithActions } from '#model/core/advice.ts';
 import { intentOf, nodeStateOf } from '#model/nodes/defaults.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { isLoopback } from '#model/core/address.ts';
@@ -32,7 +33,7 @@ import { followActivity } from '#ops/activities/follow.ts';
 const maxAtOnce = 100;
 
 /** The result of deleting a node. */
-export interface NodeDeleted {
+export interface NodeDeleted extends WithActions {
   kind: 'node';
   id: string;
   action: 'deleted';
@@ -86,7 +87,7 @@ export async function* leaveNode(
   const staying = await warnOfData(context, node);
   const deleted = await retryOnConflict(() => deleteOnce(context, started.id, { force: false, action: 'node_left' }));
   const warnings = [...staying, ...(deleted.warnings ?? [])];
-  return { ...deleted, ...(warnings.length > 0 && { warnings }), outcome };
+  return { ...deleted, ...(warnings.length > 0 && warningFields(warnings)), outcome };
 }
 
 /** Returns a warning that names the volumes on a drained node, or says that they are unknown. */
@@ -160,7 +161,7 @@ async function deleteOnce(
     action: 'deleted',
     revoked: revocations.length,
     ...(keys.length > 0 && { revocation: { keys } }),
-    ...(warnings.length > 0 && { warnings }),
+    ...(warnings.length > 0 && warningFields(warnings)),
   };
 }
 
@@ -242,11 +243,11 @@ async function refuseStoreMember(context: OpContext, found: Found<'node'>): Prom
   const { node_id: id, ip } = node;
   const { alive } = await readClaimedNode(context, id);
   const next = alive
-    ? `First remove that member: photoncloud-ctl control-plane remove ${ip}`
-    : `If the machine is lost permanently, replace it, or omit HOST to only remove it: photoncloud-ctl node replace ${id} HOST`;
+    ? advise`First remove that member: ${commandFor('removeControlPlane', { machine: ip })}`
+    : advise`If the machine is lost permanently, replace it, or omit HOST to only remove it: ${commandFor('replaceNode', { node: id, host: 'HOST' })}`;
   throw new PhotonError('unsupported', 'its machine has a member of the store, which would stay behind', {
     where: `node/${id}`,
-    next: `${next}. With your own etcd, remove the member with etcdctl instead`,
+    next: advise`${next}. With your own etcd, remove the member with etcdctl instead`,
   });
 }
 
@@ -256,7 +257,7 @@ function onlyController(node: string): PhotonError {
     'its machine has the only running controller, so the cluster cannot work without it',
     {
       where: `node/${node}`,
-      next: `First add other machines with photoncloud-ctl control-plane add, and remove this one from the control plane. To keep the machine only for its controller, drain it, then run: photoncloud-ctl node delete ${node} --force`,
+      next: advise`First add other machines with ${commandName('addControlPlane')}, and remove this one from the control plane. To keep the machine only for its controller, drain it, then run: ${commandFor('deleteNode', { node, force: true })}`,
     },
   );
 }
@@ -266,17 +267,17 @@ function refuseInService(node: string, found: Found<'node'>): void {
   if (record && (intentOf(record) === 'draining' || nodeStateOf(record) === 'draining')) return;
   throw new PhotonError('unsupported', 'its agent is running, and can get new instances at any time', {
     where: `node/${node}`,
-    next: `Drain and delete it: photoncloud-ctl node leave ${node}; or use --force`,
+    next: advise`Drain and delete it: ${commandFor('leaveNode', { node })}; or use --force`,
   });
 }
 
 /** Returns the warnings after a deletion. `closed`: the tokens and approvals for this id that were revoked. */
-function warningsAfter(node: string, closed: readonly string[], alive: boolean): string[] {
-  const warnings: string[] = [];
+function warningsAfter(node: string, closed: readonly string[], alive: boolean): (string | Advice)[] {
+  const warnings: (string | Advice)[] = [];
   if (closed.length > 0) warnings.push(`no machine can join as node/${node} any more with ${closed.join(', ')}`);
   if (alive)
     warnings.push(
-      'its agent is still running, but changes nothing any more. To join again, it needs a new token. To stop it, run on its machine: sudo photoncloud-ctl uninstall',
+      advise`its agent is still running, but changes nothing any more. To join again, it needs a new token. To stop it, run on its machine: sudo ${commandFor('uninstall')}`,
     );
   return warnings;
 }

@@ -2,6 +2,7 @@
 // services, and policies without effect, or with more effect than expected.
 // Guarantees: refuses a dependency cycle and upstreams without ports, and only adds notes for other problems. Reads the
 // store only if a document needs the check. No note calls a service absent that the user's role may hide.
+import { advise, commandFor } from '#model/core/advice.ts';
 import type { Change } from './change.ts';
 import { changingFilesAdvice } from '#model/backups/words.ts';
 import { targetSpecOf } from '#model/network/call-target.ts';
@@ -267,7 +268,7 @@ async function warnAboutClosingMesh(
   const some = calls.slice(0, 10).join(', ');
   if (count > 0)
     notes.push(
-      `$.mesh_access: deny refuses calls that were seen in the last day: ${some}${count > 10 ? `, and ${count - 10} more` : ''}; to allow them: photoncloud-ctl policy suggest`,
+      advise`$.mesh_access: deny refuses calls that were seen in the last day: ${some}${count > 10 ? `, and ${count - 10} more` : ''}; to allow them: ${commandFor('suggestMissingPolicies')}`,
     );
   const incomplete = describeIncomplete(found);
   if (incomplete !== undefined) notes.push(`$.mesh_access: ${incomplete}`);
@@ -330,7 +331,7 @@ async function warnAboutRoutes(
     const advice = adviceOn(conflict.owner ? 'host_taken' : 'route_conflict', {
       edit: editCommand('service', conflict.claim.service),
     });
-    change?.notes.push(`$.routes[${conflict.at}]: ${describeConflict(conflict)}; ${advice}`);
+    change?.notes.push(advise`$.routes[${conflict.at}]: ${describeConflict(conflict)}; ${advice}`);
   }
   await warnAboutStreams(context, all, services);
   await warnAboutLocalNames(context, services);
@@ -347,8 +348,8 @@ async function warnAboutLocalNames(context: OpContext, services: readonly Change
   const nodes = await readRecords(context, 'node');
   for (const { at, change, host } of local) {
     const reserved = reservedLocalName(host, nodes);
-    const note = reserved ? `${reserved.message}; ${adviceOn('local_name_reserved')}` : wildcardNote(host);
-    if (note !== undefined) change.notes.push(`$.routes[${at}]: ${note}`);
+    const note = reserved ? advise`${reserved.message}; ${adviceOn('local_name_reserved')}` : wildcardNote(host);
+    if (note !== undefined) change.notes.push(advise`$.routes[${at}]: ${note}`);
   }
 }
 
@@ -367,7 +368,7 @@ async function warnAboutStreams(
     const advice = adviceOn('route_conflict', { edit: editCommand('service', stream.service) });
     services
       .find(({ manifest }) => manifest.key === key)
-      ?.notes.push(`$.routes[${at}]: ${conflict.message}; ${advice}`);
+      ?.notes.push(advise`$.routes[${at}]: ${conflict.message}; ${advice}`);
   }
 }
 
@@ -424,7 +425,8 @@ async function checkProxyProtocol(context: OpContext, { base, record }: Change):
 }
 
 /** Adds a note about existing data if a service is applied again, has fewer instances, or no longer uses a volume. */
-async function warnAboutExistingData(context: OpContext, { base, notes, record }: Change): Promise<void> {
+async function warnAboutExistingData(context: OpContext, change: Change): Promise<void> {
+  const { base, notes, record } = change;
   const before = base as Service | undefined;
   const after = record as Service;
   notes.push(...(await compute(context, () => passwordWarnings(before, after))));
@@ -436,7 +438,7 @@ async function warnAboutExistingData(context: OpContext, { base, notes, record }
   if (had.length === 0 && !hadImageVolumes && (before || has.length === 0)) return;
   const places = await dataOf(context, after.name);
   if (places === undefined) return;
-  if (!before) notes.push(`it gets its previous data: ${places}; ${toStartWithout}`);
+  if (!before) notes.push(advise`it gets its previous data: ${places}; ${toStartWithout}`);
   const left = hadImageVolumes
     ? leftByUpdate(
         { before, after },
@@ -446,6 +448,7 @@ async function warnAboutExistingData(context: OpContext, { base, notes, record }
     : [];
   const dropped = had.filter((source) => !has.includes(source));
   const unused = [...new Set([...dropped, ...left.map(({ source }) => source)])];
+  change.unusedVolumes = unused;
   if (unused.length > 0) notes.push(unusedDataNote(unused, places));
   else if (before && replicasOf(after) < replicasOf(before))
     notes.push(`$.replicas: the data of removed instances is kept for the next ones: ${places}`);
@@ -498,7 +501,7 @@ async function warnAboutSharedVolumes(
 }
 
 /** The advice after a list of `dataOf`. */
-export const toStartWithout = 'to start without it, an operator deletes its volumes: see photoncloud-ctl volume list';
+export const toStartWithout = advise`to start without it, an operator deletes its volumes: see ${commandFor('listVolumes')}`;
 
 /** Returns the locations of a service's data, such as `db/0 on node-1`; undefined if it has none. */
 export async function dataOf(context: OpContext, service: string): Promise<string | undefined> {

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { globSync } from 'node:fs';
 import { test } from 'node:test';
 import { parserOfLines } from '#cli/testing/parse.ts';
-import { offerFor, splitText } from '#dashboard/ui/advice.ts';
+import { offerFor, splitText, withValue } from '#dashboard/ui/advice.ts';
 import { type Advice, advise, asAdvice, commandFor } from '#model/core/advice.ts';
 import { type CommandName, programName } from '#model/core/command-table.ts';
 import { editCommand } from '#model/core/commands.ts';
@@ -140,12 +140,29 @@ test('an action leads to the page of its subject, or without one to the list', (
     [commandFor('debug', { instance: 'shop-api-0-1a2b3c' }), '/services/shop-api/terminal'],
     [commandFor('reboot', { all: true, ifRequired: true }), '/nodes'],
     [commandFor('createDatabaseServer', server), '/databases'],
+    [commandFor('deleteRecords', { kind: 'service/web' }), '/services/web'],
     [
       commandFor('cancelActivity', { kind: 'reboot' }),
       '/advice?action=cancelActivity&input=%7B%22kind%22%3A%22reboot%22%7D',
     ],
   ];
   for (const [advice, href] of cases) assert.equal(offersIn(advice)[0]?.href, href, advice.text);
+});
+
+test('a directory in capitals is no placeholder', () => {
+  const [include] = offersIn(adviceOn('bind_mount_no_backup', about, { source: '/DATA/AppData/notes' }));
+  assert.equal(include?.action.command, 'photoncloud-ctl backup include /DATA/AppData/notes');
+  assert.deepEqual(include.placeholders, []);
+});
+
+test("the user's value replaces a placeholder, and no part of another name", () => {
+  const [copy] = offersIn(commandFor('copyVolume', { name: 'shop_NAMES', as: 'NAME', node: 'n1' }));
+  assert.ok(copy);
+  assert.deepEqual(withValue(copy.action, 'NAME', 'old').input, { name: 'shop_NAMES', as: 'old', node: 'n1' });
+
+  const [bind] = offersIn(commandFor('bindVolume', { slot: 'SERVICE/0', node: 'n1' }));
+  assert.ok(bind);
+  assert.deepEqual(withValue(bind.action, 'SERVICE', 'db').input, { slot: 'db/0', node: 'n1' });
 });
 
 test('an address with a hostile action yields no other address, and no further input', () => {

@@ -160,7 +160,7 @@ test('with 1,000 services every page does so too, stays small, and makes no link
     if (requests > most.requests || sent.size > 5 * most.requests)
       faults.push(`${address} sends ${sent.size} requests`);
     if ((await page.locator('.banner').count()) > 0) faults.push(`${address} is incomplete`);
-    if ((await page.locator('a[href*="node+delete"], a[href*=hostile]').count()) > 0)
+    if ((await page.locator('a[href*=deleteNode], a[href*=hostile]').count()) > 0)
       faults.push(`${address} links an app's output`);
   }
   assert.match([...(loaded.get('/services/shop-app-7')?.texts ?? [])].join(), /photoncloud-ctl node delete node-1/);

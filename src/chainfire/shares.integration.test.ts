@@ -205,7 +205,7 @@ test('any other user leaves room for controllers and operators, and nodes write 
     repeat(() => put(other, service, 300_000)),
     reserved,
   );
-  assert.match(await storeStatus(), /almost full: it accepts no writes of deployers; run store compact/);
+  assert.match(await storeStatus(), /almost full: it accepts no writes of deployers; run \S+ cluster store compact/);
   await put(operator, service, 300_000);
   await assert.rejects(
     repeat(() => put(root, service, 300_000)),

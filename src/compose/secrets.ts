@@ -3,6 +3,7 @@
 import { sha256Hex } from '#model/core/digest.ts';
 import type { Run, SecretUse } from '#model/core/generated.ts';
 import { deploymentSecretName, maxSecretBytes } from '#model/secrets/secrets.ts';
+import { adviceOnUnsetVariable } from './file/interpolate.ts';
 import type { FoundFile } from './file/load.ts';
 import { fieldsOf, isOn, itemsOf, type Part, textOf } from './file/part.ts';
 import { joinRuns, numberOf, type Rule, type Scope } from './scope.ts';
@@ -147,7 +148,7 @@ function secretOf(item: Part, scope: Scope): Run {
   const variable = textOf(keys.get('environment'));
   return refuse(
     variable
-      ? `the variable ${variable} is not set; set it in .env, or with stack set-env`
+      ? `the variable ${variable} is not set; ${adviceOnUnsetVariable}`
       : 'it needs file, environment or external: true',
   );
 }

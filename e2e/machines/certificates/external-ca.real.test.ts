@@ -31,7 +31,10 @@ async function refuses(machine: Machine, line: string, why: RegExp): Promise<voi
 
 async function prepare(first: Machine): Promise<void> {
   const request = 'photoncloud-ctl install --cluster prod --ca-csr /root/ca.csr';
-  assert.match(await first.must(request), /stays on this machine.*not installed yet/s);
+  assert.match(
+    await first.must(request),
+    /stays on this machine.*photoncloud-ctl install --cluster prod --signed-ca FILE.*not installed yet/s,
+  );
   await refuses(first, 'install --cluster prod', /a request for an external CA is open/);
   await answer(first, { extensions: ['basicConstraints = CA:FALSE'] });
   await refuses(first, 'install --cluster prod --signed-ca /root/signed.pem', /is not a CA/);

@@ -167,7 +167,7 @@ test('an app that crashes is rolled back, and the cause and its last lines are s
   assert.match(output, /failed after \w+: shop-web: crash loop.*; rolled back to deployment 2\n/);
   assert.match(output, /last output of shop-web-\S+:\n {2}fatal: bad1 cannot start\n/);
   assert.equal(occurrences(output, 'crash loop'), 1);
-  assert.doesNotMatch(output, /stack rollback/);
+  assert.doesNotMatch(output, /rollout undo stack\//);
   assert.equal(await visit('shop'), '200 2');
 });
 

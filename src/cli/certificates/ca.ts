@@ -55,7 +55,7 @@ export async function rotateCa(context: Context, options: RotationOptions): Prom
     // An interrupted run may have left the key of a CA that is in use.
     await closeRequest(options);
     const request = await writeRequest(options, context.clusterId, caCsr);
-    printText(context, request, () => describeRequest(request, 'cert rotate-ca'));
+    printText(context, request, () => describeRequest(request, commandLine('rotateCa')));
     return exitCodes.done;
   }
   if (!files && !selfSigned) refuseSelfSigned(options, known);

@@ -1,6 +1,7 @@
 // store status, compact, defrag: shows the state of the store and frees disk space.
 import { EtcdMaintenance, type MemberStatus } from '#store/etcd/maintenance.ts';
 import { openEtcd } from '#store/etcd/client.ts';
+import { commandLine } from '#model/core/advice.ts';
 import { asPhotonError } from '#model/core/errors.ts';
 import { listGenerations, loadAuthorities } from '#pki/ca/authority.ts';
 import { findAdministrator } from '#install/store/admin.ts';
@@ -28,7 +29,7 @@ async function withMaintenance<T>(
 }
 
 function stateOf({ full, reserved }: Pick<MemberStatus, 'full' | 'reserved'>): Cell {
-  const next = 'run store compact, then store defrag';
+  const next = `run ${commandLine('compactStore')}, then ${commandLine('defragStore')}`;
   if (full) return { text: `full: it accepts no writes; ${next}`, tone: 'bad' };
   if (reserved) return { text: `almost full: it accepts no writes of deployers; ${next}`, tone: 'bad' };
   return { text: 'good', tone: 'good' };
@@ -68,7 +69,8 @@ export function compactStore(context: StoreContext, ca: CaSource, asked: number 
     printText(
       context,
       { compacted: revision },
-      () => `compacted up to revision ${revision}; to return the space to the disk, run store defrag\n`,
+      () =>
+        `compacted up to revision ${revision}; to return the space to the disk, run ${commandLine('defragStore')}\n`,
     );
   });
 }

@@ -1,5 +1,8 @@
 // Replaces variables in texts of compose files and env files, by the rules of the Compose Specification.
+import { commandLine } from '#model/core/advice.ts';
 import { isServiceVariable, serviceVariable } from '#model/stacks/rules.ts';
+
+export const adviceOnUnsetVariable = `set it in .env, or with ${commandLine('setStackVariable', { stack: 'STACK', name: 'NAME' })}`;
 
 /** Variables can't be listed, so that a caller sees which of them the files use. */
 export interface Variables {
@@ -115,7 +118,7 @@ function expand(inner: string, context: Interpolation, depth: number): string {
   if (operator.endsWith('+')) return isSet ? replaced() : '';
   if (isSet) return value;
   if (operator.endsWith('-')) return replaced();
-  context.refuse(`the variable ${name} is required: ${replaced() || 'set it in .env, or with stack set-env'}`);
+  context.refuse(`the variable ${name} is required: ${replaced() || adviceOnUnsetVariable}`);
   return '';
 }
 

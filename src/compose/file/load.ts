@@ -2,7 +2,7 @@
 // of the Compose Specification.
 import type { Report } from './findings.ts';
 import { parseEnvFile } from './env-file.ts';
-import { interpolate, type Interpolation, overlay, type Variables } from './interpolate.ts';
+import { adviceOnUnsetVariable, interpolate, type Interpolation, overlay, type Variables } from './interpolate.ts';
 import { merge } from './merge.ts';
 import { normalizeService } from './normalize.ts';
 import { fieldsOf, itemsOf, type Part, type Source, textOf, withFields, without } from './part.ts';
@@ -107,12 +107,7 @@ export class Loader {
       variables,
       refuse: (why) => this.#report('refused', at, 'the text', why),
       missing: (name) =>
-        this.#report(
-          'note',
-          at,
-          name,
-          'the variable is not set, so an empty text is used; set it in .env, or with stack set-env',
-        ),
+        this.#report('note', at, name, `the variable is not set, so an empty text is used; ${adviceOnUnsetVariable}`),
     };
   }
 

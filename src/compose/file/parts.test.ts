@@ -46,7 +46,7 @@ for (const [text, expected] of [
   ['$NONE ${NONE}', /^missing NONE;missing NONE$/],
   ['${NONE:?set a password}', /^the variable NONE is required: set a password$/],
   ['${EMPTY:?$A}', /^the variable EMPTY is required: a$/],
-  ['${NONE?}', /is required: set it in \.env, or with stack set-env$/],
+  ['${NONE?}', /is required: set it in \.env, or with photoncloud-ctl env set stack\/STACK NAME$/],
   ['${A/b/c}', /"\$\{A\/b\/c\}" is not a variable/],
   ['x${A', /has no closing brace$/],
   ['${A:-'.repeat(100) + '}'.repeat(100), /^$/],

@@ -5,7 +5,7 @@ import { useMay } from '#dashboard/api/current-user.ts';
 import { useOperation } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
-import { addressOf, type Lookup, type Offer, offerFor, type Remedy } from '#dashboard/ui/advice.ts';
+import { addressOf, type Lookup, type Offer, offerFor, type Remedy, withValue } from '#dashboard/ui/advice.ts';
 import type { Difference } from '#dashboard/ui/changes.tsx';
 import { SecretField, TextArea, TextField } from '#dashboard/ui/fields.tsx';
 import { Empty, Loaded, Notice, Page } from '#dashboard/ui/layout.tsx';
@@ -41,16 +41,6 @@ export function Advice() {
       {offer && !missing && <Content key={offer.action.command} offer={offer} />}
     </Page>
   );
-}
-
-/** Returns the action with the user's value in the place of a placeholder. */
-function withValue(action: Offer['action'], placeholder: string, value: string): Offer['action'] {
-  const fill = (field: unknown): unknown => {
-    if (Array.isArray(field)) return field.map(fill);
-    return typeof field === 'string' ? field.replace(placeholder, () => value) : field;
-  };
-  const fields = Object.entries(action.input).map(([name, field]) => [name, fill(field)]);
-  return { ...action, input: Object.fromEntries(fields) };
 }
 
 function Content({ offer }: { offer: Offer }) {

@@ -105,7 +105,11 @@ function deletion({ force, ids = [], kind }: CommandInput<'deleteRecords'>): Tar
   const remove = (label: string, note: string) =>
     run(`${label} ${ids.join(', ')}`, 'deleteRecords', { kind, ids, force }, note);
   const [first] = ids;
-  if (first === undefined) return undefined;
+  if (first === undefined) {
+    // The command also takes one word, such as `service/web`.
+    const [prefix, service] = splitSubject(kind);
+    return prefix === 'service' ? servicePage({ service }) : undefined;
+  }
   if (kind === 'instance') return remove('delete the instance', 'its record is deleted');
   if (kind === 'takeover' && force) return remove('acknowledge the takeover of', 'its record is deleted');
   if (kind !== 'service') return undefined;
@@ -311,6 +315,23 @@ function isPlaceholder(value: string): boolean {
   return /^[A-Z][A-Z_/]*$/.test(value);
 }
 
+/** Splits a value such as `node/NODE` into the parts that can be placeholders. A path, such as `/DATA`, is one part. */
+function partsOf(value: string): string[] {
+  return value.startsWith('/') || isPlaceholder(value) ? [value] : value.split('/');
+}
+
+/** Returns the action with the user's value in the place of a placeholder. */
+export function withValue(action: AdviceAction, placeholder: string, value: string): AdviceAction {
+  const fill = (field: unknown): unknown => {
+    if (Array.isArray(field)) return field.map(fill);
+    if (typeof field !== 'string') return field;
+    const parts = partsOf(field).map((part) => (part === placeholder ? value : part));
+    return parts.join('/');
+  };
+  const fields = Object.entries(action.input).map(([name, field]) => [name, fill(field)]);
+  return { ...action, input: Object.fromEntries(fields) };
+}
+
 /** What the dashboard has for an action. `href`: its page, or else the address of pages/advice.tsx for it. */
 export type Offer = Target & {
   action: AdviceAction;
@@ -330,9 +351,7 @@ export function offerFor({ input, name }: Pick<AdviceAction, 'name' | 'input'>):
 
   const values = Object.values(action.input).flat();
   const names = values.filter((value) => typeof value === 'string');
-  const placeholders = names.flatMap((value) =>
-    isPlaceholder(value) ? [value] : value.split('/').filter(isPlaceholder),
-  );
+  const placeholders = names.flatMap(partsOf).filter(isPlaceholder);
   const label = target.label.replaceAll(/\b[A-Z]{4,}\b/g, (word) =>
     placeholders.includes(word) ? `a ${word.toLowerCase()}` : word,
   );

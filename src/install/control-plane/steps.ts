@@ -105,9 +105,13 @@ async function prepareIngress(_: Here, _input: object): Promise<string[]> {
 function share(_: Here, _input: object): Promise<files.Shared> {
   if (existsSync(files.etcd.settings) || existsSync(unitPrograms['photoncloud-chainfire'].settings))
     return files.readShared();
-  throw new PhotonError('unsupported', 'neither install nor control-plane add has set up the store on this machine', {
-    next: 'Change the members of your own etcd with etcdctl',
-  });
+  throw new PhotonError(
+    'unsupported',
+    'neither install nor cluster control-plane add has set up the store on this machine',
+    {
+      next: 'Change the members of your own etcd with etcdctl',
+    },
+  );
 }
 
 async function move({ context, ip }: Here, { isGiven }: WithEtcd): Promise<void> {

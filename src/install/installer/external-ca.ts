@@ -64,7 +64,8 @@ export async function requestExternalCa(
   clusterId: string,
   file: string,
 ): Promise<number> {
-  terminal.out(describeRequest(await writeRequest(place, clusterId, file), `install --cluster ${clusterId}`));
+  const request = await writeRequest(place, clusterId, file);
+  terminal.out(describeRequest(request, `${commandLine('install')} --cluster ${clusterId}`));
   terminal.out('Add the other flags of this command again. The cluster is not installed yet.\n');
   return exitCodes.done;
 }

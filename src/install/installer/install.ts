@@ -579,7 +579,7 @@ Users must log in again, because a restore ends all sessions.${backup?.target ? 
   ${commandLine('deployFiles', { stack: 'NAME' })}          run the compose file of this directory
   ${commandName('addBackupTarget').text} --help   add an S3 bucket or SFTP server; backups of your data need one
   ${commandName('login').text} --help               use the cluster from your laptop
-  ${commandLine('addNodes', { hosts: ['root@HOST'] })}         add a machine${mesh ? `\n  ${commandLine('addDevice', { name: 'laptop' })}            let your device reach the dashboard and the routes` : ''}`;
+  ${commandLine('addNodes', { hosts: ['root@HOST'] })}         add a machine${mesh ? `\n  ${commandLine('addDevice', { name: 'laptop' })}    let your device reach the dashboard and the routes` : ''}`;
   terminal.out(`\nThe cluster ${clusterId} is ready.${next}\n${login}`);
   return exitCodes.done;
 }

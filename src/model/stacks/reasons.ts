@@ -84,7 +84,7 @@ export const stackReasons = {
     { stack: 'text', commit: 'text', problem: 'text' },
     ({ commit, problem }) => `commit ${commit} has failed: ${problem}`,
     (_about, { stack }) =>
-      advise`push a fix, or correct a variable with stack set-env, or an option with stack deploy. For the logs of a crash: ${commandFor('stackLogs', { stack, previous: true })}. To try this commit again: ${commandFor('resumeStack', { stack })}`,
+      advise`push a fix, or correct a variable with ${commandFor('setStackVariable', { stack, name: 'NAME' })}, or an option with stack deploy. For the logs of a crash: ${commandFor('stackLogs', { stack, previous: true })}. To try this commit again: ${commandFor('resumeStack', { stack })}`,
   ),
   commit_needs_grant: row(
     { stack: 'text', commit: 'text', problem: 'text' },

@@ -161,7 +161,7 @@ async function* openSource(context: StackContext, input: ConnectInput, isDryRun:
   const before = (await readStackRecord(context, stack))?.source?.git;
   if (!before && prune !== true && (yield* readStack(context, stack)).services.length > 0)
     throw new PhotonError('invalid_argument', `the stack ${stack} has services from other files; nothing was written`, {
-      next: 'To replace them with those of the repository, add --prune. Set the values of your local .env first, with stack set-env',
+      next: advise`To replace them with those of the repository, add --prune. Set the values of your local .env first: ${commandFor('setStackVariable', { stack, name: 'NAME' })}`,
     });
   const { host_key: _pinned, paused: _paused, ...kept } = before ?? {};
   const setFields = Object.fromEntries(Object.entries(settings).filter(([, value]) => value !== undefined));

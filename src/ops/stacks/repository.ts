@@ -152,7 +152,7 @@ export class Repository {
       env_files,
       profiles,
       variables,
-      stack: this.#source.stack ?? 'STACK',
+      stack: this.#source.stack,
     };
     const known = new Map<string, RepositoryFile | undefined>();
     for (let [round, size] = [0, 0]; round < maxRounds && size <= maxContent; round++) {

@@ -203,7 +203,7 @@ async function* putContent(
         next: next ?? advise`To deploy from files instead, get them with: ${commandFor('exportStack', { stack })}`,
         cause: thrown,
       });
-    yield { type: 'warning', message: `could not keep the files for stack rollback, edit and export: ${message}` };
+    yield { type: 'warning', message: `could not keep the files for rollbacks, edits and exports: ${message}` };
     return undefined;
   }
 }

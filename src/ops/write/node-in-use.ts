@@ -4,7 +4,7 @@ import { count } from '#model/core/count.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { clusterPrefix } from '#model/core/keys.ts';
-import { releaseVolumeCommand } from '#model/core/commands.ts';
+import { lostMachineAdvice, releaseVolumeCommand } from '#model/core/commands.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { leftOnNodes } from '#plan/placement/drain.ts';
 import { type ClusterTables, emptyTables, putParsed } from '#plan/core/cluster/snapshot.ts';
@@ -32,7 +32,7 @@ export async function refuseNodeInUse(context: OpContext, id: string, found: Fou
   // A drain needs the agent.
   const next =
     node?.state === 'failed' || !tables.liveness.has(id)
-      ? advise`The node does not respond. If the machine is lost permanently, first recover its data, as ${commandFor('listProblems')} says. Then delete it; services with data on its disk keep waiting: ${commandFor('deleteNode', { node: id, force: true })}`
+      ? advise`The node does not respond. ${lostMachineAdvice(id)}. Services with data on its disk keep waiting until you recover it, as ${commandFor('listProblems')} says`
       : advise`Drain it first: ${commandFor('drainNode', { node: id, wait: true })}; or use --force`;
   throw new PhotonError('unsupported', `the node has ${count(left, 'instance')}`, {
     where: nameOf('node', [id]),

@@ -74,7 +74,7 @@ export async function writeRequest(place: Place, clusterId: string, file: string
   return { csr_file: resolve(file), key_file: keyFile, is_repeated: kept !== undefined };
 }
 
-/** Describes a request and the next steps. `command`: the one that takes the answer. */
+/** Describes a request and the next steps. `command`: the command line that takes the answer. */
 export function describeRequest(
   { csr_file: csr, is_repeated: isRepeated, key_file: key }: WrittenRequest,
   command: string,

@@ -9,7 +9,7 @@ import { planAction } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import type { NodeView } from '#plan/core/cluster/node-view.ts';
 import { type BackoffRule, pauseMs } from '#plan/core/backoff.ts';
-import { addWithPaths, type Group, groupsOn, obstacleOf } from './group.ts';
+import { type Group, groupsOn, obstacleOf } from './group.ts';
 import { concerns, explainMove, hasEnded, movesOf, newMove, slotName } from '#plan/volumes/move-record.ts';
 import { bestTarget, reserve, targetCheck } from './target.ts';
 import { isReplicated } from '#plan/volumes/replicated.ts';
@@ -56,7 +56,7 @@ function startMove(
     return explain('move_refused', {
       volume,
       problem: obstacle.problem,
-      advice: obstacle.advice === addWithPaths ? drainWithPaths : obstacle.advice,
+      advice: obstacle.needsWithPaths ? drainWithPaths : obstacle.advice,
     });
   const failed = ended.filter(({ phase }) => phase === 'failed');
   const final = ended.find(({ desired, phase }) => desired === 'cancelled' && phase !== 'done');

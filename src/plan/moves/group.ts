@@ -112,10 +112,9 @@ export function groupOfSlot(tables: ClusterTables, { service, slot }: SlotId, no
 export interface Obstacle extends WithActions {
   problem: string;
   advice: string;
+  /** It is a bind mount or an external volume, which moves only with `--with-paths`. */
+  needsWithPaths?: true;
 }
-
-/** The advice on a bind mount or an external volume, for a command that has this option. */
-export const addWithPaths = 'to move it too, run the command again with --with-paths';
 
 /** Returns why a group can't leave its node, even by a restore. */
 export function whyTied(tables: ClusterTables, group: Group, withPaths: boolean): Obstacle | undefined {
@@ -154,7 +153,11 @@ export function whyTied(tables: ClusterTables, group: Group, withPaths: boolean)
     ...volumes.filter((name) => external.some(({ source }) => source === name)),
   ];
   if (foreign.length > 0 && !withPaths)
-    return { problem: `${foreign[0]} belongs to the machine`, advice: addWithPaths };
+    return {
+      problem: `${foreign[0]} belongs to the machine`,
+      advice: 'to move it too, run the command again with --with-paths',
+      needsWithPaths: true,
+    };
   if (records.length > maxVolumes || volumes.length > maxVolumes)
     return { problem: `more than ${maxVolumes} volumes or slots would move together`, advice: 'share fewer volumes' };
   return undefined;

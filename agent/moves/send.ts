@@ -337,7 +337,7 @@ class Transfer {
   }
 
   /**
-   * Sends one volume with rsync, and converts its exit code to an error. A pass over live data tolerates files that
+   * Runs rsync once for a volume, and converts its exit code to an error. A pass over live data tolerates files that
    * change.
    */
   async #rsync(

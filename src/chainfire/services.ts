@@ -22,7 +22,7 @@ export interface ServiceOptions {
   clientUrls: readonly string[];
 }
 
-/** Returns the all methods by path. */
+/** Returns all gRPC methods of the store, by path. */
 export function createMethods(options: ServiceOptions): Map<string, Method> {
   const { store } = options;
   const services = {

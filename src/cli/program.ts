@@ -351,7 +351,6 @@ function addRecordAndDiagnosisCommands(program: Command, { env, stdin }: Host): 
   addDoctorCommand(program, env);
 }
 
-/** Adds the subcommands of `cluster`. */
 function addClusterGroup(cluster: Command, host: Host, installHost: InstallHost): void {
   const { env, stdin } = host;
   addDashboardCommand(cluster, env);

@@ -186,6 +186,7 @@ export class MountTargets {
 
   /**
    * Inspects the files of a container's image, and returns an error if they could redirect a mount or harm the runtime.
+   * With Docker, it also replaces the user files that are links.
    */
   async #unsafeImageError(
     found: Docker.ContainerInspectInfo,

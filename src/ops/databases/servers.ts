@@ -305,7 +305,7 @@ async function readServerFacts(context: OpContext) {
   };
 }
 
-/** Returns the row of one server. */
+/** Returns what `db list` shows of one server: its state, members, databases and backups. */
 function describeServer(server: Server, instances: ServiceInstance[], facts: ServerFacts, nowMs: number): ListedServer {
   const { image, service } = server;
   const isOwn = (record: { service: string; stack?: string }): boolean =>

@@ -43,7 +43,10 @@ export function ownSettingsOf(
   return stackSettings ? { ...stackSettings, ...backup } : backup;
 }
 
-/** Returns the backup settings in effect for a service: its own, over those of the cluster, over the defaults. */
+/**
+ * Returns the backup settings in effect for a service. Its own come first, then those of its stack, those of the
+ * cluster, and the defaults.
+ */
 export function backupSettingsOf(
   service: Pick<Service, 'backup' | 'metadata' | 'stack'>,
   tables: SettingsTables,

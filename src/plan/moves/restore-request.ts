@@ -469,8 +469,8 @@ export function takenName({ nodes, services, volumes }: ClusterTables, names: re
 }
 
 /**
- * Chooses the node for restored data: the preferred one, or the best other one. Returns an obstacle if none can take
- * it.
+ * Chooses the node for restored data. With `preferred`, only that node is checked; otherwise the best one is taken,
+ * except the node that has the data now. Returns an obstacle if none can take it.
  */
 function chooseNode(
   context: PlanContext,

@@ -8,7 +8,7 @@ export function hasAny(remaining: ResultOf<'disableUser'>): boolean {
   return Object.values(remaining).some(({ length }) => length > 0);
 }
 
-/** Warns of what a disabled user has created: which of it has ended, and which stays valid. */
+/** Warns of what a user or a token that has lost rights has created: what has ended, and what stays valid. */
 export function Remaining({ name, ...remaining }: { name: string } & ResultOf<'disableUser'>) {
   const { tokens, ended_tokens: endedTokens, users, ended_invitations: ended, certificate } = remaining;
   return (

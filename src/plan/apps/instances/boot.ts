@@ -66,8 +66,8 @@ function dependencyWait(
 }
 
 /**
- * Checks whether a dependency lets an app start after a boot: one of its instances is ready or has started, or it has
- * none.
+ * Checks whether a dependency lets an app start after a boot: it has no instances, or one is ready or has completed.
+ * Unless the dependency is in `after`, an instance that has started is enough.
  */
 function isMet(
   snapshot: NodeSnapshot,

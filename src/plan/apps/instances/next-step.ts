@@ -387,7 +387,8 @@ function runHere(snapshot: NodeSnapshot, assignment: Assignment): ResolvedRun {
 }
 
 /**
- * Returns the environment variables of an app: its own, its ports, and those that name its instance and its sidecar.
+ * Returns the environment variables of an app: its own, its ports, and those that name its instance and its sidecar. A
+ * container of a stack gets no ports and no names of its instance.
  */
 function environmentOf(snapshot: NodeSnapshot, assignment: Assignment): Record<string, string> {
   const { app, extra_ports: extra = [], run } = assignment;

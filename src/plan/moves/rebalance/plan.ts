@@ -99,10 +99,10 @@ function collectUnits(context: PlanContext, { options, services, withData }: Reb
       const unit = slotUnitOf(context, settled, slot);
       const problem = whyStays(context, settled, view);
       const group = groups.get(`${unit.node} ${slotName({ service: name, slot })}`);
-      const withData = group && planGroupMove(context, group, options, find);
-      if (group && withData && 'move' in withData) dataUnits.set(group, withData.move);
+      const groupMove = group && planGroupMove(context, group, options, find);
+      if (group && groupMove && 'move' in groupMove) dataUnits.set(group, groupMove.move);
       else if (problem === undefined) units.push(unit);
-      else fixed.push({ unit, problem: withData && 'blockedBy' in withData ? withData.blockedBy : problem });
+      else fixed.push({ unit, problem: groupMove && 'blockedBy' in groupMove ? groupMove.blockedBy : problem });
     }
   }
   return { units: [...units, ...dataUnits.values()], fixed, stays };

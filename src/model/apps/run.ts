@@ -2,6 +2,7 @@
 // to the store.
 import { driverOfRun, plainOptions } from '#model/core/drivers.ts';
 import type * as t from '#model/core/generated.ts';
+import { unlessEmpty, withoutUndefined } from '#model/core/json.ts';
 import { publicationsOf } from '#model/network/publish.ts';
 import { resolveSecrets } from '#model/secrets/secrets.ts';
 
@@ -147,74 +148,64 @@ export function runOf(service: Pick<t.Service, 'run'>): ResolvedRun | undefined 
 
 /** Fills in the defaults of a run spec. Fields that this version does not know are dropped. */
 export function resolveRun(run: t.Run): ResolvedRun {
-  const sandbox = run.sandbox ?? {};
-  const pidsLimit = sandbox.pids_limit ?? (sandbox.strict ? strictPidsLimit : undefined);
-  return {
+  const resolved = withoutUndefined<ResolvedRun>({
     driver: driverOfRun(run),
-    ...(run.image !== undefined && { image: run.image }),
-    ...(run.pinned_image !== undefined && { pinned_image: run.pinned_image }),
-    ...(run.by_deployer && { by_deployer: true }),
-    ...(run.build && { build: { script: run.build.script } }),
-    ...(run.command !== undefined && { command: run.command }),
-    ...(run.digest !== undefined && { digest: run.digest }),
-    ...(run.unit !== undefined && { unit: run.unit }),
+    image: run.image,
+    pinned_image: run.pinned_image,
+    by_deployer: run.by_deployer || undefined,
+    build: run.build && { script: run.build.script },
+    command: run.command,
+    digest: run.digest,
+    unit: run.unit,
     args: run.args ?? [],
     env: run.env ?? {},
-    ...(run.env_file !== undefined && { env_file: run.env_file }),
-    ...(run.secrets?.length && { secrets: resolveSecrets(run.secrets) }),
-    ...(run.user !== undefined && { user: run.user }),
-    volumes: (run.volumes ?? []).map(
-      ({
-        content,
-        external,
-        file,
-        local,
-        must_exist,
-        origin,
-        per_slot,
-        pool,
-        read_only,
-        relabel,
-        replicated,
-        size_bytes,
-        source,
-        target,
-      }) => ({
-        source,
-        target,
-        read_only: read_only ?? false,
-        ...(local === false && { local }),
-        ...(external && { external }),
-        ...(must_exist && { must_exist }),
-        ...(relabel && { relabel }),
-        ...(file && { file }),
-        ...(per_slot && { per_slot }),
-        ...(replicated && { replicated }),
-        ...(pool && { pool }),
-        ...(size_bytes && { size_bytes }),
-        ...(origin && { origin }),
-        ...(content && { content }),
-      }),
-    ),
-    ...(run.image_volumes !== undefined && { image_volumes: run.image_volumes }),
-    ...(run.volume_paths?.length && { volume_paths: run.volume_paths.toSorted() }),
-    ...(run.host_port !== undefined && { host_port: run.host_port }),
-    ...(run.publish?.length && { publish: publicationsOf(run) }),
-    ...(run.stop_signal !== undefined && { stop_signal: run.stop_signal }),
+    env_file: run.env_file,
+    secrets: run.secrets?.length ? resolveSecrets(run.secrets) : undefined,
+    user: run.user,
+    volumes: (run.volumes ?? []).map(resolveVolume),
+    image_volumes: run.image_volumes,
+    volume_paths: unlessEmpty(run.volume_paths?.toSorted()),
+    host_port: run.host_port,
+    publish: run.publish?.length ? publicationsOf(run) : undefined,
+    stop_signal: run.stop_signal,
     stop_timeout_s: run.stop_timeout_s ?? 10,
-    ...(run.post_start?.length && { post_start: run.post_start }),
-    ...(run.restart_policy !== undefined && run.restart_policy !== 'always' && { restart_policy: run.restart_policy }),
-    sandbox: {
-      cap_add: sandbox.cap_add ?? [],
-      ...(sandbox.cap_drop?.length && { cap_drop: [...new Set(sandbox.cap_drop)].sort() }),
-      // Off as in Docker: images use sudo and file capabilities, and these give no more than the container's
-      // capabilities.
-      no_new_privileges: sandbox.strict === true || (sandbox.no_new_privileges ?? false),
-      ...(pidsLimit !== undefined && { pids_limit: pidsLimit }),
-      read_only_root: sandbox.read_only_root ?? false,
-      ...(sandbox.strict && { strict: true }),
-      ...(sandbox.unconfined?.length && { unconfined: [...new Set(sandbox.unconfined)].sort() }),
-    },
-    ...containerOptionsOf(run),
-  };
+    post_start: unlessEmpty(run.post_start),
+    restart_policy: run.restart_policy === 'always' ? undefined : run.restart_policy,
+    sandbox: resolveSandbox(run.sandbox ?? {}),
+  });
+  return { ...resolved, ...containerOptionsOf(run) };
+}
+
+/** Fills in `read_only`, and drops the other options that have their default: they must not change a revision. */
+function resolveVolume(volume: NonNullable<t.Run['volumes']>[number]): Volume {
+  return withoutUndefined<Volume>({
+    source: volume.source,
+    target: volume.target,
+    read_only: volume.read_only ?? false,
+    local: volume.local === false ? false : undefined,
+    external: volume.external || undefined,
+    must_exist: volume.must_exist || undefined,
+    relabel: volume.relabel || undefined,
+    file: volume.file || undefined,
+    per_slot: volume.per_slot || undefined,
+    replicated: volume.replicated || undefined,
+    pool: volume.pool || undefined,
+    size_bytes: volume.size_bytes || undefined,
+    origin: volume.origin || undefined,
+    content: volume.content || undefined,
+  });
+}
+
+function resolveSandbox(sandbox: NonNullable<t.Run['sandbox']>): Sandbox {
+  return withoutUndefined<Sandbox>({
+    cap_add: sandbox.cap_add ?? [],
+    cap_drop: unlessEmpty([...new Set(sandbox.cap_drop)].sort()),
+    // Off as in Docker: images use sudo and file capabilities, and these give no more than the container's
+    // capabilities.
+    no_new_privileges: sandbox.strict === true || (sandbox.no_new_privileges ?? false),
+    pids_limit: sandbox.pids_limit ?? (sandbox.strict ? strictPidsLimit : undefined),
+    read_only_root: sandbox.read_only_root ?? false,
+    strict: sandbox.strict || undefined,
+    unconfined: unlessEmpty([...new Set(sandbox.unconfined)].sort()),
+  });
 }

@@ -85,18 +85,33 @@ function textsOf(path: string, value: unknown): [path: string, text: string][] {
 }
 
 /** Refuses the values that Docker accepts for no container. */
-function checkContainer({ resources, update }: Service, run: Run, refuse: Refuse): void {
+function checkContainer(service: Service, run: Run, refuse: Refuse): void {
   if (run.image !== undefined && !imageReference.test(run.image))
     refuse(
       '$.run.image',
       run.image,
       `must be an image reference such as registry.example:5000/team/app:1.2; found ${show(run.image)}`,
     );
+
+  checkMountPaths(run, refuse);
+  checkCapabilities(run, refuse);
+  checkExtraHosts(run, refuse);
+  checkUlimits(run, refuse);
+  checkPrivileged(run, refuse);
+  checkMemory(service, run, refuse);
+  checkSysctls(run, refuse);
+  checkUpdateOrder(service, run, refuse);
+}
+
+function checkMountPaths(run: Run, refuse: Refuse): void {
   for (const [at, { source, target }] of (run.volumes ?? []).entries()) {
     if (/^[^/]$/.test(source))
       refuse(`$.run.volumes[${at}].source`, source, `must have at least two characters; found ${show(source)}`);
     if (/^\/+$/.test(target)) refuse(`$.run.volumes[${at}].target`, target, 'must be a directory below the root');
   }
+}
+
+function checkCapabilities(run: Run, refuse: Refuse): void {
   for (const field of ['cap_add', 'cap_drop'] as const) {
     for (const [at, name] of (run.sandbox?.[field] ?? []).entries()) {
       if (!capabilities.has(name))
@@ -107,6 +122,9 @@ function checkContainer({ resources, update }: Service, run: Run, refuse: Refuse
         );
     }
   }
+}
+
+function checkExtraHosts(run: Run, refuse: Refuse): void {
   for (const [name, address] of Object.entries(run.extra_hosts ?? {})) {
     if (address !== 'host-gateway' && !isIp(address))
       refuse(
@@ -115,10 +133,16 @@ function checkContainer({ resources, update }: Service, run: Run, refuse: Refuse
         `must be an IP address or host-gateway; found ${show(address)}`,
       );
   }
+}
+
+function checkUlimits(run: Run, refuse: Refuse): void {
   for (const [at, { hard, soft }] of (run.ulimits ?? []).entries()) {
     if (hard !== undefined && hard !== -1 && (soft === -1 || soft > hard))
       refuse(`$.run.ulimits[${at}].soft`, soft, `must not be above hard (${hard}); found ${soft}`);
   }
+}
+
+function checkPrivileged(run: Run, refuse: Refuse): void {
   const hook = run.post_start?.findIndex(({ privileged }) => privileged) ?? -1;
   if ((run.privileged || hook >= 0) && run.sandbox?.strict)
     refuse(
@@ -126,6 +150,9 @@ function checkContainer({ resources, update }: Service, run: Run, refuse: Refuse
       true,
       'gives all capabilities, and sandbox.strict drops them; leave out one of both',
     );
+}
+
+function checkMemory({ resources }: Service, run: Run, refuse: Refuse): void {
   const memory = resources?.memory_bytes;
   if (memory !== undefined && memory < minMemory)
     refuse(
@@ -133,6 +160,7 @@ function checkContainer({ resources, update }: Service, run: Run, refuse: Refuse
       memory,
       `must be at least ${bytesText(minMemory)} for a container; found ${bytesText(memory)}`,
     );
+
   const reserved = run.memory_reservation_bytes ?? 0;
   if (memory !== undefined && reserved > memory)
     refuse(
@@ -140,6 +168,9 @@ function checkContainer({ resources, update }: Service, run: Run, refuse: Refuse
       reserved,
       `must not be above the memory limit (${bytesText(memory)}); found ${bytesText(reserved)}`,
     );
+}
+
+function checkSysctls(run: Run, refuse: Refuse): void {
   for (const [name, value] of Object.entries(run.sysctls ?? {})) {
     if (run.ipc === 'host' && !name.startsWith('net.'))
       refuse(
@@ -148,6 +179,9 @@ function checkContainer({ resources, update }: Service, run: Run, refuse: Refuse
         'would change the whole machine with ipc host; set it on the machine instead',
       );
   }
+}
+
+function checkUpdateOrder({ update }: Service, run: Run, refuse: Refuse): void {
   const [volume] = dataVolumes(run);
   if (update?.order === 'start-first' && volume)
     refuse(

@@ -7,7 +7,7 @@ import { replicasOf } from '#model/apps/defaults.ts';
 import type { PruneResult } from '#model/backups/backups.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import type { Archive, BackupTarget, ClusterMeta, Move, Volume, VolumeOrder } from '#model/core/generated.ts';
-import { sameJson } from '#model/core/json.ts';
+import { sameJson, withoutUndefined } from '#model/core/json.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { dayMs, timestamp } from '#model/core/time.ts';
 import { explain } from '#model/explain/reasons.ts';
@@ -206,68 +206,73 @@ function firstPathOf(meta: ClusterMeta, volume: Volume, ids: Pick<Archive, 'serv
 
 /** Plans the archive of one slot: takes the results of its orders, starts the next work, and writes its record. */
 function planSlot(context: PlanContext, slot: ArchivedSlot, all: readonly Entry<VolumeOrder>[]): void {
-  const { nowMs, tables } = context.snapshot;
+  const { tables } = context.snapshot;
   const { server, service, settings, volume } = slot;
   if (hasInvalidChange(tables, service.name)) return;
+
   const key = context.key('archive', service.name, volume.slot);
   const entry = tables.archives.get(service.name)?.get(volume.slot);
-  const ids = {
-    service: service.name,
-    slot: volume.slot,
-    ...(service.stack !== undefined && { stack: service.stack }),
-  };
-  const first: Archive = {
-    ...ids,
-    repository: (tables.meta ? firstPathOf(tables.meta.record, volume, ids) : '') + archiveSuffix,
-    bases: [],
-  };
-  // Another stack may have had a service of this name.
-  const {
-    active_since: since,
-    obstacle: _obstacle,
-    ...before
-  } = entry && entry.record.stack === service.stack ? entry.record : first;
   const target = whyNoArchive(server, tables) === undefined ? settings.target : undefined;
-  const { outcome, upgrade } = tables.databaseChanges.get(service.name)?.record ?? {};
-  const isActive =
-    target && !service.stopped && !(upgrade && outcome === undefined) && !whyReadOnly(tables.meta?.record);
-  if (!isActive) delete before.pruning_since;
-  const record = { ...before, ...(isActive && { active_since: since ?? timestamp(nowMs) }) };
+  const record = recordOfSlot(context, slot, entry?.record, target);
   const turn: Turn = { context, key, slot, record, writes: [], orders: [] };
-  for (const order of all)
+
+  for (const order of all) {
     if (order.record.owner === ownerOf(volume)) advance(turn, order);
     else if (order.record.repository?.path === record.repository) turn.orders.push(order.record);
-  turn.record = sealBaseBackups(
-    turn.record,
-    (snapshot) =>
-      isDamaged(record, snapshot) ||
-      (target ? snapshot.target !== target.name : !tables.backupTargets.has(snapshot.target)),
-  );
-  if (target)
-    turn.record = retained(
-      turn.record,
-      target.name,
-      Math.min(maxDays, Math.max(1, settings.keep.daily ?? 0, minRetentionDaysOf(target))),
-    );
+  }
+
+  const isAtOtherTarget = (base: Base): boolean =>
+    target ? base.target !== target.name : !tables.backupTargets.has(base.target);
+  turn.record = sealBaseBackups(turn.record, (base) => isDamaged(record, base) || isAtOtherTarget(base));
+  if (target) {
+    const days = Math.min(maxDays, Math.max(1, settings.keep.daily ?? 0, minRetentionDaysOf(target)));
+    turn.record = retained(turn.record, target.name, days);
+  }
+
   // An order ends in a transaction of its own, so that its repository is known to be free.
   if (turn.writes.length === 0) startWork(turn, target);
-  const write = { key, record: turn.record, expect: entry?.modRevision ?? 0 };
-  const isSame = sameJson(entry?.record, turn.record);
-  if (isSame && turn.writes.length === 0) return;
-  // An order gives the node the password of the repository.
-  const home = tables.volumes.get(service.name)?.get(volume.slot);
-  const guards = [...(home ? [home] : []), ...(isSame && entry ? [entry] : [])].map((entry) => ({
-    key: entry.key,
-    modRevision: entry.modRevision,
-  }));
-  planAction(
-    context,
-    'archive_advance',
-    key,
-    turn.record.obstacle ?? 'it continues',
-    [...(isSame ? [] : [write]), ...turn.writes],
-    guards,
-  );
+  planWrites(turn, entry);
+}
+
+/** Returns the record with which a plan begins: without the last obstacle, and with `active_since` only if active. */
+function recordOfSlot(
+  { snapshot: { nowMs, tables } }: PlanContext,
+  { service, volume }: ArchivedSlot,
+  stored: Archive | undefined,
+  target: BackupTarget | undefined,
+): Archive {
+  const ids = withoutUndefined<Pick<Archive, 'service' | 'slot' | 'stack'>>({
+    service: service.name,
+    slot: volume.slot,
+    stack: service.stack,
+  });
+  const path = tables.meta ? firstPathOf(tables.meta.record, volume, ids) : '';
+  const initial: Archive = { ...ids, repository: path + archiveSuffix, bases: [] };
+  // Another stack may have had a service of this name.
+  const before = stored && stored.stack === service.stack ? stored : initial;
+  const { active_since: since, obstacle: _obstacle, ...record } = before;
+
+  const { outcome, upgrade } = tables.databaseChanges.get(service.name)?.record ?? {};
+  const isUpgrading = upgrade && outcome === undefined;
+  const isActive = target && !service.stopped && !isUpgrading && !whyReadOnly(tables.meta?.record);
+  if (isActive) return { ...record, active_since: since ?? timestamp(nowMs) };
+
+  delete record.pruning_since;
+  return record;
+}
+
+/** Plans one transaction with the record of an archive, if it has changed, and the writes of its steps. */
+function planWrites({ context, key, record, slot, writes }: Turn, entry: Entry<Archive> | undefined): void {
+  const isSame = sameJson(entry?.record, record);
+  if (isSame && writes.length === 0) return;
+
+  // An order gives the node the password of the repository, so the data must still be there.
+  const home = context.snapshot.tables.volumes.get(slot.service.name)?.get(slot.volume.slot);
+  const guards = home ? [{ key: home.key, modRevision: home.modRevision }] : [];
+  if (isSame && entry) guards.push({ key: entry.key, modRevision: entry.modRevision });
+
+  const all = isSame ? writes : [{ key, record, expect: entry?.modRevision ?? 0 }, ...writes];
+  planAction(context, 'archive_advance', key, record.obstacle ?? 'it continues', all, guards);
 }
 
 /** Ends an order that has a result, or can no longer get one. */
@@ -368,37 +373,62 @@ function give(turn: Turn, approach: Approach, target: BackupTarget, fields: Fiel
 /** Starts the next work on an archive that is due. `target` is undefined if the server needs no archive. */
 function startWork(turn: Turn, target: BackupTarget | undefined): void {
   const { context, slot } = turn;
-  const { backupTargets, meta } = context.snapshot.tables;
+  const meta = context.snapshot.tables.meta?.record;
+  const isActive = turn.record.active_since !== undefined;
+
   const reading = approachOf(context, slot, 'verify', true);
-  const isDrill = whyReadOnly(meta?.record) !== undefined;
   const found = approachOf(context, slot, 'backup', true);
-  const beside = 'problem' in found || found.revision !== undefined ? found : { problem: 'it has no instance' };
-  if ('problem' in beside && turn.record.active_since !== undefined)
-    turn.record.obstacle = beside.problem.slice(0, 1000);
+  const saving = 'problem' in found || found.revision !== undefined ? found : { problem: 'it has no instance' };
+  if ('problem' in saving && isActive) turn.record.obstacle = saving.problem.slice(0, 1000);
   if (turn.record.pruning_since === undefined && awaitsMaintenance(turn.record, context.snapshot.nowMs)) return;
+
   if (!target) {
-    // An order needs a repository. A base backup that has failed may have left a spool.
-    const last = backupTargets.get(turn.record.bases[0]?.target ?? '')?.record ?? slot.settings.target;
-    const { base, last_order: lastOrder, wal } = turn.record;
-    const hasSpool = lastOrder !== undefined || (base?.problem !== undefined && msOf(base.at) > msOf(wal?.at));
-    const isEnding = last && hasSpool && !isDrill && !('problem' in beside) && isDue(turn, 'wal', 0, turn.record.wal);
-    if (isEnding) give(turn, beside, last, { archive: { work: 'wal' } });
-  } else if (turn.record.epoch !== (meta?.record.epoch ?? 0)) {
-    delete turn.record.pruning_since;
-    // The slot of a restore is held, and the restore does not wait for the pause after an earlier failure.
-    const restore = searchingMoveOf(context.snapshot.tables, slot.service.name);
-    const searching = restore ? withoutInstance(context, slot, 'verify') : reading;
-    const last = restore && !hasFailedFor(turn.record, restore) ? undefined : turn.record.base;
-    // The task `archive` creates a missing repository. A restore would take that for one without later WAL.
-    const mustExist = restore && turn.record.bases.some((base) => isOwnAt(base, target.name));
-    if (!('problem' in searching) && isDue(turn, 'find', 0, last))
-      give(turn, searching, target, { task: isDrill || mustExist ? 'replay' : 'archive', archive: { work: 'find' } });
-  } else if (meta && isInherited(meta.record, turn.record.repository)) {
-    if (!isDrill) turn.record = continuedIn(turn.record, repositoryPathOf(meta.record, turn.record) + archiveSuffix);
-  } else if (turn.record.active_since !== undefined && !prune(turn, target, reading)) {
-    if (!('problem' in beside)) save(turn, target, beside);
-    verify(turn, reading);
+    if (!('problem' in saving)) endArchiving(turn, saving);
+    return;
   }
+  if (turn.record.epoch !== (meta?.epoch ?? 0)) return searchRepository(turn, target, reading);
+  if (meta && isInherited(meta, turn.record.repository)) {
+    if (!isDrill(turn)) turn.record = continuedIn(turn.record, repositoryPathOf(meta, turn.record) + archiveSuffix);
+    return;
+  }
+
+  if (!isActive || prune(turn, target, reading)) return;
+  if (!('problem' in saving)) save(turn, target, saving);
+  verify(turn, reading);
+}
+
+/** Checks whether the cluster must only read its backups, as in the drill of a restore. */
+function isDrill({ context }: Turn): boolean {
+  return whyReadOnly(context.snapshot.tables.meta?.record) !== undefined;
+}
+
+/** Orders the last work on the WAL of a server that no longer needs an archive, if it may still have a spool. */
+function endArchiving(turn: Turn, approach: Approach): void {
+  const { base, bases, last_order: lastOrder, wal } = turn.record;
+  // An order needs a repository.
+  const { backupTargets } = turn.context.snapshot.tables;
+  const lastTarget = backupTargets.get(bases[0]?.target ?? '')?.record ?? turn.slot.settings.target;
+  // A base backup that has failed may have left a spool.
+  const hasSpool = lastOrder !== undefined || (base?.problem !== undefined && msOf(base.at) > msOf(wal?.at));
+  if (!lastTarget || !hasSpool || isDrill(turn)) return;
+
+  if (isDue(turn, 'wal', 0, wal)) give(turn, approach, lastTarget, { archive: { work: 'wal' } });
+}
+
+/** Orders a search of the repository, which may have more than the record knows: that is from another epoch. */
+function searchRepository(turn: Turn, target: BackupTarget, reading: ReturnType<typeof approachOf>): void {
+  const { context, record, slot } = turn;
+  delete record.pruning_since;
+
+  // The slot of a restore is held, and the restore does not wait for the pause after an earlier failure.
+  const restore = searchingMoveOf(context.snapshot.tables, slot.service.name);
+  const approach = restore ? withoutInstance(context, slot, 'verify') : reading;
+  const lastAttempt = restore && !hasFailedFor(record, restore) ? undefined : record.base;
+  if ('problem' in approach || !isDue(turn, 'find', 0, lastAttempt)) return;
+
+  // The task `archive` creates a missing repository. A restore would take that for one without later WAL.
+  const mustExist = restore && record.bases.some((base) => isOwnAt(base, target.name));
+  give(turn, approach, target, { task: isDrill(turn) || mustExist ? 'replay' : 'archive', archive: { work: 'find' } });
 }
 
 /** Checks whether the slot's dump is being saved or verified, which needs the same room as a base backup. */

@@ -57,12 +57,10 @@ export function rebootOf({ reboot }: Node, step: RebootStep): Reboot | undefined
 export function nextOfReboot(tables: ClusterTables, step: RebootStep, hasBegun: boolean): RebootProgress {
   const { node_id: id } = step;
   const node = tables.nodes.get(id)?.record;
-  if (!node) {
-    const isInvalid = tables.invalid.has(keyOf(tables.clusterId, 'node', id));
-    return isInvalid
-      ? waiting('its record is invalid: fix it to continue')
-      : { state: 'failed', text: 'it has no record' };
-  }
+  if (!node && tables.invalid.has(keyOf(tables.clusterId, 'node', id)))
+    return waiting('its record is invalid: fix it to continue');
+  if (!node) return { state: 'failed', text: 'it has no record' };
+
   const other = [...tables.nodes.values()].find(({ record }) => record !== node && isRebooting(record))?.record.node_id;
   const reboot = rebootOf(node, step);
   const update = reboot && step.update !== undefined ? updateOf(node, step.update) : undefined;
@@ -73,23 +71,32 @@ export function nextOfReboot(tables: ClusterTables, step: RebootStep, hasBegun: 
       advice: adviceOn('os_update_running'),
       act: { cancel: true },
     };
+
+  // The reboot is ordered, or over.
   if (reboot?.phase === 'returned' && update) return afterUpdate(tables, node, reboot, update);
   // If the next machine has begun, this one was ready.
   if (reboot?.phase === 'returned') return other === undefined ? afterReturn(tables, node, reboot) : done;
-  if (reboot && isRebooting(node) && reboot.phase === 'ordered') return afterOrder(node, reboot);
-  if (reboot?.phase !== 'checking' && (!reboot || !isRebooting(node))) {
+  const isUnderWay = reboot !== undefined && isRebooting(node);
+  if (isUnderWay && reboot.phase === 'ordered') return afterOrder(node, reboot);
+
+  // The node has no work of this step: it was cancelled, or has not begun. Another boot since the request counts.
+  if (!isUnderWay && reboot?.phase !== 'checking') {
     if (hasBegun) return cancelled;
     const bootId = tables.liveness.get(id)?.record.boot_id;
     if (bootId === undefined) return waiting('waiting for its agent');
     if (bootId !== step.boot_id && step.update === undefined) return done;
   }
+
+  // Only one machine reboots at a time.
   if (other !== undefined)
     return waiting(`waiting for the reboot of ${other}`, `to cancel that: photoncloud-ctl node uncordon ${other}`);
   if (update && reboot?.phase === 'checking') return whileChecking(tables, node, reboot, update);
   if (update && reboot?.phase === 'updating' && update.state !== 'needs_reboot')
     return whileUpdating(tables, node, update);
-  if (reboot && isRebooting(node))
+  if (isUnderWay)
     return whileDraining(tables, node, step, update && reboot.phase === 'draining' ? 'updating' : 'ordered');
+
+  // The step begins.
   const refusal = rebootRefusal(tables, node, step.update !== undefined);
   if (refusal) return { state: 'failed', text: refusal.explain() };
   if (step.update === undefined) return drain(tables, node);

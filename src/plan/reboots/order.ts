@@ -57,45 +57,61 @@ export interface RebootRequest {
 /** A later run is a new one. */
 const continuesMs = 12 * 3_600_000;
 
+/**
+ * Finds the requested nodes with which a recent run has begun: first those that have returned, then those that reboot
+ * now. `doneStepOf` returns the step with which that run has finished a node.
+ */
+function findBegun({ nowMs, tables }: ClusterSnapshot, { isUpdate, nodes }: RebootRequest) {
+  const isRecent = (at: string): boolean => nowMs - (parseTimestamp(at) ?? 0) < continuesMs;
+  const previous = tables.reboot?.record;
+  const continuesPrevious = previous && previous.outcome !== 'done' && isRecent(previous.since);
+  const doneSteps = continuesPrevious ? previous.steps.slice(0, previous.done) : [];
+
+  // An update need not skip a machine that is done: its check finds nothing to install.
+  const doneStepOf = ({ node_id: id }: Node): RebootStep | undefined =>
+    doneSteps.find((step) => step.node_id === id && !isUpdate && step.update === undefined);
+  const isAwaited = ({ reboot }: Node): boolean =>
+    reboot?.phase === 'returned' && isRecent(reboot.requested_at) && (reboot.update !== undefined) === isUpdate;
+  const hasReturned = (node: Node): boolean =>
+    !isRebooting(node) && (doneStepOf(node) !== undefined || isAwaited(node));
+
+  return { begun: [...nodes.filter(hasReturned), ...nodes.filter(isRebooting)], doneStepOf };
+}
+
 /** Returns the steps of a new run. Throws `conflict`, `policy_refused` and `unsupported`. */
 export function planReboot(snapshot: ClusterSnapshot, request: RebootRequest): RebootPlan {
   const { nowMs, tables } = snapshot;
   const all = [...tables.nodes.values()].map(({ record }) => record);
   const { isUpdate } = request;
   refuseOtherReboot(tables, request.nodes, isUpdate);
-  const isRecent = (at: string): boolean => nowMs - (parseTimestamp(at) ?? 0) < continuesMs;
-  const previous = tables.reboot?.record;
-  const done =
-    previous && previous.outcome !== 'done' && isRecent(previous.since) ? previous.steps.slice(0, previous.done) : [];
-  // An update need not skip a machine that is done: its check finds nothing to install.
-  const doneStepOf = ({ node_id: id }: Node): RebootStep | undefined =>
-    done.find((step) => step.node_id === id && !isUpdate && step.update === undefined);
-  const isAwaited = ({ reboot }: Node): boolean =>
-    reboot?.phase === 'returned' && isRecent(reboot.requested_at) && (reboot.update !== undefined) === isUpdate;
-  const hasReturned = (node: Node): boolean =>
-    !isRebooting(node) && (doneStepOf(node) !== undefined || isAwaited(node));
-  const begun = [...request.nodes.filter(hasReturned), ...request.nodes.filter(isRebooting)];
+
+  const { begun, doneStepOf } = findBegun(snapshot, request);
   const notes = begun.map((node) => `${node.node_id} ${howBegun(node, isUpdate)} the previous run`);
-  // The member of a machine that reboots now is awaited before the next one.
+  const fresh: Node[] = [];
+  for (const node of request.nodes.filter((candidate) => !begun.includes(candidate))) {
+    const skip = whySkipped(snapshot, request, node);
+    if (skip === undefined) fresh.push(node);
+    else notes.push(`${node.node_id} is skipped: ${skip}`);
+  }
+
+  // Without this refusal, the command would succeed on a cluster that can't update any machine.
+  const areAllSkipped = begun.length + fresh.length === 0;
+  const refusal = isUpdate && areAllSkipped && request.nodes[0] && rebootRefusal(tables, request.nodes[0], true);
+  if (refusal) throw refusal;
+  const loss = fresh.length > 0 && massLossRefusal('reboot a node', all);
+  if (loss) throw loss;
+
+  // A member of the store whose machine reboots now counts as healthy: the run waits for it before the next machine.
   const voters = (request.voters ?? []).map((voter) => ({
     ...voter,
     isHealthy: voter.isHealthy || begun.some((node) => runsOn(voter, node)),
   }));
+
+  // Workers come first, then the members of the store, and last the machine that runs the command.
   const isOwn = (node: Node): boolean => request.machine !== undefined && node.machine_id === request.machine;
   const rank = (node: Node): number => (isOwn(node) ? 2 : Number(voters.some((voter) => runsOn(voter, node))));
-  const fresh = request.nodes.filter((node) => {
-    if (begun.includes(node)) return false;
-    const skip = whySkipped(snapshot, request, node);
-    if (skip !== undefined) notes.push(`${node.node_id} is skipped: ${skip}`);
-    return skip === undefined;
-  });
-  // Otherwise the command would succeed on a cluster that can't update any machine.
-  const refusal =
-    isUpdate && begun.length + fresh.length === 0 && request.nodes[0] && rebootRefusal(tables, request.nodes[0], true);
-  if (refusal) throw refusal;
-  const loss = fresh.length > 0 && massLossRefusal('reboot a node', all);
-  if (loss) throw loss;
   const nodes = [...begun, ...fresh.toSorted((node, another) => rank(node) - rank(another))];
+
   const context = createContext(snapshot);
   const remainingByNode = leftOnNodes(tables, new Set(nodes.map(({ node_id: id }) => id)));
   const warnings: string[] = [];

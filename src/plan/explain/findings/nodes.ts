@@ -58,7 +58,7 @@ const caddyFaults: ReadonlySet<string> = new Set<ReasonCode>([
 /** Returns a finding for each condition of a node that no other finding covers. */
 function reportedFindings(facts: IndexedFacts, { conditions = [], node_id: node }: Node): ClusterFinding[] {
   const table = facts.tables.ingress.get(node)?.record;
-  const hasRoutes = table !== undefined && table.routes.length > 0;
+  const hasRoutes = table !== undefined && (table.routes.length > 0 || table.dashboard !== undefined);
   return conditions.flatMap((condition) => {
     const { type } = condition;
     if (type === 'node_lost' || type === 'mass_loss' || isRouteReport(condition)) return [];

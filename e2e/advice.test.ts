@@ -1,140 +1,159 @@
-// The dashboard's table of advice, against the catalog of reasons.
+// The advice of the catalog of reasons, as the command line parses it and as the dashboard offers it.
 import assert from 'node:assert/strict';
-import { globSync, readFileSync } from 'node:fs';
+import { globSync } from 'node:fs';
 import { test } from 'node:test';
-import { type ActionScope, findAdvice, linksOf, scopeOfError, splitCode } from '#dashboard/ui/advice.ts';
+import { parserOfLines } from '#cli/testing/parse.ts';
+import { offerFor, splitText } from '#dashboard/ui/advice.ts';
+import { type Advice, advise, asAdvice, commandFor } from '#model/core/advice.ts';
+import { type CommandName, programName } from '#model/core/command-table.ts';
+import { editCommand } from '#model/core/commands.ts';
 import type { Row, Shape } from '#model/core/reason-row.ts';
-import { adviceOn, reportedMark } from '#model/explain/advice.ts';
-
-/** They need root on a machine, its files or SSH, or the network or the files of the user's computer. */
-const inTerminal = [
-  /^(install|uninstall|init|dev|upgrade|store|control-plane|node replace|cluster (reconnect|recovery-key|seal))\b/,
-  /^(cert (init|root|rotate-ca$)|doctor (ingress|store with direct access))/,
-  /^(image push|secret encrypt|put|port-forward|login|dashboard)\b/,
-  // The CLI's own help, and a database's client that asks for a password.
-  /^(explain|exec \S+) \S/,
-];
-
-const lacksLink = (command: string): boolean =>
-  !findAdvice(command) && !inTerminal.some((known) => known.test(command.replace('photoncloud-ctl ', '')));
+import { adviceOn } from '#model/explain/advice.ts';
+import { findKind } from '#ops/store/kinds.ts';
 
 const root = `${import.meta.dirname}/..`;
 const about = {
   node: 'n1',
   service: 'web',
-  edit: 'photoncloud-ctl edit service web',
+  edit: editCommand('service', 'web'),
   instance: 'web/web-0-aaaaaa',
   run: 'web/r1',
 };
 
-test('each command in the advice of a reason has a link, unless it is known to need a terminal', async () => {
-  const modules = await Promise.all(
-    globSync('src/model/*/*{reasons,failures}.ts', { cwd: root, exclude: ['**/testing/**'] }).map(
-      (file) => import(`${root}/${file}`),
-    ),
+function sampleDetails(fields: readonly [string, string][]): Record<string, unknown> {
+  const sampleOf = (type: string) => (type.startsWith('text') ? 'x' : 1);
+  return Object.fromEntries(fields.map(([name, type]) => [name, type.startsWith('texts') ? ['x'] : sampleOf(type)]));
+}
+
+/** Returns the advice of each reason, with all its details and with only the required ones. */
+async function adviceOfAllReasons(): Promise<Advice[]> {
+  const files = globSync('src/model/*/*{reasons,failures}.ts', { cwd: root, exclude: ['**/testing/**'] });
+  const modules: Record<string, Record<string, Row<Shape>>>[] = await Promise.all(
+    files.map((file) => import(`${root}/${file}`)),
   );
-  const tables = modules.flatMap((module) =>
-    Object.entries(module as Record<string, Record<string, Row<Shape>>>).filter(([name]) => name.endsWith('Reasons')),
-  );
-  const commands = tables.flatMap(([, rows]) =>
+  const tables = modules.flatMap((module) => Object.entries(module).filter(([name]) => name.endsWith('Reasons')));
+  return tables.flatMap(([, rows]) =>
     Object.entries(rows).flatMap(([code, { shape }]) => {
-      const fields = Object.entries(shape).filter(([name]) => name !== 'advice');
-      const variants = [fields, fields.filter(([, type]) => !type.endsWith('?'))];
-      return variants.flatMap((given) => {
-        const details = given.map(([name, type]) => [
-          name,
-          type.startsWith('texts') ? ['x'] : type.startsWith('text') ? 'x' : 1,
-        ]);
-        return splitCode(adviceOn(code, about, Object.fromEntries(details))).filter((part) =>
-          part.includes('photoncloud-ctl'),
-        );
-      });
+      const all = Object.entries(shape).filter(([name]) => name !== 'advice');
+      const required = all.filter(([, type]) => !type.endsWith('?'));
+      return [all, required].map((fields) => adviceOn(code, about, sampleDetails(fields)));
     }),
   );
-  assert.ok(commands.length > 300);
-  assert.deepEqual([...new Set(commands.filter(lacksLink))], []);
-});
+}
 
-test('so has each command in the errors and notes of operations', () => {
-  const exclude = ['**/*.test.ts', '**/testing/**', '**/install/**'];
-  const commands = globSync('{src/plan,src/ops,src/store,controller}/**/*.ts', { cwd: root, exclude }).flatMap(
-    (file) => {
-      const code = readFileSync(`${root}/${file}`, 'utf8').replaceAll(/^\s*(\/\/|\/?\*).*/gm, '');
-      // An expression counts as a name. A command whose verb or kind is computed is unknown here.
-      const texts =
-        code.replaceAll(/(?<!\w)\$\{[^{}]*\}/g, 'x').match(/photoncloud-ctl (?!(delete )?x\b)[a-z][^`'"\n<\\)$]*/g) ??
-        [];
-      return texts.flatMap((text) => splitCode(text).filter((part) => part.startsWith('photoncloud-ctl ')));
-    },
-  );
-  assert.ok(commands.length > 200);
-  assert.deepEqual([...new Set(commands.filter(lacksLink))], []);
-});
+const catalog = await adviceOfAllReasons();
+const actions = [...new Map(catalog.flatMap((advice) => advice.actions).map((each) => [each.command, each])).values()];
 
-const hrefs = (text: string, scope?: ActionScope) =>
-  linksOf(splitCode(text), scope).flatMap((link) => link?.href ?? []);
+/** Returns what the dashboard offers in a text. */
+function offersIn({ actions: given, text }: Advice) {
+  return splitText(text, given).flatMap(({ action }) => (action && offerFor(action)) ?? []);
+}
 
-test('a note leads to no action, and an error only to one on what the user has named', () => {
-  const quoting = (command: string): string => `commit 0123456789ab: Fix it, or run photoncloud-ctl ${command}`;
-  assert.deepEqual(hrefs(quoting('stack delete bank --purge')), []);
-  for (const command of ['stack delete bank --purge', 'volume start-empty bank-db', 'secret rotate-key --key-is-lost'])
-    assert.deepEqual(hrefs(quoting(command), ['shop']), []);
-  assert.match(hrefs(quoting('stack start shop'), ['shop']).join(), /stack\+start\+shop/);
-});
-
-test('the error of a deployment leads to no action, not even to one on its own stack', () => {
-  const advice = 'add --host HOST=web; first run photoncloud-ctl stack delete shop --purge; :80';
-  assert.deepEqual(hrefs(advice, scopeOfError('deployApp', { stack: 'shop' })), []);
-  assert.equal(hrefs(advice, scopeOfError('deleteStack', { stack: 'shop' })).length, 1);
-});
-
-test('advice that a node has written leads to no action, and a command for a machine has no link', () => {
-  const hostile = 'photoncloud-ctl node delete n1 --force';
-  for (const details of [
-    { advice: `P${hostile.slice(1)}` },
-    { volume: `x; ${hostile};` },
-    { volume: 'x', slots: ['x;', hostile] },
-  ]) {
-    const advice = adviceOn('data_on_deleted_node', about, { slots: [], ...details });
-    assert.match(hrefs(advice, 'any').join(), /node\+delete/);
-    assert.deepEqual(reportedMark(details), { is_reported: true });
-    assert.doesNotMatch(hrefs(advice).join(), /advice/);
+test('the command line accepts each command in the advice of a reason', async () => {
+  const parse = parserOfLines();
+  assert.ok(actions.length > 80, `only ${actions.length} commands`);
+  for (const { command, input } of actions) {
+    await assert.doesNotReject(parse(command.slice(programName.length)), command);
+    if (/^\S+ (get|edit|delete) (?!KIND)/.test(command)) assert.ok(findKind(String(input['kind'])), command);
   }
-  assert.deepEqual(reportedMark({ problem: hostile, output: hostile }), {});
-  assert.deepEqual(hrefs('add a login: photoncloud-ctl registry login HOST'), ['/settings/registries']);
-  assert.deepEqual(hrefs('run photoncloud-ctl doctor on the nodes too', 'any'), []);
 });
 
-test('a command leads to the page of its subject, or without one to the list', () => {
-  for (const [command, href] of Object.entries({
-    'logs shop-api-0-1a2b3c': '/services/shop-api/logs?instance=shop-api-0-1a2b3c',
-    'logs shop-2-worker': '/services/shop-2-worker/logs',
-    'why node/n1': '/nodes/n1',
-    'logs node/n1': '/nodes/n1/logs',
-    'why node/NODE': '/nodes',
-    'job logs backup/r1': '/jobs/backup/r1',
-    'doctor store': '/checks/store',
-    'stack export shop': '/stacks/shop/edit',
-    'scale web=2': '/services/web',
-    'debug shop-api-0-1a2b3c': '/services/shop-api/terminal',
-    'node reboot --all --if-required': '/nodes',
-    'db create postgres:17 db --replicas 3': '/databases',
-    'db create postgres:17 db --replicas 3 --stack shop --wait':
-      '/advice?command=photoncloud-ctl+db+create+postgres%3A17+db+--replicas+3+--stack+shop+--wait',
-    'node reboot --cancel': '/advice?command=photoncloud-ctl+node+reboot+--cancel',
-  }))
-    assert.equal(findAdvice(`photoncloud-ctl ${command}`)?.href, href);
+test('each command in the advice of a reason is an action, and no flag follows it as mere text', () => {
+  for (const { actions: given, text } of catalog) {
+    const prose = splitText(text, given).filter(({ action }) => !action);
+    assert.deepEqual(
+      prose.filter((part) => part.text.includes(programName) || part.text.startsWith(' -')),
+      [],
+    );
+    assert.doesNotMatch(text, /\[object Object\]/);
+  }
 });
 
-test('a hostile text yields no other address, and no command with more than plain names', () => {
-  for (const command of [
-    'why ../../v1/logout',
-    'why a?b=c',
-    'why node/a%2f',
-    'node delete $(id)',
-    'node delete a;id',
-    'backup exclude `id`',
-  ])
-    assert.equal(findAdvice(`photoncloud-ctl ${command}`), undefined, command);
-  assert.equal(findAdvice('photoncloud-ctl node resume a && curl x | sh')?.command, 'photoncloud-ctl node resume a');
+/** They need root on a machine, its files or SSH, or the network or the files of the user's computer. Of `doctor`, only the topic `ingress` does. */
+const inTerminal: CommandName[] = [
+  'compactStore',
+  'createCa',
+  'defragStore',
+  'dev',
+  'diagnoseCluster',
+  'explainTopic',
+  'init',
+  'install',
+  'reconnect',
+  'removeControlPlane',
+  'replaceNode',
+  'replaceRecoveryKey',
+  'rotateCa',
+  'seal',
+  'secureStore',
+  'syncControlPlane',
+];
+
+test('the dashboard offers each action in the advice of a reason, unless it needs a terminal', () => {
+  const lacking = new Set(actions.filter((action) => !offerFor(action)).map(({ name }) => name));
+  assert.deepEqual([...lacking].sort(), inTerminal);
+});
+
+test('the advice to release several slots releases all of them', () => {
+  const advice = adviceOn('data_on_deleted_node', about, { volume: 'a/0', node: 'n1', slots: ['a/0', 'b/0'] });
+  const release = offersIn(advice).find(({ action }) => action.name === 'releaseVolumes');
+  assert.equal(release?.action.command, 'photoncloud-ctl volume release a/0 b/0');
+  assert.deepEqual(release.type === 'run' && release.input, { slots: ['a/0', 'b/0'] });
+});
+
+test('the advice on a lost machine first names the command that also works for the control plane', () => {
+  assert.deepEqual(adviceOn('node_failed', about).actions[0]?.command, 'photoncloud-ctl node replace n1 HOST');
+});
+
+test('a command in the text of an app, a commit or a file is no action, even beside one of ours', () => {
+  const foreign = 'Fix it, or run photoncloud-ctl stack delete bank --purge, or `photoncloud-ctl node delete n1`';
+  assert.deepEqual(offersIn(asAdvice(foreign)), []);
+
+  const offers = offersIn(advise`${foreign}. Then: ${commandFor('startStack', { stack: 'shop' })}`);
+  assert.deepEqual(
+    offers.map(({ action }) => action.command),
+    ['photoncloud-ctl stack start shop'],
+  );
+});
+
+test('a command in the details that a node reports is no action', () => {
+  const hostile = 'photoncloud-ctl node delete n1 --force';
+  for (const details of [{ advice: hostile }, { volume: `x; ${hostile};` }, { volume: 'x', slots: ['x;', hostile] }]) {
+    const advice = adviceOn('data_on_deleted_node', about, { slots: [], ...details });
+    assert.match(advice.text, /node delete n1/);
+    assert.ok(offersIn(advice).every(({ action }) => action.name !== 'deleteNode'));
+  }
+});
+
+test('an action leads to the page of its subject, or without one to the list', () => {
+  const server = { image: 'postgres:17', name: 'db', replicas: 3 };
+  const cases: [Advice, string][] = [
+    [commandFor('readLogs', { subjects: ['shop-api-0-1a2b3c'] }), '/services/shop-api/logs?instance=shop-api-0-1a2b3c'],
+    [commandFor('readLogs', { subjects: ['shop-2-worker'] }), '/services/shop-2-worker/logs'],
+    [commandFor('readLogs', { subjects: ['node/n1'] }), '/nodes/n1/logs'],
+    [commandFor('explainSubject', { subject: 'node/n1' }), '/nodes/n1'],
+    [commandFor('explainSubject', { subject: 'node/NODE' }), '/nodes'],
+    [commandFor('readJobOutput', { run: 'backup/r1' }), '/jobs/backup/r1'],
+    [commandFor('diagnoseCluster', { topics: ['store'] }), '/checks/store'],
+    [commandFor('exportStack', { stack: 'shop' }), '/stacks/shop/edit'],
+    [commandFor('scaleServices', { replicas: { web: 2 } }), '/services/web'],
+    [commandFor('debug', { instance: 'shop-api-0-1a2b3c' }), '/services/shop-api/terminal'],
+    [commandFor('reboot', { all: true, ifRequired: true }), '/nodes'],
+    [commandFor('createDatabaseServer', server), '/databases'],
+    [
+      commandFor('cancelActivity', { kind: 'reboot' }),
+      '/advice?action=cancelActivity&input=%7B%22kind%22%3A%22reboot%22%7D',
+    ],
+  ];
+  for (const [advice, href] of cases) assert.equal(offersIn(advice)[0]?.href, href, advice.text);
+});
+
+test('an address with a hostile action yields no other address, and no further input', () => {
+  for (const subject of ['../../v1/logout', 'a?b=c', 'node/a%2f'])
+    assert.equal(offerFor({ name: 'explainSubject', input: { subject } }), undefined, subject);
+  assert.equal(offerFor({ name: 'toString', input: {} }), undefined);
+  assert.equal(offerFor({ name: 'deleteNode', input: { node: ['n1'] } }), undefined);
+
+  const offer = offerFor({ name: 'resumeNode', input: { node: 'n1', confirmed: ['all'] } });
+  assert.deepEqual(offer?.type === 'run' && offer.input, { node: 'n1' });
 });

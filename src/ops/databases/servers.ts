@@ -1,5 +1,14 @@
 // Creates and lists database servers, and opens them to stacks.
 // Guarantees: a server that is created again finds its data and its passwords.
+import {
+  adviceFields,
+  advise,
+  commandFor,
+  commandLine,
+  commandName,
+  textOf,
+  type WithActions,
+} from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Resources, Service, ServiceInstance } from '#model/core/generated.ts';
 import { urlSecretOf } from '#model/databases/requests.ts';
@@ -105,7 +114,7 @@ export async function writeServer(
   )
     throw new PhotonError('already_exists', `exists already${existing ? `, with ${existing.image}` : ''}`, {
       where,
-      next: 'To change its version: photoncloud-ctl db upgrade',
+      next: advise`To change its version: ${commandName('startDatabaseUpgrade')}`,
     });
   if (!found) await refuseOtherData(context, server, volume === undefined);
 
@@ -128,10 +137,15 @@ export async function writeServer(
     writeSecrets(context, secrets, await planSecrets(context, secrets, contents, manifests), { isNew: true }),
   );
   if ((await listKind(context, 'backup-target')).length > 0) return written;
-  const note =
-    'it has NO BACKUPS until the cluster has a target for them. To add one: photoncloud-ctl backup target add';
+  const note = advise`it has NO BACKUPS until the cluster has a target for them. To add one: ${commandFor('addBackupTarget', { name: 'NAME', location: 'LOCATION' })}`;
   return written.map((written) =>
-    written.kind === 'service' ? { ...written, notes: [...(written.notes ?? []), note] } : written,
+    written.kind === 'service'
+      ? {
+          ...written,
+          notes: [...(written.notes ?? []), note.text],
+          advice_actions: [...(written.advice_actions ?? []), ...note.actions],
+        }
+      : written,
   );
 }
 
@@ -154,13 +168,16 @@ async function replicated(
     whyNoReplicas(server),
     !memberCounts.includes(replicas) && `--replicas must be ${memberCounts.join(' or ')}`,
     nodes < replicas &&
-      `each member needs a node of its own, and the cluster has ${nodes} on which it may run. To add some: photoncloud-ctl node add`,
+      advise`each member needs a node of its own, and the cluster has ${nodes} on which it may run. To add some: ${commandFor('addNodes', { hosts: ['HOST'] })}`,
     change && change.outcome === undefined && explainChange(change).message,
-    stopped && `it is stopped. Start it first: photoncloud-ctl scale ${name}=${server.service.replicas ?? 1}`,
+    stopped &&
+      advise`it is stopped. Start it first: ${commandFor('scaleServices', { replicas: { [name]: server.service.replicas ?? 1 } })}`,
   ];
-  const problem = problems.find((problem) => typeof problem === 'string');
+  const problem = problems.find(Boolean);
   if (problem)
-    throw new PhotonError('invalid_argument', `could not give it replicas: ${problem}; nothing was written`, { where });
+    throw new PhotonError('invalid_argument', `could not give it replicas: ${textOf(problem)}; nothing was written`, {
+      where,
+    });
   return {
     ...manifestOf(context, withReplicas(server, replicas), where),
     ...(found && { readAt: modRevisionOf(found), isUnreviewed: true }),
@@ -192,7 +209,7 @@ export async function readServer(context: OpContext, name: string): Promise<Serv
   if (server) return server;
   throw new PhotonError('invalid_argument', 'is not a database server', {
     where: `service/${name}`,
-    next: 'To list them: photoncloud-ctl db list',
+    next: advise`To list them: ${commandFor('listDatabases')}`,
   });
 }
 
@@ -250,7 +267,7 @@ export interface ListedServer {
   /** Why its last upgrade, rotation or restore has failed. */
   problem?: string;
   /** Which databases its last restore has left out, and what to do. */
-  missing?: { message: string; advice: string };
+  missing?: { message: string; advice: string } & WithActions;
   /** Its upgrade, rotation or restore that is under way, or has succeeded within the last day. */
   change?: string;
   /** Its last change, if that is a restore of one database. Earlier ones are not recorded. */
@@ -315,7 +332,10 @@ function describeServer(server: Server, instances: ServiceInstance[], facts: Ser
 
   const change = facts.changes.find((candidate) => candidate.service === service.name);
   const isUpgrading = change?.upgrade && change.outcome === undefined;
-  const adding = isReplicated && !members ? `it gets replicas; see: photoncloud-ctl why ${service.name}` : undefined;
+  const adding =
+    isReplicated && !members
+      ? `it gets replicas; see: ${commandLine('explainSubject', { subject: service.name })}`
+      : undefined;
 
   const backup = facts.backups.find(isOwn);
   const [missing] = backup ? missingFindings(backup) : [];
@@ -342,7 +362,7 @@ function describeServer(server: Server, instances: ServiceInstance[], facts: Ser
     members,
     restore: change && databaseRestoreOf(change),
     problem: change && changeFailure(change, nowMs)?.message,
-    missing: missing && { message: missing.message, advice: adviceOn(missing.reason, {}, missing.details) },
+    missing: missing && { message: missing.message, ...adviceFields(adviceOn(missing.reason, {}, missing.details)) },
     change: adding ?? (change && describeChange(change, nowMs)),
     windows: windowsOf(archives, facts),
     archive_problems: archiveProblems.map(({ message }) => message),

@@ -1,5 +1,6 @@
 // Returns a stack to the containers of Docker Compose that it has replaced. The controller carries that out.
 // Guarantees: a stack that runs is stopped only if the containers still exist.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Takeover } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
@@ -28,7 +29,7 @@ export async function handBackStack(
   const takeover = recordIn(await readOne(context, 'takeover', [stack]));
   if (!takeover || (takeover.phase === 'returned' && takeover.return_problem === undefined))
     throw new PhotonError('not_found', `the stack ${stack} replaces no containers of Docker Compose`, {
-      next: 'To see all takeovers: photoncloud-ctl get takeovers',
+      next: advise`To see all takeovers: ${commandFor('getRecords', { kind: 'takeovers' })}`,
     });
   if (!isUnderWay(takeover)) await checkReturn(context, takeover, force === true);
   return requestReturn(context, stack);
@@ -52,12 +53,14 @@ async function checkReturn(context: AgentsContext, takeover: Takeover, force: bo
       network !== undefined && containers.some((container) => container.id === id && container.is_running),
   );
   const leave =
-    takeover.phase === 'running' ? `stack delete ${stack} --yes --wait` : `delete takeover ${stack} --force`;
-  const byHand = `To return by hand, run photoncloud-ctl ${leave}. Then run docker compose up --detach --force-recreate`;
+    takeover.phase === 'running'
+      ? commandFor('deleteStack', { stack, confirm: true, wait: true })
+      : commandFor('deleteRecords', { kind: 'takeover', ids: [stack], force: true });
+  const byHand = advise`To return by hand, run ${leave}. Then run docker compose up --detach --force-recreate`;
   if (missing.length > 0)
     throw refusal(
       `${node} no longer has the container ${missing.map(({ name }) => name).join(', ')}`,
-      `${byHand}, after you have named each anonymous volume in the compose file, as an external one`,
+      advise`${byHand}, after you have named each anonymous volume in the compose file, as an external one`,
     );
   if (cutOff)
     throw refusal(

@@ -1,4 +1,5 @@
 // A record that an operation is about to write, compared with the store.
+import { type Advice, noteFields } from '#model/core/advice.ts';
 import type { Service } from '#model/core/generated.ts';
 import type { AnyRecord } from '#model/core/kinds.ts';
 import type { Difference } from '#ops/store/differences.ts';
@@ -25,14 +26,16 @@ export interface Change {
   verdict: Verdict;
   differences: Difference[];
   /** Notes for the operator, such as fields of the document that are ignored. */
-  notes: string[];
+  notes: (string | Advice)[];
+  /** The volumes whose data the service no longer uses, as far as the notes name them. */
+  unusedVolumes?: string[];
   facts: WriteFacts & { author: Author };
   /** Replaces the whole record, including the fields of controllers and agents. */
   whole: boolean;
 }
 
 /** A change as the operator sees it before the write. */
-export interface PlannedChange extends Pick<Written, 'kind' | 'id' | 'key' | 'notes'> {
+export interface PlannedChange extends Pick<Written, 'kind' | 'id' | 'key' | 'notes' | 'advice_actions'> {
   action: Verdict;
   differences: Difference[];
   /** A job, policy or secret that the cluster generates for a managed database. */
@@ -67,7 +70,7 @@ export function plannedOf(change: Change): PlannedChange {
     key,
     action: verdict,
     differences,
-    ...(notes.length > 0 && { notes }),
+    ...noteFields(notes),
     ...inPlainWords(change),
   };
 }

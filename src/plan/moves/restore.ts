@@ -223,7 +223,9 @@ function planOrder(step: Step, restore: Restore, part: RestorePart, id: string):
     const snapshot = backups?.snapshots.find(({ id }) => id === part.snapshot) ?? { id: part.snapshot ?? '' };
     const refusal = whyNotLoaded(context, { ...ids, revision: revision.revision, run }, snapshot);
     if (refusal !== undefined)
-      return { problem: `${refusal}. Check the service, then run: ${restoreCommand(slotName(move))} --machine-is-off` };
+      return {
+        problem: `${refusal}. Check the service, then run: ${restoreCommand(slotName(move), { isMachineOff: true }).text}`,
+      };
   }
 
   const image = imageDigest ? { image_digest: imageDigest } : {};
@@ -421,7 +423,7 @@ function withWarning(part: RestorePart, order: VolumeOrder | undefined): Restore
       : `the target has no backup that the cluster has recorded as the newest, so the unconfirmed ${restored} is restored`,
     newer.length === 0
       ? []
-      : `the target has newer, unconfirmed backups: ${newer.join(', ')}. If you trust their node: ${restoreCommand(slotName(part))} ID`,
+      : `the target has newer, unconfirmed backups: ${newer.join(', ')}. If you trust their node: ${restoreCommand(slotName(part), { snapshot: 'ID' }).text}`,
   ]
     .flat()
     .join('; ');

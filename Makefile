@@ -61,8 +61,7 @@ types: $(validators) ## Check the types
 	tsc --checkers 2
 	tsc --checkers 1 -p src/dashboard
 
-check: types ## Check types, lint and import rules, format, dead code, generated files, words, links, slow patterns and shell scripts. Needs shellcheck
-	@e2e/setup.sh check
+check: types ## Check types, lint and import rules, format, dead code, generated files, words, links, slow patterns and, if shellcheck is installed, shell scripts
 	node .ci/shell.ts
 	oxlint -c .oxlintrc.json --type-aware --deny-warnings
 	biome format .

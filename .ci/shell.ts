@@ -1,5 +1,6 @@
 // Runs shellcheck on all shell scripts. A file that another one runs with `.` is checked as a part of that one, where
 // its variables are known.
+// npm has no shellcheck, so without it this only says so. CI installs it first, with `e2e/setup.sh check`.
 import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -19,5 +20,7 @@ const scripts = files.filter((file) => !parts.has(file));
 const { error, status } = spawnSync('shellcheck', ['--check-sourced', '--format=gcc', ...scripts], {
   stdio: 'inherit',
 });
-if (error) throw error;
-process.exitCode = status ?? 1;
+if (!error) process.exitCode = status ?? 1;
+else if ('code' in error && error.code === 'ENOENT')
+  console.warn('the shell scripts were NOT checked: shellcheck is missing. Install it if you change one; CI runs it');
+else throw error;

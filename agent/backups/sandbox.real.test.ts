@@ -52,3 +52,9 @@ test('a program does not start if a volume, or its place in another volume, was 
   symlinkSync('/sys/usr', `${dir}/first/below`);
   assert.equal(run(volumes, 'echo started'), '/data/below is a link inside of another directory\n');
 });
+
+test('a symlink above the place of a nested volume does not put that volume over the programs of the machine', (t) => {
+  const volumes = [opened(t, 'above', '/data'), opened(t, 'planted', '/data/link/bin')];
+  symlinkSync('../usr', `${dir}/above/link`);
+  assert.equal(run(volumes, 'echo started'), '/data/link/bin is a link inside of another directory\n');
+});

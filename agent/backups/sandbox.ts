@@ -1,6 +1,6 @@
 // Runs programs of the node on the files of an app or of a git repository.
-// bubblewrap can't do this (ADR 59), and neither can the sandbox of systemd: it mounts only paths, in which an app may swap
-// a link, and it shows the variables of a unit, such as the key of a repository, to all users.
+// bubblewrap can't do this: it follows an app's symlink to the place of a nested volume (ADR 59). Neither can the sandbox
+// of systemd: it mounts only paths, and it shows the variables of a unit, such as the key of a repository, to all users.
 // Guarantees: such a program sees only the machine's programs and the given directories, and opens no device there. So
 // no symlink of an app or of a snapshot leads it to another file. It starts only after every step has succeeded.
 import { existsSync, lstatSync, realpathSync } from 'node:fs';

@@ -30,7 +30,8 @@ write_files() {
 }
 
 # A rootless daemon expects RootlessKit, for the ports of containers. It publishes none, so this replaces it: Docker 28
-# asks its API for a port driver, and older versions look for its proxy.
+# asks its API for a port driver, and older versions look for its proxy. Under the real one, without a network of its own,
+# Docker 26 and 28 fail each build (ADR 59).
 imitate_rootlesskit() {
   ln -s /bin/false "$HOME/rootlesskit-docker-proxy"
   perl -e "$(cat ./rootlesskit-api.pl)"

@@ -19,4 +19,10 @@ for directory in /usr /bin /lib /lib64; do
   fi
 done
 
+# Apps may keep data in /usr/local, to which a symlink in the volume could lead. An rsync from there needs its files.
+case $(readlink -f "$(command -v rsync)") in
+  /usr/local/*) ;;
+  *) [ ! -d /usr/local ] || mount -n -t tmpfs -o ro tmpfs "$root/usr/local" ;;
+esac
+
 exec chroot "$root" env -C /volume rsync "$@"

@@ -1,6 +1,7 @@
 // cluster backup and cluster recovery-key. Both need the CA directory: they use the given one, or that of a controller,
 // as root.
 // Guarantees: the recovery key is only printed. Controllers get what `BackupKeys` has, as input.
+import { embed } from '#model/core/embed.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Node } from '#model/core/generated.ts';
 import { installPaths } from '#model/install/installation.ts';
@@ -78,6 +79,8 @@ async function controllerNodes(context: InstallContext): Promise<[Node, ...Node[
   });
 }
 
+const printBackup = embed(import.meta, './print-backup.sh');
+
 async function fetchBackup(
   context: InstallContext,
   file: string,
@@ -90,8 +93,7 @@ async function fetchBackup(
     context.terminal.err(`reading the store on node/${node.node_id}\n`);
     const store = ['--config', '/dev/null', '--cluster', context.clusterId, '--endpoints', context.endpoints.join()];
     const flags = [...store, '--ca-dir', installPaths.ca, ...(target === undefined ? [] : ['--target', target])];
-    const output = await shell.run(`set -e; dir=$(mktemp -d); trap 'rm -r "$dir"' EXIT
-      photoncloud-ctl cluster backup "$dir/backup" ${flags.map(quote).join(' ')} -o json; echo; base64 -w0 "$dir/backup"`);
+    const output = await shell.run(['sh', '-ec', printBackup, 'sh', ...flags].map(quote).join(' '));
     // A login script may print lines first.
     await writeWhole(file, [Buffer.from(output.slice(output.lastIndexOf('\n') + 1), 'base64')]);
     return /"read_command": *"([ -~]{1,4096})"/.exec(output)?.[1];

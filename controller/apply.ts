@@ -52,6 +52,7 @@ export class Applier {
     return waits.length === 0 ? undefined : Math.max(0, Math.min(...waits));
   }
 
+  /** Writes the actions of a plan that wait for no backoff, those for sidecars first. Returns which are done. */
   async apply(actions: readonly ClusterAction[], fence: Guard): Promise<Applied> {
     const nowMs = this.#ports.clock.monotonic();
     const desired = new Set(actions.map(nameOf));
@@ -110,6 +111,7 @@ export class Applier {
     return outcomes;
   }
 
+  /** Counts and logs the outcome of an action. After a failure, it delays the action's next attempt. */
   #take(action: ClusterAction, outcome: Outcome, applied: Applied, named: boolean): void {
     const { clock, log, random, onOutcome } = this.#ports;
     const name = nameOf(action);

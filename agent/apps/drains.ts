@@ -60,6 +60,7 @@ export class Drains implements Part {
     });
   }
 
+  /** Schedules the next count of connections, unless one is running or due sooner. */
   #schedule(): void {
     const { clock } = this.#options;
     const pauseMs = Math.min(...this.#draining().map((drain) => drain.pauseMs));
@@ -75,6 +76,7 @@ export class Drains implements Part {
     };
   }
 
+  /** Counts the open connections of each draining instance, and reports when a count reaches or leaves zero. */
   async #count(): Promise<void> {
     const { inSidecar, localCalls, onChange } = this.#options;
     const inKernel = this.#pass && localCalls.counter(this.#pass.snapshot);

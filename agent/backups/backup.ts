@@ -85,6 +85,7 @@ export async function directoriesAmong(volumes: readonly OrderVolume[]): Promise
 
 const orderTag = ({ order }: OrderRun): string => `order=${order.order_id}`;
 
+/** Runs `work` between the app's hooks `before` and `after`. The hook `after` also runs after a failure. */
 async function betweenHooks(at: Attempt, work: () => Promise<number>): Promise<number> {
   const { after, before } = at.session.app.backup ?? {};
   let bytes = 0;
@@ -105,6 +106,7 @@ async function betweenHooks(at: Attempt, work: () => Promise<number>): Promise<n
   return bytes;
 }
 
+/** Runs one of the app's backup hooks, within a time limit. */
 async function hook(at: Attempt, name: string, command: string[], signal?: AbortSignal): Promise<void> {
   const what = `the hook backup.${name}`;
   const limit = new AbortController();
@@ -140,6 +142,7 @@ async function specOf({ clock, run, session, unitOf }: Attempt, work: Work, unne
   return specBesideApp(spec, work, app, described, unitOf(app));
 }
 
+/** Saves the data of a backup order: its files, or a dump and copies of its databases beside them. */
 async function saveContent(at: Attempt): Promise<number> {
   const { run, session, usersOf } = at;
   const { content, step, volumes } = run.order;
@@ -240,6 +243,7 @@ async function copySqlite(at: Attempt, files: Databases['sqlite']): Promise<Addi
   }
 }
 
+/** Dumps a database server into a scratch directory, and returns what to add to the backup for it. */
 async function dumpServer(at: Attempt, found: DatabaseFiles[]): Promise<Addition> {
   const { run, scratch, session } = at;
   const { order_id: id, volumes } = run.order;
@@ -361,6 +365,7 @@ export async function volumesToSave(
   return existing;
 }
 
+/** Saves the app's volumes and the additions as one snapshot, and returns its size in bytes. */
 async function save(at: Attempt, additions: Addition[]): Promise<number> {
   const { run, session } = at;
   const own = additions.flatMap((addition) => addition.tags ?? []);
@@ -399,7 +404,7 @@ async function finish(at: Attempt): Promise<Progress> {
   const { volumes } = at.run.order;
   const earlier = all.filter((snapshot) => snapshot !== own && isFinished(snapshot));
   const forget = sparingLastDumps(at.run.order.forget ?? [], [own, ...earlier].map(toSaved));
-  const old = (at.session.isAppendOnly ? [] : all)
+  const obsolete = (at.session.isAppendOnly ? [] : all)
     .filter((snapshot) => snapshot !== own && (forget.includes(snapshot.id) || !isFinished(snapshot)))
     .map(({ id }) => id);
   const directories = await directoriesAmong(volumes);
@@ -408,10 +413,10 @@ async function finish(at: Attempt): Promise<Progress> {
     ...at.warnings,
     ...files.map(({ source }) => `${source} is a single file, and was not saved: mount its directory, or exclude it`),
   ];
-  await at.session.restic.forget(old).catch((error: PhotonError) => problems.push(error.explain()));
+  await at.session.restic.forget(obsolete).catch((error: PhotonError) => problems.push(error.explain()));
   at.run.signal.throwIfAborted();
   return {
-    ...(old.length > 0 ? (await resultOf(at)).progress : progress),
+    ...(obsolete.length > 0 ? (await resultOf(at)).progress : progress),
     ...(problems.length > 0 && { problem: problems.join('. ') }),
   };
 }

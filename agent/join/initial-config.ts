@@ -27,6 +27,10 @@ export interface FoundParts {
 const dockerSocket = containerEngines.docker.socket;
 const podmanSocket = containerEngines.podman.socket;
 
+/**
+ * Finds what this machine has for the first configuration: a container engine, Caddy, the sidecar, a free network
+ * range.
+ */
 export async function findParts(): Promise<FoundParts> {
   const [docker, podman] = await Promise.all(
     [dockerSocket, podmanSocket].map((path) => stat(path).catch(() => undefined)),
@@ -60,6 +64,9 @@ export interface FirstConfig {
   apis: readonly string[];
 }
 
+/**
+ * Returns the text of the configuration file that `join` creates, with the engine and the programs that it has found.
+ */
 export function firstConfig({ dataDir, nodeId, cluster, apis }: FirstConfig, found: FoundParts): string {
   const { cluster_id, environment, endpoints, controllers } = cluster;
   const section = (name: string, comment: string, fields: object): string =>

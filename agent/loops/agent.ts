@@ -83,7 +83,7 @@ export class Agent {
     this.#list = listParts(wiring, this.#parts);
   }
 
-  /** Resolves when the agent runs. The store may still be unreachable then. */
+  /** Starts the parts of the agent and its loop. It does not wait for the store, which may be unreachable. */
   async start(): Promise<void> {
     const { clock, random, log } = this.#interfaces;
     this.#startedAtMs = clock.monotonic();
@@ -122,6 +122,7 @@ export class Agent {
     return this.unhealthy() ?? whyNotTrusted(this.#lastPass?.reading);
   }
 
+  /** Runs one pass of the agent. If only quiet keys are dirty, such as the heartbeat, it reuses the last plan. */
   async #pass({ dirty, full }: Pass): Promise<{ againInMs?: number }> {
     const { records, reports, saved, session } = this.#parts;
     const { clock } = this.#interfaces;

@@ -31,6 +31,7 @@ const inputOf = oncePer((record: Assignment): AssignmentInput => {
   return { name: `assignment ${instanceName(record)} ${version}`, owner: record.stack ?? record.service, record };
 });
 
+/** Returns a trial that plans the node with only some assignments, to find those that take too long. */
 function assignmentTrial(observed: NodeSnapshot, { leaving }: DesiredState): Trial<AssignmentInput> {
   const deleted = new Set(leaving);
   return {
@@ -58,6 +59,7 @@ export class GuardedPasses {
     this.#clusterId = clusterId;
   }
 
+  /** Runs one pass with limits on its planning time, and without the assignments that have exceeded them. */
   async run(reading: StoreReading, work: (pass: GuardedPass) => Promise<void>): Promise<void> {
     const guard = this.#guard;
     const { desired } = reading;

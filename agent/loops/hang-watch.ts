@@ -57,6 +57,7 @@ export class HangWatch implements Part {
     this.#options = options;
   }
 
+  /** Watches each running daemon of a pass for hangs, and ends the watches of the others. */
   follow({ snapshot }: PassResult): void {
     const { caddy, mesh } = snapshot;
     if (!mesh.processes.known) return;
@@ -78,6 +79,7 @@ export class HangWatch implements Part {
     for (const watch of this.#watches.values()) watch.cancel();
   }
 
+  /** Lists the daemons to watch for hangs, each with its process id and a test of whether it responds. */
   #daemonsOf({ caddy, keepalived, mesh }: NodeSnapshot, sidecars: ReadonlyMap<string, ProcessView>): Daemon[] {
     const { config } = this.#options;
     const paths = pathsOf(config.data_dir);
@@ -118,6 +120,7 @@ export class HangWatch implements Part {
     return port !== undefined && responds(pid, asVisitor, hangsAfterMs / 4);
   }
 
+  /** Watches a daemon, and kills its process group if it hangs. */
   #watch({ isAdminApi, name, responds }: Daemon, pid: number): Timer {
     const { clock, config, events, log } = this.#options;
     const startTime = kernelProcess(pid)?.startTime ?? '';

@@ -39,6 +39,7 @@ export class Receiver implements OrderHandler {
     this.#options = options;
   }
 
+  /** Runs a step of receiving a move: prepares the copies, commits them, or discards what has arrived. */
   async run(run: OrderRun): Promise<undefined> {
     const { copies, marks } = this.#options;
     const { order_id: id, step, volumes } = run.order;
@@ -78,6 +79,10 @@ export class Receiver implements OrderHandler {
     }
   }
 
+  /**
+   * Prepares this node to receive volumes: checks its tools and space, pulls the images, and creates the copies. Those
+   * that replace a copy come last.
+   */
   async #prepare(run: OrderRun): Promise<undefined> {
     const { copies, pullImage, servesApi } = this.#options;
     const { node_id: node, order_id: id, volumes } = run.order;
@@ -118,6 +123,7 @@ export class Receiver implements OrderHandler {
     );
   }
 
+  /** Throws unless the disks that will receive the volumes have space for the move. */
   async #requireSpace(order: VolumeOrder, occupied: readonly OrderVolume[]): Promise<void> {
     const { copies, scratch } = this.#options;
     const { needed_bytes: needed = 0, order_id: id, volumes } = order;
@@ -140,6 +146,7 @@ export class Receiver implements OrderHandler {
     }
   }
 
+  /** Frees a volume's name for the incoming copy: sets existing data aside, and marks the volume as incoming. */
   async #takeName(run: OrderRun, volume: OrderVolume): Promise<void> {
     const { copies, marks } = this.#options;
     const { node_id: node, order_id: order } = run.order;
@@ -179,6 +186,7 @@ export class Receiver implements OrderHandler {
     return results;
   }
 
+  /** Responds with the free space and the identities of the copies. With `syncs`, it first flushes them to disk. */
   async #answerState(order: VolumeOrder, syncs: boolean, response: ServerResponse): Promise<void> {
     const found = await this.#eachCopy(order, async (copy) => ({
       bytes: await freeBytesOf(copy),

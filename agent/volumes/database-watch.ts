@@ -126,10 +126,11 @@ export class DatabaseWatch implements Part {
     // A database that ran before this agent keeps its calls.
     const watched: Watched = { work, run, view: before && notStarted };
     this.#watched.set(name, watched);
-    const read = this.#read(watched, unit.value);
-    return before ? undefined : read;
+    const reading = this.#read(watched, unit.value);
+    return before ? undefined : reading;
   }
 
+  /** Finds out which databases an app uses, and schedules the next reading until the app has run long enough. */
   async #read(watched: Watched, unit: Unit): Promise<void> {
     const { clock, findDatabases, log, onChange } = this.#options;
     const { assignment, name } = watched.work;

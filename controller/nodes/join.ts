@@ -141,6 +141,10 @@ export class Joining {
     return placeInMesh(this.#options, range, { nodeId, endpoint: ip, key: request.wireguard_key });
   }
 
+  /**
+   * Admits a machine by its token or by an operator's approval, or lets it wait. Retries if its records change
+   * meanwhile.
+   */
   async #retryJoin(facts: JoinFacts): Promise<JoinOutcome> {
     const { token } = facts.request;
     for (let attempt = 0; attempt < maxAttempts; attempt++) {
@@ -155,6 +159,7 @@ export class Joining {
     throw new PhotonError('conflict', `the records of this machine changed ${maxAttempts} times while it joined`);
   }
 
+  /** Checks a join token in constant time, and returns what it admits. Throws `WrongToken`. */
   async #admissionByToken(token: string): Promise<AdmissionRecord> {
     const [, id = '', secret = ''] = /^([a-z0-9]{10})\.([A-Za-z0-9_-]+)$/.exec(token) ?? [];
     const { clusterId, store, clock } = this.#options;
@@ -200,6 +205,7 @@ export class Joining {
     };
   }
 
+  /** Saves the record of a machine that waits for approval. Returns false if the write did not succeed. */
   async #putWaiting(
     { request, keySha256, ip, remote }: JoinFacts,
     kv: KeyValue | undefined,
@@ -362,16 +368,16 @@ function nodeWrites(
   place: Place | undefined,
   remote: string,
 ): Write[] {
-  const ofPeer = place ? [place.write] : [];
+  const peerWrites = place ? [place.write] : [];
   const declared = parseRecord(clusterId, 'node', kv);
   const isPending = (declared?.state ?? 'pending') === 'pending';
-  if (kv && (!declared || (!isPending && !place))) return ofPeer;
+  if (kv && (!declared || (!isPending && !place))) return peerWrites;
   const record: Node = { ...(declared ?? node), ...(isPending && { state: 'provisioning' }) };
   const { joined_from: _caller, ...verified } = record;
   const value = encodeRecord(
     place ? nodeAtAddress(verified, place.answer.address) : (withSource(record, remote) ?? record),
   );
-  return [...ofPeer, { key: keyOf(clusterId, 'node', node.node_id), value, expect: kv?.modRevision ?? 0 }];
+  return [...peerWrites, { key: keyOf(clusterId, 'node', node.node_id), value, expect: kv?.modRevision ?? 0 }];
 }
 
 /**

@@ -34,13 +34,17 @@ export class UdpFlows {
   readonly #all = new Set<Flow>();
   #isClosed = false;
 
-  constructor(socket: Socket, target: string, clock: Clock, most = maxOfServices) {
+  constructor(socket: Socket, target: string, clock: Clock, maxFlows = maxOfServices) {
     this.#socket = socket;
     this.#target = target;
     this.#clock = clock;
-    this.#most = most;
+    this.#most = maxFlows;
   }
 
+  /**
+   * Forwards a datagram in its sender's flow, and opens one if needed. Beyond the limits, it ends the least recently
+   * used flow.
+   */
   pass(datagram: Buffer, caller: Sender, from: { address: string; port: number }): void {
     // No response can be sent to this port.
     if (from.port === 0) return;

@@ -107,6 +107,7 @@ const what = 'outgoing_connection';
 /** Ignores errors between two owners of a stream: the next owner finds it destroyed. */
 const ignoreError = (): void => undefined;
 
+/** Runs the TLS handshake on a TCP connection, and verifies that the server is the expected service. */
 function secure(tcp: Socket, identity: Identity, options: DialOptions): Promise<Dialled> {
   return new Promise((resolve, reject) => {
     const tls = connectTls({
@@ -156,6 +157,7 @@ function secure(tcp: Socket, identity: Identity, options: DialOptions): Promise<
   });
 }
 
+/** Verifies that the server's certificate is that of the called service. A resumed session is refused. */
 function checkServer(tls: TLSSocket, identity: Identity, options: DialOptions): ReturnType<typeof verifyPeer> {
   if (tls.isSessionReused())
     return { ok: false, reason: 'tls_unauthorized', message: 'the session was resumed, which skips the checks' };

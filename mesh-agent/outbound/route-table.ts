@@ -93,6 +93,7 @@ export class Routing {
     this.#tables.clear();
   }
 
+  /** Builds the routes to the endpoints of a service that the policy allows. If none is left, `refused` says why. */
   #tableOf(service: string, target: Target): RoutingTable {
     const resolution = this.resolution(service, target);
     const ownHosts = this.#options.ownHosts();
@@ -137,6 +138,10 @@ export class Routing {
     };
   }
 
+  /**
+   * Groups routes into canaries, replicas, and replicas at the caller's site. Returns undefined if sites make no
+   * difference.
+   */
   #groupBySite({ canary, endpoints, sites }: Target, routes: readonly Route[]): SiteGroups<Route> | undefined {
     const { discovery, nodeId = '', service } = this.#options;
     const site = sites && discovery.watched(service)?.sites?.get(nodeId);
@@ -171,6 +176,7 @@ export function keyOfEndpoint({ instanceId, ip, port, meshPort }: Endpoint): str
   return `${instanceId}@${ip}:${meshPort ?? port}`;
 }
 
+/** Returns the route to an endpoint: to its sidecar or directly to its app, with the chosen transport. */
 function routeTo(
   { protocol }: Target,
   endpoint: Endpoint,

@@ -86,7 +86,7 @@ export function createSigner(options: SignerOptions): Signer {
   };
 }
 
-/** Resolves when the report is in the audit log. */
+/** Reports a terminal or a command to a controller, and resolves when that is in the audit log. */
 export function reportDebug(options: SignerOptions, report: DebugReport): Promise<void> {
   return ask(options, paths.debug, report, checkAccepted);
 }
@@ -132,12 +132,12 @@ function askForRoute(options: SignerOptions, body: RouteSecretRequest): Promise<
   });
 }
 
-/** Resolves when the deletion of a volume is in the audit log. */
+/** Reports the deletion of a volume to a controller, and resolves when that is in the audit log. */
 export function reportVolume(options: SignerOptions, report: VolumeReport): Promise<void> {
   return ask(options, paths.volumes, report, checkAccepted);
 }
 
-/** Resolves when the push of an image is in the audit log. */
+/** Reports the push of an image to a controller, and resolves when that is in the audit log. */
 export function reportPush(options: SignerOptions, report: PushReport): Promise<void> {
   return ask(options, paths.pushes, report, checkAccepted);
 }
@@ -174,6 +174,7 @@ function checkAccepted(api: string, answer: ApiAnswer): void {
   if (answer.status !== 204) throw controllerError(api, answer);
 }
 
+/** Asks a controller to sign a certificate for the node or for a service, and checks the result. */
 function sign(
   options: SignerOptions,
   { service, csrPem, inUse }: Parameters<Signer['sign']>[0],
@@ -286,6 +287,7 @@ export function readCertificateAnswer(api: string, { fields }: ApiAnswer, expect
   return signed;
 }
 
+/** Returns what is wrong with a certificate that a controller has signed: its chain, its identity or its key. */
 function problemOf(
   { certPem, chainPem, bundlePem }: SignedCertificate,
   { identity, csrPem, now }: Expected,

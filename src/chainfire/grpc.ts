@@ -62,6 +62,7 @@ class MessageReader {
     return this.#length;
   }
 
+  /** Takes the next bytes of a gRPC stream, and yields the messages that are complete. */
   *read(bytes: Buffer): Generator<Buffer> {
     this.#parts.push(bytes);
     this.#length += bytes.length;
@@ -105,7 +106,7 @@ function decoded<T>(type: Message<T>, bytes: Buffer): T {
 
 type Made<Answer> = Draft<Answer> | LongAnswer<Answer>;
 
-/** One request, one response. `bytes` is the length of the request. */
+/** Returns a gRPC method with one request and one response. `run` gets the length of the request as `bytes`. */
 export function unary<Request, Answer>(
   request: Message<Request>,
   answer: Message<Answer>,
@@ -216,7 +217,10 @@ export class GrpcServer {
     return this.#connections.size;
   }
 
-  /** `certificateNames`: the names in the client's certificate. */
+  /**
+   * Serves gRPC on a new connection, unless its client has too many. `certificateNames` are those in the client's
+   * certificate.
+   */
   take(socket: Socket, certificateNames: readonly string[]): void {
     const connected = this.#clients.connect(socket.remoteAddress ?? '', certificateNames);
     if (!connected) return void socket.destroy();
@@ -240,6 +244,7 @@ export class GrpcServer {
     for (const calls of this.#connections) calls.destroy();
   }
 
+  /** Hands a new request to its gRPC method or to the HTTP pages, unless its client has too many open requests. */
   #begin(call: Call, fields: readonly Field[], from: Omit<Caller, 'token'>): void {
     if (from.client.requests > from.client.limits.count) return fail(call, refused('too_many_requests'));
     const path = valueOf(fields, ':path') ?? '';

@@ -5,7 +5,9 @@ import { Field } from './field.ts';
 import { errors, Http2Error } from './frames.ts';
 import { huffmanDecoded } from './huffman.ts';
 
-/** After an invalid block the table is unknown: the connection cannot be read further. */
+/**
+ * Returns the error for an invalid block. After that the table is unknown, so the connection cannot be read further.
+ */
 const broken = (message: string): Http2Error => new Http2Error(errors.compression, message);
 
 const fixed: readonly Field[] = [
@@ -129,7 +131,7 @@ export class HeaderReader {
     this.#maxBytes = maxBytes;
   }
 
-  /** Throws Http2Error. */
+  /** Decodes a header block. Returns undefined if its fields are too large. Throws Http2Error. */
   read(block: Buffer): Fields {
     this.#block = block;
     this.#at = 0;
@@ -192,6 +194,7 @@ export class HeaderReader {
     throw broken('a number in a header block is truncated or too large');
   }
 
+  /** Reads a string of HPACK, which may have a Huffman code. */
   #text(): string {
     const isHuffman = (this.#block[this.#at] ?? 0) >= 0x80;
     const length = this.#integer(0x7f);
@@ -245,6 +248,7 @@ export class HeaderWriter {
     }
   }
 
+  /** Encodes one field: as its index if a table has it, or else as a literal, which may enter the dynamic table. */
   #field(field: Field): void {
     const serial = this.#serials.get(field);
     const index = serial === undefined ? fixedIndex.get(field) : fixed.length + this.#added - serial;
@@ -290,7 +294,7 @@ export class HeaderWriter {
   }
 }
 
-/** A block that neither changes nor needs the peer's table, so it is valid on any connection. */
+/** Returns a block that neither changes nor needs the peer's table, so it is valid on any connection. */
 export function headerBlock(fields: Record<string, string>): Buffer {
   const lines = Object.entries(fields).map(([name, value]) => new Field(name, value));
   return Buffer.from(new HeaderWriter().write(lines));

@@ -100,6 +100,7 @@ export class Sender {
     setImmediate(this.#flushSoon);
   }
 
+  /** Writes the queued frames to the socket. Closes it if the peer leaves too much unread. */
   flush(): void {
     this.#isFlushDue = false;
     const out = this.#out;
@@ -127,6 +128,7 @@ export class Sender {
     this.keep(more);
   }
 
+  /** Sends a header section as a HEADERS frame, with CONTINUATION frames if it is large. */
   headers(stream: Stream, section: Section, isEnd: boolean): void {
     const block = Buffer.isBuffer(section) ? section : this.#writer.write(section);
     const ended = isEnd ? flags.endStream : 0;
@@ -151,6 +153,7 @@ export class Sender {
     this.send(bytes);
   }
 
+  /** Sends data at once if the windows and the socket allow it, and queues it otherwise. */
   data(stream: Stream, bytes: Buffer, isEnd: boolean): void {
     const fits =
       bytes.length <= Math.min(maxFrame, this.windowOf(stream), this.window) && !this.#socket.writableNeedDrain;
@@ -172,14 +175,17 @@ export class Sender {
     this.keep(bytes);
   }
 
-  /** Credit for DATA frames sent since the last call, except those cut short by a tiny window. */
+  /**
+   * Returns and resets the credit for the DATA frames sent since the last call, except those cut short by a tiny
+   * window.
+   */
   takeUseful(): number {
     const useful = this.#useful;
     this.#useful = 0;
     return useful;
   }
 
-  /** The bytes that the peer accepts on a stream. May be negative (RFC 9113 §6.9.2). */
+  /** Returns the bytes that the peer accepts on a stream. May be negative (RFC 9113 §6.9.2). */
   windowOf(stream: Stream): number {
     return this.#initialWindow + stream.sendCredit;
   }
@@ -223,7 +229,7 @@ export class Sender {
     stream.waiting.length = 0;
   }
 
-  /** `bytes` is the change in what is kept for open streams. */
+  /** Adds to the bytes that are kept for open streams; `bytes` may be negative. */
   keep(bytes: number): void {
     this.keptBytes += bytes;
     this.#options.backlog.change(this, bytes);

@@ -85,9 +85,10 @@ export class RegistryClient implements Registries {
     this.#timeoutMs = options.timeoutMs ?? 5000;
   }
 
-  async digestOf(image: string, ofCluster: ClusterLogin = {}): Promise<string> {
+  /** Resolves an image's tag at its registry, and returns `NAME@DIGEST`. */
+  async digestOf(image: string, clusterLogin: ClusterLogin = {}): Promise<string> {
     const { name, tag: named, digest: tag = named } = referenceOf(image);
-    const repository = await this.#open(image, ofCluster);
+    const repository = await this.#open(image, clusterLogin);
     const head = await repository.read('HEAD', `manifests/${tag}`);
     const digest = head.headers['docker-content-digest'];
     if (isDigest(digest)) return `${name}@${digest}`;
@@ -98,29 +99,33 @@ export class RegistryClient implements Registries {
     return `${name}@sha256:${createHash('sha256').update(text).digest('hex')}`;
   }
 
-  async architecturesOf(image: string, ofCluster: ClusterLogin = {}): Promise<string[] | undefined> {
+  async architecturesOf(image: string, clusterLogin: ClusterLogin = {}): Promise<string[] | undefined> {
     const { digest, tag } = referenceOf(image);
-    const repository = await this.#open(image, ofCluster);
+    const repository = await this.#open(image, clusterLogin);
     const { text } = await repository.read('GET', `manifests/${digest ?? tag}`);
     const next = nextDigest(text);
     return architecturesIn(next?.kind === 'blobs' ? (await repository.read('GET', `blobs/${next.digest}`)).text : text);
   }
 
-  /** The configuration of an image, as JSON. */
-  async configurationOf(image: string, ofCluster: ClusterLogin = {}): Promise<string> {
+  /** Returns the configuration of an image, as JSON. */
+  async configurationOf(image: string, clusterLogin: ClusterLogin = {}): Promise<string> {
     const { digest, tag } = referenceOf(image);
-    const repository = await this.#open(image, ofCluster);
+    const repository = await this.#open(image, clusterLogin);
     let { text } = await repository.read('GET', `manifests/${digest ?? tag}`);
     // A list of manifests, a manifest, and the configuration.
-    for (let next = nextDigest(text), left = 2; next && left > 0; next = nextDigest(text), left--)
+    for (
+      let next = nextDigest(text), remainingSteps = 2;
+      next && remainingSteps > 0;
+      next = nextDigest(text), remainingSteps--
+    )
       ({ text } = await repository.read('GET', `${next.kind}/${next.digest}`));
     return text;
   }
 
-  /** The signatures of an image that is named by its digest. Downloads each one when the caller asks for it. */
-  async *signaturesOf(image: string, ofCluster: ClusterLogin = {}): AsyncGenerator<ImageSignature> {
+  /** Yields the signatures of an image that is named by its digest. Downloads each one when the caller asks for it. */
+  async *signaturesOf(image: string, clusterLogin: ClusterLogin = {}): AsyncGenerator<ImageSignature> {
     const { digest = '' } = referenceOf(image);
-    const repository = await this.#open(image, ofCluster);
+    const repository = await this.#open(image, clusterLogin);
     const payloads = await repository.find(`manifests/${signatureTagOf(digest)}`);
     for (const { payloadDigest, signature } of listedSignatures(payloads?.text ?? ''))
       yield { form: 'payload', payload: (await repository.read('GET', `blobs/${payloadDigest}`)).text, signature };
@@ -141,8 +146,8 @@ export class RegistryClient implements Registries {
   }
 
   /**
-   * Whether the registry names a token service to which this client would not send the login. Docker would. False if
-   * that is unknown.
+   * Checks whether the registry names a token service to which this client would not send the login. Docker would.
+   * False if that is unknown.
    */
   exposes(host: string, login: RegistryPassword): Promise<boolean> {
     return this.#connect(host, undefined, { login })
@@ -150,14 +155,17 @@ export class RegistryClient implements Registries {
       .catch(() => false);
   }
 
-  async #open(image: string, ofCluster: ClusterLogin): Promise<Repository> {
+  async #open(image: string, clusterLogin: ClusterLogin): Promise<Repository> {
     const reference = referenceOf(image);
     if (!isValidReference(reference))
       throw new PhotonError('image_missing', `${image} is not a valid name of an image`);
-    return this.#connect(registryHostOf(image), reference.path, ofCluster);
+    return this.#connect(registryHostOf(image), reference.path, clusterLogin);
   }
 
-  async #connect(host: string, path: string | undefined, ofCluster: ClusterLogin): Promise<Repository> {
+  /**
+   * Returns a client of a repository at a registry, with its login and CAs. It uses plain HTTP only where Docker would.
+   */
+  async #connect(host: string, path: string | undefined, clusterLogin: ClusterLogin): Promise<Repository> {
     const own = await this.#ownCas(host);
     const address = addressOf(host, own !== '');
     if (!address) throw new PhotonError('image_missing', `${host} is not a valid name of a registry`);
@@ -169,8 +177,8 @@ export class RegistryClient implements Registries {
     const untilMs = performance.now() + this.#timeoutMs;
     const abort = new AbortController();
     const cancel = systemClock.deadline(this.#timeoutMs, () => abort.abort());
-    const found = await findLogin(host, ofCluster, this.#configDirectory, abort.signal).finally(cancel);
-    const logins = { login: found.login, advice: loginAdvice(host, ofCluster, found, this.#configDirectory) };
+    const found = await findLogin(host, clusterLogin, this.#configDirectory, abort.signal).finally(cancel);
+    const logins = { login: found.login, advice: loginAdvice(host, clusterLogin, found, this.#configDirectory) };
     const options = {
       host,
       address,
@@ -188,7 +196,7 @@ export class RegistryClient implements Registries {
       : repository;
   }
 
-  /** Certificates of the CAs that only this registry uses; empty if there are none. */
+  /** Returns the certificates of the CAs that only this registry uses; empty if there are none. */
   async #ownCas(host: string): Promise<string> {
     const directory = join(this.#certificatesDirectory, host);
     const names = await readdir(directory).catch(() => []);
@@ -204,7 +212,10 @@ export class RegistryClient implements Registries {
   }
 }
 
-/** The digests of manifests that refer to an image: from the referrers API, or else from the tag that replaces it. */
+/**
+ * Returns the digests of manifests that refer to an image: from the referrers API, or else from the tag that replaces
+ * it.
+ */
 async function referrersOf(
   repository: Repository,
   digest: string,
@@ -227,7 +238,7 @@ async function referrersOf(
   return { digests, isComplete: true };
 }
 
-/** Those of Node.js and those of the machine, which Docker trusts. */
+/** Returns the CAs of Node.js and those of the machine, which Docker trusts. */
 function knownCas(): string[] {
   return [...new Set([...getCACertificates('default'), ...getCACertificates('system')])];
 }
@@ -256,7 +267,7 @@ const notTls = /wrong version number|packet length too long/;
 const unknownCa =
   /^(DEPTH_ZERO_SELF_SIGNED_CERT|SELF_SIGNED_CERT_IN_CHAIN|UNABLE_TO_(VERIFY_LEAF_SIGNATURE|GET_ISSUER_CERT(_LOCALLY)?))$/;
 
-/** OpenSSL's own text helps no operator. */
+/** Explains why a connection to a registry has failed, as OpenSSL's own text helps no operator. */
 function connectionProblem({ code = '', message }: NodeJS.ErrnoException, host: string): string {
   if (unknownCa.test(code))
     return `has a certificate of an unknown CA: to trust it, save that of the CA as /etc/docker/certs.d/${host}/ca.crt on the machines of controllers and nodes`;
@@ -269,8 +280,8 @@ function connectionProblem({ code = '', message }: NodeJS.ErrnoException, host: 
 const localAddress = 'it leads to a loopback or link-local address';
 
 /**
- * A lookup for a connection to this URL, which yields only addresses that the registry may lead to. Throws if the URL
- * itself has another.
+ * Returns a lookup for a connection to this URL, which yields only addresses that the registry may lead to. Throws if
+ * the URL itself has another.
  */
 function checkedLookup(registry: string, url: URL): LookupFunction {
   const port = Number(url.port || (url.protocol === 'https:' ? 443 : 80));
@@ -313,7 +324,7 @@ class Repository {
     this.#options = options;
   }
 
-  /** Whether the registry answers TLS with something else, or its port is closed. */
+  /** Checks whether the registry answers TLS with something else, or its port is closed. */
   async lacksTls(): Promise<boolean> {
     try {
       await this.#send(this.#options.address, 'HEAD', {});
@@ -324,7 +335,7 @@ class Repository {
     }
   }
 
-  /** False if the registry does not ask for a login. */
+  /** Logs in to the registry. Returns false if it does not ask for a login. */
   async logIn(): Promise<boolean> {
     await this.read('GET', '');
     return this.#authorization !== undefined;
@@ -336,14 +347,14 @@ class Repository {
     return challenge?.scheme === 'bearer' && !nextAddress(address, challenge.realm);
   }
 
-  /** Rejects unless the answer has status 200; with `not_found` for 404. */
+  /** Requests a path of the repository. Rejects unless the answer has status 200; with `not_found` for 404. */
   async read(method: 'GET' | 'HEAD', what: string): Promise<Answer> {
     const answer = await this.#follow(method, what);
     if (answer.status !== 200) throw this.#refusal(answer.status);
     return answer;
   }
 
-  /** Like `read`, but undefined if the status means that it is absent. */
+  /** Reads as `read` does, but returns undefined if the status means that it is absent. */
   async find(what: string, isAbsent = (status: number): boolean => status === 404): Promise<Answer | undefined> {
     const answer = await this.#follow('GET', what);
     if (answer.status === 200) return answer;
@@ -351,7 +362,7 @@ class Repository {
     return undefined;
   }
 
-  /** The answer after redirects and the login, whatever its status. */
+  /** Returns the answer after redirects and the login, whatever its status. */
   async #follow(method: 'GET' | 'HEAD', what: string): Promise<Answer> {
     const { address, path } = this.#options;
     let at = path === undefined ? address : new URL(`${path}/${what}`, address);
@@ -375,7 +386,7 @@ class Repository {
     throw this.problem('redirects too often');
   }
 
-  /** The header that a challenge asks for. The target of a redirect gets no login. */
+  /** Returns the header that a challenge asks for. The target of a redirect gets no login. */
   async #authorize(at: URL, header: string | undefined, isOwn: boolean): Promise<string> {
     const challenge = challengeOf(header);
     const login = isOwn ? this.#options.login : undefined;
@@ -410,6 +421,7 @@ class Repository {
     return this.#send(service, 'POST', { 'content-type': 'application/x-www-form-urlencoded' }, String(form));
   }
 
+  /** Sends one request within the remaining time. A failure becomes an error that names the registry. */
   async #send(url: URL, method: string, headers: Record<string, string>, body?: string): Promise<Answer> {
     const { context, host, timeoutMs, untilMs } = this.#options;
     const bounds = { timeoutMs: Math.max(1, untilMs - performance.now()), maxAnswerBytes };

@@ -91,6 +91,7 @@ export class Probes implements Part {
     for (const [name, probed] of this.#probed) this.#drop(name, probed);
   }
 
+  /** Starts to probe an instance. If it still has the same unit, only the settings of its probes are updated. */
   #follow(name: string, desired: Omit<Probed, 'state' | 'ended'>): void {
     const previous = this.#probed.get(name);
     if (previous?.unit === desired.unit) {
@@ -125,6 +126,7 @@ export class Probes implements Part {
     this.#probed.delete(name);
   }
 
+  /** Runs one probe: over the network, as a command in the instance, or as a command beside it. */
   async #ask({ ended, target }: Probed): Promise<ProbeResult> {
     const { engines, prober } = this.#options;
     if (target.type === 'beside') return this.#checkBeside(target, ended.signal);
@@ -158,6 +160,7 @@ export class Probes implements Part {
     return result?.exitCode === 0 ? { ok: true } : { ok: false, reason: 'the health check has not passed yet' };
   }
 
+  /** Runs one health check, schedules the next, and starts a pass if the result changes what the agent reports. */
   async #probe(name: string, probed: Probed): Promise<void> {
     const { clock, random, log, onChange } = this.#options;
     const result = await this.#ask(probed);

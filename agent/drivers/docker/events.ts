@@ -89,6 +89,7 @@ export class DockerEvents {
     this.#timers = [];
   }
 
+  /** Follows the engine's events until this object is closed, and reconnects with a growing delay. */
   async #run(): Promise<void> {
     const { clock, log, onLive, onSilence } = this.#options;
     while (!this.#closing.signal.aborted) {
@@ -109,7 +110,7 @@ export class DockerEvents {
     }
   }
 
-  /** Resolves when the stream ends. */
+  /** Opens the engine's event stream, and reads it until it ends. */
   async #follow(abort: AbortController): Promise<void> {
     const { stream, clock, onLive, onChange, onForeignStart } = this.#options;
     const filters = { type: ['container'] };
@@ -132,6 +133,7 @@ export class DockerEvents {
     await this.#read(events);
   }
 
+  /** Pings the engine at intervals. It reports a slow ping as silence, and aborts the stream if a ping fails. */
   #watchdog(abort: AbortController): void {
     const { clock, onSilence, ping } = this.#options;
     this.#timers.push(
@@ -161,6 +163,7 @@ export class DockerEvents {
     }
   }
 
+  /** Handles one line of the engine's event stream. An unreadable line counts as a change of everything. */
   #take(line: string): void {
     let event: DockerEvent;
     try {

@@ -88,7 +88,7 @@ export class ForeignDataFinder {
         .catch(failedTo(`inspect the image of container ${name}`));
       // Docker keeps a binding that it ignores, as on the host network.
       const bindings = Object.entries<{ HostPort?: string }[] | null>(HostConfig.PortBindings ?? {}).flatMap(
-        ([port, some]) => (NetworkSettings.Ports?.[port]?.length ? (some ?? []) : []),
+        ([port, bindings]) => (NetworkSettings.Ports?.[port]?.length ? (bindings ?? []) : []),
       );
       // The default bridge gets a new id at each boot, and is found by its name. Podman reports names as ids.
       const [lost] =
@@ -241,6 +241,7 @@ async function inodesOf(paths: readonly string[]): Promise<Map<string | undefine
   return parts && new Map(parts.flatMap((part, at) => (at % 2 === 1 ? [[parts[at - 1], part] as const] : [])));
 }
 
+/** Lists the volumes and data directories that a container mounts, and whether it may be writing to them. */
 function mountsOf(listed: Docker.ContainerInfo): ForeignMount[] {
   const { Labels: labels, Mounts: mounts, State: state } = listed;
   const { directory, ...place } = placeInCompose(listed);

@@ -94,6 +94,9 @@ export class DockerImages implements ImageStore, PushStore {
     this.#registries = new RegistryClient({ configDirectory: options.configDirectory });
   }
 
+  /**
+   * Returns the digest of an image, and pulls it first unless the caller may use the local one. Callers share a pull.
+   */
   async ensure(
     image: string,
     signal: AbortSignal,
@@ -123,11 +126,11 @@ export class DockerImages implements ImageStore, PushStore {
         },
       );
     }
-    const ofCluster = askLogin ? await untilAborted(askLogin(registry), signal) : {};
+    const clusterLogin = askLogin ? await untilAborted(askLogin(registry), signal) : {};
     if ((local !== undefined || isBeingPulled) && !isTagged(image))
-      await untilAborted(this.#checkAccess(image, ofCluster), signal);
-    const key = JSON.stringify([image, ofCluster]);
-    const running = this.#pulls.get(key) ?? this.#begin(key, image, ofCluster);
+      await untilAborted(this.#checkAccess(image, clusterLogin), signal);
+    const key = JSON.stringify([image, clusterLogin]);
+    const running = this.#pulls.get(key) ?? this.#begin(key, image, clusterLogin);
     running.waiting++;
     if (onProgress) running.listeners.add(onProgress);
     try {
@@ -143,8 +146,8 @@ export class DockerImages implements ImageStore, PushStore {
    * Asks the registry for access. Docker does not ask it for a digest that it has pulled before, so such a pull proves
    * nothing.
    */
-  async #checkAccess(image: string, ofCluster: ClusterLogin): Promise<void> {
-    await this.#registries.digestOf(image, ofCluster).catch((thrown: unknown) => {
+  async #checkAccess(image: string, clusterLogin: ClusterLogin): Promise<void> {
+    await this.#registries.digestOf(image, clusterLogin).catch((thrown: unknown) => {
       const { facts, message, next = 'Check the registry; the agent retries the pull' } = asPhotonError(thrown);
       throw new PhotonError('image_missing', `could not pull ${image}: ${message}`, {
         cause: thrown,
@@ -154,13 +157,14 @@ export class DockerImages implements ImageStore, PushStore {
     });
   }
 
-  #begin(key: string, image: string, ofCluster: ClusterLogin): Pull {
+  /** Starts a pull that several callers can share, and registers it under `key` until it ends. */
+  #begin(key: string, image: string, clusterLogin: ClusterLogin): Pull {
     const abort = new AbortController();
     const listeners = new Set<OnProgress>();
     const report: OnProgress = (progress) => {
       for (const listener of listeners) listener(progress);
     };
-    const done = this.#pull(image, ofCluster, abort, report).finally(() => this.#pulls.delete(key));
+    const done = this.#pull(image, clusterLogin, abort, report).finally(() => this.#pulls.delete(key));
     // If all callers have left, no caller handles this error.
     done.catch(() => undefined);
     const pull = {
@@ -168,12 +172,13 @@ export class DockerImages implements ImageStore, PushStore {
       abort,
       waiting: 0,
       listeners,
-      privateRepository: ofCluster.login && ofCluster.stack ? repositoryOf(image) : undefined,
+      privateRepository: clusterLogin.login && clusterLogin.stack ? repositoryOf(image) : undefined,
     };
     this.#pulls.set(key, pull);
     return pull;
   }
 
+  /** Lists the engine's images, each with whether this cluster or another program uses it. */
   async list(): Promise<StoredImage[]> {
     const { clusterId, unary } = this.#options;
     try {
@@ -271,6 +276,7 @@ export class DockerImages implements ImageStore, PushStore {
     return (await saving.catch(failedTo(`save image ${image}`))) as Readable;
   }
 
+  /** Loads an image from an archive into the engine. */
   async load(id: string, archive: (tag: string) => AsyncIterable<Buffer>): Promise<void> {
     const body = Readable.from(archive(this.#tagOf(id)), { objectMode: false });
     let failure: string | undefined;
@@ -357,6 +363,7 @@ export class DockerImages implements ImageStore, PushStore {
     }
   }
 
+  /** Pulls an image with the login that fits its registry. Adds advice on logins to an error of the registry. */
   async #pull(image: string, ofCluster: ClusterLogin, abort: AbortController, report: OnProgress): Promise<Found> {
     const { configDirectory } = this.#options;
     const registry = registryHostOf(image);
@@ -394,6 +401,7 @@ export class DockerImages implements ImageStore, PushStore {
     return guard.during(registryHostOf(image), helpers, pull);
   }
 
+  /** Pulls an image with this login, and reports the progress. Fails if the engine stays silent for `silenceMs`. */
   async #pullWith(
     login: RegistryLogin | undefined,
     image: string,
@@ -459,6 +467,7 @@ function pullError(thrown: unknown, image: string): PhotonError {
     : missing(image, messageOf(thrown));
 }
 
+/** Waits for `work`, but rejects once the signal aborts. The work itself continues. */
 function untilAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
   return new Promise((resolve, reject) => {
     const stop = (): void =>

@@ -107,6 +107,7 @@ export class DockerNetworks implements NetworkStore {
     return staying.map((network) => this.#described(network, here)).filter((network) => network !== undefined);
   }
 
+  /** Removes one of this node's networks, if it exists, and notes which service has freed its subnet. */
   async remove(name: string): Promise<void> {
     const found = (await this.#ours()).find((network) => network.Name === name);
     this.#recent?.forget();
@@ -131,6 +132,7 @@ export class DockerNetworks implements NetworkStore {
     return this.#docker.listNetworks({ filters: { label } }).catch(failedTo('list the networks'));
   }
 
+  /** Converts a network of the engine. Returns undefined if it lacks a service's label or an IPv4 subnet. */
   #described(network: Listed, here: ReadonlySet<string>): UnitNetwork | undefined {
     const configs = network.IPAM?.Config ?? [];
     const config = configs.find(({ Subnet: cidr = '' }) => !cidr.includes(':'));
@@ -149,6 +151,7 @@ export class DockerNetworks implements NetworkStore {
     return found && this.#described(found, await interfaceNames());
   }
 
+  /** Returns the network of a service, and creates it in a free subnet if it is missing. */
   async #ensure(name: string, service: string, hasIpv6: boolean, range: string | undefined): Promise<UnitNetwork> {
     const { networkPrefix } = this.#options;
     const existing = await this.#existing(name);
@@ -160,9 +163,9 @@ export class DockerNetworks implements NetworkStore {
       throw engineError(error, 'list the networks');
     }
     let tried = 0;
-    const ofOthers = [...this.#freed].flatMap(([subnet, last]) => (last === service ? [] : subnet));
+    const freedByOthers = [...this.#freed].flatMap(([subnet, last]) => (last === service ? [] : subnet));
     for (const subnet of subnetsForBridge(
-      { range, pool: this.#pool, prefix: networkPrefix, last: ofOthers },
+      { range, pool: this.#pool, prefix: networkPrefix, last: freedByOthers },
       used,
       name,
     )) {

@@ -70,6 +70,7 @@ export class Orders implements Part {
     this.#options = options;
   }
 
+  /** Loads the marks of the volumes, and creates the handlers of orders. */
   async start(): Promise<void> {
     const { clusterId, marks, mirror, openHandlers, pullImage } = this.#options;
     await marks.load();
@@ -125,6 +126,10 @@ export class Orders implements Part {
     this.#options.onChange();
   }
 
+  /**
+   * Starts the work of new orders, oldest first and one at a time for each volume, and aborts that of changed or
+   * deleted ones.
+   */
   follow(pass: PassResult): void {
     this.#pass = pass;
     if (pass.reading.trustLevel !== 'trusted') return;
@@ -191,7 +196,10 @@ export class Orders implements Part {
     });
   }
 
-  /** Rejects only after `stop`. */
+  /**
+   * Runs the step of an order, and writes its status to the store until the final one is there. Rejects only after
+   * `stop`.
+   */
   async #run(work: Work): Promise<void> {
     const { clock, log, nodeId, onChange } = this.#options;
     const { order_id: id, step, task } = work.order;
@@ -228,6 +236,10 @@ export class Orders implements Part {
     while (!isFinal(await write())) await clock.sleep(retryMs.first, signal);
   }
 
+  /**
+   * Runs the step of an order, and reports its status through `set`. It retries with growing pauses unless a failure is
+   * final.
+   */
   async #attempts({ order, stop: { signal } }: Work, set: (status: OrderStatus) => void): Promise<void> {
     let progress: Progress = {};
     const note = (state: OrderStatus['state'], next: Progress): void => {

@@ -67,7 +67,7 @@ export class Users {
     this.#now = now;
   }
 
-  /** Call it after a write was rolled back. */
+  /** Forgets the cached permissions. Call it after a write was rolled back. */
   reload(): void {
     this.#actors.clear();
   }
@@ -83,7 +83,10 @@ export class Users {
 
   // ---------------------------------------------------------------- the sender's permissions
 
-  /** `names` are the names in the client's certificate. Throws if neither the token nor a name identifies a user. */
+  /**
+   * Returns the caller's user, with its permissions. `names` are the names in the client's certificate. Throws if
+   * neither the token nor a name identifies a user.
+   */
   actor(token: string | undefined, names: readonly string[]): Actor {
     if (!this.enabled) return unrestricted;
     const name = token === undefined ? names.find((name) => this.#data.auth.get(userKey(name))) : this.#userOf(token);
@@ -91,7 +94,7 @@ export class Users {
     return this.actorNamed(name);
   }
 
-  /** Throws if the user no longer exists. */
+  /** Returns a user with its permissions, which are cached. Throws if the user no longer exists. */
   actorNamed(name: string): Actor {
     if (!this.enabled) return unrestricted;
     const known = this.#actors.get(name) ?? this.#actorOf(name);
@@ -107,6 +110,7 @@ export class Users {
     return found.user;
   }
 
+  /** Returns a user's permissions, merged from those of its roles. */
   #actorOf(name: string): Actor {
     const { roles } = this.#user(name);
     const isRoot = roles.includes(root);
@@ -143,7 +147,7 @@ export class Users {
     // The password may have changed in the meantime.
     if (passwordOf()?.hash !== stored.hash) throw refused('auth_failed');
     const token = randomBytes(24).toString('base64url');
-    for (const [old, { until }] of this.#tokens) if (until < this.#now()) this.#tokens.delete(old);
+    for (const [issued, { until }] of this.#tokens) if (until < this.#now()) this.#tokens.delete(issued);
     this.#tokens.set(token, { user: name, until: this.#now() + tokenMs });
     return token;
   }
@@ -304,7 +308,8 @@ export class Users {
 const unrestricted: Actor = { name: '', isRoot: true, isManager: true, may: () => true, rangeAround: () => everything };
 
 /**
- * Whether the range contains all keys of a cluster. If it begins before all clusters, it contains all of them or none.
+ * Checks whether the range contains all keys of a cluster. If it begins before all clusters, it contains all of them or
+ * none.
  */
 const hasCluster = (range: KeyRange): boolean =>
   covers(range, below(clusterPrefix(clusterIn(range.from.toString()) ?? 'any')));

@@ -24,8 +24,21 @@ import type { RequestedChange } from '#ops/databases/change.ts';
 import { describeSinglePoints } from '#cli/output/single-points.ts';
 import { showActivity } from '#cli/activities/show.ts';
 
+/** Adds `db` with all its subcommands. */
 export function addDatabaseCommands(program: Command, { env, streams }: { env: Environment; streams: Streams }): void {
   const db = program.command('db');
+  addCreate(db);
+  db.command('list').run(async (context) => {
+    printResult(context, await context.ops.listDatabases(), (servers) => printServers(context, servers));
+  });
+  addShell(db, env, streams);
+  addAttach(db);
+  addChanges(db);
+  addRestore(db);
+}
+
+/** Adds the command `db create`, which creates a database server, or gives one replicas. */
+function addCreate(db: Command): void {
   db.command('create <image> <name>')
     .option('--stack <stack>', 'create it in this stack, as STACK-NAME')
     .option('--cpu <millicores>', 'its CPU limit, in thousandths of a core; default: 1000', positiveNumber)
@@ -47,28 +60,30 @@ export function addDatabaseCommands(program: Command, { env, streams }: { env: E
         progressContext(context).terminal.out(describeSinglePoints(await context.ops.listSinglePoints()));
       return code;
     });
-  db.command('list').run(async (context) => {
-    printResult(context, await context.ops.listDatabases(), (servers) => {
-      context.terminal.out(tableOf(servers, context.terminal.colour));
-      if (servers.some(({ members }) => members?.length))
-        context.terminal.out(`\n${membersTableOf(servers, context.terminal.colour)}`);
-      for (const { allowed_stacks: stacks, server } of servers)
-        if (stacks.length > 0)
-          context.terminal.out(`Stacks that may create databases on ${server}: ${visible(stacks.join(', '))}\n`);
-      for (const { archive_problems: problems, server, windows } of servers) {
-        if (windows.length > 0)
-          context.terminal.out(
-            `${server} can be restored ${windows.map(describeWindow).join(',\n  and after a gap ')}\n`,
-          );
-        for (const problem of problems) context.terminal.out(`${visible(problem)}\n`);
-      }
-      for (const { change, problem: text = change, server } of servers)
-        if (text !== undefined) context.terminal.out(`${server}: ${visible(text)}\n`);
-      for (const { missing } of servers)
-        if (missing) context.terminal.out(`${visible(missing.message)}\n  to fix it: ${visible(missing.advice)}\n`);
-      for (const server of servers) context.terminal.out(keptTextOf(server));
-    });
-  });
+}
+
+/** Prints the table of servers and that of their members, then the notes on them, grouped by kind. */
+function printServers({ terminal }: Context, servers: readonly ListedServer[]): void {
+  terminal.out(tableOf(servers, terminal.colour));
+  if (servers.some(({ members }) => members?.length)) terminal.out(`\n${membersTableOf(servers, terminal.colour)}`);
+
+  for (const { allowed_stacks: stacks, server } of servers)
+    if (stacks.length > 0)
+      terminal.out(`Stacks that may create databases on ${server}: ${visible(stacks.join(', '))}\n`);
+  for (const { archive_problems: problems, server, windows } of servers) {
+    if (windows.length > 0)
+      terminal.out(`${server} can be restored ${windows.map(describeWindow).join(',\n  and after a gap ')}\n`);
+    for (const problem of problems) terminal.out(`${visible(problem)}\n`);
+  }
+  for (const { change, problem: text = change, server } of servers)
+    if (text !== undefined) terminal.out(`${server}: ${visible(text)}\n`);
+  for (const { missing } of servers)
+    if (missing) terminal.out(`${visible(missing.message)}\n  to fix it: ${visible(missing.advice)}\n`);
+  for (const server of servers) terminal.out(keptTextOf(server));
+}
+
+/** Adds the command `db shell`, which runs the engine's client in the server, or in its primary member. */
+function addShell(db: Command, env: Environment, streams: Streams): void {
   db.command('shell <server> [arguments...]')
     .option('-d, --database <database>', 'open this database, such as one that db list names')
     .runOnService(async (context, name, words, { database }) => {
@@ -103,11 +118,9 @@ export function addDatabaseCommands(program: Command, { env, streams }: { env: E
         streams,
       );
     });
-  addAttach(db);
-  addChanges(db);
-  addRestore(db);
 }
 
+/** Adds the commands `db attach` and `db detach`. */
 function addAttach(db: Command): void {
   const command = (name: string) =>
     deploymentFlags(db.command(name))
@@ -127,6 +140,7 @@ function addAttach(db: Command): void {
     );
 }
 
+/** Adds the command `db restore`, which restores a server or one database to a point in time. */
 function addRestore(db: Command): void {
   db.command('restore <server>')
     .requiredOption('--at <time>', 'such as 2026-12-01T08:00:00Z or "10 minutes ago"; db list shows the possible times')
@@ -159,6 +173,7 @@ function addRestore(db: Command): void {
     });
 }
 
+/** Adds the subcommands of `db` that change a server, such as `allow`, `rotate` and `upgrade`. */
 function addChanges(db: Command): void {
   for (const [verb, allow] of [
     ['allow', true],
@@ -173,7 +188,7 @@ function addChanges(db: Command): void {
     .option('-d, --database <database>', 'only this database, as db list names it')
     .addOption(allowFlag())
     .runOnService(async (context, server, { allowHostAccess, database }) => {
-      const started = await withConsent(context, { allowHostAccess, isStored: true }, (consent) =>
+      const started = await withConsent(context, { allowHostAccess, isUnreviewed: true }, (consent) =>
         context.ops.startDatabaseRotation({ server, database, ...consent }),
       );
       const code = await showChange(context, server, started);
@@ -223,6 +238,7 @@ function keptTextOf({ restore, server }: ListedServer): string {
   To drop it: photoncloud-ctl db shell ${server} -- -c 'DROP DATABASE "${kept}"'\n`;
 }
 
+/** Renders a table with a row for each database, and for each server that has none. */
 function tableOf(servers: readonly ListedServer[], colour: boolean): string {
   const rows = servers.flatMap(({ databases, image, server, state }) =>
     (databases.length > 0 ? databases : [{ database: '', services: [] }]).map((entry) => [

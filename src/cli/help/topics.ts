@@ -20,7 +20,10 @@ export interface Topic {
 const web = (lines: string): string =>
   `services:\n  web:\n    image: example/web:1\n${lines.replaceAll(/^/gm, '    ')}`;
 
-/** The volume is external, so that a wrong name or node fails, and creates no empty one. */
+/**
+ * Returns a compose file that runs a service on the previous copy of its data. The volume is external, so that a wrong
+ * name or node fails, and creates no empty one.
+ */
 const rescue = (service: string, lines: string, path: string): string => `services:
   ${service}:
 ${lines.replaceAll(/^/gm, '    ')}
@@ -202,7 +205,7 @@ x-photoncloud:
   routes: {
     summary: 'domains, HTTPS, redirects and basic authentication',
     aliases: ['route', 'domain', 'domains', 'https', 'reverse-proxy', 'redirect'],
-    text: "A route leads a host name and a path to a service, through the built-in reverse proxy. Point the name at an ingress node: a public name then gets a certificate from Let's Encrypt. For a private name, set `tls: internal`. For a password, see `explain basic-auth`; for your own certificate, `tls --help`. A route in the compose file replaces that of `--host` for the same name.",
+    text: "A route leads a host name and a path to a service, through the built-in reverse proxy. Point the name at an ingress node: a public name then gets a certificate from Let's Encrypt. For a private name, set `tls: internal`. For a password, see `explain basic-auth`; for your own certificate, `domain --help`. A route in the compose file replaces that of `--host` for the same name.",
     compose: web(`expose: [8080]
 x-photoncloud:
   routes:

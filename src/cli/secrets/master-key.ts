@@ -57,6 +57,7 @@ async function rotate(context: Context, input: InputOf<'rotateKey'>): Promise<{ 
   return result;
 }
 
+/** Splits a new master key into shares, prints them, and switches to that key once they are saved. */
 async function seal(context: Context, isLost: boolean, isStolen: boolean): Promise<void> {
   const { terminal } = context;
   const result = await context.ops.splitNewKey({ is_lost: isLost });
@@ -73,6 +74,7 @@ async function seal(context: Context, isLost: boolean, isStolen: boolean): Promi
   );
 }
 
+/** Asks for shares of the master key until the cluster is unsealed or the input ends, and returns the exit code. */
 async function unseal(context: Context, stdin: () => Promise<Uint8Array>): Promise<number> {
   const { terminal } = context;
   let { shares_needed: needed } = await context.ops.unsealKey({ shares: [] });

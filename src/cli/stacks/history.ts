@@ -34,10 +34,10 @@ export function addStackHistory(stacks: Command, env: Environment): void {
   stacks
     .command('export <stack> [dir]')
     .option('--deployment <number>', 'export this deployment instead of the current one', positiveNumber)
-    .run(async (context, stack, given, { deployment }) => {
+    .run(async (context, stack, directory, { deployment }) => {
       const { writeProject } = await import('./write-project.ts');
       const { number, ...project } = await context.ops.exportStack({ stack, number: deployment });
-      const result = { number, ...(await writeProject(given ?? stack, project)) };
+      const result = { number, ...(await writeProject(directory ?? stack, project)) };
       printWarnings(context, result);
       printText(context, result, ({ directory }) =>
         [
@@ -52,6 +52,7 @@ export function addStackHistory(stacks: Command, env: Environment): void {
 
 const toneOf = { '+': 'good', '-': 'bad', '@': 'dim' } as const;
 
+/** Prints the differences between two deployments, or between one and the local files, as a coloured patch. */
 function printCompared({ colour, out }: Terminal, { changes, commits = [], from, to }: Compared): void {
   const sides = `${from === undefined ? 'nothing' : `deployment ${from}`} → ${to === undefined ? 'local files' : `deployment ${to}`}`;
   out(`${sides}${changes.length === 0 ? ': the same files and variables' : ''}\n`);

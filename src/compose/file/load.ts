@@ -116,6 +116,7 @@ export class Loader {
     };
   }
 
+  /** Reads and parses a compose file, substitutes its variables, and normalizes its services. */
   #documents(file: string, from: string, directory: string, variables: Variables): Part[] {
     const text = this.#text(file, from, startOf(file));
     if (text === undefined) return [];
@@ -148,6 +149,10 @@ export class Loader {
     return found?.text;
   }
 
+  /**
+   * Loads the files of one entry of `include`, with their own directory and variables. Refuses a cycle, and too many
+   * files.
+   */
   #include(entry: Part, variables: Variables, trail: readonly string[]): Part {
     const from = entry.source.directory;
     const fields = fieldsOf(entry);

@@ -46,6 +46,7 @@ interface WithEtcd {
 const steps = { check, checkIngress, prepareIngress, share, move, join: joinEtcd, update, expel, leave };
 export type Steps = typeof steps;
 
+/** Runs the step that a request names, and prints its result as JSON. Throws if it is meant for another machine. */
 export async function serveStep(context: InstallContext, host: InstallHost, request: Uint8Array): Promise<number> {
   requireRoot();
   const { input, ip, name } = JSON.parse(Buffer.from(request).toString()) as {
@@ -69,6 +70,7 @@ async function retry(signal: AbortSignal, change: () => Promise<void>): Promise<
   await insist(signal, 'etcd', () => change().then(() => true));
 }
 
+/** Checks whether this machine can become a member of etcd, and returns the version of its etcd. */
 async function check(_: Here, { isGiven }: WithEtcd): Promise<{ troubles: Trouble[]; version?: string }> {
   const troubles = [...(await files.planOwnMember()).troubles, ...memberTroubles(await readOwnMesh())];
   const program = await files.findEtcd(isGiven);
@@ -158,6 +160,7 @@ async function joinEtcd(here: Here, { isGiven, shared }: WithEtcd & { shared: fi
   }
 }
 
+/** Waits until this machine's etcd is promoted from learner to member. Throws with its last log lines if that fails. */
 async function untilPromoted({ connection, signal }: InstallContext, ip: string): Promise<void> {
   const failed = async (why: string): Promise<PhotonError> => {
     const journal = await tryTool('journalctl', '--output=cat', '--lines=2', '--identifier=photoncloud-etcd');
@@ -177,7 +180,10 @@ async function untilPromoted({ connection, signal }: InstallContext, ip: string)
   if (!isPromoted) throw await failed('it keeps ending');
 }
 
-/** Exists while a program runs with outdated files, so that the next run restarts it after an interruption. */
+/**
+ * Returns the path of a file that exists while a program runs with outdated files, so that the next run restarts it
+ * after an interruption.
+ */
 const outdatedMark = (program: UnitProgram): string => `/run/${program}.outdated`;
 
 async function startCurrent(program: UnitProgram): Promise<void> {

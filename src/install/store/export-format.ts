@@ -43,7 +43,7 @@ export async function isDirectory(path: string): Promise<boolean> {
   return path.endsWith('/') || (await stat(path).catch(() => undefined))?.isDirectory() === true;
 }
 
-/** Users and roles in an export; undefined if it has none. Throws if they are invalid. */
+/** Returns the users and roles in an export; undefined if it has none. Throws if they are invalid. */
 export async function readAccess(path: string): Promise<SavedUsers | undefined> {
   let head: Partial<Head> | undefined;
   if (await isDirectory(path)) head = await readSummary(path);
@@ -57,6 +57,7 @@ export async function readAccess(path: string): Promise<SavedUsers | undefined> 
   throw cutOff(path);
 }
 
+/** Checks whether a value has the form of the users and roles in an export. */
 function isSaved(value: unknown): value is SavedUsers {
   const isTable = (table: unknown, isGood: (row: unknown) => boolean): boolean =>
     typeof table === 'object' && table !== null && Object.values(table).every(isGood);
@@ -135,8 +136,8 @@ export async function writeWhole(
 /** Splits at line feeds only: readline also splits at U+2028, which JSON does not escape. */
 async function* linesOf(path: string): AsyncGenerator<string> {
   let begun: Buffer[] = [];
-  for await (const read of createReadStream(path)) {
-    const chunk = read as Buffer;
+  for await (const data of createReadStream(path)) {
+    const chunk = data as Buffer;
     let from = 0;
     for (let end = chunk.indexOf('\n'); end >= 0; end = chunk.indexOf('\n', from)) {
       yield Buffer.concat([...begun, chunk.subarray(from, end)]).toString();
@@ -196,7 +197,7 @@ const summaryName = '%export';
 const longDir = '%long';
 const keySuffix = '.key';
 /** Longest file name, and longest path below the directory, in bytes. Linux allows 255 and 4,095. */
-const longest = { name: 250, path: 2000 };
+const maxLengths = { name: 250, path: 2000 };
 
 interface Summary extends Head {
   /** Create revisions of records whose age matters, by key. */
@@ -217,7 +218,7 @@ function encodePart(part: string): string {
 function pathOf(key: Buffer): string {
   const names = key.toString('latin1').split('/').map(encodePart);
   const path = names.join('/');
-  const fits = path.length <= longest.path && names.every((name) => name.length <= longest.name);
+  const fits = path.length <= maxLengths.path && names.every((name) => name.length <= maxLengths.name);
   return fits ? path : join(longDir, sha256Hex(key));
 }
 
@@ -248,6 +249,7 @@ function readable(value: Buffer): string | undefined {
   );
 }
 
+/** Writes an export into a new or empty directory. */
 export async function writeDirectoryExport(path: string, facts: ExportFacts, items: AsyncIterable<Item>): Promise<Sum> {
   try {
     await mkdir(path, { mode: 0o700 }).catch(async (thrown: NodeJS.ErrnoException) => {
@@ -264,6 +266,7 @@ export async function writeDirectoryExport(path: string, facts: ExportFacts, ite
   }
 }
 
+/** Writes an export as a directory with a file for each key and a summary, and returns its sum. */
 async function writeFiles(path: string, facts: ExportFacts, items: AsyncIterable<Item>): Promise<Sum> {
   const summing = new Summing();
   const created: Summary['created'] = {};

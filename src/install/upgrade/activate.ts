@@ -44,6 +44,7 @@ const pollMs = 500;
 const isOnTrial = (): boolean => existsSync(installPaths.revertUnit);
 const isCurrent = async ({ id }: Release): Promise<boolean> => (await currentRelease())?.id === id;
 
+/** Makes this program's release the machine's current one. If daemons run another one, it starts on trial. */
 export async function activate(host: InstallHost): Promise<number> {
   requireRoot();
   const release = await requireRelease();
@@ -67,6 +68,7 @@ export async function activate(host: InstallHost): Promise<number> {
   return exitCodes.done;
 }
 
+/** Switches this machine to a release, and rolls back to `previous` unless its programs become ready. */
 async function tryRelease(
   { signal, terminal }: InstallHost,
   release: Release,
@@ -159,6 +161,7 @@ async function followCurrent(program: UnitProgram): Promise<void> {
 const syncUnits = (): Promise<string> =>
   runProgram('sync', [installPaths.units, join(installPaths.units, 'multi-user.target.wants')]);
 
+/** Installs and schedules the unit that rolls back to this release when the trial's deadline passes. */
 async function beginTrial({ dir }: Release): Promise<void> {
   await diskFiles.write(
     installPaths.revertUnit,

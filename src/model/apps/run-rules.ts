@@ -14,6 +14,7 @@ import { isNetworkFile } from './joins.ts';
 import { checkModule } from './module-rules.ts';
 import { checkUnit } from './unit-rules.ts';
 
+/** Refuses a `run` that lacks what its driver needs, or has a field of another driver. */
 function checkDriver(run: Run, refuse: Refuse): void {
   const driver = driverOfRun(run);
   const { fields, hasImage } = abilitiesOf(run);
@@ -36,6 +37,7 @@ function checkDriver(run: Run, refuse: Refuse): void {
 /** The helper that waits for a process survives only these, and SIGKILL ends both anyway. */
 const processSignals = ['SIGTERM', 'SIGINT', 'SIGQUIT', 'SIGHUP', 'SIGUSR1', 'SIGUSR2', 'SIGKILL'];
 
+/** Refuses a join of a service outside the stack, and settings that belong to the joined service. */
 function checkJoin(run: Run, { mesh_mode: mode, name, ports, stack }: Service, refuse: Refuse): void {
   if (!run.join) return;
   const { network, pid, service } = run.join;
@@ -49,7 +51,7 @@ function checkJoin(run: Run, { mesh_mode: mode, name, ports, stack }: Service, r
       'network',
       `leaves all calls to ${service}; set mesh_mode to none, and leave out ports and protocol`,
     );
-  const ofNetwork = [
+  const networkFields = [
     'network',
     'publish',
     'hostname',
@@ -60,11 +62,15 @@ function checkJoin(run: Run, { mesh_mode: mode, name, ports, stack }: Service, r
     'cloud_metadata',
     'external_networks',
   ] as const;
-  for (const field of [...(network ? ofNetwork : []), ...(pid ? (['pid'] as const) : [])])
+  for (const field of [...(network ? networkFields : []), ...(pid ? (['pid'] as const) : [])])
     if (field in containerOptionsOf(run) || (field === 'publish' && run.publish?.length))
       refuse(`$.run.${field}`, run[field], 'network', `conflicts with run.join; set it in ${service}`);
 }
 
+/**
+ * Refuses an external network that is repeated, built into Docker or combined with `run.network`, and replicas with a
+ * fixed address.
+ */
 function checkExternalNetworks(run: Run, { replicas = 1 }: Service, refuse: Refuse): void {
   const networks = (run.external_networks ?? []).map(({ name }, at) => ({
     path: `$.run.external_networks[${at}].name`,
@@ -86,6 +92,7 @@ function checkExternalNetworks(run: Run, { replicas = 1 }: Service, refuse: Refu
     );
 }
 
+/** Applies all rules for the `run` of a service. */
 export function checkRun(run: Run, service: Service, refuse: Refuse): void {
   checkDriver(run, refuse);
   checkJoin(run, service, refuse);

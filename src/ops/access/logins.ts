@@ -50,7 +50,7 @@ export interface RemainingAccess {
   users: string[];
   /** The users that had not accepted its invitation yet, and whose links no longer work. */
   ended_invitations: string[];
-  /** The name for `store credentials`, if a certificate for the store has the user's name. It stays valid. */
+  /** The name for `cluster store credentials`, if a certificate for the store has the user's name. It stays valid. */
   certificate?: string;
 }
 
@@ -95,9 +95,9 @@ export async function loginCommand(context: OpContext): Promise<WithLoginCommand
 }
 
 /** Throws `invalid_argument` unless a user or a token may have this name. */
-export function checkName(name: string, of: 'user' | 'token'): void {
+export function checkName(name: string, kind: 'user' | 'token'): void {
   if (isValidName(name)) return;
-  throw new PhotonError('invalid_argument', `${JSON.stringify(name)} can't be the name of a ${of}`, {
+  throw new PhotonError('invalid_argument', `${JSON.stringify(name)} can't be the name of a ${kind}`, {
     expected: 'up to 32 lower-case letters, digits, dots, hyphens and underscores, but not anonymous or controller',
   });
 }

@@ -63,8 +63,8 @@ export async function readFailedOutput(context: AgentsContext, { service }: { se
     if (failed.length > 0) return readOutputs(agents, failed, signal);
     const { gone, unanswered } = await findGone(context, agents, [service]);
     const last = gone.sort((a, b) => (a.ended_at > b.ended_at ? -1 : 1)).slice(0, 1);
-    const read = await readOutputs(agents, last, signal);
-    return { ...read, unanswered: [...unanswered, ...read.unanswered] };
+    const result = await readOutputs(agents, last, signal);
+    return { ...result, unanswered: [...unanswered, ...result.unanswered] };
   });
 }
 
@@ -81,8 +81,8 @@ export async function readLastOutput(
     if (parseLogsPath(logsPath(service, id, query))?.instanceId !== id)
       throw new PhotonError('invalid_argument', `${JSON.stringify(`${service}/${id}`)} is not a valid instance id`);
   if (instances.length === 0) return [];
-  const read = askAgents(context, patienceMs, (agents, signal) => readOutputs(agents, instances, signal));
-  return (await read.catch(() => undefined))?.outputs ?? [];
+  const reading = askAgents(context, patienceMs, (agents, signal) => readOutputs(agents, instances, signal));
+  return (await reading.catch(() => undefined))?.outputs ?? [];
 }
 
 async function readTaskOutputs(context: AgentsContext, run: JobRun): Promise<LastOutput[]> {
@@ -104,6 +104,7 @@ async function askAgents(
   return withAgents(context, (agents) => withTimeLimit(context, limitMs, (signal) => ask(agents, signal)));
 }
 
+/** Reads the last lines of output of the first few instances, and lists the nodes that did not respond. */
 async function readOutputs(
   agents: Agents,
   instances: readonly PlacedInstance[],
@@ -123,6 +124,7 @@ async function readOutputs(
   return { outputs: outputs.filter(({ lines }) => lines.length > 0), unanswered };
 }
 
+/** Reads the last lines of an instance's output, and retries if its agent is unreachable. */
 async function readLines(agents: Agents, instance: PlacedInstance, signal: AbortSignal): Promise<string[]> {
   for (let attempt = 1; ; attempt++) {
     let lines: string[] = [];

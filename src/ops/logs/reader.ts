@@ -79,7 +79,8 @@ export class LogReader {
   }
 
   /**
-   * Resolves at the end of all output, or when the signal fires, with whether every instance could be found and read.
+   * Reads the output of all selected instances to its end, or until the signal fires. Returns whether every instance
+   * could be found and read.
    */
   async run(): Promise<boolean> {
     const { context, merger, mirror, previous, query, subjects } = this.#options;
@@ -109,15 +110,16 @@ export class LogReader {
     }
   }
 
+  /** Returns the current instances of the subjects. */
   #current(): ServiceInstance[] {
     const { context, mirror, subjects } = this.#options;
     const below = (...ids: string[]): ServiceInstance[] =>
       mirroredEntries(context.clusterId, mirror, 'instance', ...ids).map(({ record }) => record);
     // This runs for each change in the cluster, so a stack parses only its own instances.
-    const ofStacks = [...this.#servicesByStack().values()].flat().flatMap((name) => below(name));
-    if (subjects.every(({ kind }) => kind === 'stack')) return ofStacks;
+    const stackPrefixes = [...this.#servicesByStack().values()].flat().flatMap((name) => below(name));
+    if (subjects.every(({ kind }) => kind === 'stack')) return stackPrefixes;
     return [
-      ...ofStacks,
+      ...stackPrefixes,
       ...below().filter((instance) => subjectKeysOf(instance).some((key) => this.#subjectKeys.has(key))),
     ];
   }
@@ -202,6 +204,9 @@ export class LogReader {
     );
   }
 
+  /**
+   * Starts to read the output of an instance in the background, unless that is under way. A failure becomes an event.
+   */
   #begin({ instance_id, node_id, service, stack, started_at: startedAt }: Found, query: LogQuery): void {
     const { after, context, merger } = this.#options;
     const instance = { service, instance_id, node_id };
@@ -232,6 +237,10 @@ export class LogReader {
     this.#reading.set(name, read().catch(fail).finally(source.close));
   }
 
+  /**
+   * Passes the output of an instance to the merger. With `follow`, it reconnects until the instance is deleted and read
+   * to its end.
+   */
   async #read(instance: PlacedInstance, key: string, first: LogQuery, source: MergerInput): Promise<void> {
     const { agents, context, merger, mirror } = this.#options;
     const { clock, signal } = context;

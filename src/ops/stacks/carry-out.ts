@@ -95,6 +95,7 @@ export async function takeStep({ deployment, type }: DeploymentStep, input: Step
   }
 }
 
+/** Returns the status of a deployment after an error in this step: it rolls back, or ends. */
 function afterError({ deployment, type }: DeploymentStep, problem: string): StatusChange {
   // The errors are worded for an operation that checks all before its first write.
   const message = problem.replace('; nothing was written', '');
@@ -111,7 +112,10 @@ function afterError({ deployment, type }: DeploymentStep, problem: string): Stat
   return { state: 'failed', failure: { message } };
 }
 
-/** A grant of the failed deployment reserves the service's volumes, and the controller adds no grant. */
+/**
+ * Returns the status of a deployment whose rollback would need a grant. A grant of the failed deployment reserves the
+ * service's volumes, and the controller adds no grant.
+ */
 function awaitsGrant({ stack, status }: KeptDeployment, { requests }: GrantNeeded): StatusChange {
   const services = listed(requests.map(({ service }) => service));
   return {
@@ -159,11 +163,13 @@ async function forWrites({ context, deployment, guards }: Step, more: readonly G
 // ---------------------------------------------------------------- forward
 
 /** Notes what the deployment will change. If nodes must pull images first, `prepareDeployments` continues. */
-async function begin(deployment: KeptDeployment, given: StackRecords, input: StepInput) {
+async function begin(deployment: KeptDeployment, requested: StackRecords, input: StepInput) {
   const { context, history } = input;
   // A deployer may have written the deployment by hand, and the nodes pull before any write is checked.
   const isChecked = !isDeployer(context.principal) || deployment.is_written;
-  const desired = isChecked ? given : { ...given, services: await checkServices(context, deployment, given.services) };
+  const desired = isChecked
+    ? requested
+    : { ...requested, services: await checkServices(context, deployment, requested.services) };
 
   const [services, policies, grants, instances, nodes] = await Promise.all([
     readServices(context),

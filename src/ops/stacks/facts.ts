@@ -80,6 +80,7 @@ export async function* gatherFacts(context: StackContext, request: StackRequest)
   return { ...converted, trust, secrets, writeShared, changes, runs };
 }
 
+/** Reads what the store has of a stack before a deployment: its record, services, policies and variables. */
 async function* readStored(context: StackContext, request: StackRequest): AsyncGenerator<MessageEvent, StoredFacts> {
   const { basedOn, basis, setVariables = {}, stack } = request;
   // Without a name, the conversion would create services that belong to no stack.
@@ -168,7 +169,7 @@ function manifestsOf(
 
   return [...pinned, ...policies].map((record, index) => ({
     ...manifestOf(context, record, `stack ${state.record.stack}`),
-    isStored: trust.hasUntrustedInput,
+    isUnreviewed: trust.hasUntrustedInput,
     isByDeployer: trust.isByDeployer,
     isInternal: index >= apps.length,
   }));
@@ -184,7 +185,7 @@ async function* compareWithStore(
   const supplied = secrets.map(({ value: _value, ...id }) => id);
   const backup = backupAfter(state.record, state.lineage[0], conversion.backup);
   const record: Stack = backup ? { stack, backup } : { stack };
-  const compare = (some: readonly Manifest[]) => planChanges(context, some, { supplied, stack: record });
+  const compare = (subset: readonly Manifest[]) => planChanges(context, subset, { supplied, stack: record });
 
   const restoredDigestOf = ({ name, run }: Service): string | undefined => {
     const pin = basis.type === 'rollback' ? basis.images.get(name) : undefined;

@@ -47,6 +47,7 @@ function refuse({ name }: Service, refusal: { message: string; next: string } | 
   });
 }
 
+/** Throws if a database's image does not suit the version of its existing data. */
 async function refuseDataVersion(
   context: OpContext,
   service: Service,
@@ -61,6 +62,7 @@ async function refuseDataVersion(
   refuse(service, dataVersionRefusal(service, conversion.services, facts));
 }
 
+/** Reads the facts for the check of ports: the services after the deployment, the instances, and the ingress tables. */
 async function readPortFacts(
   context: OpContext,
   changed: readonly Changed[],

@@ -95,6 +95,7 @@ export async function* storeDeployment(
   return records;
 }
 
+/** Reads the job runs, secrets and revisions that a deployment's records depend on, and adds its author. */
 async function readRecordFacts(
   context: OpContext,
   draft: Draft,
@@ -151,7 +152,7 @@ async function writesOf(context: OpContext, deployment: Deployment, { history }:
   // Its services get their own entries in the audit log.
   const act = changeOf(context, { ...write, value: JSON.stringify({ number, origin, changed }) }, undefined);
 
-  const expired = expiredDeployments(deployment, history).map((old) => String(old.number));
+  const expired = expiredDeployments(deployment, history).map((expiredOne) => String(expiredOne.number));
   const stored = expired.length === 0 ? [] : await listKind(context, 'deployment', [stack]);
   const deletions = stored
     .filter((found) => expired.includes(keyIdsOf(found)[1] ?? ''))

@@ -31,6 +31,7 @@ interface Member {
   job?: Service;
 }
 
+/** Lists the slots that have data or instances on a node, and the jobs, each with its mounts. */
 function membersOn(tables: ClusterTables, node: string): Member[] {
   const slots = new Map<string, Member>();
   const memberOf = (slot: SlotId): Member => {
@@ -75,13 +76,13 @@ export function groupsOn(tables: ClusterTables, node: string): Group[] {
     dataOf(owner).some((data) => member.mounts.some((source) => overlaps(source, data)));
   const joins = (member: Member, other: Member): boolean =>
     joined.get(member.service)?.some(({ name }) => name === other.service) ?? false;
-  const left = new Set(members);
+  const ungrouped = new Set(members);
   return members.flatMap((first) => {
-    if (!first.record || !left.delete(first)) return [];
+    if (!first.record || !ungrouped.delete(first)) return [];
     const group = [first];
     for (const member of group)
-      for (const other of left)
-        if ((uses(member, other) || uses(other, member) || joins(member, other)) && left.delete(other))
+      for (const other of ungrouped)
+        if ((uses(member, other) || uses(other, member) || joins(member, other)) && ungrouped.delete(other))
           group.push(other);
     return {
       node,

@@ -235,6 +235,7 @@ export class Placer {
     return own;
   }
 
+  /** Takes the best node that passes the filters out of the heaps; undefined if none is left. */
   #best(request: PlacementRequest): Candidate | undefined {
     const order = this.#orderFor(request);
     const { heaps } = order;
@@ -265,6 +266,9 @@ export class Placer {
       : { ...request, senders };
   }
 
+  /**
+   * Returns the candidate nodes in order of preference for a request. It reuses the last order for an equal request.
+   */
   #orderFor(request: PlacementRequest): Order {
     const { resources, meshMode, ownPorts, upstreams } = request;
     const wants = JSON.stringify([
@@ -328,6 +332,7 @@ export class Placer {
     );
   }
 
+  /** Returns a failed placement that says how many nodes each filter has refused. */
   #refused(request: PlacementRequest): Placement {
     const refusals = this.refusals(request);
     const refused = Map.groupBy(this.#fleet.uses, ({ view }) => refusals.get(view.id));
@@ -383,9 +388,9 @@ function tieOf(use: NodeUse, seed: number): number {
  * all are equal.
  */
 function leftOver({ cpu, memory, use }: Candidate, requested: Resources): number {
-  let left = 0;
-  if (requested.cpu_millicores !== undefined) left += cpu ? (cpu - use.cpu - requested.cpu_millicores) / cpu : 1;
+  let freeShare = 0;
+  if (requested.cpu_millicores !== undefined) freeShare += cpu ? (cpu - use.cpu - requested.cpu_millicores) / cpu : 1;
   if (requested.memory_bytes !== undefined)
-    left += memory ? (memory - use.memory - requested.memory_bytes) / memory : 1;
-  return left;
+    freeShare += memory ? (memory - use.memory - requested.memory_bytes) / memory : 1;
+  return freeShare;
 }

@@ -61,14 +61,15 @@ export function advanceTakeovers(context: PlanContext): void {
 
 /** Returns why a takeover or a hand-back has failed within the last day. */
 export function takeoverFailure(takeover: Takeover, nowMs: number): Explained | undefined {
-  const { node_id: node, phase, problem, return_problem: ofReturn, since, stack } = takeover;
+  const { node_id: node, phase, problem, return_problem: returnProblem, since, stack } = takeover;
   if (phase !== 'returned' || nowMs - (parseTimestamp(since) ?? 0) >= failureShownMs) return undefined;
-  if (ofReturn !== undefined) return explain('hand_back_failed', { stack, node, problem: ofReturn });
+  if (returnProblem !== undefined) return explain('hand_back_failed', { stack, node, problem: returnProblem });
   return problem === undefined ? undefined : explain('takeover_failed', { stack, problem });
 }
 
 const byKey = (a: { key: string }, b: { key: string }): number => (a.key < b.key ? -1 : 1);
 
+/** Plans the next step of a takeover, and writes its record if that has changed. */
 function advance(context: PlanContext, entry: Entry<Takeover>): void {
   const { key, record } = entry;
   const { message: _previous, ...kept } = record;
@@ -190,6 +191,7 @@ function progressOfEntry(context: PlanContext, entry: Entry<Service>): Progress 
   return run ? progressOfRun(tables, name, run) : { state: 'waiting', text: 'the job has not run yet' };
 }
 
+/** Waits until the services of a takeover are ready, and then until they have stayed so. */
 function awaitReadiness(context: PlanContext, takeover: Takeover): Step {
   const { memory, monotonicMs, tables } = context.snapshot;
   const names = Object.keys(takeover.services);

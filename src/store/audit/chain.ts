@@ -127,6 +127,7 @@ class Chain implements AuditChain {
     await this.#running;
   }
 
+  /** Writes the waiting records in batches until none is left, and prunes the chain after each batch. */
   async #run(): Promise<void> {
     // Calls in the same event-loop turn join the first transaction.
     await Promise.resolve();
@@ -147,12 +148,12 @@ class Chain implements AuditChain {
 
   /** Settles every entry of the batch, or throws why the rest cannot be written. */
   async #write(batch: readonly Pending[]): Promise<void> {
-    let left = batch;
-    for (let attempt = 0; left.length > 0; attempt++) {
+    let unwritten = batch;
+    for (let attempt = 0; unwritten.length > 0; attempt++) {
       if (attempt === attempts)
         throw new PhotonError('conflict', 'other writers kept changing the audit chain', { where: this.#headKey });
       const tip = (this.#tip ??= await this.#readTip());
-      const acts = left.flatMap((pending) => pending.acts);
+      const acts = unwritten.flatMap((pending) => pending.acts);
       const records = this.#recordsOf(tip, acts);
       const end = {
         first: tip.first,
@@ -160,17 +161,17 @@ class Chain implements AuditChain {
         sha256: sha256Hex(records.at(-1)?.value ?? ''),
       };
       const head = this.#headOf(end, tip.expect);
-      const all = mergeGroups([...left.map(({ group }) => group), { writes: [...records, head] }]);
+      const all = mergeGroups([...unwritten.map(({ group }) => group), { writes: [...records, head] }]);
       const outcome = await commitOne(this.#options.store, all);
       if (outcome.status === 'done') {
         this.#tip = { ...end, expect: outcome.revision };
         this.#lastKnownSeq = end.seq;
-        for (const { settle } of left) settle(outcome);
+        for (const { settle } of unwritten) settle(outcome);
         return;
       }
       if (outcome.status !== 'conflict')
         throw outcome.status === 'failed' ? outcome.error : new PhotonError('internal', 'no outcome');
-      left = this.#settleConflict(left, tip, records, head, outcome.current);
+      unwritten = this.#settleConflict(unwritten, tip, records, head, outcome.current);
     }
   }
 
@@ -214,6 +215,7 @@ class Chain implements AuditChain {
     }));
   }
 
+  /** Returns the write of the chain's signed head. */
   #headOf({ first, seq, sha256 }: Omit<Tip, 'expect'>, expect: number): Write {
     const { clusterId, key, name } = this.#options;
     const ends = { writer: this.#writer, first_seq: formatSeq(first), seq: formatSeq(seq), sha256 };
@@ -227,6 +229,7 @@ class Chain implements AuditChain {
     return { key: this.#headKey, value: encodeRecord(head), expect };
   }
 
+  /** Reads the end of this writer's audit chain: from its signed head, or else from the keys of its records. */
   async #readTip(): Promise<Tip> {
     const { store, clusterId } = this.#options;
     const { kv } = await store.get(this.#headKey);

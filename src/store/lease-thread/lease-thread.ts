@@ -37,7 +37,7 @@ export class LeaseThread {
     return () => void this.#leases.delete(lease);
   }
 
-  /** As `runWithin`, but the leases are renewed meanwhile. */
+  /** Runs work as `runWithin` does, and renews the leases meanwhile. */
   readonly runWithin: typeof runWithin = (maxMs, work, onTimeout) => {
     if (this.#leases.size === 0) return runWithin(maxMs, work, onTimeout);
     // On the wall clock, as the leases expire: on a busy machine, work may take long to get any processor time.
@@ -52,6 +52,7 @@ export class LeaseThread {
     this.#stop();
   }
 
+  /** Runs synchronous work while a thread renews the leases. */
   #whileRenewing<T>(work: () => T): T {
     const port = this.#thread?.port ?? this.#start();
     const request = this.#request();
@@ -84,6 +85,7 @@ export class LeaseThread {
     }
   }
 
+  /** Starts the thread that renews leases, and returns its port. */
   #start(): MessagePort {
     const { caFile, certFile, keyFile, passwordFile, username } = this.#options;
     const options = { caFile, certFile, keyFile, passwordFile, username };

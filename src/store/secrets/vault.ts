@@ -195,6 +195,7 @@ export class Vault {
     return this.value({ ...id, version: (await this.current(id)) ?? 'none' });
   }
 
+  /** Stores a version of a secret, and drops old ones. Returns whether the value has changed. */
   async #put(
     content: SecretContent & SecretVersionId,
     actor: string,
@@ -244,6 +245,7 @@ export class Vault {
     return isChanged;
   }
 
+  /** Returns what secrets occupy in the store: the versions of these values, and the records of large secrets. */
   async #space(values: readonly KeyValue[]): Promise<SecretSpace> {
     const { clusterId, store } = this.#options;
     const { kvs } = await store.list(prefixOf(clusterId, 'secret'));

@@ -38,6 +38,7 @@ export function addTopCommand(program: Command): void {
     });
 }
 
+/** Prints the usage in a past time range. The exit code is a failure if a node did not respond. */
 async function pastTop(
   context: Context,
   query: { subject: HistorySubject; since: string | undefined; until: string | undefined },
@@ -69,6 +70,7 @@ async function top(context: Context, subject: Subject): Promise<number> {
   return unanswered.length > 0 ? exitCodes.failed : exitCodes.done;
 }
 
+/** Prints each new measurement of usage. On a terminal, it redraws the table. */
 async function watchTop(context: Context, subject: Subject): Promise<void> {
   const { terminal } = context;
   const widths: number[] = [];

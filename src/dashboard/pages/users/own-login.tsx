@@ -41,7 +41,10 @@ async function save(path: string, invitation: string | undefined, body: unknown)
   if (session) sessionKey.save(session.key);
 }
 
-/** Fails with the status 404 for a login that is no user. */
+/**
+ * Returns the query for the user's own account, or for that of an invitation. Fails with the status 404 for a login
+ * that is no user.
+ */
 export function useAccount(invitation?: string) {
   return useQuery({
     queryKey: ['account', invitation],
@@ -70,6 +73,7 @@ export function AddPasskey({ invitation, onDone }: ChangeProps) {
   );
 }
 
+/** Shows the form in which users set their password and their authenticator app. */
 export function PasswordForm({ account, invitation, onDone }: ChangeProps & { account: Account }) {
   const { values, bind, reset } = useFields({ password: '', repeated: '', code: '' });
   const [usesTotp, setUsesTotp] = useState(account.has_totp);
@@ -146,7 +150,7 @@ export function PasswordForm({ account, invitation, onDone }: ChangeProps & { ac
   );
 }
 
-/** Black on white in both themes: many scanners can't read the inverse. */
+/** Shows a QR code, black on white in both themes: many scanners can't read the inverse. */
 function QrCode({ text }: { text: string }) {
   const { data, size } = encode(text, { border: 4 });
   const squares = data.flatMap((row, y) => row.map((isDark, x) => (isDark ? `M${x} ${y}h1v1h-1z` : '')));

@@ -20,6 +20,7 @@ interface Cause extends ExplainedReason {
   crash?: Event;
 }
 
+/** Returns a finding for each instance that has a problem. It is quiet unless the instance is stuck. */
 export function instanceFindings(facts: IndexedFacts): ClusterFinding[] {
   const { services, statuses } = facts.tables;
   return entriesOf(facts.tables.instances).flatMap(({ record }) => {
@@ -38,6 +39,7 @@ export function instanceFindings(facts: IndexedFacts): ClusterFinding[] {
   });
 }
 
+/** Returns why an instance is not healthy, or undefined if it is, or its node's finding explains it. */
 function causeOf(facts: IndexedFacts, record: ServiceInstance): Cause | undefined {
   const { node_id: node, reason, reason_code: code, state } = record;
   const { entry, health } = facts.nodes.get(node);
@@ -63,8 +65,8 @@ function reportedCause(facts: IndexedFacts, record: ServiceInstance): Cause {
   }
 
   const event = lastEvent(facts, 'instance', record.instance_id, reported.reason, 'unhealthy');
-  const ofRecord = record.state === 'starting' ? record.registered_at : record.ended_at;
-  return { ...reported, since: event?.first_at ?? ofRecord };
+  const recordedAt = record.state === 'starting' ? record.registered_at : record.ended_at;
+  return { ...reported, since: event?.first_at ?? recordedAt };
 }
 
 /** Returns what an instance waits for before its agent reports a reason. */

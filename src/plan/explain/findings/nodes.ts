@@ -16,13 +16,14 @@ import { repeatsRecord } from './records.ts';
 export const absences: ReadonlySet<string> = new Set<ReasonCode>(['node_doubt', 'node_lost', 'node_failed']);
 
 export function nodeFindings(facts: IndexedFacts): ClusterFinding[] {
-  const ofNodes = recordsOf(facts.tables.nodes).flatMap((node) => {
+  const perNode = recordsOf(facts.tables.nodes).flatMap((node) => {
     const view = facts.nodes.get(node.node_id);
     return [...absenceFindings(facts, node, view), ...reportedFindings(facts, node), ...intentFindings(node, view)];
   });
-  return [...ofNodes, ...massLossFindings(facts), ...rollingRebootFindings(facts)];
+  return [...perNode, ...massLossFindings(facts), ...rollingRebootFindings(facts)];
 }
 
+/** Returns the finding for a node whose agent does not report, if it is such a node. */
 function absenceFindings({ tables }: IndexedFacts, record: Node, view: NodeView): ClusterFinding[] {
   const { conditions, ip, node_id: node } = record;
   if (view.health === 'alive' || view.health === 'unknown') return [];
@@ -54,6 +55,7 @@ const caddyFaults: ReadonlySet<string> = new Set<ReasonCode>([
   'caddy_unreachable',
 ]);
 
+/** Returns a finding for each condition of a node that no other finding covers. */
 function reportedFindings(facts: IndexedFacts, { conditions = [], node_id: node }: Node): ClusterFinding[] {
   const table = facts.tables.ingress.get(node)?.record;
   const hasRoutes = table !== undefined && table.routes.length > 0;
@@ -105,7 +107,7 @@ function massLossFindings({ nodes, tables }: IndexedFacts): ClusterFinding[] {
   return [findingOf('cluster', reason, { since, about: missing ? { node: missing.id } : {} })];
 }
 
-/** Finds the failure of the last rolling reboot. It also affects the nodes whose turn has not come. */
+/** Finds the failure of the last rolling reboot. It also affects the nodes that still wait. */
 function rollingRebootFindings({ nowMs, tables }: IndexedFacts): ClusterFinding[] {
   const run = tables.reboot?.record;
   const failure = run && rebootFailure(run, nowMs);

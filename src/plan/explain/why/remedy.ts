@@ -82,6 +82,7 @@ function isLargeEnough({ node: { capacity = {} } }: NodeUse, { resources: reques
   );
 }
 
+/** Returns the advice for nodes that one filter of the placer has excluded. */
 function adviceOnFilter(why: Why, filter: PlacementFilter, nodes: readonly NodeUse[], search: NodeSearch): string {
   const { leave } = search;
   const [{ id }] = nodes.map(({ view }) => view) as [NodeView];
@@ -139,6 +140,7 @@ function adviceOnAffinity(nodes: readonly NodeUse[], { request }: NodeSearch): s
     : `run ${unmet?.service} on a node that fits, or remove beside from placement.constraints: ${editCommand('service', request.service)}`;
 }
 
+/** Returns the advice for nodes whose pool is unmounted, full or missing. */
 function adviceOnPools(nodes: readonly NodeUse[], { request: { claims, disks } }: NodeSearch): string {
   const lacks = nodes.map(({ node }) => ({ id: node.node_id, ...claims.lackOn(node, disks) }));
   const { code, id, pool } =
@@ -152,6 +154,7 @@ function adviceOnPools(nodes: readonly NodeUse[], { request: { claims, disks } }
   return `add ${pool} to [pools] in node-agent.toml of ${id}, or correct the pool of the volume`;
 }
 
+/** Returns the advice for nodes that lack a port, and names what uses it. */
 function adviceOnPorts(why: Why, nodes: readonly NodeUse[], { request }: NodeSearch): string {
   const { run, service } = request;
   const missing = nodes.flatMap((use) => {

@@ -182,6 +182,7 @@ export function planCaddy(snapshot: NodeSnapshot): Steps {
   return steps;
 }
 
+/** Returns whether Caddy is running. If not, it adds the step that starts it, or the reason why it must wait. */
 function processRuns(snapshot: NodeSnapshot, steps: Steps): boolean {
   const { process } = snapshot.caddy;
   if (!process.known) {
@@ -205,6 +206,7 @@ function processRuns(snapshot: NodeSnapshot, steps: Steps): boolean {
   return false;
 }
 
+/** Plans for a node without routes: stops a managed Caddy, or removes the routes from another one. */
 function planWithoutTable(snapshot: NodeSnapshot, steps: Steps): void {
   const { caddy } = snapshot;
   if (caddy.mode === 'managed') {

@@ -10,7 +10,7 @@ import { type Group, groupsOn } from '#plan/moves/group.ts';
 import { isBeforeSwitch, movesOf, newMove, slotName } from '#plan/volumes/move-record.ts';
 import type { RebalanceStep } from '#plan/volumes/rebalance-step.ts';
 import {
-  dataUnitOf,
+  planGroupMove,
   hasReplicas,
   type Settled,
   settledService,
@@ -44,6 +44,7 @@ interface Search extends Survey {
   left: Map<Unit, string[]>;
 }
 
+/** Plans the steps that spread instances more evenly, and lists the services that must stay, with the reason. */
 export function planRebalance(snapshot: ClusterSnapshot, request: RebalanceRequest): RebalancePlan {
   const context = createContext(snapshot);
   const moves = movesOf(snapshot.tables).flatMap(({ record }) => (isBeforeSwitch(record) ? record : []));
@@ -89,19 +90,19 @@ function collectUnits(context: PlanContext, { options, services, withData }: Reb
   const stays = new Map<string, string>();
   const all = [...tables.services.values()].flatMap(({ record }) => (hasReplicas(record) ? record.name : []));
   for (const name of [...new Set(services ?? all)].sort()) {
-    const of = find(name);
-    if (typeof of === 'string') {
-      stays.set(name, of);
+    const settled = find(name);
+    if (typeof settled === 'string') {
+      stays.set(name, settled);
       continue;
     }
-    for (const [slot, view] of [...of.views].sort(([a], [b]) => b - a)) {
-      const unit = slotUnitOf(context, of, slot);
-      const problem = whyStays(context, of, view);
+    for (const [slot, view] of [...settled.views].sort(([a], [b]) => b - a)) {
+      const unit = slotUnitOf(context, settled, slot);
+      const problem = whyStays(context, settled, view);
       const group = groups.get(`${unit.node} ${slotName({ service: name, slot })}`);
-      const together = group && dataUnitOf(context, group, options, find);
-      if (group && typeof together === 'object') dataUnits.set(group, together);
+      const withData = group && planGroupMove(context, group, options, find);
+      if (group && withData && 'move' in withData) dataUnits.set(group, withData.move);
       else if (problem === undefined) units.push(unit);
-      else fixed.push({ unit, problem: typeof together === 'string' ? together : problem });
+      else fixed.push({ unit, problem: withData && 'blockedBy' in withData ? withData.blockedBy : problem });
     }
   }
   return { units: [...units, ...dataUnits.values()], fixed, stays };
@@ -135,7 +136,7 @@ function spread(search: Search, units: readonly Unit[]): void {
 
 /** Evens out the numbers of instances, from the fullest nodes down. */
 function level(search: Search, units: readonly Unit[]): void {
-  for (let load = units.reduce((most, unit) => Math.max(most, loadOf(search, unit)), 0); load > 1; load--)
+  for (let load = units.reduce((max, unit) => Math.max(max, loadOf(search, unit)), 0); load > 1; load--)
     for (const unit of units) if (loadOf(search, unit) === load) move(search, unit, emptierNode(search, unit));
 }
 
@@ -148,8 +149,8 @@ function betterNode(search: Search, unit: Unit): string | undefined {
 }
 
 function emptierNode(search: Search, unit: Unit): string | undefined {
-  const most = loadOf(search, unit) - unit.members.length;
-  const isEmptier = (use: NodeUse): boolean => use.instances < most && isNew(search, unit, use);
+  const maxInstances = loadOf(search, unit) - unit.members.length;
+  const isEmptier = (use: NodeUse): boolean => use.instances < maxInstances && isNew(search, unit, use);
   return search.context.fleet().uses.some(isEmptier)
     ? targetNodesOf(search, unit, 'as-good').find(isEmptier)?.view.id
     : undefined;

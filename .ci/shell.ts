@@ -20,7 +20,8 @@ const scripts = files.filter((file) => !parts.has(file));
 const { error, status } = spawnSync('shellcheck', ['--check-sourced', '--format=gcc', ...scripts], {
   stdio: 'inherit',
 });
-if (!error) process.exitCode = status ?? 1;
-else if ('code' in error && error.code === 'ENOENT')
-  console.warn('the shell scripts were NOT checked: shellcheck is missing. Install it if you change one; CI runs it');
-else throw error;
+const isMissing = error !== undefined && 'code' in error && error.code === 'ENOENT';
+if (error && !isMissing) throw error;
+
+if (isMissing) process.stderr.write('the shell scripts were NOT checked: shellcheck is missing. CI runs it\n');
+else process.exitCode = status ?? 1;

@@ -3,11 +3,14 @@
 //     `deployStack`
 //   GET  /v1/changes           server-sent events: `changes` with ChangeNotice[], and `reset`
 // An operation with progress answers with one OperationLine per line if the request accepts `application/x-ndjson`.
+import type { WithActions } from '#model/core/advice.ts';
 
 export const changesPath = '/v1/changes';
 
+export const operationsPrefix = '/v1/operations/';
+
 export function operationPath(name: string): string {
-  return `/v1/operations/${name.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`;
+  return `${operationsPrefix}${name.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`;
 }
 
 export const mediaTypes = { lines: 'application/x-ndjson', error: 'application/problem+json' } as const;
@@ -16,7 +19,7 @@ export const mediaTypes = { lines: 'application/x-ndjson', error: 'application/p
 export const nextCursorHeader = 'next-cursor';
 
 /** An error as RFC 9457 defines it. */
-export interface ApiError {
+export interface ApiError extends WithActions {
   /** `urn:photoncloud:error:CODE` */
   type: string;
   title: string;
@@ -31,6 +34,8 @@ export interface ApiError {
   /** What the user can do. */
   advice?: string;
   request_id: string;
+  /** With the code `git_denied`: the public key to add to the repository. */
+  deploy_key?: string;
   /** The change needs host access. To grant it, repeat the request with the ids of the `requests` as `confirmed`. */
   grant_needed?: { requests: unknown[]; may_grant: boolean };
 }

@@ -1,7 +1,8 @@
 // Small pieces of text: states, times, commands and output. All of them show their content as text, never as markup.
 import { type MouseEvent, type ReactNode, useState, useSyncExternalStore } from 'react';
 import { Link } from 'wouter';
-import { type ActionScope, linksOf, splitCode } from './advice.ts';
+import type { AdviceAction } from '#model/core/advice.ts';
+import { offerFor, splitText } from './advice.ts';
 
 /** The only use of colour. */
 export type Tone = 'good' | 'busy' | 'warn' | 'bad' | 'idle';
@@ -49,21 +50,6 @@ export function Time({ at }: { at: string | undefined }) {
   );
 }
 
-/** Returns a command line with these arguments, quoted for a shell. */
-export function ctl(...words: readonly (string | number)[]): string {
-  const quoted = words
-    .map(String)
-    .map((word) => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`));
-  return ['photoncloud-ctl', ...quoted].join(' ');
-}
-
-/** Returns the flags for `ctl` of the values that are set. A list repeats its flag. */
-export function flags(values: Record<string, string | boolean | readonly string[] | undefined>): string[] {
-  return Object.entries(values).flatMap(([name, value]) =>
-    [value].flat().flatMap((item) => (item === true ? `--${name}` : item ? [`--${name}`, item] : [])),
-  );
-}
-
 /** Shows a button that looks like text. */
 export function QuietButton(props: { onClick: () => void; children: ReactNode }) {
   return <button type="button" className="quiet" {...props} />;
@@ -84,35 +70,33 @@ export function Command({ text }: { text: string }) {
 
 interface SentenceProps {
   text: string;
-  /**
-   * The controller has written it, so its commands become links to pages. A message can have the words of an app or a node, and
-   * gets none.
-   */
-  isAdvice?: boolean;
-  /** What its links may also change. `any` is only for a text that quotes no commit, file, app or node. */
-  actsOn?: ActionScope | undefined;
+  /** The actions that came with the text. Each becomes a link, in the place of its command. */
+  actions?: readonly AdviceAction[] | undefined;
 }
 
-/** Shows a text of the API as a sentence. Commands and the words in backticks are code. */
-export function Sentence({ text, isAdvice, actsOn }: SentenceProps) {
-  // Split first: without its escape sequences, a text could have a command that the controller has not seen in it.
-  const parts = splitCode(text);
-  const links = isAdvice ? linksOf(parts, actsOn) : [];
-  const shown = parts.map((part, at) => printable(links[at + 1] ? part.replace(/\b[Rr]un:? $/, '') : part));
+/** Shows a text of the API as a sentence. The words in backticks are code. */
+export function Sentence({ text, actions }: SentenceProps) {
+  const parts = splitText(text, actions);
+  const offers = parts.map(({ action }) => action && offerFor(action));
+  const shown = parts.map((part, at) => printable(offers[at + 1] ? part.text.replace(/\b[Rr]un:? $/, '') : part.text));
   const capital = (words: string): string => words.replace(/^[a-z](?=[a-z]*,? )/, (first) => first.toUpperCase());
-  return shown.map((part, at) => {
-    if (at % 2 === 0) return at === 0 ? capital(part) : part;
-    const link = links[at];
-    if (link)
+  return parts.map(({ action, isCode }, at) => {
+    const words = shown[at] ?? '';
+    if (!isCode) return at === 0 ? capital(words) : words;
+
+    const offer = offers[at];
+    if (offer) {
+      const startsSentence = /(^|\. )$/.test(shown[at - 1] ?? '');
       return (
-        <Link key={at} href={link.href} className="advice" onClick={keepDialog}>
-          {/(^|\. )$/.test(shown[at - 1] ?? '') ? capital(link.label) : link.label}
+        <Link key={at} href={offer.href} className="advice" onClick={keepDialog}>
+          {printable(startsSentence ? capital(offer.label) : offer.label)}
         </Link>
       );
+    }
     return (
       <span key={at}>
-        <code>{part}</code>
-        {isAdvice && part.startsWith('photoncloud-ctl ') && ' (in a terminal)'}
+        <code>{words}</code>
+        {action && ' (in a terminal)'}
       </span>
     );
   });

@@ -1,4 +1,5 @@
 // Starts moves of data, which the controller carries out.
+import { type Advice, adviceIn, advise, asSentence, commandFor } from '#model/core/advice.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Move, Volume } from '#model/core/generated.ts';
@@ -75,11 +76,14 @@ export async function moveVolume(context: OpContext, input: MoveVolumeInput): Pr
   const group = groupOfSlot(tables, slot, from);
   const [running] = (group?.slots ?? []).flatMap((slot) => activeMoveOf(tables, slot) ?? []);
   if (running?.to === to && running.desired !== 'cancelled') return startedOf(running, false, snapshot.revision);
-  const refuse = (problem: string, next: string): never => {
+  const refuse = (problem: string, next: string | Advice): never => {
     throw new PhotonError('unsupported', `can't move to ${to}: ${problem}`, { where: `volume ${input.name}`, next });
   };
   if (running)
-    refuse(`it is moving to ${running.to}`, `Wait, or cancel that: photoncloud-ctl volume move ${input.name} --cancel`);
+    refuse(
+      `it is moving to ${running.to}`,
+      advise`Wait, or cancel that: ${commandFor('cancelActivity', { kind: 'move', name: input.name })}`,
+    );
   if (!group || from === to) throw new PhotonError('invalid_argument', `${input.name} is on node ${to} already`);
   const planning = createContext(snapshot);
   const others = movesOf(tables).flatMap(({ record }) => (isBeforeSwitch(record) ? record : []));
@@ -92,16 +96,12 @@ export async function moveVolume(context: OpContext, input: MoveVolumeInput): Pr
     return createMove(context, { ...request, trigger: 'revert' });
   }
   if (!tables.liveness.has(from)) {
-    const revert = `. If its machine is off, you can revert to the outdated copy, without the later writes: ${revertCommand(input.name, to)}`;
-    const next = `Start it, or restore a backup${nodesWithOldCopy(planning, slot).includes(to) ? revert : ''}`;
+    const revert = advise`. If its machine is off, you can revert to the outdated copy, without the later writes: ${revertCommand(input.name, to)}`;
+    const next = advise`Start it, or restore a backup${nodesWithOldCopy(planning, slot).includes(to) ? revert : ''}`;
     refuse(`the agent of node ${from}, which has the data, does not run`, next);
   }
   const obstacle = obstacleOf(tables, group, input.withPaths);
-  if (obstacle)
-    refuse(
-      obstacle.problem,
-      obstacle.advice.replace(/^./, (first) => first.toUpperCase()),
-    );
+  if (obstacle) refuse(obstacle.problem, asSentence(adviceIn(obstacle)));
   const lack = targetCheck(planning, group, others)(to);
   if (lack !== undefined) refuse(lack, 'Fix that, or choose another node');
   const options = moveOptionsOf(input);
@@ -148,18 +148,18 @@ export async function chooseVolume(
   const { name, node: to } = input;
   const { from, ...slot } = ownerOfCopy(tables, input);
   const group = groupOfSlot(tables, slot, from);
-  const refusal = (problem: string, next: string) =>
+  const refusal = (problem: string, next: string | Advice) =>
     new PhotonError('unsupported', `can't choose the copy on ${to}: ${problem}`, { where: `volume ${name}`, next });
-  const copy = `give the service a new volume with its files: photoncloud-ctl volume copy ${name} NAME --node ${to}`;
-  if (!group || outdatedSuffix.test(name)) throw refusal('newer data has taken its name', `Instead, ${copy}`);
+  const copy = advise`give the service a new volume with its files: ${commandFor('copyVolume', { name, as: 'NAME', node: to })}`;
+  if (!group || outdatedSuffix.test(name)) throw refusal('newer data has taken its name', advise`Instead, ${copy}`);
   if (!tables.liveness.has(from))
     throw refusal(
       `node ${from}, which has the current copy, does not report`,
-      `If its machine is off: ${revertCommand(slotName(slot), to)}`,
+      advise`If its machine is off: ${revertCommand(slotName(slot), to)}`,
     );
   const others = movesOf(tables).flatMap(({ record }) => (isBeforeSwitch(record) ? record : []));
   const problem = whyNotReverted(createContext(snapshot), group, to, others);
-  if (problem !== undefined) throw refusal(problem, `Fix that, or ${copy}`);
+  if (problem !== undefined) throw refusal(problem, advise`Fix that, or ${copy}`);
   const move = { ...slot, from, to, slots: [...group.slots], volumes: [...group.volumes] };
   if (!input.confirm) refuseUnconfirmed(tables, move, `the copy on ${to}`, 'use volume copy');
   return createMove(context, { ...move, trigger: 'choose' });
@@ -187,7 +187,7 @@ function ownerOfCopy(
 ): { service: string; slot: number; from: string } {
   if (!tables.nodes.get(node)?.record.marked_volumes?.includes(name))
     throw new PhotonError('not_found', `node ${node} reports no diverged or outdated copy of ${name}`, {
-      next: 'List the copies: photoncloud-ctl volume list',
+      next: advise`List the copies: ${commandFor('listVolumes')}`,
     });
   const records = recordsNamed(tables, name.replace(outdatedSuffix, ''));
   const {

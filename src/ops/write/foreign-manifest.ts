@@ -1,4 +1,5 @@
 // Recognizes files of Docker Compose, Kubernetes and Nomad, so that the error can show what to write instead.
+import { commandLine } from '#model/core/advice.ts';
 import { isObject } from '#model/core/json.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -22,7 +23,7 @@ export function describeForeign(value: unknown): string | undefined {
     return /^\s*job\s+"[^"]*"\s*\{/.test(value) ? explain('a Nomad job', 'task') : undefined;
   if (!isObject(value)) return undefined;
   if (isComposeFile(value))
-    return 'this is a compose file, not a record. Deploy it with: photoncloud-ctl stack deploy STACK -f FILE';
+    return `this is a compose file, not a record. Deploy it with: ${commandLine('deployFiles', { stack: 'STACK', files: ['FILE'] })}`;
   if ('apiVersion' in value) return explain('a Kubernetes manifest', 'workload');
   return isObject(value['Job']) ? explain('a Nomad job', 'task') : undefined;
 }

@@ -1,6 +1,7 @@
 // Turns the request for a restore into a move, or says why there is none. Pure.
 // Guarantees: data leaves a lost node only with `is_source_off`, and only together with all volumes that its services
 // use there. A restore into a new volume takes no name that the cluster knows.
+import { adviceFields, advise, commandFor } from '#model/core/advice.ts';
 import { dataVolumes, isMachineFile, runOfSlot } from '#model/volumes/mounts.ts';
 import type { Backup, Move, Service, Volume } from '#model/core/generated.ts';
 import { restoreCommand } from '#model/core/commands.ts';
@@ -120,14 +121,18 @@ export function requestRestore(
   if (rival)
     return {
       problem: `the move ${rival.move_id} of the same data is under way`,
-      advice: `wait for it, or cancel it: photoncloud-ctl volume move ${slotName(rival)} --cancel`,
+      ...adviceFields(
+        advise`wait for it, or cancel it: ${commandFor('cancelActivity', { kind: 'move', name: slotName(rival) })}`,
+      ),
     };
 
   const silent = data.changesNode && !data.isAlive ? from : silentMemberOf(context, request);
   if (silent !== undefined && !request.is_source_off)
     return {
       problem: `node ${silent}, which has the data, does not report, and its instance may still run`,
-      advice: `make sure that the machine is off, and confirm that: ${restoreCommand(slotName(request))} --machine-is-off`,
+      ...adviceFields(
+        advise`make sure that the machine is off, and confirm that: ${restoreCommand(slotName(request), { isMachineOff: true })}`,
+      ),
     };
 
   const parts = restorePartsOf(tables, request, recordsToRestore(tables, request, data));
@@ -224,7 +229,7 @@ function whyNotRecovered(request: RestoreRequest, sources: readonly string[]): O
   if (request.trigger !== 'recover' || path === undefined) return undefined;
   return {
     problem: `${path} belongs to the machine`,
-    advice: `restore it yourself: ${restoreCommand(slotName(request))} --machine-is-off`,
+    ...adviceFields(advise`restore it yourself: ${restoreCommand(slotName(request), { isMachineOff: true })}`),
   };
 }
 
@@ -326,7 +331,9 @@ function whyNested(
       if (outer !== undefined)
         return {
           problem: `${outer} contains ${inner}, the data of ${slotName(id)}, which a restore would replace too`,
-          advice: `restore into a new volume, and copy the files that you need: ${restoreCommand(slotName(request))} --as NAME`,
+          ...adviceFields(
+            advise`restore into a new volume, and copy the files that you need: ${restoreCommand(slotName(request), { as: 'NAME' })}`,
+          ),
         };
     }
   }
@@ -381,7 +388,9 @@ function restorePartsOf(
     if (isRequested && own.length > 0 && !own.some(isSaved))
       return {
         problem: `${own[0]} is not backed up`,
-        advice: `if an earlier backup has it, first run: photoncloud-ctl backup include ${id.service}`,
+        ...adviceFields(
+          advise`if an earlier backup has it, first run: ${commandFor('includeInBackups', { name: id.service })}`,
+        ),
       };
 
     // On the same node, a volume without backups stays as it is. Otherwise it is a part of the restore, so that the
@@ -429,7 +438,7 @@ function choosePart(
   if (target === undefined)
     return {
       problem: `${slotName(id)} runs with it, and has no backup of ${sources[0]}`,
-      advice: `to do without that data: photoncloud-ctl volume release ${slotName(id)}`,
+      ...adviceFields(advise`to do without that data: ${commandFor('releaseVolumes', { slots: [slotName(id)] })}`),
     };
 
   // An automatic recovery uses exactly the snapshot whose age has allowed it.

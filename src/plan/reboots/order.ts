@@ -1,6 +1,7 @@
 // Decides which machines `node reboot` reboots or `node update-os` updates, in which order, and what the operator must
 // accept. Pure.
 // Guarantees: refuses before the first machine changes. A run that has stopped continues, and reboots no machine twice.
+import { type Advice, advise, commandFor, warningFields, type WithActions } from '#model/core/advice.ts';
 import { isGlobal } from '#model/apps/defaults.ts';
 import { machineUseOf } from '#model/apps/machine-use.ts';
 import { intentOf } from '#model/nodes/defaults.ts';
@@ -32,7 +33,7 @@ import {
 import { isRebooting } from './record.ts';
 import { sendersFor } from '#plan/images/sources.ts';
 
-export interface RebootPlan {
+export interface RebootPlan extends WithActions {
   steps: RebootStep[];
   /** Sentences about nodes that are skipped, or were begun before. */
   notes: string[];
@@ -98,7 +99,7 @@ export function planReboot(snapshot: ClusterSnapshot, request: RebootRequest): R
   const nodes = [...begun, ...fresh.toSorted((node, another) => rank(node) - rank(another))];
   const context = createContext(snapshot);
   const remainingByNode = leftOnNodes(tables, new Set(nodes.map(({ node_id: id }) => id)));
-  const warnings: string[] = [];
+  const warnings: Advice[] = [];
   const steps = nodes.map((node): RebootStep => {
     const { node_id: id, reboot } = node;
     const bootId =
@@ -115,11 +116,14 @@ export function planReboot(snapshot: ClusterSnapshot, request: RebootRequest): R
     ];
     const step = { ...own, down: downWithout(tables, staying).sort(), stops_store: stopsStore(voters, node) };
     warnings.push(
-      ...consequencesOf(node, step, isOwn(node)).map((text) => `${isUpdate ? 'if' : 'while'} ${id} reboots, ${text}`),
+      ...consequencesOf(node, step, isOwn(node)).map(
+        (text) => advise`${isUpdate ? 'if' : 'while'} ${id} reboots, ${text}`,
+      ),
     );
     return step;
   });
-  return { steps, notes, warnings: [...warnings, ...(fresh.length > 0 ? doubtsAbout(request.voters, all) : [])] };
+  const doubts = fresh.length > 0 ? doubtsAbout(request.voters, all) : [];
+  return { steps, notes, ...warningFields([...warnings, ...doubts]) };
 }
 
 /**
@@ -160,10 +164,12 @@ export function refuseOtherReboot(
   if (!other) return;
   const kind = other.update === undefined ? 'reboot' : 'update';
   const cancelRun =
-    other.update === undefined ? 'photoncloud-ctl node reboot --cancel' : 'photoncloud-ctl node update-os --cancel';
-  const cancel = open.length > 0 ? cancelRun : `photoncloud-ctl node uncordon ${other.node_id}`;
+    other.update === undefined
+      ? commandFor('cancelActivity', { kind: 'reboot' })
+      : commandFor('cancelActivity', { kind: 'os-update' });
+  const cancel = open.length > 0 ? cancelRun : commandFor('uncordonNode', { node: other.node_id });
   throw new PhotonError('conflict', `the ${kind} of node/${other.node_id} has not ended`, {
-    next: `${isSameKind(other) ? 'Name that node too' : 'Finish it first'}, or cancel its ${kind}: ${cancel}`,
+    next: advise`${isSameKind(other) ? 'Name that node too' : 'Finish it first'}, or cancel its ${kind}: ${cancel}`,
   });
 }
 
@@ -221,14 +227,16 @@ function consequencesOf(
   { ip, roles }: Node,
   { down, stops_store: stops, update }: RebootStep,
   isOwn: boolean,
-): string[] {
+): (string | Advice)[] {
   const follow =
-    update === undefined ? 'photoncloud-ctl node reboot --follow' : 'photoncloud-ctl node update-os --follow';
+    update === undefined
+      ? commandFor('followActivity', { kind: 'reboot' })
+      : commandFor('followActivity', { kind: 'os-update' });
   return [
     down.length > 0 && `these services are down, because their instances can't move: ${down.join(', ')}`,
     roles?.includes(ingressRole) === true && `its routes do not respond at ${ip}`,
     stops && 'the store has no quorum: apps on other machines continue, but nothing can be changed or replaced',
-    isOwn && `this command ends, because it runs there. The controller continues; for the result: ${follow}`,
+    isOwn && advise`this command ends, because it runs there. The controller continues; for the result: ${follow}`,
   ].filter((text) => text !== false);
 }
 

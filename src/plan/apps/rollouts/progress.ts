@@ -1,4 +1,5 @@
 // Decides whether a service has reached its desired state, for --wait. Pure.
+import { type Advice, adviceFields, advise, commandFor, type WithActions } from '#model/core/advice.ts';
 import { desiredOf } from '#model/apps/defaults.ts';
 import type { ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
 import { adviceOn } from '#model/explain/advice.ts';
@@ -7,7 +8,6 @@ import { editCommand, outputPlace, releaseCommand, rollbackAdvice } from '#model
 import { replacementOf, type ServiceRequest } from './replaced-change.ts';
 import { failedUpdateOf } from './requested-revision.ts';
 import { type ExplainedReason, reasonIn } from '#plan/core/explained-reason.ts';
-import { withoutUndefined } from '#model/core/json.ts';
 
 /** A service to wait for. */
 export interface Target {
@@ -52,7 +52,7 @@ export interface Observed {
 }
 
 /** The state of one thing to wait for. */
-export interface Progress {
+export interface Progress extends WithActions {
   state: 'waiting' | 'done' | 'failed';
   /** One line without the service's name. */
   text: string;
@@ -83,8 +83,8 @@ export function progressOf(target: Target, observed: Observed): Progress {
 
   // A global service without a node has all the instances that it needs, but its revision has not run.
   if (target.request?.revision !== undefined && observed.replicas === undefined && summary.desired === 0) {
-    const toCheck = 'compare its placement with the roles and labels of the nodes: photoncloud-ctl node list';
-    return { state: 'waiting', text: `${counts}: ${why || 'no node can run it'}`, advice: advice ?? toCheck };
+    const toCheck = advise`compare its placement with the roles and labels of the nodes: ${commandFor('listNodes')}`;
+    return { state: 'waiting', text: `${counts}: ${why || 'no node can run it'}`, ...adviceFields(advice ?? toCheck) };
   }
 
   return rolloutProgressOf(observed, summary);
@@ -104,7 +104,7 @@ interface Summary {
   why: string;
   /** The obstacle that the operator should fix first. */
   obstacle: Obstacle | undefined;
-  advice: Progress['advice'] | undefined;
+  advice: Advice | undefined;
 }
 
 /** Counts the instances of a service, and gathers its obstacles. */
@@ -145,8 +145,12 @@ function findFailure(service: string, { instances }: Observed, summary: Summary)
     if (why) text += `; ${why}`;
 
     const update = failedUpdateOf(status);
-    if (update) return { state: 'failed', text, advice: adviceOn(update.type, {}, update.details) };
-    return { state: 'failed', text, advice: summary.advice ?? adviceOn(`rollout_${rollout.state}`, { service }) };
+    if (update) return { state: 'failed', text, ...adviceFields(adviceOn(update.type, {}, update.details)) };
+    return {
+      state: 'failed',
+      text,
+      ...adviceFields(summary.advice ?? adviceOn(`rollout_${rollout.state}`, { service })),
+    };
   }
 
   const failed = instances.find(
@@ -169,8 +173,8 @@ function canaryProgressOf(
   const areAllReady = canary.ready_at !== undefined && previous === desired && status.updated === canary.instances;
   const hasNoOthers = instances.length === desired + canary.instances;
   if (areAllReady && hasNoOthers)
-    return { state: 'done', text: `${text}; next: ${adviceOn('canary_waiting', { service })}` };
-  return withoutUndefined<Progress>({ state: 'waiting', text, advice });
+    return { state: 'done', text: `${text}; next: ${adviceOn('canary_waiting', { service }).text}` };
+  return { state: 'waiting', text, ...adviceFields(advice) };
 }
 
 /** Returns the progress of a rollout that has not failed, and has no canaries. */
@@ -189,7 +193,7 @@ function rolloutProgressOf({ instances, replicas, unreadable, versions = [] }: O
   let text = counts;
   if (hasAllInstances && withOldSecrets > 0) text += `, ${withOldSecrets} with a previous version of a secret`;
   if (why) text += `: ${why}`;
-  return withoutUndefined<Progress>({ state: 'waiting', text, advice, ...shareOf(summary.obstacle) });
+  return { state: 'waiting', text, ...adviceFields(advice), ...shareOf(summary.obstacle) };
 }
 
 /** Returns the progress bar of an obstacle that is the pull of an image. */
@@ -214,7 +218,9 @@ export function replaced(service: string, by: string): Progress {
   return {
     state: 'failed',
     text: `replaced by ${by}`,
-    advice: `see who has changed the service: photoncloud-ctl audit list --subject service/${service}`,
+    ...adviceFields(
+      advise`see who has changed the service: ${commandFor('listAudit', { subject: `service/${service}` })}`,
+    ),
   };
 }
 
@@ -222,7 +228,7 @@ export function replaced(service: string, by: string): Progress {
 export function failedProgressOf(instance: ServiceInstance, text: string, more: Partial<About> = {}): Progress {
   const { details, message, reason } = reasonIn(instance, instance.state);
   const about = { service: instance.service, ...aboutOf(instance), ...more };
-  return { state: 'failed', text: `${text}: ${reason}: ${message}`, advice: adviceOn(reason, about, details) };
+  return { state: 'failed', text: `${text}: ${reason}: ${message}`, ...adviceFields(adviceOn(reason, about, details)) };
 }
 
 /**

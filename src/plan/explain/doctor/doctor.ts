@@ -2,6 +2,7 @@
 // probes; for what the records show, it calls the finders in `findings/`, with the records that the caller may read.
 // Guarantees: every check of a topic has a finding if there is anything to check; what could not be checked never
 // passes.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { checkDirectory, checkExpiry } from './authorities.ts';
 import { reasonOf } from '#model/explain/reasons.ts';
 import { checkBackupTargets } from './backup-targets.ts';
@@ -14,6 +15,7 @@ import { type Finding, isKnown, type Known } from '#plan/core/finding.ts';
 import { checkCertificatesInUse } from './certificates.ts';
 import { checkHolders } from './own-certificates.ts';
 import { checkCaddyVersions, checkIngress } from './ingress.ts';
+import { checkFaults } from './faults.ts';
 import { checkMachine } from './machine.ts';
 import { checkNetwork } from './network.ts';
 import { checkOs } from './os.ts';
@@ -51,7 +53,7 @@ const checksByTopic: Readonly<Record<Topic, (facts: DoctorFacts) => Finding[]>> 
 /** Replaces the checks for which a node has no rights. */
 const beyondNode = {
   unknown: 'a node may not read other nodes, the records of certificates, or users',
-  next: 'nothing on this machine; to check those, run photoncloud-ctl doctor as an operator',
+  next: advise`nothing on this machine; to check those, run ${commandFor('diagnoseHere')} as an operator`,
 };
 
 /** Runs the checks of the requested topics and returns their findings. A check whose facts are unknown never passes. */
@@ -85,7 +87,7 @@ function checkIfKnown<T>(name: string, facts: Known<T> | undefined, check: (valu
 }
 
 function checkAvailability(points: readonly SinglePoint[]): Finding[] {
-  const troubles = points.map(({ advice, message }) => ({ result: 'warn' as const, message, advice }));
+  const troubles = points.map(({ part: _part, ...point }) => ({ result: 'warn' as const, ...point }));
   return checkFindings('availability', troubles, 1, noSinglePoint);
 }
 
@@ -100,7 +102,7 @@ function checkCertificates(facts: DoctorFacts): Finding[] {
             'key_files',
             agent.secrets,
             agent.uid,
-            `photoncloud-ctl cert renew service/NAME, or node/${agent.nodeId}`,
+            advise`${commandFor('renewCertificates', { holder: 'service/NAME' })}, or node/${agent.nodeId}`,
           ),
           ...checkHolders(store, agent),
         ]
@@ -115,5 +117,5 @@ function checkCertificates(facts: DoctorFacts): Finding[] {
 function checkHost({ agent, store }: DoctorFacts): Finding[] {
   if (!isKnown(agent)) return [];
   const { machine, nodeId } = agent.value;
-  return [...checkMachine(machine), ...checkNetwork(machine, store.nodes, nodeId)];
+  return [...checkMachine(machine), ...checkFaults(store, nodeId), ...checkNetwork(machine, store.nodes, nodeId)];
 }

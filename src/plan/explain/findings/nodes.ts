@@ -1,4 +1,5 @@
 // Findings of nodes: absent agents, the conditions that they report, cordons and reboots.
+import { advise } from '#model/core/advice.ts';
 import { editCommand } from '#model/core/commands.ts';
 import type { Condition, Node } from '#model/core/generated.ts';
 import { adviceOn } from '#model/explain/advice.ts';
@@ -32,7 +33,7 @@ function absenceFindings({ tables }: IndexedFacts, record: Node, view: NodeView)
   const lost = conditions?.find(({ type }) => type === 'node_lost');
   const lastHeartbeat = tables.reports.get(node)?.node?.record.last_heartbeat;
   const isMeshSuspect = tables.peers.has(ip) && reason !== 'node_doubt';
-  const advice = isMeshSuspect ? `${checkMeshPath}. Otherwise, ${adviceOn(reason, { node })}` : undefined;
+  const advice = isMeshSuspect ? advise`${checkMeshPath}. Otherwise, ${adviceOn(reason, { node })}` : undefined;
   const since = lost?.since ?? lastHeartbeat;
   const about = { edit: editCommand('node', node) };
   const finding = findingOf(`node/${node}`, explain(reason, { node }), { node, since, advice, about });
@@ -58,7 +59,7 @@ const caddyFaults: ReadonlySet<string> = new Set<ReasonCode>([
 /** Returns a finding for each condition of a node that no other finding covers. */
 function reportedFindings(facts: IndexedFacts, { conditions = [], node_id: node }: Node): ClusterFinding[] {
   const table = facts.tables.ingress.get(node)?.record;
-  const hasRoutes = table !== undefined && table.routes.length > 0;
+  const hasRoutes = table !== undefined && (table.routes.length > 0 || table.dashboard !== undefined);
   return conditions.flatMap((condition) => {
     const { type } = condition;
     if (type === 'node_lost' || type === 'mass_loss' || isRouteReport(condition)) return [];

@@ -40,7 +40,7 @@ export function ownDeb(): Promise<string> {
 async function findOrBuild(): Promise<string> {
   const digest = createHash('sha256');
   for (const dir of [programDir, join(root, 'src/package'), join(root, 'src/package/units')])
-    for (const name of readdirSync(dir).filter((file) => /^photoncloud-[a-z-]+$|\.(ts|service|conf)$/.test(file)))
+    for (const name of readdirSync(dir).filter((file) => /^photoncloud-[a-z-]+$|\.(ts|service|conf|map)$/.test(file)))
       digest.update(readFileSync(join(dir, name)));
   const file = join(cache, `${digest.digest('hex').slice(0, 16)}.deb`);
   if (existsSync(file)) return file;

@@ -14,7 +14,7 @@ let first: Machine;
 let second: Machine;
 
 const next = '91.0.0';
-const upgrade = `photoncloud-ctl upgrade /srv/${next}.deb`;
+const upgrade = `photoncloud-ctl cluster upgrade /srv/${next}.deb`;
 /** The machines can install it without a network. */
 const dependency = { tool: 'sqlite3', deb: 'sqlite3', rpm: 'sqlite' };
 
@@ -54,16 +54,21 @@ test('a stack trace of an installed daemon, or of the CLI, names the file and th
   assert.ok(stderr.includes(frame), stderr);
 });
 
-test('if the last machine cannot get a dependency, upgrade names the command, and changes no machine', async () => {
+test('if the last machine cannot get a dependency, upgrade names the command, and switches no machine', async () => {
   await second.must('mv /usr/bin/apt-get /srv/; ln -s false /usr/bin/dnf');
   await assertFails(first, upgrade, /node\/node-2: .*needs sqlite3.*dnf install sqlite\./s);
   assert.deepEqual(await Promise.all([first, second].map(stateOf)), [`${base}\n`, `${base}\n`]);
   await first.must('test ! -e /var/lib/photoncloud-exports');
 
-  await second.must('mv /usr/bin/dnf /usr/bin/apt-get');
+  // Without its downloaded file, the real apt fails for this package alone.
+  await second.must('rm /usr/bin/dnf; mv /srv/apt-get /usr/bin/; mv /var/cache/apt/archives/sqlite3_*.deb /srv/');
   await assertFails(first, upgrade, /node\/node-2: could not install sqlite3.*apt-get install sqlite3/s);
   assert.deepEqual(await Promise.all([first, second].map(stateOf)), [`${base}\n/usr/bin/sqlite3\n`, `${base}\n`]);
-  await second.must('mv /srv/apt-get /usr/bin/');
+  await second.must('mv /srv/sqlite3_*.deb /var/cache/apt/archives/');
+
+  await first.must('mv /usr/bin/sqlite3 /srv/');
+  await assertFails(first, upgrade, /node\/node-1: sqlite3 is installed, but .*--reinstall sqlite3/s);
+  await first.must('mv /srv/sqlite3 /usr/bin/');
 });
 
 test('upgrade installs a missing dependency before it switches the first machine', async () => {
@@ -74,7 +79,7 @@ test('upgrade installs a missing dependency before it switches the first machine
 });
 
 test('a release that an older upgrade has only unpacked installs its dependency itself, or does not switch', async () => {
-  await first.must('photoncloud-ctl upgrade --rollback');
+  await first.must('photoncloud-ctl cluster upgrade --rollback');
   await second.must('dpkg --purge sqlite3; mv /usr/bin/apt-get /srv/');
   const activate = `/opt/photoncloud/releases/${next}-*/photoncloud-ctl machine activate >/dev/null`;
   await assertFails(second, activate, /needs sqlite3, which the machine lacks/);

@@ -5,8 +5,10 @@ import { after, afterEach, before, test } from 'node:test';
 import { setTimings } from '#testing/cluster.ts';
 import { readRecord, revokeLease } from '#testing/records.ts';
 import { waitFor } from '#testing/scratch.ts';
+import { serviceOf } from '#e2e/scenarios/support.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
-import { setFloatingAddress, settledHolder } from '#e2e/machines/floating-address.ts';
+import { machinesWith, setFloatingAddress, settledHolder } from '#e2e/machines/floating-address.ts';
+import { busyboxImage } from '#e2e/machines/images.ts';
 import type { Machine } from '#e2e/machines/machine.ts';
 import { trustSsh } from '#e2e/machines/packages.ts';
 import { etcdProgram } from '#e2e/machines/systems.ts';
@@ -37,7 +39,7 @@ function adviceOf(line: string, name: string): Promise<string> {
 async function awaitSilence({ ip }: Machine): Promise<void> {
   await revokeLease(cluster, 'liveness/node-3');
   await waitFor('its controller to expire', async () =>
-    new RegExp(`${ip} .* unreachable +missing`).test(await ctl('control-plane list')),
+    new RegExp(`${ip} .* unreachable +missing`).test(await ctl('cluster control-plane list')),
   );
 }
 
@@ -55,9 +57,15 @@ before(async () => {
   old = cluster.machine(3);
   spare = cluster.machine(4);
   await trustSsh(first, cluster.machines.slice(1));
-  await ctl(`control-plane add node-2 node-3 --etcd ${etcdProgram}`);
+  await ctl(`cluster control-plane add node-2 node-3 --etcd ${etcdProgram}`);
   assert.equal((await setFloatingAddress(cluster.admin, cluster.net.address(100))).code, 0);
   await settledHolder(cluster.admin, 2);
+  const notes = serviceOf(
+    'notes',
+    { placement: { constraints: ['zone==b'] } },
+    { image: busyboxImage, volumes: [{ source: 'notes', target: '/data' }] },
+  );
+  await cluster.admin.apply([notes], '--wait=300s');
 });
 afterEach((t) => cluster?.explainFailure(t));
 after(() => cluster?.stop());
@@ -65,7 +73,7 @@ after(() => cluster?.stop());
 test('a member that is alive is neither replaced nor deleted, even if only its SSH server responds', async () => {
   assert.match(await ctl(`node replace node-3 root@${spare.ip}`, 4), /is alive.*its agent.*its member of the store/);
   for (const line of ['node delete node-3 --force', 'node leave node-3'])
-    assert.match(await ctl(line, 2), new RegExp(`would stay behind.*control-plane remove ${old.ip}`, 's'));
+    assert.match(await ctl(line, 2), new RegExp(`would stay behind.*control-plane (remove|delete) ${old.ip}`, 's'));
 
   await old.must('systemctl stop photoncloud-agent photoncloud-controller photoncloud-etcd');
   await awaitSilence(old);
@@ -80,16 +88,22 @@ test('the advised command replaces a dead member, and continues after a kill and
   const command = advice.replace('HOST', `root@${spare.ip}`);
 
   assert.match(await run(advice.replace('HOST', `nobody@${spare.ip}`), 1), /could not connect/);
-  assert.match(await ctl('control-plane list'), new RegExp(`${old.ip} +node-3`));
+  assert.match(await ctl('cluster control-plane list'), new RegExp(`${old.ip} +node-3`));
 
   await first.must(`${command} >/tmp/replace.log 2>&1 &
     until grep -q 'updating its controller' /tmp/replace.log; do kill -0 $!; sleep 0.1; done; kill -KILL $!`);
   await spare.must('systemd-run --unit=etcd --service-type=exec sleep infinity');
-  assert.match(await run(command, 1), /etcd.service uses the ports.*run the same command again/s);
+  // The node id continues what the address has begun.
+  assert.match(
+    await ctl(`node replace node-3 root@${spare.ip}`, 1),
+    /etcd.service uses the ports.*run the same command again/s,
+  );
   await spare.must('systemctl stop etcd');
-  assert.match(await run(command, 0), /node\/node-3 is active on \S+, and in the control plane/);
+  const printed = await run(command, 0);
+  assert.match(printed, /node\/node-3 is active on \S+, and in the control plane\nthe data of notes\/0 was on/);
+  assert.match(printed, /accepts the old key of node\/node-3 again/);
 
-  const members = await ctl('control-plane list');
+  const members = await ctl('cluster control-plane list');
   assert.match(members, new RegExp(`${spare.ip} +node-3 +etcd .* running.*survives the loss of 1 machine`, 's'));
   assert.ok(!members.includes(old.ip), members);
   const { ip, roles, labels } = (await readRecord(cluster, 'nodes/node-3')) ?? {};
@@ -100,12 +114,35 @@ test('the advised command replaces a dead member, and continues after a kill and
   assert.ok(!(await first.read('/etc/photoncloud/controller.toml')).includes(`${old.ip}:`));
 });
 
+test('a service whose data was on the dead machine does not start empty on the new one', async () => {
+  await waitFor('the problem', async () =>
+    (await first.run('photoncloud-ctl problems -o json')).stdout.includes('copy_missing'),
+  );
+  assert.equal(await spare.must('docker ps --quiet --filter label=photoncloud.service=notes'), '');
+});
+
+test('if the old machine returns, the new one keeps the node, and the old one can lose its keys', async () => {
+  await old.boot();
+  await old.waitFor('its agent to notice', () =>
+    old.must("journalctl -b -u photoncloud-agent | grep 'an operator deleted this node'"),
+  );
+  await waitFor('its controller', async () => (await ctl('get controller -o json')).includes(`${old.ip}:`));
+  assert.equal((await readRecord(cluster, 'nodes/node-3'))?.['ip'], spare.ip);
+  await waitFor('it to leave the floating address', async () => (await old.run('pgrep -x keepalived')).code === 1);
+  assert.equal((await machinesWith(cluster.net.address(100), cluster.machines)).length, 1);
+
+  assert.match(await ctl(`cluster control-plane delete ${old.ip}`), /survives the loss of 1 machine/);
+  await old.must('test ! -e /etc/photoncloud/ca; photoncloud-ctl node uninstall --yes; docker volume inspect notes');
+  assert.match(await ctl('status'), /node-3 +active +active +alive/);
+  await old.cutPower();
+});
+
 test('a member that was reinstalled replaces itself, at the same address', async () => {
   await reinstall(spare);
   await awaitSilence(spare);
 
   await ctl(`node replace node-3 root@${spare.ip} --yes`);
-  assert.match(await ctl('control-plane list'), /node-3 +etcd .* running.*survives the loss of 1 machine/s);
+  assert.match(await ctl('cluster control-plane list'), /node-3 +etcd .* running.*survives the loss of 1 machine/s);
 });
 
 test('the advice for a failed node, without a new machine, removes it everywhere', async () => {
@@ -115,10 +152,13 @@ test('the advice for a failed node, without a new machine, removes it everywhere
   await setTimings(cluster.admin.ctl, { lease_s: 30, node_grace_s: 5 });
 
   const advice = await adviceOf('why node/node-3', 'node-3');
-  assert.match(await run(advice.replace(' HOST', ''), 0), /removed from the control plane and the cluster/);
+  assert.match(
+    await run(advice.replace(' HOST', ''), 0),
+    /removed from the control plane and the cluster.*the store stops if one more member fails/s,
+  );
 
   assert.equal(await readRecord(cluster, 'nodes/node-3'), undefined);
-  assert.equal((await ctl('control-plane list')).match(/ etcd /g)?.length, 2);
+  assert.equal((await ctl('cluster control-plane list')).match(/ etcd /g)?.length, 2);
   await settledHolder(cluster.admin, 1);
 });
 

@@ -22,6 +22,7 @@ export function addReplaceCommand(node: Command, env: Environment): void {
       const result = await replaceNode({ ...context, env }, name, host, options);
 
       printText(context, result, () => describeReplaced(result, host));
+      for (const warning of listWarnings(result, host)) context.terminal.err(`${warning}\n`);
       return result.deleted ? warnIfUnenforced(context, [result.deleted]) : exitCodes.done;
     });
 }
@@ -36,4 +37,17 @@ function describeReplaced(result: Replaced, host: string | undefined): string {
       `the data of ${lostData.join(', ')} was on the dead machine. To recover it, see: photoncloud-ctl problems`,
     );
   return `${lines.join('\n')}\n`;
+}
+
+/** Returns what the operator must still take care of. */
+function listWarnings(result: Replaced, host: string | undefined): string[] {
+  const guide = 'docs/guides/remove-machine.md';
+  const warnings = [`keep the old machine off, or it starts its apps again: ${guide}#if-the-old-machine-returns`];
+  if (host !== undefined && result.store === 'etcd')
+    warnings.push(
+      `etcd checks no revocation, and accepts the old key of node/${result.node_id} again. If others may get the old disk: ${guide}#if-the-old-disk-was-stolen`,
+    );
+  if (result.was_member && result.tolerated_losses <= 0)
+    warnings.push('the store stops if one more member fails. Add or repair one: docs/guides/control-plane.md');
+  return warnings;
 }

@@ -188,7 +188,9 @@ export async function removeMachine(
   try {
     const members = await listMembers(context.connection);
     const ip = await machines.addressOf(name);
-    if (!addressesOf(members).includes(ip) && !(await machines.nodeAt(ip)))
+    // A replaced machine that returns has only its controller.
+    const hosts = [...addressesOf(members), ...(toleranceOf(members) < 0 ? [] : await controllerHosts(context))];
+    if (!hosts.includes(ip) && !(await machines.nodeAt(ip)))
       throw new PhotonError('invalid_argument', `${name} is neither a member nor a node`, {
         next: 'See photoncloud-ctl control-plane list',
       });

@@ -10,8 +10,16 @@ import { defaultConfigFile } from '#model/nodes/node-files.ts';
 import { readClaimedNode } from '#ops/certificates/join-target.ts';
 import { deleteNode, type NodeDeleted } from '#ops/nodes/delete.ts';
 import { readRecord, readRecords } from '#ops/store/read.ts';
-import type { Member } from '#plan/install/control-plane.ts';
-import { checkSuccessor, type DeadMachine, findMachine, refuseAlive } from '#plan/install/replace.ts';
+import { type Member, requireQuorum, toleranceOf } from '#plan/install/control-plane.ts';
+import {
+  checkSuccessor,
+  type DeadMachine,
+  findReplacement,
+  listResponding,
+  type Progress,
+  refuseAlive,
+  type Replacement,
+} from '#plan/install/replace.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { stateDirectory } from '#platform/user-directories.ts';
 import { listMembers } from '#store/etcd/members.ts';
@@ -40,14 +48,9 @@ export interface Replaced {
   deleted: NodeDeleted | undefined;
   /** The slots whose data was on the dead machine. */
   lost_data: string[];
-}
-
-/** A replacement that has begun. */
-interface Progress {
-  dead: DeadMachine;
-  host: string | undefined;
-  /** From then on, the node id and the address may belong to the new machine. */
-  isRemoved: boolean;
+  store: 'embedded' | 'etcd';
+  /** How many members the store may lose now. */
+  tolerated_losses: number;
 }
 
 /**
@@ -61,48 +64,61 @@ export async function replaceNode(
   options: ReplaceOptions,
 ): Promise<Replaced> {
   checkEtcdFile(options.etcd);
-  const file = join(stateDirectory(context.env), `replace-${context.clusterId}`, `${name}.json`);
   const members = await listMembers(context.connection);
-  const progress = await findProgress(context, { name, host, file }, members);
-  const { dead, isRemoved } = progress;
+  requireQuorum(members);
+  const { machine, stage } = await readReplacement(context, name, members);
+  const { isMember, labels, nodeId, roles } = machine;
 
-  if (!isRemoved) await checkDead(context, dead, members, options.sshUser);
-  if (!isRemoved && dead.isMember && host !== undefined) checkSuccessor(members, dead.ip);
-  const lostData = await slotsOn(context, dead.nodeId);
+  const responding = stage === 'removed' ? [] : await probe(context, machine, members, options.sshUser);
+  // If the new machine of an earlier run has died too, it is replaced in turn.
+  const hasSuccessor = stage === 'joined' && host !== undefined && responding.length > 0;
+  const needsRemoval = stage !== 'removed' && !hasSuccessor;
+  if (needsRemoval) refuseAlive(machine, responding);
+  if (needsRemoval && isMember && host !== undefined) checkSuccessor(members, machine.ip);
+  const lostData = await slotsOn(context, nodeId);
 
   let deleted: NodeDeleted | undefined;
   const remove = async (): Promise<void> => {
-    if (!isRemoved) deleted = await removeDead(context, progress, file, options.sshUser);
+    if (needsRemoval) deleted = await removeDead(context, machine, options.sshUser);
   };
   if (host === undefined) await remove();
   else {
-    const { nodeId: node, roles, labels } = dead;
-    const asSuccessor = { ...options, env: context.env, node, roles, labels, replace: !isRemoved };
+    const asSuccessor = { ...options, env: context.env, node: nodeId, roles, labels, replace: needsRemoval };
     // The dead machine is removed only once the new one has passed the first checks.
     const [added] = await addNodes(context, [host], asSuccessor, remove);
     if (!added?.added) throw unfinished(`could not add ${host}`);
-    if (dead.isMember) await joinControlPlane(context, node, options);
+    if (isMember) await joinControlPlane(context, nodeId, options);
   }
 
-  await diskFiles.remove(file);
-  return { node_id: dead.nodeId, was_member: dead.isMember, deleted, lost_data: lostData };
+  const membersNow = await listMembers(context.connection);
+  await diskFiles.remove(progressFile(context, nodeId));
+  return {
+    node_id: nodeId,
+    was_member: isMember,
+    deleted,
+    lost_data: lostData,
+    store: membersNow.some(({ isEmbedded }) => isEmbedded) ? 'embedded' : 'etcd',
+    tolerated_losses: toleranceOf(membersNow),
+  };
 }
 
-/** Removes the machine from the control plane, deletes its node, and saves that progress in `file`. */
+/** Removes the machine from the control plane, deletes its node, and saves that progress. */
 async function removeDead(
   context: Context,
-  progress: Progress,
-  file: string,
+  dead: DeadMachine,
   sshUser: string | undefined,
 ): Promise<NodeDeleted | undefined> {
-  const { ip, isMember, nodeId } = progress.dead;
-  const save = (isRemoved: boolean): Promise<void> =>
-    diskFiles.write(file, JSON.stringify({ ...progress, isRemoved }), 0o600);
+  const { ip, isMember, nodeId } = dead;
+  const save = (progress: Progress): Promise<void> =>
+    diskFiles.write(progressFile(context, nodeId), JSON.stringify(progress), 0o600);
 
   const machines = new Machines(context, sshUser);
   try {
-    const removal = isMember && (await checkRemoval(machines, await listMembers(context.connection), ip));
-    await save(false);
+    const members = await listMembers(context.connection);
+    const removal = isMember && (await checkRemoval(machines, members, ip));
+    // The machine may have returned while the command waited for the user's answer to a question.
+    refuseAlive(dead, await readResponding(context, dead, members));
+    await save({ dead, isRemoved: false });
     if (removal) await removeDeadMember(context, machines, removal);
   } finally {
     await machines.close();
@@ -110,47 +126,51 @@ async function removeDead(
 
   const node = await readRecord(context, 'node', [nodeId]);
   const deleted = node && (await deleteNode(context, { node: nodeId, force: true }));
-  await save(true);
+  await save({ dead, isRemoved: true });
   return deleted;
 }
 
-/** Returns the saved progress of the same command, or else the start of a new replacement. Throws `not_found`. */
-async function findProgress(
-  context: Context,
-  { name, host, file }: { name: string; host: string | undefined; file: string },
-  members: readonly Member[],
-): Promise<Progress> {
-  const text = await diskFiles.read(file);
-  const saved = text === undefined ? undefined : (JSON.parse(text) as Progress);
-  if (saved && saved.host === host) return saved;
+const progressDirectory = ({ clusterId, env }: Context): string => join(stateDirectory(env), `replace-${clusterId}`);
+const progressFile = (context: Context, nodeId: string): string => join(progressDirectory(context), `${nodeId}.json`);
 
-  const found = findMachine(name, await readRecords(context, 'node'), members);
-  // An interrupted command with another host may have removed the member already, or the node too.
-  const dead = saved && (!found || !saved.isRemoved) ? saved.dead : found;
-  if (dead) return { dead, host, isRemoved: false };
+/** Returns the machine with this node id or address, and the stage of its replacement. Throws `not_found`. */
+async function readReplacement(context: Context, name: string, members: readonly Member[]): Promise<Replacement> {
+  const directory = progressDirectory(context);
+  const saved: Progress[] = [];
+  for (const file of await diskFiles.list(directory)) {
+    const text = file.endsWith('.json') && (await diskFiles.read(join(directory, file)));
+    if (text) saved.push(JSON.parse(text) as Progress);
+  }
+
+  const replacement = findReplacement(name, await readRecords(context, 'node'), members, saved);
+  if (replacement) return replacement;
   throw new PhotonError('not_found', `${name} is neither a node nor a member of the control plane`, {
     next: 'See photoncloud-ctl node list',
   });
 }
 
-/** Throws `conflict` if the machine is alive. */
-async function checkDead(
+/** Names the daemons of a machine that the store shows as alive. */
+async function readResponding(context: Context, machine: DeadMachine, members: readonly Member[]): Promise<string[]> {
+  const agent = (await readClaimedNode(context, machine.nodeId)).alive;
+  const controller = (await controllerHosts(context)).includes(machine.ip);
+  return listResponding(machine, { agent, controller }, members);
+}
+
+/** Names what responds on a machine: its daemons, or else its SSH server. */
+async function probe(
   context: Context,
-  dead: DeadMachine,
+  machine: DeadMachine,
   members: readonly Member[],
   sshUser: string | undefined,
-): Promise<void> {
-  const signs = {
-    agent: (await readClaimedNode(context, dead.nodeId)).alive,
-    controller: (await controllerHosts(context)).includes(dead.ip),
-    ssh: false,
-  };
-  refuseAlive(dead, signs, members);
+): Promise<string[]> {
+  const daemons = await readResponding(context, machine, members);
+  if (daemons.length > 0) return daemons;
 
   // Last, because it waits for a timeout.
-  context.terminal.err(`checking that ${dead.ip} is off\n`);
-  const node = (await readRecord(context, 'node', [dead.nodeId])) ?? { node_id: dead.nodeId, ip: dead.ip };
-  refuseAlive(dead, { ...signs, ssh: await respondsOverSsh(context, node, sshUser) }, members);
+  const { ip, nodeId } = machine;
+  context.terminal.err(`checking that ${ip} does not respond\n`);
+  const node = (await readRecord(context, 'node', [nodeId])) ?? { node_id: nodeId, ip };
+  return (await respondsOverSsh(context, node, sshUser)) ? ['its SSH server'] : [];
 }
 
 /** A reinstalled machine does not count: it may have the same address and machine id, but has no agent. */

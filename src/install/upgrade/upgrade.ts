@@ -64,6 +64,7 @@ export function upgrade(run: Run, files: readonly string[]): Promise<Upgraded> {
     plan.checkPackages(releases);
     return withMachines(run, async (machines, format) => {
       const switches = plan.planUpgrade(machines, releases, format);
+      const exporters = switches.length > 0 ? plan.planExports(machines) : [];
       const targets = switches.map(({ machine, to }) => ({
         name: `node/${machine.nodeId}`,
         shell: machine.shell,
@@ -71,7 +72,7 @@ export function upgrade(run: Run, files: readonly string[]): Promise<Upgraded> {
       }));
       await installDependencies(run.terminal, targets);
 
-      const backups = switches.length > 0 ? await backUp(run, machines) : [];
+      const backups = await backUp(run, exporters);
       const switched = await switchAll(run, switches, copyRelease);
       const mayFinish = releases.some((release) => release.format > format);
       return { result: { backups, switched, may_finish: mayFinish }, version: releases[0]?.version, format };
@@ -98,14 +99,14 @@ export function finish(run: Run): ReturnType<typeof finishUpgrade> {
   });
 }
 
-/** Returns the places of the exports. */
+/** Exports the store on each of these machines, and returns the places of the exports. */
 async function backUp(run: Run, machines: readonly Machine[]): Promise<string[]> {
   const file = join(
     installPaths.exports,
     `before-upgrade-${timestamp(run.clock.now()).replaceAll(/[-:]|\.\d+/g, '')}.jsonl`,
   );
   const places: string[] = [];
-  for (const { nodeId, shell } of plan.planExports(machines)) {
+  for (const { nodeId, shell } of machines) {
     // Root's own configuration may name another cluster.
     await shell.run(
       `mkdir -p -m 700 ${installPaths.exports} && ${installPaths.current}/photoncloud-ctl --config /dev/null machine export ${file}`,

@@ -34,7 +34,8 @@ export function toleranceOf(members: readonly Member[]): number {
 const refusal = (message: string, next: string): PhotonError => new PhotonError('invalid_argument', message, { next });
 const removal = (ip: string): string => `photoncloud-ctl control-plane remove ${ip}`;
 
-function requireQuorum(members: readonly Member[]): void {
+/** Throws `invalid_argument` unless most members are healthy. */
+export function requireQuorum(members: readonly Member[]): void {
   if (toleranceOf(members) < 0)
     throw refusal(
       'the store has no quorum',

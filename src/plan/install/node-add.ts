@@ -153,6 +153,11 @@ export function packagesScript({ isProxmox, missing }: Pick<RemoteMachine, 'isPr
   });
 }
 
+/** Returns a script that installs all these packages or fails, even if `node add` could do without one of them. */
+export function requiredPackagesScript(names: readonly string[]): string {
+  return withVariables(installPackages, { needed: names.join(' '), optional: '', enables_forwarding: false });
+}
+
 /**
  * Returns the node that a machine becomes. `isNew`: no other machine has its id, or this one replaces that machine.
  * `wasAddedThere`: this user has added that node at the same SSH destination. Throws `already_exists`.

@@ -15,7 +15,7 @@ export interface DeadMachine {
 }
 
 /** Returns the machine with this node id or address. A member may have lost its node: it is then named by its address. */
-export function findMachine(name: string, nodes: readonly Node[], members: readonly Member[]): DeadMachine | undefined {
+function findMachine(name: string, nodes: readonly Node[], members: readonly Member[]): DeadMachine | undefined {
   // A node can state any address, so only a verified one connects it with a member.
   const isVerified = (node: Node): boolean => node.joined_from === undefined;
   const hasMember = (ip: string): boolean => members.some((member) => member.ip === ip);
@@ -31,27 +31,63 @@ export function findMachine(name: string, nodes: readonly Node[], members: reado
   return { nodeId: `node-${name.replaceAll(/\W/g, '-')}`, ip: name, roles: [], labels: {}, isMember: true };
 }
 
+/** An unfinished replacement, as the command saves it. */
+export interface Progress {
+  dead: DeadMachine;
+  /** From then on, the node id and the address may belong to the new machine. */
+  isRemoved: boolean;
+}
+
+export interface Replacement {
+  machine: DeadMachine;
+  /** `removed`: no machine has the node id now. `joined`: another machine has got it since the removal. */
+  stage: 'present' | 'removed' | 'joined';
+}
+
+/** Returns the machine with this node id or address, and how far an unfinished replacement has come with it. */
+export function findReplacement(
+  name: string,
+  nodes: readonly Node[],
+  members: readonly Member[],
+  unfinished: readonly Progress[],
+): Replacement | undefined {
+  const named = findMachine(name, nodes, members);
+  const saved = unfinished.find(({ dead }) => dead.nodeId === (named?.nodeId ?? name) || (!named && dead.ip === name));
+  if (!saved) return named && { machine: named, stage: 'present' };
+
+  const current = named ?? findMachine(saved.dead.nodeId, nodes, members);
+  if (!current) return { machine: saved.dead, stage: saved.isRemoved ? 'removed' : 'present' };
+
+  // The old machine may have left etcd already, or the new one may not have joined it yet.
+  const machine = { ...current, isMember: current.isMember || saved.dead.isMember };
+  return { machine, stage: saved.isRemoved ? 'joined' : 'present' };
+}
+
 /** What still responds on a machine. */
 export interface SignsOfLife {
   agent: boolean;
   controller: boolean;
-  /** It responds over SSH, and still has its installation. */
-  ssh: boolean;
 }
 
-/** Throws `conflict` if anything on the machine responds. */
-export function refuseAlive(machine: DeadMachine, signs: SignsOfLife, members: readonly Member[]): void {
-  const { ip, isMember, nodeId } = machine;
+/** Names the daemons of a machine that the store shows as alive. */
+export function listResponding(
+  { ip, isMember }: DeadMachine,
+  signs: SignsOfLife,
+  members: readonly Member[],
+): string[] {
   // A member without a vote is not asked for its state.
   const etcdResponds = members.some(
     (member) => member.ip === ip && (isHealthy(member) || member.state === 'no_quorum'),
   );
-  const responding = [
+  return [
     signs.agent && 'its agent',
     isMember && signs.controller && 'its controller',
     isMember && etcdResponds && 'its member of the store',
-    signs.ssh && 'its SSH server',
   ].filter((part) => part !== false);
+}
+
+/** Throws `conflict` if anything on the machine responds. */
+export function refuseAlive({ ip, isMember, nodeId }: DeadMachine, responding: readonly string[]): void {
   if (responding.length === 0) return;
 
   const leaveControlPlane = isMember ? `photoncloud-ctl control-plane remove ${ip}; then: ` : '';

@@ -248,10 +248,7 @@ async function expel(machines: Machines, { ip, isMember, staying, healthy }: Rem
 /** Removes a member whose machine is off, and therefore keeps its files. */
 export async function removeDeadMember(context: InstallContext, machines: Machines, removal: Removal): Promise<void> {
   await expel(machines, removal);
-  machines.say(
-    removal.ip,
-    `its disk still has the CA's keys: erase it before the machine starts again. ${ifDiskIsStolen}`,
-  );
+  machines.say(removal.ip, `unless it was erased, the old disk still has the CA's keys. ${ifDiskIsStolen}`);
   await report(context, removal.healthy);
 }
 

@@ -25,7 +25,8 @@ import { stateDirectory } from '#platform/user-directories.ts';
 import { listMembers } from '#store/etcd/members.ts';
 import type { InstallContext } from '#install/context.ts';
 import { addNodes } from '#install/installer/add-nodes.ts';
-import { type Destinations, openNodeShell } from '#install/ssh/destinations.ts';
+import { insist } from '#install/machine/admin.ts';
+import { type Destinations, openNodeShell, verifiedNodes } from '#install/ssh/destinations.ts';
 import { addMembers, checkEtcdFile, checkRemoval, controllerHosts, removeDeadMember } from './change.ts';
 import { Machines } from './machines.ts';
 
@@ -87,6 +88,7 @@ export async function replaceNode(
     // The dead machine is removed only once the new one has passed the first checks.
     const [added] = await addNodes(context, [host], asSuccessor, remove);
     if (!added?.added) throw unfinished(`could not add ${host}`);
+    await awaitVerifiedAddress(context, nodeId);
     if (isMember) await joinControlPlane(context, nodeId, options);
   }
 
@@ -189,6 +191,13 @@ async function respondsOverSsh(context: Context, node: Node, sshUser: string | u
 async function slotsOn(context: Context, nodeId: string): Promise<string[]> {
   const volumes = await readRecords(context, 'volume');
   return volumes.filter((volume) => volume.node_id === nodeId).map(({ service, slot }) => `${service}/${slot}`);
+}
+
+/** Waits until a controller has verified the node's address. Until then, it gets no instances, and is no member. */
+async function awaitVerifiedAddress(context: Context, nodeId: string): Promise<void> {
+  await insist(context.signal, `a controller to verify the address of node/${nodeId}`, async () =>
+    (await verifiedNodes(context)).find((node) => node.node_id === nodeId),
+  );
 }
 
 async function joinControlPlane(context: Context, nodeId: string, options: ReplaceOptions): Promise<void> {

@@ -111,7 +111,7 @@ after(() => cluster?.stop());
 
 test('an even number, a missing etcd, a port of routes in use and the only member are refused, and nothing changes', async () => {
   await refuses(one, `add ${two.ip} ${etcd}`, 2, /needs three or five/);
-  await refuses(one, `remove ${one.ip}`, 2, /the only copy/);
+  await refuses(one, `delete ${one.ip}`, 2, /the only copy/);
   await two.must('systemd-run --unit=etcd --service-type=exec sleep infinity');
   await refuses(one, `add ${two.ip} node-3`, 1, /etcd is not installed.*disable --now etcd/s);
   await two.must('systemctl stop etcd');
@@ -223,7 +223,7 @@ test('after a power cut of the first machine and a reboot of another, a user wit
 });
 
 test('a change that would lose the quorum is refused, and the lost machine is replaced by a node without Caddy', async () => {
-  await refuses(two, 'remove node-3', 2, /would lose its quorum/);
+  await refuses(two, 'delete node-3', 2, /would lose its quorum/);
   await refuses(two, `add node-4 ${etcd}`, 2, /is not healthy/);
   await underLoad(async () => {
     assert.match(await succeeds(two, 'control-plane remove node-1'), /could not delete the CA's keys.*replace the CA/s);

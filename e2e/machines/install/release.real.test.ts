@@ -47,7 +47,7 @@ test('a stack trace of an installed daemon, or of the CLI, names the file and th
   const frame = `at runMain (${await positionOfTimer()})`;
 
   await second.run(
-    'systemd-run --wait --unit=broken --uid=nobody -E NODE_OPTIONS=--require=/srv/broken.cjs /opt/photoncloud/current/photoncloud-controller',
+    'systemd-run --wait --unit=broken --uid=65534 -E NODE_OPTIONS=--require=/srv/broken.cjs /opt/photoncloud/current/photoncloud-controller',
   );
   await second.must(`journalctl --sync; journalctl -u broken | grep -F '${frame}'`);
   const { stderr } = await second.run('NODE_OPTIONS=--require=/srv/broken.cjs photoncloud-ctl status');

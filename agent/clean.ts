@@ -1,4 +1,4 @@
-// photoncloud-agent clean, for `photoncloud-ctl uninstall`: removes what a stopped agent has left on its machine.
+// photoncloud-agent clean, for `photoncloud-ctl node uninstall`: removes what a stopped agent has left on its machine.
 // Guarantees: touches only what belongs to this node. The firewall protects apps until they have ended. Volumes stay
 // unless named, and always if the cluster did not create them, or another container has them.
 import { existsSync } from 'node:fs';
@@ -55,6 +55,7 @@ export async function clean(
   if (existsSync(pathsOf(config.data_dir).wireguard)) await removeWireguard();
 }
 
+/** Removes all units and networks of an engine, and with `withVolumes` its volumes too. */
 async function empty(engine: Engine, withVolumes: boolean, say: (line: string) => void): Promise<void> {
   const units = await engine.list();
   await Promise.all(units.map(({ id }) => engine.stop(id, undefined, appStopS)));

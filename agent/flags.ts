@@ -1,6 +1,7 @@
 // The command line of the agent: `--config FILE` starts it, `join URL…` first gives the machine an identity.
 import { readFile } from 'node:fs/promises';
 import { Command, Option } from 'commander';
+import { commandLine } from '#model/core/advice.ts';
 import { parseCommandLine } from '#platform/program/command-line.ts';
 import { logSection } from '#platform/config.ts';
 import type { LogFormat, LogLevel } from '#platform/log.ts';
@@ -55,19 +56,25 @@ export async function readFlags(args: readonly string[]): Promise<Flags | undefi
   const agent = command('photoncloud-agent', 'run the PhotonCloud agent of this node')
     .version(version)
     .requiredOption('--config <file>', 'configuration file: node-agent.toml')
-    .addOption(new Option('--try-network', 'run the trial of photoncloud-ctl doctor, and print its result').hideHelp())
+    .addOption(
+      new Option(
+        '--try-network',
+        `run the trial of ${commandLine('diagnoseCluster')}, and print its result`,
+      ).hideHelp(),
+    )
     .allowExcessArguments(false)
     .addHelpText('after', '\nTo join a cluster first: photoncloud-agent join --help');
   return parseCommandLine(agent, args, next) ? agent.opts<Flags>() : undefined;
 }
 
+/** Parses the command line of `photoncloud-agent join`. */
 async function readJoin(args: readonly string[]): Promise<Flags | undefined> {
   const join = command('photoncloud-agent join', 'join this machine to a cluster, then start its agent')
     .argument('<url...>', 'one or more controllers: https://HOST:PORT')
     .requiredOption('--ca-fingerprint <sha256:hex>', "fingerprint of the cluster's root CA")
     .option(
       '--token <token>',
-      `token from photoncloud-ctl node token create (${tokenVariable}); without it, an operator must approve the machine`,
+      `token from ${commandLine('createToken')} (${tokenVariable}); without it, an operator must approve the machine`,
     )
     .option('--token-file <file>', 'file with the token')
     .option('--config <file>', 'configuration file; created if missing, never changed', defaultConfigFile)
@@ -76,7 +83,8 @@ async function readJoin(args: readonly string[]): Promise<Flags | undefined> {
     .option('--data-dir <dir>', 'state directory (default: /var/lib/photoncloud)')
     .option('--no-start', 'join without starting the agent');
   if (!parseCommandLine(join, args, next)) return undefined;
-  const { config, logLevel, logFormat, start, nodeId, ip, dataDir, caFingerprint, ...given } = join.opts<JoinFlags>();
+  const { config, logLevel, logFormat, start, nodeId, ip, dataDir, caFingerprint, ...tokenFlags } =
+    join.opts<JoinFlags>();
   if (ip !== undefined && !isIp(ip)) throw new PhotonError('invalid_argument', `--ip ${ip} is not an IP address`);
   return {
     config,
@@ -84,7 +92,7 @@ async function readJoin(args: readonly string[]): Promise<Flags | undefined> {
     ...(logFormat && { logFormat }),
     join: {
       apis: join.args.map(readUrl),
-      token: await readToken(given),
+      token: await readToken(tokenFlags),
       fingerprint: readFingerprint(caFingerprint),
       configFile: config,
       nodeId,

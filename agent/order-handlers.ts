@@ -23,7 +23,7 @@ import { pullHandler } from '#agent/images/pulls.ts';
 import type { PushedImages } from '#agent/images/pushed-images.ts';
 import type { SavedImages } from '#agent/images/saved-images.ts';
 
-/** What main.ts gives to handlers. */
+/** What the handlers need from the rest of the agent. */
 export interface HandlerParts extends BackupParts, PeerOptions, TakeoverParts {
   config: AgentConfig;
   log: Log;
@@ -37,6 +37,7 @@ export interface HandlerParts extends BackupParts, PeerOptions, TakeoverParts {
   queue: BuildQueue;
 }
 
+/** Creates the handlers of all kinds of orders. */
 export function openHandlers(parts: HandlerParts, tools: OrderTools): OrderHandlers {
   const copies = new Copies({
     ...parts,

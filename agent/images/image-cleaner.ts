@@ -62,8 +62,8 @@ export class ImageCleaner implements Part {
   }
 
   /**
-   * Whether the services of a stack may run an image without a pull of their own; undefined if the agent does not know
-   * the image.
+   * Checks whether the services of a stack may run an image without a pull of their own; undefined if the agent does
+   * not know the image.
    */
   isOpenTo(stack: string | undefined, id: string): boolean | undefined {
     const known = this.#pulled.find((image) => image.id === id);
@@ -122,6 +122,7 @@ export class ImageCleaner implements Part {
     this.#found = undefined;
   }
 
+  /** Measures the engine's disks, looks for an image to remove, and reports if there is one. */
   async #search(): Promise<void> {
     const { interfaces, onFound } = this.#options;
     try {
@@ -139,6 +140,7 @@ export class ImageCleaner implements Part {
     }
   }
 
+  /** Returns the next image to remove, if any. It also updates the list of the images that the agent has pulled. */
   async #find(): Promise<UnusedImage | undefined> {
     const { interfaces, settings } = this.#options;
     const { clock, engines, signer } = interfaces;

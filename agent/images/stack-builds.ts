@@ -8,6 +8,7 @@ import { pipeline } from 'node:stream/promises';
 import { plainText } from '#api/agent-protocol.ts';
 import type { BuildQuestion, BuildRequest, BuiltImages } from '#api/build-protocol.ts';
 import type { Kills } from '#loop/kills.ts';
+import { commandLine } from '#model/core/advice.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { Node } from '#model/core/generated.ts';
@@ -78,11 +79,11 @@ const minHiddenLength = 8;
  */
 export async function findBuildLogin(
   registry: string,
-  ofCluster: ClusterLogin,
+  clusterLogin: ClusterLogin,
   signal: AbortSignal,
 ): Promise<RegistryLogin | undefined> {
-  if (ofCluster.login && (await new RegistryClient().exposes(registry, ofCluster.login))) return undefined;
-  return (await findLogin(registry, ofCluster, dockerConfigDirectory(), signal)).login;
+  if (clusterLogin.login && (await new RegistryClient().exposes(registry, clusterLogin.login))) return undefined;
+  return (await findLogin(registry, clusterLogin, dockerConfigDirectory(), signal)).login;
 }
 
 const keyOf = ({ builds, commit, remote, variables }: BuildRequest): string =>
@@ -165,10 +166,10 @@ export class StackBuilds {
   }
 
   /**
-   * Builds the images of a commit. `left` fires if the caller no longer waits. Throws `process_failed`,
+   * Builds the images of a commit. `callerSignal` fires if the caller no longer waits. Throws `process_failed`,
    * `invalid_argument` or `too_large` if the commit can't be built. Any other error is one of this node.
    */
-  build(stack: string, request: BuildRequest, left?: AbortSignal): Promise<BuiltImages> {
+  build(stack: string, request: BuildRequest, callerSignal?: AbortSignal): Promise<BuiltImages> {
     const before = this.#running.get(stack);
     const isSame = before && keyOf(before.request) === keyOf(request) && !before.stop.signal.aborted;
     const job = isSame
@@ -183,8 +184,8 @@ export class StackBuilds {
       if (--job.callers === 0 && !job.isOver)
         job.abandoned = this.#options.clock.after(abandonedMs, () => job.stop.abort());
     };
-    if (left?.aborted) leave();
-    else left?.addEventListener('abort', leave);
+    if (callerSignal?.aborted) leave();
+    else callerSignal?.addEventListener('abort', leave);
     return job.ended;
   }
 
@@ -230,6 +231,7 @@ export class StackBuilds {
     await job?.ended.catch(() => undefined);
   }
 
+  /** Builds the images of a commit, unless the same build has succeeded and its images exist. Saves its log. */
   async #run(job: Job): Promise<BuiltImages> {
     const { request, stack } = job;
     const key = keyOf(job.request);
@@ -266,6 +268,7 @@ export class StackBuilds {
     }
   }
 
+  /** Builds the images of a request one after another, and returns them by name. */
   async #buildAll(job: Job): Promise<BuiltImages> {
     const { builder, limits, queue, withCommit } = this.#options;
     const { request, stack, stop } = job;
@@ -331,7 +334,7 @@ export class StackBuilds {
     const secrets = [];
     for (const { from, id, name } of build.secrets) {
       const value = from === 'src' ? await files.read(name) : ownField(request.variables, name);
-      const next = from === 'env' ? `Set it with: photoncloud-ctl stack set-env ${stack} ${name}` : undefined;
+      const next = from === 'env' ? `Set it with: ${commandLine('setStackVariable', { stack, name })}` : undefined;
       secrets.push({
         id,
         value: Buffer.from((value as Buffer | string | undefined) ?? missing(`${name}, for the secret ${id},`, next)),

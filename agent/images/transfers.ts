@@ -9,6 +9,7 @@ import { pipeline } from 'node:stream/promises';
 import type { TLSSocket } from 'node:tls';
 import { refuse } from '#api/clients/gate.ts';
 import { parseSizes } from '#api/image-protocol.ts';
+import { commandLine } from '#model/core/advice.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { NodePolicy } from '#model/core/generated.ts';
 import { functionRefusal } from '#plan/grants/node-policy.ts';
@@ -53,6 +54,7 @@ export class ImageTransfers {
     return running;
   }
 
+  /** Gets an image from another node, and tries the sources in random order. Returns false if none offers it. */
   async #fetch(image: string, signal: AbortSignal): Promise<boolean> {
     const { askSources, nodeId, policy, random } = this.#options;
     if (functionRefusal('push', policy()) !== undefined) return false;
@@ -70,11 +72,12 @@ export class ImageTransfers {
       `could not get image ${image} from another node: ${problems.slice(0, 3).join('; ')}`,
       {
         facts: { image },
-        next: 'Check that the nodes reach each other: photoncloud-ctl doctor. The agent retries',
+        next: `Check that the nodes reach each other: ${commandLine('diagnoseCluster')}. The agent retries`,
       },
     );
   }
 
+  /** Downloads an image from one node and loads it into the engine. */
   async #receive(id: string, source: ImageSource, stop: AbortSignal): Promise<true> {
     const { nodeId, pushed } = this.#options;
     const signal = AbortSignal.any([stop, AbortSignal.timeout(transferMs)]);

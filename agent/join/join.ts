@@ -3,6 +3,7 @@
 // refuses contradicting flags before it sends or writes anything. The key never leaves this machine. After an
 // interruption the same command continues; on a machine that has joined, it does nothing. If the controllers refuse the
 // machine's certificate, it joins again with a new token.
+import { commandLine, commandName } from '#model/core/advice.ts';
 import type { Clock, Files, Random } from '#platform/ports.ts';
 import { normalizedIp } from '#model/core/address.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
@@ -106,7 +107,7 @@ export async function joinCluster(
   const kept = options.ip === undefined || joined.wireguard ? undefined : await recordedIp(made, interfaces, apis);
   if (kept !== undefined && normalizedIp(kept) !== normalizedIp(options.ip ?? ''))
     say(
-      `--ip had no effect: the record of the node has the address ${kept}. To change it: photoncloud-ctl edit node ${joined.nodeId}`,
+      `--ip had no effect: the record of the node has the address ${kept}. To change it: ${commandLine('readForEdit', { kind: 'node', id: joined.nodeId })}`,
     );
   return made;
 }
@@ -123,6 +124,7 @@ async function meshKeyOf(files: Files, dataDir: string): Promise<string> {
   );
 }
 
+/** Saves the key and the first state of WireGuard after a join, or removes both if the join gave none. */
 async function saveMesh(files: Files, dataDir: string, { cluster, wireguard }: Joined, meshKey: string): Promise<void> {
   const paths = pathsOf(dataDir);
   if (!wireguard) {
@@ -191,7 +193,7 @@ async function refuseIgnoredFlags(
   const actual = mesh
     ? mesh.peers.find(({ address }) => address === mesh.address)?.endpoint
     : await recordedIp(config, interfaces, apis);
-  const change = `photoncloud-ctl edit ${mesh ? `peer ${mesh.address}` : `node ${nodeId}`}`;
+  const change = commandLine('readForEdit', mesh ? { kind: 'peer', id: mesh.address } : { kind: 'node', id: nodeId });
   if (actual === undefined)
     interfaces.say(`--ip has no effect on a node, and its address is not known here. To change it: ${change}`);
   else if (normalizedIp(actual) !== normalizedIp(ip))
@@ -223,15 +225,15 @@ async function recordedIp(
   return (await askAddresses(asking, { peers: [nodeId] }).catch(() => []))[0]?.ip;
 }
 
-/** Flags must match an existing configuration. */
+/** Throws `invalid_argument` if `--node-id` or `--data-dir` contradicts the existing configuration. */
 function refuseFlags(config: AgentConfig, { configFile, nodeId, dataDir }: JoinOptions): void {
   const pairs = [
     ['--node-id', nodeId, '$.node.node_id', config.node.node_id],
     ['--data-dir', dataDir, '$.data_dir', config.data_dir],
   ] as const;
-  for (const [flag, given, path, current] of pairs) {
-    if (given === undefined || given === current) continue;
-    throw new PhotonError('invalid_argument', `${flag} is ${given}, but ${path} is ${current}`, {
+  for (const [flag, flagValue, path, current] of pairs) {
+    if (flagValue === undefined || flagValue === current) continue;
+    throw new PhotonError('invalid_argument', `${flag} is ${flagValue}, but ${path} is ${current}`, {
       where: configFile,
       next: `Omit ${flag}, or edit the file`,
     });
@@ -295,6 +297,7 @@ interface Candidate {
   meshKey: string;
 }
 
+/** Asks a controller to admit this machine, and repeats that while it waits for an operator. */
 async function ask(
   interfaces: JoinInterfaces,
   options: JoinOptions,
@@ -304,7 +307,7 @@ async function ask(
   const { clock, facts, say } = interfaces;
   const { machineId, hostname, cpuMillicores, memoryBytes } = facts;
   const ip = options.ip ?? (await interfaces.outwardAddress(root.localAddress));
-  const who = {
+  const applicant = {
     ...(options.token !== undefined && { token: options.token }),
     ...(nodeId !== undefined && { node_id: nodeId }),
     machine_id: machineId,
@@ -314,16 +317,20 @@ async function ask(
   };
   const next = options.token === undefined ? adviceForWaiting : adviceForToken;
   let isAnnounced = false;
-  let ofMesh: { wireguard_key?: string } = {};
+  let meshFields: { wireguard_key?: string } = {};
   for (;;) {
     // After a lost answer, the same request with the same key is accepted again.
     const outcome = await insist(interfaces, options.apis, signal, (api) =>
-      askToJoin(api, { ...who, ...ofMesh, csr_pem: createCsr(key.privateKey) }, { rootPem: root.rootPem, clock, next }),
+      askToJoin(
+        api,
+        { ...applicant, ...meshFields, csr_pem: createCsr(key.privateKey) },
+        { rootPem: root.rootPem, clock, next },
+      ),
     );
     if (outcome.joined) return outcome;
     if ('wireguardRange' in outcome) {
       await interfaces.checkWireguard(outcome.wireguardRange);
-      ofMesh = { wireguard_key: publicKeyOf(meshKey) };
+      meshFields = { wireguard_key: publicKeyOf(meshKey) };
       continue;
     }
     if (!isAnnounced) say(waitingText(machineId, outcome.keySha256));
@@ -332,14 +339,13 @@ async function ask(
   }
 }
 
-const adviceForToken = 'The token may be used, expired or revoked. Create another: photoncloud-ctl node token create';
-const adviceForWaiting =
-  'If photoncloud-ctl node list --pending shows another key for this machine, remove that request: photoncloud-ctl node reject. Or join with a token: photoncloud-ctl node token create';
+const adviceForToken = `The token may be used, expired or revoked. Create another: ${commandLine('createToken')}`;
+const adviceForWaiting = `If ${commandLine('listPendingMachines')} shows another key for this machine, remove that request: ${commandName('rejectMachine').text}. Or join with a token: ${commandLine('createToken')}`;
 
 function waitingText(machineId: string, keySha256: string): string {
-  return `waiting for an operator to approve this machine: photoncloud-ctl node approve ${machineId}
+  return `waiting for an operator to approve this machine: ${commandLine('approveMachine', { machine: machineId })}
   machine id  ${machineId}
-  key         sha256:${keySha256}  (photoncloud-ctl node list --pending must show the same)`;
+  key         sha256:${keySha256}  (${commandLine('listPendingMachines')} must show the same)`;
 }
 
 /** Asks the controllers in order until one answers, and prints why the others did not. */
@@ -378,6 +384,7 @@ interface Answered {
   joined: Joined;
 }
 
+/** Writes the agent's first configuration file after a join, and returns the configuration. */
 async function makeConfig(
   interfaces: JoinInterfaces,
   { apis, configFile }: JoinOptions,

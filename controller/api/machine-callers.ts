@@ -4,6 +4,7 @@
 import { X509Certificate } from 'node:crypto';
 import type { TLSSocket } from 'node:tls';
 import type { FastifyRequest } from 'fastify';
+import { advise, commandFor } from '#model/core/advice.ts';
 import { senderOf } from '#model/core/address.ts';
 import { asPhotonError, type ErrorCode, type PhotonError } from '#model/core/errors.ts';
 import { unlessThrown } from '#model/core/unless-thrown.ts';
@@ -121,6 +122,7 @@ export class MachineCallers {
     return this.#options.log.child({ request_id: request.id, remote: remoteOf(request) });
   }
 
+  /** Converts the error of a machine's request into a response, and logs and counts it. */
   refusal(thrown: unknown, request: FastifyRequest): Answer {
     const requestId = request.id;
     const remote = remoteOf(request);
@@ -143,6 +145,9 @@ export class MachineCallers {
     return answer;
   }
 
+  /**
+   * Responds 401 to a caller with a wrong token or certificate, and audits it. After many failures, it responds 429.
+   */
   #unauthenticated(thrown: WrongToken | Unauthenticated, request: FastifyRequest): Answer {
     const remote = remoteOf(request);
     const { refusals, onOutcome } = this.#options;
@@ -166,7 +171,7 @@ export class MachineCallers {
  * read the reason.
  */
 function joinAgain(nodeId: string, reason: string | undefined): object {
-  const next = `To have this machine join again: photoncloud-ctl node token create --node ${nodeId} --replace`;
+  const next = advise`To have this machine join again: ${commandFor('createToken', { node: nodeId, replace: true })}`;
   const message =
     reason === nodeDeleted
       ? 'an operator deleted this node'
@@ -197,7 +202,10 @@ const requestErrors: ReadonlySet<ErrorCode> = new Set([
   'identity_taken',
 ]);
 
-/** Errors in the request are returned to the caller; other reasons appear only in the log. */
+/**
+ * Returns the HTTP response for an error. The caller learns only of faults in its request; other reasons appear only in
+ * the log.
+ */
 function answerOf(error: PhotonError, requestId: string): Answer {
   const seeLog = `; see the controller's log (request ${requestId})`;
   if (requestErrors.has(error.code)) {

@@ -102,7 +102,7 @@ export class MachineRoutes {
     this.#fetched = new FailureLimit({ clock: options.clock, burst: 1000, refillMs: 200, maxAddresses: 4096 });
   }
 
-  /** A plugin, so that its errors and bodies keep their own form. */
+  /** Registers the routes for machines. As a Fastify plugin, they have their own error handler and body parser. */
   readonly plugin = async (app: FastifyInstance): Promise<void> => {
     const { authorities, keys, secrets } = this.#options;
     app.removeAllContentTypeParsers();
@@ -177,6 +177,7 @@ export class MachineRoutes {
     await Promise.all([this.#certificates.onIdle(), this.#joins.onIdle()]);
   }
 
+  /** Handles the request of a machine to join, and responds with its certificate and the facts of the cluster. */
   async #join(request: FastifyRequest): Promise<Answer> {
     const { joining, authorities, endpoints, listen, names = [], onOutcome } = this.#options;
     const asked = bodies.readJoinRequest(request.body);
@@ -228,6 +229,7 @@ export class MachineRoutes {
     );
   }
 
+  /** Signs a node's request for its own certificate or for that of a service, within a rate limit. */
   async #certificate(caller: NodeCaller, body: unknown, log: Log): Promise<Answer> {
     const { service, csr_pem: csrPem, in_use_sha256: inUse } = bodies.readCertificateRequest(body);
     const counted = this.#asked.fail(caller.nodeId);
@@ -285,6 +287,7 @@ export class MachineRoutes {
     }
   }
 
+  /** Upgrades a node's request to a connection that serves the backup repository of its order. */
   async #repository(caller: NodeCaller, request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> {
     const socket = request.socket as TLSSocket;
     if (!(request.raw as { upgrade?: boolean }).upgrade)
@@ -368,6 +371,7 @@ export class MachineRoutes {
     return { status: 200, body: { sources } };
   }
 
+  /** Adds the handshakes that a node's sidecars have refused to the audit log. */
   #refused(caller: NodeCaller, body: unknown): Answer {
     const { clusterId, refusals } = this.#options;
     for (const { service, peer, reason, count } of bodies.readRefusals(body)) {

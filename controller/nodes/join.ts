@@ -3,6 +3,7 @@
 // written in one transaction before the certificate is returned; a replayed request is refused. Machines without a
 // token wait in the store, in a limited list, and are identified by their key.
 import { timingSafeEqual } from 'node:crypto';
+import { type Advice, advise, commandFor, commandName } from '#model/core/advice.ts';
 import type { Guard, KeyValue } from '#platform/ports.ts';
 import { isLoopback, normalizedIp, senderOf } from '#model/core/address.ts';
 import { sha256Hex } from '#model/core/digest.ts';
@@ -141,6 +142,10 @@ export class Joining {
     return placeInMesh(this.#options, range, { nodeId, endpoint: ip, key: request.wireguard_key });
   }
 
+  /**
+   * Admits a machine by its token or by an operator's approval, or lets it wait. Retries if its records change
+   * meanwhile.
+   */
   async #retryJoin(facts: JoinFacts): Promise<JoinOutcome> {
     const { token } = facts.request;
     for (let attempt = 0; attempt < maxAttempts; attempt++) {
@@ -155,6 +160,7 @@ export class Joining {
     throw new PhotonError('conflict', `the records of this machine changed ${maxAttempts} times while it joined`);
   }
 
+  /** Checks a join token in constant time, and returns what it admits. Throws `WrongToken`. */
   async #admissionByToken(token: string): Promise<AdmissionRecord> {
     const [, id = '', secret = ''] = /^([a-z0-9]{10})\.([A-Za-z0-9_-]+)$/.exec(token) ?? [];
     const { clusterId, store, clock } = this.#options;
@@ -200,6 +206,7 @@ export class Joining {
     };
   }
 
+  /** Saves the record of a machine that waits for approval. Returns false if the write did not succeed. */
   async #putWaiting(
     { request, keySha256, ip, remote }: JoinFacts,
     kv: KeyValue | undefined,
@@ -347,7 +354,7 @@ export class Joining {
 function waitingRefusal(reason: 'other_key_waits' | 'rejected', machineId: string): PhotonError {
   if (reason === 'rejected') return denied(`an operator has rejected the machine ${machineId}`);
   return denied(
-    `the machine ${machineId} is waiting with another key. To make room for this one: photoncloud-ctl node reject`,
+    `the machine ${machineId} is waiting with another key. To make room for this one: ${commandName('rejectMachine').text}`,
   );
 }
 
@@ -362,16 +369,16 @@ function nodeWrites(
   place: Place | undefined,
   remote: string,
 ): Write[] {
-  const ofPeer = place ? [place.write] : [];
+  const peerWrites = place ? [place.write] : [];
   const declared = parseRecord(clusterId, 'node', kv);
   const isPending = (declared?.state ?? 'pending') === 'pending';
-  if (kv && (!declared || (!isPending && !place))) return ofPeer;
+  if (kv && (!declared || (!isPending && !place))) return peerWrites;
   const record: Node = { ...(declared ?? node), ...(isPending && { state: 'provisioning' }) };
   const { joined_from: _caller, ...verified } = record;
   const value = encodeRecord(
     place ? nodeAtAddress(verified, place.answer.address) : (withSource(record, remote) ?? record),
   );
-  return [...ofPeer, { key: keyOf(clusterId, 'node', node.node_id), value, expect: kv?.modRevision ?? 0 }];
+  return [...peerWrites, { key: keyOf(clusterId, 'node', node.node_id), value, expect: kv?.modRevision ?? 0 }];
 }
 
 /**
@@ -379,15 +386,18 @@ function nodeWrites(
  * used up.
  */
 function joinError(reason: JoinRefusal, nodeId: string): PhotonError {
-  const again = `photoncloud-ctl node token create --node ${nodeId}`;
-  const advice: Partial<Record<JoinRefusal, [message: string, next: string]>> = {
+  const again = commandFor('createToken', { node: nodeId });
+  const advice: Partial<Record<JoinRefusal, [message: string, next: string | Advice]>> = {
     node_not_named: [`this token is for the node ${nodeId}`, `Leave out --node-id, or set it to ${nodeId}`],
     node_alive: [
       `the node ${nodeId} is alive`,
       "Choose another --node-id, or stop that node's agent and retry within a minute, when its lease has expired",
     ],
-    node_joined_before: [`the node ${nodeId} has joined before`, `If this machine replaces it: ${again} --replace`],
-    node_declared: [`the node ${nodeId} is already declared`, `If this is its machine: ${again}`],
+    node_joined_before: [
+      `the node ${nodeId} has joined before`,
+      advise`If this machine replaces it: ${commandFor('createToken', { node: nodeId, replace: true })}`,
+    ],
+    node_declared: [`the node ${nodeId} is already declared`, advise`If this is its machine: ${again}`],
   };
   const [message, next] = advice[reason] ?? [];
   if (message === undefined || next === undefined) return denied(reason);

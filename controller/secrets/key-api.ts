@@ -4,6 +4,7 @@
 import { X509Certificate } from 'node:crypto';
 import type { TLSSocket } from 'node:tls';
 import { combine, split } from 'shamir-secret-sharing';
+import { advise, commandFor } from '#model/core/advice.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { MasterKeys } from '#model/core/generated.ts';
@@ -71,6 +72,9 @@ export class KeyApi {
     return { key: key.toString('hex') };
   }
 
+  /**
+   * Answers a user's request about the master key. Throws `api_denied`, and notes that, if the user's role forbids it.
+   */
   async answer(principal: Principal, request: KeyRequest): Promise<KeyAnswer> {
     const user = principal.name;
     const refusal = whyForbidden(principal, { type: 'master-key' });
@@ -113,7 +117,9 @@ export class KeyApi {
   #checkRotation(record: MasterKeys | undefined, { is_lost: isLost = false }: Pick<KeyRequest, 'is_lost'>): string[] {
     const { isTrusted, keyring, known } = this.#options;
     if (!isTrusted())
-      throw new PhotonError('store_foreign', 'the cluster is frozen', { next: 'See: photoncloud-ctl status' });
+      throw new PhotonError('store_foreign', 'the cluster is frozen', {
+        next: advise`See: ${commandFor('clusterStatus')}`,
+      });
     if (!record && !isLost) throw noKey();
     if (!record) return [];
     const lost = lostKeys(record, keyring.reported(), known.liveControllers());
@@ -125,6 +131,7 @@ export class KeyApi {
     return lost;
   }
 
+  /** Begins the rotation to a new master key. Repeating the same request changes nothing. */
   async #rotate(actor: string, request: KeyRequest, key: MasterKey): Promise<KeyAnswer> {
     const { authorities, clusterId, keyring } = this.#options;
     const { modRevision: expect = 0, record } = (await readMasterKeys(this.#options)) ?? {};
@@ -139,7 +146,7 @@ export class KeyApi {
     const lost = this.#checkRotation(record, request);
     if (record && isSealed(record, record.current) && !seals && !request.to_disk)
       throw new PhotonError('invalid_argument', 'the master key is in shares, and the new one would be on disk', {
-        next: 'For a new key with new shares: photoncloud-ctl cluster seal. To keep it on disk from now on, add --to-disk',
+        next: advise`For a new key with new shares: ${commandFor('seal')}. To keep it on disk from now on, add --to-disk`,
       });
     const next = startRotation(record, { id: key.id, isSealed: seals }, lost);
     const own = request.is_lost ? await ownKeyDeletions(this.#options, keysInUse(next)) : [];
@@ -172,6 +179,9 @@ export class KeyApi {
     return {};
   }
 
+  /**
+   * Collects shares of the sealed master keys, and unseals each key that has enough. Returns how many are still needed.
+   */
   async #unseal(actor: string, shares: readonly Share[]): Promise<KeyAnswer> {
     const { keyring } = this.#options;
     const record = (await readMasterKeys(this.#options))?.record;
@@ -189,11 +199,11 @@ export class KeyApi {
       const { data, keyId } = share;
       if (keyring.get(keyId)) continue;
       await this.#commit([], { actor, action: 'master_key_share_given', subject: keyTitle(keyId) });
-      const given = (this.#shares.get(keyId) ?? new Map<string, Share>()).set(data.slice(-2), share);
-      this.#shares.set(keyId, given);
-      if (given.size < sharesNeeded) continue;
+      const collected = (this.#shares.get(keyId) ?? new Map<string, Share>()).set(data.slice(-2), share);
+      this.#shares.set(keyId, collected);
+      if (collected.size < sharesNeeded) continue;
       this.#shares.delete(keyId);
-      keyring.add(await keyIn([...given.values()]));
+      keyring.add(await keyIn([...collected.values()]));
     }
     for (const id of this.#shares.keys()) if (keyring.get(id) || !sealed.includes(id)) this.#shares.delete(id);
     const needed = sealed.map((id) => (keyring.get(id) ? 0 : sharesNeeded - (this.#shares.get(id)?.size ?? 0)));

@@ -58,6 +58,7 @@ export class ConfigSource {
     }
   }
 
+  /** Parses a configuration file if its text has changed. If it is invalid, its previous version still applies. */
   #verdictOn(file: string, text: string, named: boolean): Verdict {
     const known = this.#verdicts.get(file);
     if (known?.text === text) return known;
@@ -77,7 +78,7 @@ export class ConfigSource {
   }
 }
 
-/** Files at a path, and whether each must be named after its service. */
+/** Returns the files at a path, and whether each must be named after its service. */
 async function filesAt(path: string): Promise<[file: string, named: boolean][]> {
   try {
     if (!(await stat(path)).isDirectory()) return [[path, false]];

@@ -75,6 +75,7 @@ class Relay implements StreamUser, Try {
     this.onReset(reset);
   }
 
+  /** Opens a stream to the upstream, and sends the request, unless the client has cancelled it. */
   async #begin(): Promise<void> {
     const { request, sessions, head } = this.#options;
     // The request was cancelled while it waited for another attempt.
@@ -99,6 +100,7 @@ class Relay implements StreamUser, Try {
     else this.#send(this.#far);
   }
 
+  /** Sends upstream as much of the request's body and trailers as has arrived. */
   #send(far: Stream): void {
     const { body = [], isWhole, trailers } = this.#options.request;
     this.#waitsSince = this.#options.clock.monotonic();
@@ -145,6 +147,7 @@ class Relay implements StreamUser, Try {
     this.#alarm.set(this.#options.headTimeoutMs);
   }
 
+  /** Ends the attempt because no response has begun in time. */
   #timedOut(): void {
     const { headTimeoutMs } = this.#options;
     const message = `no response within ${Math.round(headTimeoutMs)} ms`;
@@ -162,6 +165,7 @@ class Relay implements StreamUser, Try {
 
   // ---------------------------------------------------------------- calls from the upstream side
 
+  /** Passes the head of a response on to the caller. */
   onHead(fields: readonly Field[], isEnd: boolean): void {
     const status = Number(valueOf(fields, ':status'));
     const passed = withoutFields(fields, this.#options.dropFromAnswer);
@@ -210,6 +214,7 @@ class Relay implements StreamUser, Try {
     this.#isAnswered = true;
   }
 
+  /** Handles a reset before any response: retries a request that was not processed, or passes the failure on. */
   #unanswered(reset: Reset): void {
     const { request } = this.#options;
     const isUnsent = reset.isUnprocessed && request.body !== undefined;

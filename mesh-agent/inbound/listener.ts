@@ -182,6 +182,7 @@ export class Inbound {
     this.#drain.begin();
   }
 
+  /** Creates the handler of the HTTP requests to this instance. */
   #createHttp(): InboundHttp {
     const { called, accessLog, calls, clock, random, limits, sendsPeer } = this.#context;
     const connections = this.#connections;
@@ -205,6 +206,9 @@ export class Inbound {
     });
   }
 
+  /**
+   * Detects from its first bytes whether a new connection uses TLS, a preamble or plaintext, and accepts it as such.
+   */
   async #accept(tcp: Socket): Promise<void> {
     const { clock, limits } = this.#context;
     const connection = this.#connections.add(tcp);
@@ -233,6 +237,7 @@ export class Inbound {
     if (named?.isUdp || named?.port !== this.#instance.app.port) connection.otherPort = named;
   }
 
+  /** Serves a connection without TLS, if the policy allows that. */
   async #acceptPlain(
     connection: Connection,
     protocol: Exclude<DetectedProtocol, 'tls' | 'closed'> | undefined,
@@ -251,6 +256,7 @@ export class Inbound {
     await this.#serve(connection, peer, protocol);
   }
 
+  /** Checks whether a caller may reach this instance, and then forwards its connection or refuses it. */
   async #serve(connection: Connection, peer: Peer, protocol: DetectedProtocol | undefined): Promise<void> {
     if (connection.isLeaving) {
       this.#drain.noteLeaving(connection);

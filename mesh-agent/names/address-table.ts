@@ -49,7 +49,7 @@ export class AddressTable {
     this.#records = options.discovery.records('service-address', () => this.#changed());
   }
 
-  /** Resolves when the saved addresses are loaded. */
+  /** Loads the saved addresses, and starts to follow the store. */
   open(): Promise<void> {
     return this.#records.open();
   }
@@ -124,6 +124,7 @@ export class AddressTable {
     return this.#records.close({ keep: true });
   }
 
+  /** Rebuilds the tables of names and virtual addresses from the records, and wakes the calls that wait for one. */
   #changed(): void {
     const services = new Map<string, string>();
     const addresses = new Map<string, string>();

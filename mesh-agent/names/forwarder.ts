@@ -51,6 +51,10 @@ export class Forwarder {
     return order.length === 0 ? undefined : this.#askAll(order, question);
   }
 
+  /**
+   * Asks the DNS servers in turn, the next one after a pause or an unhelpful response. Resolves with the best response,
+   * if any.
+   */
   #askAll(servers: readonly string[], question: Question): Promise<Buffer | undefined> {
     const { clock, port } = this.#options;
     const { promise, resolve } = Promise.withResolvers<Buffer | undefined>();
@@ -129,6 +133,7 @@ function overUdp({ server, port, question, signal }: Try, answered: Answered): v
   socket.connect(port, server, contain(what, owner, send));
 }
 
+/** Sends a DNS query over TCP, and calls `answered` with the response, or with undefined after a failure. */
 function overTcp({ server, port, question, signal }: Try, answered: Answered): void {
   const id = randomInt(65_536);
   const socket = connect({ port, host: server, signal });

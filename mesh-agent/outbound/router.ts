@@ -252,7 +252,7 @@ export class Calls {
     this.#connections.retire();
   }
 
-  /** Also stops following subsets. Call after the last connection has closed. */
+  /** Stops following subsets and testing endpoints, and closes. Call it after the last connection has closed. */
   stop(): void {
     this.#subsets.close();
     this.#connections.stopTests();
@@ -308,38 +308,62 @@ export class Calls {
     });
   }
 
+  /**
+   * Sends a request to an endpoint of the target. A request that was not sent goes to another endpoint. One that may
+   * have arrived is repeated only if it is `repeatable`, and only once. Throws CallFailure.
+   */
   #carry(target: string, { hasLeft, repeatable, run, session }: Carrier): Promise<Carried> {
     return this.#counted(target, async () => {
       const call = await this.#begin(target);
       call.session = session;
       call.hasLeft = hasLeft;
-      const { try_timeout_ms: tryTimeoutMs, retries } = call.traffic;
-      let mayRetry = repeatable && retries > 0;
+      let mayRetry = repeatable && call.traffic.retries > 0;
       let instanceId: string | undefined;
+
       try {
         for (;;) {
-          const route = (this.#mayHold(call) ? undefined : this.#choose(call)) ?? (await this.#next(call));
+          // Usually an endpoint is available at once, and the call awaits nothing here.
+          const available = this.#mayHold(call) ? undefined : this.#choose(call);
+          const route = available ?? (await this.#next(call));
           instanceId = route.instanceId;
-          // The first attempt gets the whole timeout: node groups timers of the same length.
-          const leftMs = call.rounds === 0 ? call.traffic.timeout_ms : call.deadline - this.#options.clock.monotonic();
-          const mayMove = (isSilent: boolean): boolean =>
-            mayRetry && ((!isSilent && this.#mayHold(call)) || this.#spareRoutes(call, route, isSilent).length > 0);
+
+          const headTimeoutMs = this.#headTimeoutMs(call);
+          const mayMove = (isSilent: boolean): boolean => mayRetry && this.#hasAlternative(call, route, isSilent);
           const shortcut = this.#shortcutTo(target, route);
-          const headTimeoutMs = Math.max(1, Math.min(tryTimeoutMs, leftMs));
           const result = await this.#attempt(target, route, () => run({ route, shortcut, headTimeoutMs, mayMove }));
+
           if (result.end === 'answered' || result.end === 'cut')
             return { result, instanceId, transport: shortcut ? 'local' : route.transport };
-          if (result.end === 'unsent') await this.#tryAnother(call, route, asCallFailure(result.error));
-          // The app was stopped for its replacement, so the request has not crashed it: the successor gets the retry.
-          else if (mayRetry && !result.timedOut && this.#mayHold(call)) mayRetry = false;
-          else if (mayRetry) return await this.#retry(call, route, result, run);
-          else throw this.#unanswered(target, result);
+          if (result.end === 'unsent') {
+            await this.#tryAnother(call, route, asCallFailure(result.error));
+            continue;
+          }
+
+          // The app may have received the request, and has not responded.
+          if (!mayRetry) throw this.#unanswered(target, result);
+          const wasStoppedForReplacement = !result.timedOut && this.#mayHold(call);
+          if (!wasStoppedForReplacement) return await this.#retry(call, route, result, run);
+          // The request has not crashed the app, so the next round waits for its successor. That is the one retry.
+          mayRetry = false;
         }
       } catch (thrown) {
         if (thrown instanceof CallFailure) thrown.instanceId = instanceId;
         throw thrown;
       }
     });
+  }
+
+  /** Returns how long the next attempt of a call waits for the head of the response. */
+  #headTimeoutMs({ deadline, rounds, traffic }: PendingCall): number {
+    // The first attempt gets the whole timeout, because Node.js handles timers of the same length more cheaply.
+    const leftMs = rounds === 0 ? traffic.timeout_ms : deadline - this.#options.clock.monotonic();
+    return Math.max(1, Math.min(traffic.try_timeout_ms, leftMs));
+  }
+
+  /** Checks whether a request that `route` has not answered could go elsewhere: to a successor, or a spare endpoint. */
+  #hasAlternative(call: PendingCall, route: Route, isSilent: boolean): boolean {
+    if (!isSilent && this.#mayHold(call)) return true;
+    return this.#spareRoutes(call, route, isSilent).length > 0;
   }
 
   /**
@@ -438,6 +462,7 @@ export class Calls {
     return { target, traffic, startedAt, deadline: startedAt + traffic.timeout_ms, tried: new Set(), rounds: 0 };
   }
 
+  /** Runs a call while counting it as open. Throws `overloaded` if too many calls to the target are open. */
   async #counted<T>(target: string, run: () => Promise<T>): Promise<T> {
     const count = this.#underWay.get(target) ?? 0;
     if (count >= this.#options.limits.maxOutbound)
@@ -447,8 +472,8 @@ export class Calls {
     try {
       return await run();
     } finally {
-      const left = (this.#underWay.get(target) ?? 1) - 1;
-      if (left > 0) this.#underWay.set(target, left);
+      const remaining = (this.#underWay.get(target) ?? 1) - 1;
+      if (remaining > 0) this.#underWay.set(target, remaining);
       else this.#underWay.delete(target);
     }
   }
@@ -538,15 +563,16 @@ export class Calls {
     const { limits, log, metrics, service, discovery } = this.#options;
     tried.add(key);
     log.debug({ target, endpoint: key, code: failure.code }, failure.message);
+
     const routes = this.#routing.table(target)?.routes ?? [];
     if (this.#mayHold(call)) return;
     if (tried.size >= limits.maxAttempts || routes.every((route) => tried.has(route.key))) {
       // Endpoints with repeated failures are down, unless the list of endpoints is outdated.
       const isDown = !(discovery.staleMs() ?? 0) && routes.every((route) => this.#balancer.isEjected(route.key));
-      const hopeful = !isDown && (failure.code === 'connect_failed' || failure.code === 'app_unreachable');
+      const mayRecover = !isDown && (failure.code === 'connect_failed' || failure.code === 'app_unreachable');
       // The app may have stopped for a replacement that discovery is about to show.
       const mayBeHeld = this.#holds !== undefined && this.#isRecent(call) && stoppedApp.has(failure.code);
-      if (!(hopeful || mayBeHeld) || !(await this.#wait(call))) throw failure;
+      if (!(mayRecover || mayBeHeld) || !(await this.#wait(call))) throw failure;
       tried.clear();
     }
     metrics.retries.inc({ source: service, target });
@@ -562,6 +588,7 @@ export class Calls {
     return true;
   }
 
+  /** Ends an attempt, and records from its result whether the endpoint works and how fast. */
   #learn(target: string, route: Route, result: ExchangeResult | undefined): void {
     switch (result?.end) {
       // An exception in this program says nothing about the endpoint.

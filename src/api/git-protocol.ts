@@ -48,8 +48,8 @@ export function parseGitPath(url: string): { stack: string | undefined } | undef
 }
 
 const isText = (value: unknown): value is string => typeof value === 'string';
-const isTexts = (value: unknown, most: number): boolean =>
-  Array.isArray(value) && value.length <= most && value.every(isText);
+const isTexts = (value: unknown, maxLength: number): boolean =>
+  Array.isArray(value) && value.length <= maxLength && value.every(isText);
 
 export function isGitRemote(value: unknown): value is GitRemote {
   const { host_key: hostKey, private_key: key = '', token = '', url } = isObject(value) ? value : {};
@@ -116,10 +116,7 @@ export async function* askGit(
   }
   if (end?.['state'] === 'done') return;
   const code = [...codes, ...moreCodes].find((code) => code === end?.['code']) ?? 'api_unreachable';
-  // The dashboard makes actions of the commands in advice. These only lead to a page.
-  const next = shown(end?.['next']);
-  const isSafe = !/photoncloud-ctl(?! (image push|registry login|stack set-env) )/i.test(next ?? '');
   throw new PhotonError(code, shown(end?.['message']) ?? 'the connection to the builder closed', {
-    next: isSafe ? next : undefined,
+    next: shown(end?.['next']),
   });
 }

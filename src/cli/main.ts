@@ -5,6 +5,7 @@ import { hostname, userInfo } from 'node:os';
 import { createInterface } from 'node:readline';
 import { isatty } from 'node:tty';
 import { buffer } from 'node:stream/consumers';
+import { programName } from '#model/core/command-table.ts';
 import { unlessThrown } from '#model/core/unless-thrown.ts';
 import { needsFullPackage } from '#model/install/installation.ts';
 import { runMain } from '#platform/program/main.ts';
@@ -31,6 +32,7 @@ async function ask(question: string, isSecret: boolean, signal: AbortSignal): Pr
 const setTerminal = (setting: string): unknown =>
   spawnSync('stty', [setting], { stdio: ['inherit', 'ignore', 'ignore'] });
 
+/** Returns the terminal of this process. It can ask questions only if stdin and stderr are a terminal. */
 function terminal(signal: AbortSignal): Terminal {
   const interactive = process.stdout.isTTY && process.env['TERM'] !== 'dumb';
   return {
@@ -99,7 +101,7 @@ const isLocalCluster = /^(cluster )?dev( |$)/.test(args.join(' '));
 const graceMs = args.includes('job') || args.includes('run') ? 30_000 : 2000;
 
 await runMain({
-  name: 'photoncloud-ctl',
+  name: programName,
   ...(isLocalCluster ? { hasChildren: true } : { graceMs }),
   run: async (signal) => {
     try {

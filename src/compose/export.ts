@@ -1,6 +1,7 @@
 // Turns a bundle into a directory in which `docker compose up` needs no flag and no variable of the shell.
 // Guarantees: has only files that the compose files read or mount. Only `.env` differs from the files of the bundle,
 // and keeps its lines. Each path is relative, and has no `..`.
+import { commandLine } from '#model/core/advice.ts';
 import { isWithin, normalizePath, relativePath } from '#model/core/path.ts';
 import { isServiceVariable } from '#model/stacks/rules.ts';
 import { type ComposeBundle, composeInputOf, convertPacked, packBundle, usualFiles } from './bundle.ts';
@@ -25,6 +26,7 @@ export interface ExportedProject {
   warnings: string[];
 }
 
+/** Returns the files of a deployment as a project for Docker Compose, with notes on what it lacks. */
 export function exportBundle(stack: string, { bundle: whole, variables }: DeployedBundle): ExportedProject {
   const built = new Set(Object.keys(whole.built ?? {}));
   const { builds, project, relative } = convertPacked(whole, {
@@ -34,14 +36,18 @@ export function exportBundle(stack: string, { bundle: whole, variables }: Deploy
     clusterVariables: variables,
   });
   const { directory } = project;
-  const { files: given, variables: ofShell } = composeInputOf(whole);
-  const read = packBundle(whole, { home: whole.home ?? '/', variables: ofShell, read: given.read }, stack, variables)
-    .bundle.files;
+  const { files: inputFiles, variables: shellVariables } = composeInputOf(whole);
+  const usedFiles = packBundle(
+    whole,
+    { home: whole.home ?? '/', variables: shellVariables, read: inputFiles.read },
+    stack,
+    variables,
+  ).bundle.files;
   const isMounted = (path: string): boolean =>
     relative.some((relative) => isWithin(normalizePath(path), relative.path));
   const { used = [], unused = [] } = Object.groupBy(
     Object.entries(whole.files).filter(([, file]) => bytesOfFile(file)),
-    ([path]) => (bytesOfFile(read[path] ?? { kind: 'other' }) || isMounted(path) ? 'used' : 'unused'),
+    ([path]) => (bytesOfFile(usedFiles[path] ?? { kind: 'other' }) || isMounted(path) ? 'used' : 'unused'),
   );
   const bundle = { ...whole, files: Object.fromEntries(used) };
   const files = new Map(
@@ -63,7 +69,7 @@ export function exportBundle(stack: string, { bundle: whole, variables }: Deploy
   const lacking = relative.filter(
     ({ kind, path }) => kind !== undefined && !kept.some((directory) => isWithin(path, directory)),
   );
-  const volumes = `photoncloud-ctl volume list shows where the cluster has it`;
+  const volumes = `${commandLine('listVolumes')} shows where the cluster has it`;
   return {
     directory: relativePath(root, directory),
     files: [...files].map(([path, file]) => ({ path: relativePath(root, path), ...file })),
@@ -81,7 +87,9 @@ export function exportBundle(stack: string, { bundle: whole, variables }: Deploy
       ),
       ...Object.keys(variables)
         .filter(isServiceVariable)
-        .map((name) => `The export lacks the variable ${name}; to print it: photoncloud-ctl stack env ${stack}`),
+        .map(
+          (name) => `The export lacks the variable ${name}; to print it: ${commandLine('stackVariables', { stack })}`,
+        ),
       ...builds.map(({ image }) => `The export lacks the build context of ${image}`),
       ...(root === directory
         ? []
@@ -101,12 +109,12 @@ function envFileOf({ bundle, variables }: DeployedBundle, directory: string, isM
   const textOf = (from: string, name: string): string => files.read(files.resolve(from, name))?.text ?? '';
   const parse = (text: string, known: ReadonlyMap<string, string>) =>
     parseEnvFile(text, { variables: known, refuse: ignore, missing: ignore });
-  const given = new Map(
+  const setVariables = new Map(
     Object.entries({ ...bundle.variables, ...variables }).filter(([name]) => !isServiceVariable(name)),
   );
   const own = textOf(directory, '.env');
   const texts = bundle.env_files.length > 0 ? bundle.env_files.map((name) => textOf(bundle.directory, name)) : [own];
-  const values = new Map([...texts.flatMap((text) => [...parse(text, given)]), ...given]);
+  const values = new Map([...texts.flatMap((text) => [...parse(text, setVariables)]), ...setVariables]);
   const names = bundle.names.map((name) => relativePath(directory, files.resolve(bundle.directory, name))).join(':');
   // A mounted directory may have other compose files.
   const usual = isMounted ? undefined : usualFiles((name) => textOf(directory, name) !== '')?.join(':');

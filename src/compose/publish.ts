@@ -1,4 +1,5 @@
 // The ports that a service publishes on its machine: the key `ports`.
+import { commandName } from '#model/core/advice.ts';
 import { isLoopback, normalizedIp } from '#model/core/address.ts';
 import type { Publication } from '#model/core/generated.ts';
 import { type Fields, fieldsOf, itemsOf, type Part, textOf } from './file/part.ts';
@@ -24,6 +25,7 @@ interface Mapping {
 /** As in the schema of `run.publish`: Docker starts processes for each port. */
 const maxPorts = 1024;
 
+/** Parses an item of Compose's `ports`, in its short or its long form. */
 function mappingOf(part: Part): Mapping {
   const fields = fieldsOf(part);
   const text = (name: string): string => textOf(fields.get(name));
@@ -97,7 +99,7 @@ function publicationsOf(
     const isDeclaration = app !== '' || fieldsOf(keys.get('x-photoncloud')).has('routes');
     return isDeclaration
       ? []
-      : none('ignored', 'on a loopback address it needs a number; add one, or use photoncloud-ctl port-forward');
+      : none('ignored', `on a loopback address it needs a number; add one, or use ${commandName('portForward').text}`);
   }
   return portsIn(inside).map((port, at) => ({
     ...(ip !== undefined && { address: ip }),

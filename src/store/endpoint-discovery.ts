@@ -47,7 +47,7 @@ export class EndpointDiscovery {
     return this.#options.tls.secured(this.#endpoints);
   }
 
-  /** Options to open a connection with. */
+  /** Returns the options to open a connection with. */
   connection(): Pick<StoreOptions, 'endpoints' | 'currentEndpoints' | 'contact'> {
     const currentEndpoints = (): readonly string[] => this.endpoints;
     const { contact } = logContact(this.#options.log, currentEndpoints);
@@ -96,6 +96,7 @@ export class EndpointDiscovery {
     return search;
   }
 
+  /** Asks with growing pauses where the store is, and adopts and saves new endpoints, until the signal fires. */
   async #ask(signal: AbortSignal): Promise<never> {
     const { clock, random, find, save, tls, log } = this.#options;
     let lastLogged = '';

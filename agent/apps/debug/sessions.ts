@@ -8,6 +8,7 @@ import type { Duplex } from 'node:stream';
 import { createWebSocketStream, type WebSocket } from 'ws';
 import { grantChannel } from '#agent/core/channel.ts';
 import type { DebugRun, DebugTarget, FindDebugTarget } from '#agent/core/driver.ts';
+import { commandFor } from '#model/core/advice.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { ClientCertificate, NodePolicy } from '#model/core/generated.ts';
 import { plainText } from '#api/agent-protocol.ts';
@@ -33,7 +34,7 @@ export interface DebugOptions {
 }
 
 /** Terminals at the same time: of one user, and of all. */
-const most = { ofUser: 4, ofAll: 8 };
+const maxSessions = { ofUser: 4, ofAll: 8 };
 const maxLineLength = 400;
 /** Messages that may wait in memory. */
 const maxWaiting = 2;
@@ -47,6 +48,10 @@ export class DebugSessions {
     this.#options = options;
   }
 
+  /**
+   * Opens a terminal or runs a command for a user at an instance, if the node's policy and the limits of sessions allow
+   * it.
+   */
   async answer(
     client: ClientCertificate,
     { instanceId, service }: { service: string; instanceId: string },
@@ -58,7 +63,7 @@ export class DebugSessions {
     if (refusal !== undefined) return refuse(response, 403, 'policy_refused', refusal);
     const { user } = client;
     const own = [...this.#open].filter((session) => session.user === user).length;
-    if (own >= most.ofUser || this.#open.size >= most.ofAll)
+    if (own >= maxSessions.ofUser || this.#open.size >= maxSessions.ofAll)
       return refuse(
         response,
         429,
@@ -80,7 +85,7 @@ export class DebugSessions {
           );
         if (asked.exec && forbidden !== undefined)
           throw new PhotonError('policy_refused', forbidden, {
-            next: `Open a shell beside the app instead: photoncloud-ctl debug ${instanceId}`,
+            next: `Open a shell beside the app instead: ${commandFor('debug', { instance: instanceId }).text}`,
           });
         const command = plainText(typed(instanceId, asked)).slice(0, maxLineLength);
         await report({ user, service, instance_id: instanceId, command }).catch((thrown: unknown) => {

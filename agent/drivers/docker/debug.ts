@@ -4,6 +4,7 @@
 import { randomBytes } from 'node:crypto';
 import type { Duplex } from 'node:stream';
 import type Docker from 'dockerode';
+import { commandLine } from '#model/core/advice.ts';
 import { dockerClient, type EngineSocket } from './client.ts';
 import {
   type DebugSpec,
@@ -100,6 +101,7 @@ export class DebugContainers {
     }
   }
 
+  /** Starts a user's shell, command or copy: in the app's container, or in a debug container beside it. */
   async #start(unit: Unit, request: DebugRequest, signal: AbortSignal): Promise<DebugRun> {
     const { clock, image, policy } = this.#options;
     const { id, labels } = unit;
@@ -122,12 +124,13 @@ export class DebugContainers {
         'unsupported',
         'for an app with run.pid or run.join.pid, cp needs EXEC, and sh and tar in its image',
         {
-          next: `Open a shell beside the app instead: photoncloud-ctl debug ${labels.instance}`,
+          next: `Open a shell beside the app instead: ${commandLine('debug', { instance: labels.instance })}`,
         },
       );
     return this.#startBeside(unit, app, { command: copyCommand(copy, '/proc/1/root') }, signal);
   }
 
+  /** Starts a debug container beside a running instance, if the node's policy allows its image. */
   async #startBeside(
     { id: target, labels }: Unit,
     app: DebugSpec['app'],
@@ -177,6 +180,7 @@ export class DebugContainers {
     );
   }
 
+  /** Attaches to a container and then starts it, so that none of its output is lost. */
   async #attach(id: string, terminal: TerminalSize | undefined, start: () => Promise<unknown>): Promise<DebugRun> {
     const attached = this.#stream.getContainer(id);
     const socket = (await attached.attach({

@@ -4,6 +4,7 @@
 // registry. A login of the cluster is only in memory, until its pull ends.
 import { Readable } from 'node:stream';
 import type Docker from 'dockerode';
+import { commandLine } from '#model/core/advice.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { nextStep } from '#model/explain/advice.ts';
 import type { AskLogin, Clock, ClusterLogin, ImageStore, MayUseImage, PullProgress } from '#platform/ports.ts';
@@ -94,6 +95,9 @@ export class DockerImages implements ImageStore, PushStore {
     this.#registries = new RegistryClient({ configDirectory: options.configDirectory });
   }
 
+  /**
+   * Returns the digest of an image, and pulls it first unless the caller may use the local one. Callers share a pull.
+   */
   async ensure(
     image: string,
     signal: AbortSignal,
@@ -109,7 +113,7 @@ export class DockerImages implements ImageStore, PushStore {
     if (image.startsWith('sha256:')) {
       throw new PhotonError('image_missing', `image ${image} is not on this node, and an image id can't be pulled`, {
         facts: { image },
-        next: `If the cluster built it from git, build it again: photoncloud-ctl stack resume STACK. Otherwise send it from a machine whose Docker has it: photoncloud-ctl image push ${image}`,
+        next: `If the cluster built it from git, build it again: ${commandLine('resumeStack', { stack: 'STACK' })}. Otherwise send it from a machine whose Docker has it: ${commandLine('pushLocalImage', { image })}`,
       });
     }
     const registry = registryHostOf(image);
@@ -119,15 +123,15 @@ export class DockerImages implements ImageStore, PushStore {
         `could not pull ${image}: it is not on this node, and ${registry} without a port is no registry`,
         {
           facts: { image },
-          next: `Build or load the image on the node; if a compose file builds it, add --build to stack deploy. Or correct its name, for example to the id that this prints: photoncloud-ctl image push ${image}`,
+          next: `Build or load the image on the node; if a compose file builds it, add --build to stack deploy. Or correct its name, for example to the id that this prints: ${commandLine('pushLocalImage', { image })}`,
         },
       );
     }
-    const ofCluster = askLogin ? await untilAborted(askLogin(registry), signal) : {};
+    const clusterLogin = askLogin ? await untilAborted(askLogin(registry), signal) : {};
     if ((local !== undefined || isBeingPulled) && !isTagged(image))
-      await untilAborted(this.#checkAccess(image, ofCluster), signal);
-    const key = JSON.stringify([image, ofCluster]);
-    const running = this.#pulls.get(key) ?? this.#begin(key, image, ofCluster);
+      await untilAborted(this.#checkAccess(image, clusterLogin), signal);
+    const key = JSON.stringify([image, clusterLogin]);
+    const running = this.#pulls.get(key) ?? this.#begin(key, image, clusterLogin);
     running.waiting++;
     if (onProgress) running.listeners.add(onProgress);
     try {
@@ -143,8 +147,8 @@ export class DockerImages implements ImageStore, PushStore {
    * Asks the registry for access. Docker does not ask it for a digest that it has pulled before, so such a pull proves
    * nothing.
    */
-  async #checkAccess(image: string, ofCluster: ClusterLogin): Promise<void> {
-    await this.#registries.digestOf(image, ofCluster).catch((thrown: unknown) => {
+  async #checkAccess(image: string, clusterLogin: ClusterLogin): Promise<void> {
+    await this.#registries.digestOf(image, clusterLogin).catch((thrown: unknown) => {
       const { facts, message, next = 'Check the registry; the agent retries the pull' } = asPhotonError(thrown);
       throw new PhotonError('image_missing', `could not pull ${image}: ${message}`, {
         cause: thrown,
@@ -154,13 +158,14 @@ export class DockerImages implements ImageStore, PushStore {
     });
   }
 
-  #begin(key: string, image: string, ofCluster: ClusterLogin): Pull {
+  /** Starts a pull that several callers can share, and registers it under `key` until it ends. */
+  #begin(key: string, image: string, clusterLogin: ClusterLogin): Pull {
     const abort = new AbortController();
     const listeners = new Set<OnProgress>();
     const report: OnProgress = (progress) => {
       for (const listener of listeners) listener(progress);
     };
-    const done = this.#pull(image, ofCluster, abort, report).finally(() => this.#pulls.delete(key));
+    const done = this.#pull(image, clusterLogin, abort, report).finally(() => this.#pulls.delete(key));
     // If all callers have left, no caller handles this error.
     done.catch(() => undefined);
     const pull = {
@@ -168,12 +173,13 @@ export class DockerImages implements ImageStore, PushStore {
       abort,
       waiting: 0,
       listeners,
-      privateRepository: ofCluster.login && ofCluster.stack ? repositoryOf(image) : undefined,
+      privateRepository: clusterLogin.login && clusterLogin.stack ? repositoryOf(image) : undefined,
     };
     this.#pulls.set(key, pull);
     return pull;
   }
 
+  /** Lists the engine's images, each with whether this cluster or another program uses it. */
   async list(): Promise<StoredImage[]> {
     const { clusterId, unary } = this.#options;
     try {
@@ -271,6 +277,7 @@ export class DockerImages implements ImageStore, PushStore {
     return (await saving.catch(failedTo(`save image ${image}`))) as Readable;
   }
 
+  /** Loads an image from an archive into the engine. */
   async load(id: string, archive: (tag: string) => AsyncIterable<Buffer>): Promise<void> {
     const body = Readable.from(archive(this.#tagOf(id)), { objectMode: false });
     let failure: string | undefined;
@@ -357,6 +364,7 @@ export class DockerImages implements ImageStore, PushStore {
     }
   }
 
+  /** Pulls an image with the login that fits its registry. Adds advice on logins to an error of the registry. */
   async #pull(image: string, ofCluster: ClusterLogin, abort: AbortController, report: OnProgress): Promise<Found> {
     const { configDirectory } = this.#options;
     const registry = registryHostOf(image);
@@ -394,6 +402,7 @@ export class DockerImages implements ImageStore, PushStore {
     return guard.during(registryHostOf(image), helpers, pull);
   }
 
+  /** Pulls an image with this login, and reports the progress. Fails if the engine stays silent for `silenceMs`. */
   async #pullWith(
     login: RegistryLogin | undefined,
     image: string,
@@ -459,6 +468,7 @@ function pullError(thrown: unknown, image: string): PhotonError {
     : missing(image, messageOf(thrown));
 }
 
+/** Waits for `work`, but rejects once the signal aborts. The work itself continues. */
 function untilAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
   return new Promise((resolve, reject) => {
     const stop = (): void =>

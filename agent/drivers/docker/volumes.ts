@@ -108,6 +108,7 @@ export class DockerVolumes implements VolumeStore {
     return this.#select(({ isOwn, name }) => isOwn || names.has(name));
   }
 
+  /** Lists the engine's volumes that `isSelected` accepts. They have a path only if the engine is on this machine. */
   async #select(isSelected: (volume: EngineVolume) => boolean): Promise<EngineVolume[]> {
     try {
       const [{ Volumes: volumes }, host] = await Promise.all([this.#docker.listVolumes(), this.#options.host()]);
@@ -155,6 +156,7 @@ export class DockerVolumes implements VolumeStore {
     }
   }
 
+  /** Deletes one of the cluster's volumes with its data. Returns false if it does not exist; throws if it is in use. */
   async remove(name: string): Promise<boolean> {
     try {
       const found = await this.#docker.getVolume(name).inspect();
@@ -254,8 +256,8 @@ function unwrittenMark(path: string): string {
 }
 
 /**
- * Differs after any change of an entry, whatever the clock does; undefined if it can't be read. The directory itself
- * does not count: many entrypoints change its owner.
+ * Returns a hash of a directory that differs after any change of an entry, whatever the clock does; undefined if it
+ * can't be read. The directory itself does not count: many entrypoints change its owner.
  */
 async function fingerprintOf(path: string): Promise<string | undefined> {
   const found = await runTool('find', [path, '-xdev', '-mindepth', '1', '-printf', '%i %C@ %s %P\\0']).catch(

@@ -53,6 +53,10 @@ export class LocalTargets implements Part {
     this.#options = options;
   }
 
+  /**
+   * Returns which services may call which without sidecars, and their instances. It adapts its watches of the store to
+   * that.
+   */
   async observe(
     { callRules: rules, desired }: StoreReading,
     { ranges, view }: FirewallSnapshot,
@@ -101,6 +105,7 @@ export class LocalTargets implements Part {
     for (const service of services) if (!this.#watches.has(service)) this.#watches.set(service, this.#open(service));
   }
 
+  /** Starts to watch the instances of a service, or of all services, and reports when their targets change. */
   #open(service: string): Watch {
     const { clusterId, onChange, store } = this.#options;
     const prefixes =

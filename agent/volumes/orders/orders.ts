@@ -2,6 +2,7 @@
 // Guarantees: one handler runs for an order at a time, and orders with a common volume run in the order of their
 // creation. A step that is reported as done or failed never runs again. While the store is not trusted, running
 // handlers continue, and no other begins.
+import { commandLine } from '#model/core/advice.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { parseEntry, parseRecord } from '#model/validation/parse-entry.ts';
 import { asPhotonError, type ErrorCode, PhotonError } from '#model/core/errors.ts';
@@ -70,6 +71,7 @@ export class Orders implements Part {
     this.#options = options;
   }
 
+  /** Loads the marks of the volumes, and creates the handlers of orders. */
   async start(): Promise<void> {
     const { clusterId, marks, mirror, openHandlers, pullImage } = this.#options;
     await marks.load();
@@ -125,6 +127,10 @@ export class Orders implements Part {
     this.#options.onChange();
   }
 
+  /**
+   * Starts the work of new orders, oldest first and one at a time for each volume, and aborts that of changed or
+   * deleted ones.
+   */
   follow(pass: PassResult): void {
     this.#pass = pass;
     if (pass.reading.trustLevel !== 'trusted') return;
@@ -191,7 +197,10 @@ export class Orders implements Part {
     });
   }
 
-  /** Rejects only after `stop`. */
+  /**
+   * Runs the step of an order, and writes its status to the store until the final one is there. Rejects only after
+   * `stop`.
+   */
   async #run(work: Work): Promise<void> {
     const { clock, log, nodeId, onChange } = this.#options;
     const { order_id: id, step, task } = work.order;
@@ -228,6 +237,10 @@ export class Orders implements Part {
     while (!isFinal(await write())) await clock.sleep(retryMs.first, signal);
   }
 
+  /**
+   * Runs the step of an order, and reports its status through `set`. It retries with growing pauses unless a failure is
+   * final.
+   */
   async #attempts({ order, stop: { signal } }: Work, set: (status: OrderStatus) => void): Promise<void> {
     let progress: Progress = {};
     const note = (state: OrderStatus['state'], next: Progress): void => {
@@ -265,8 +278,7 @@ export class Orders implements Part {
   }
 }
 
-const ifMissing =
-  'Mount its disk, or run photoncloud-ctl backup restore SERVICE. If no service needs it: photoncloud-ctl volume delete NAME';
+const ifMissing = `Mount its disk, or run ${commandLine('restoreBackup', { slots: 'SERVICE' })}. If no service needs it: ${commandLine('deleteVolume', { name: 'NAME' })}`;
 
 /** Returns the copies that the step reads. A backup or a move of another copy would take the place of the data. */
 function copiesReadBy({ step, volumes }: VolumeOrder): CopyIds {

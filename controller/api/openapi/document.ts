@@ -1,6 +1,7 @@
 // The OpenAPI document of the API for users, from schemas/.
 // Guarantees: it refers to no other file, and holds nothing of the cluster.
 import { mediaTypes, nextCursorHeader, operationPath, sessionKeyHeader } from '#api/user-protocol.ts';
+import { commandName } from '#model/core/advice.ts';
 import { kinds } from '#model/core/kinds.ts';
 import { operationSchemas } from '#model/validation/operation-schemas.ts';
 import { openSchemas } from '#model/validation/schema.ts';
@@ -50,6 +51,7 @@ const page = [
   query('cursor', `The header \`${nextCursorHeader}\` of the previous page. All pages show the store at one revision.`),
 ];
 
+/** Returns the OpenAPI description of an operation's route. */
 function routeOf(
   name: string,
   { description = '', properties: { progress, result }, title }: Described,
@@ -87,6 +89,7 @@ function schemasOf(name: string, { properties: { input, progress, result } }: De
   };
 }
 
+/** Returns the schemas of all records and operations, with references as OpenAPI needs them. */
 function components(): Record<string, ApiSchema> {
   const all: Record<string, unknown> = { ...operationSchemas.$defs };
   const titles: Record<string, string> = {};
@@ -104,6 +107,7 @@ function components(): Record<string, ApiSchema> {
   });
 }
 
+/** Returns the OpenAPI document of the whole API. */
 export function openApi() {
   const routes = Object.entries(operationRules).map(([name, rule]): [string, Route] => [
     `POST ${operationPath(name)}`,
@@ -120,7 +124,7 @@ export function openApi() {
     token: {
       type: 'http',
       scheme: 'bearer',
-      description: 'An API token of `photoncloud-ctl token create`, or a session.',
+      description: `An API token of \`${commandName('createApiToken').text}\`, or a session.`,
     },
     session: {
       type: 'apiKey',

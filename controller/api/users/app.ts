@@ -6,8 +6,9 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import cookies from '@fastify/cookie';
 import { addDashboardRoute } from '#controller/dashboard/route.ts';
 import Fastify, { type FastifyPluginAsync, type FastifyReply, type FastifyRequest } from 'fastify';
-import { mediaTypes } from '#api/user-protocol.ts';
+import { mediaTypes, operationsPrefix } from '#api/user-protocol.ts';
 import { paths } from '#api/protocol.ts';
+import { unknownOperation } from '#api/unknown-operation.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Principal } from '#plan/access/principal.ts';
 import { addDocumentRoutes } from '#controller/api/openapi/serve.ts';
@@ -53,10 +54,22 @@ export interface UserApi {
   close(): void;
 }
 
-export async function createUserApi(given: AppOptions): Promise<UserApi> {
-  const { clock, log, random } = given;
-  const limits = { computations: new Computations(given), acts: limitOfActs(clock) };
-  const options = { ...given, ...limits, callers: new Callers(given), owners: new OwnerCache(given) };
+/** A client of another release prints this error as it is, so it must explain an unknown operation by itself. */
+function unknownPath({ method, url }: FastifyRequest): PhotonError {
+  const isOperation = method === 'POST' && url.startsWith(operationsPrefix);
+  if (isOperation) return unknownOperation(url.slice(0, maxEchoedLength));
+  return new PhotonError('not_found', `the API has no such path for ${method}`, {
+    next: 'See its documentation: /v1/docs',
+  });
+}
+
+const maxEchoedLength = 100;
+
+/** Creates the API for users, with all its routes. It does not listen: the controller's listener passes it requests. */
+export async function createUserApi(appOptions: AppOptions): Promise<UserApi> {
+  const { clock, log, random } = appOptions;
+  const limits = { computations: new Computations(appOptions), acts: limitOfActs(clock) };
+  const options = { ...appOptions, ...limits, callers: new Callers(appOptions), owners: new OwnerCache(appOptions) };
   const refuse = (thrown: unknown, request: FastifyRequest, reply: FastifyReply): void => {
     const error = apiErrorOf(thrown, request, log);
     if (error.status === 401) reply.header('www-authenticate', 'Bearer');
@@ -81,7 +94,7 @@ export async function createUserApi(given: AppOptions): Promise<UserApi> {
   });
   app.addHook(
     'onRequest',
-    recognizeCaddy(() => given.secrets.proxyKey()),
+    recognizeCaddy(() => appOptions.secrets.proxyKey()),
   );
   app.addHook('onSend', ({ raw }, reply, _payload, done) => {
     // fastify sets it after an invalid body, and HTTP/2 forbids it.
@@ -92,10 +105,8 @@ export async function createUserApi(given: AppOptions): Promise<UserApi> {
   // A form of a foreign page can send text/plain.
   app.removeContentTypeParser('text/plain');
   app.setErrorHandler(refuse);
-  app.setNotFoundHandler(({ method }) => {
-    throw new PhotonError('not_found', `the API has no such path for ${method}`, {
-      next: 'See its documentation: /v1/docs',
-    });
+  app.setNotFoundHandler((request) => {
+    throw unknownPath(request);
   });
   addOperationRoutes(app, options);
   addControllersRoute(app, options);
@@ -110,7 +121,7 @@ export async function createUserApi(given: AppOptions): Promise<UserApi> {
   addDashboardRoute(app);
   addSecretRoutes(app, options);
   await app.register(webhookRoute(options));
-  await app.register(given.machineRoutes);
+  await app.register(appOptions.machineRoutes);
   await app.ready();
   const endedLogins = deleteEndedLogins(options);
   const close = (): void => {

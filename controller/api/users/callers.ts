@@ -5,6 +5,7 @@
 import type { TLSSocket } from 'node:tls';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { type ClientsOptions, ListedClients } from '#api/clients/listed.ts';
+import { type Advice, advise, commandFor } from '#model/core/advice.ts';
 import { senderOf } from '#model/core/address.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { sameJson } from '#model/core/json.ts';
@@ -80,7 +81,10 @@ export class Callers {
     this.#checks = repeat(options.clock, checkEveryMs, 'api_people', () => this.#check());
   }
 
-  /** A hook for `onRequest`, so that the body of a stranger is never parsed. Throws `api_denied`. */
+  /**
+   * Authenticates a request, and counts it among the open ones of its user. It runs as `onRequest`, so that the body of
+   * a stranger is never parsed. Throws `api_denied`.
+   */
   readonly admit = async (request: FastifyRequest, { raw: response }: FastifyReply): Promise<void> => {
     const ended = new AbortController();
     response.once('close', () => ended.abort());
@@ -110,13 +114,16 @@ export class Callers {
   };
 
   /**
-   * A hook for `preHandler`: a caller can hold back the end of its body until it has lost a role. Throws `api_denied`.
+   * Throws `api_denied` if the caller's login has changed since `admit`. It runs as `preHandler`, as a caller can hold
+   * back the end of its body until it has lost a role.
    */
   readonly confirm = async (request: FastifyRequest): Promise<void> => {
     if (!sameJson(await this.#credentialOf(request)?.holder(), this.of(request).holder)) throw changedLogin();
   };
 
-  /** As `admit`, for the routes that need no login. A foreign page could log a browser in as another user. */
+  /**
+   * Refuses a cross-site request to a route that needs no login: a foreign page could log a browser in as another user.
+   */
   readonly admitStranger = async (request: FastifyRequest): Promise<void> => refuseCrossSite(request);
 
   /**
@@ -128,7 +135,13 @@ export class Callers {
   }
 
   /** Audits a failed login, and returns its error. `reason`: a code. */
-  refusal(request: FastifyRequest, reason: string, message: string, next: string, actor = 'anonymous'): HttpError {
+  refusal(
+    request: FastifyRequest,
+    reason: string,
+    message: string,
+    next: string | Advice,
+    actor = 'anonymous',
+  ): HttpError {
     const remote = addressOf(request);
     const refused = { actor: actor.slice(0, 256), action: 'login_refused', subject: remote, reason };
     // Only the names of users are limited in number: a stranger can choose any other.
@@ -158,6 +171,10 @@ export class Callers {
       for (const response of responses.keys()) if (response.headersSent) response.destroy();
   }
 
+  /**
+   * Returns the credential that a request shows: a cookie, a bearer token or a client certificate. `holder` verifies
+   * it.
+   */
   #credentialOf(request: FastifyRequest): Credential | undefined {
     const secret = this.secretOf(request);
     if (secret !== undefined) {
@@ -184,8 +201,7 @@ export class Callers {
   }
 
   #unknown(request: FastifyRequest, credential: Credential | undefined): HttpError {
-    const next =
-      'Log in: photoncloud-ctl login URL. For a pipeline, check PHOTONCLOUD_TOKEN, or ask an operator for a new token';
+    const next = advise`Log in: ${commandFor('login', { url: 'URL' })}. For a pipeline, check PHOTONCLOUD_TOKEN, or ask an operator for a new token`;
     const what = credential?.type === 'certificate' ? 'certificate' : 'token or session';
     const error =
       credential && this.refusal(request, credential.type, `your ${what} is unknown, expired or revoked`, next);

@@ -11,6 +11,7 @@ import {
   loginPaths,
   type OidcLogin,
 } from '#api/user-protocol.ts';
+import { advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { oidcSecret } from '#model/secrets/secrets.ts';
 import type { Holder, StoredProvider } from '#plan/access/credentials.ts';
@@ -33,6 +34,7 @@ type Tokens = Library.TokenEndpointResponse & Library.TokenEndpointResponseHelpe
 const freshMs = 60_000;
 const bounds = { timeoutMs: 10_000, maxAnswerBytes: 512 * 1024 };
 
+/** Adds the routes of a login with OIDC, for browsers and for the device flow. */
 export function addOidcRoutes(app: FastifyInstance, options: LoginOptions): void {
   const oidc = new OidcLogins(options);
   const open = { onRequest: options.callers.admitStranger };
@@ -81,6 +83,7 @@ class OidcLogins {
     return { url, flow: [verifier, state, nonce].join('.') };
   }
 
+  /** Finishes a browser's login: exchanges the provider's code for tokens, and starts a session. */
   async finish(request: FastifyRequest, reply: FastifyReply): Promise<BrowserSession> {
     const { callers } = this.#options;
     callers.countAttempt(request);
@@ -101,6 +104,7 @@ class OidcLogins {
     return startSession(this.#options, reply, { ...(await this.#holder(request, provider, tokens)), name: 'oidc' });
   }
 
+  /** Starts the device flow at the provider, and returns the code and the URL to show to the user. */
   async beginDevice(request: FastifyRequest): Promise<DeviceLogin> {
     this.#options.callers.countAttempt(request);
     const { config, library, scope } = await this.#provider();
@@ -120,6 +124,7 @@ class OidcLogins {
     return { device_code, user_code, url, interval_s: interval, expires_in_s: expires_in };
   }
 
+  /** Asks the provider whether the user has confirmed a device login. If so, it creates a session. */
   async pollDevice(request: FastifyRequest): Promise<DeviceSession> {
     this.#options.callers.countAttempt(request);
     const parameters = { device_code: textIn(request, 'device_code') };
@@ -174,11 +179,14 @@ class OidcLogins {
         request,
         'oidc',
         message,
-        'Log in again, or ask an operator to check: photoncloud-ctl get oidc',
+        advise`Log in again, or ask an operator to check: ${commandFor('getRecords', { kind: 'oidc' })}`,
       );
     }
   }
 
+  /**
+   * Returns the cluster's OIDC provider. Its discovery is cached for a while, unless the settings or the secret change.
+   */
   async #provider(): Promise<Provider> {
     const { clock, credentials, vault } = this.#options;
     const settings = await credentials.oidc();
@@ -190,15 +198,16 @@ class OidcLogins {
     // A public client has none.
     const secret =
       version === undefined ? undefined : (await vault.value({ ...oidcSecret, version })).toString().trim();
-    const of = JSON.stringify([settings.record, settings.createRevision, version]);
-    if (this.#known?.of === of && clock.monotonic() < this.#known.untilMs) return this.#known.provider;
+    const cacheKey = JSON.stringify([settings.record, settings.createRevision, version]);
+    if (this.#known?.of === cacheKey && clock.monotonic() < this.#known.untilMs) return this.#known.provider;
     const provider = discover(settings, secret);
-    this.#known = { of, untilMs: clock.monotonic() + freshMs, provider };
+    this.#known = { of: cacheKey, untilMs: clock.monotonic() + freshMs, provider };
     provider.catch(() => (this.#known = undefined));
     return provider;
   }
 }
 
+/** Fetches the configuration of an OIDC provider. */
 async function discover(settings: StoredProvider, secret: string | undefined): Promise<Provider> {
   const library = await import('openid-client');
   const { client_id: client, issuer, scopes = ['email', 'groups'] } = settings.record;
@@ -227,7 +236,7 @@ async function fetchBounded(address: string, { body, headers, method }: Library.
 
 function unreachable(thrown: unknown): PhotonError {
   return new PhotonError('api_unreachable', `could not reach the OIDC provider: ${reasonOf(thrown)}`, {
-    next: 'Try again, or ask an operator to check its issuer: photoncloud-ctl get oidc',
+    next: advise`Try again, or ask an operator to check its issuer: ${commandFor('getRecords', { kind: 'oidc' })}`,
   });
 }
 

@@ -46,9 +46,10 @@ const byName: Record<OperationName, Operation> = operations;
 /** Room for the bundle of a compose file. */
 const maxBodyBytes = 8 * 1024 * 1024;
 
+/** Adds a route for each operation. Each route checks the caller's role before it reads the body. */
 export function addOperationRoutes(app: FastifyInstance, options: OperationsOptions): void {
   const { callers } = options;
-  const ofRoutes = { ...options, questions: new Questions(app, options), reads: new ReadBudget() };
+  const routeOptions = { ...options, questions: new Questions(app, options), reads: new ReadBudget() };
   const preParsing = limitBodies(callers);
   for (const name of Object.keys(operations) as OperationName[]) {
     const authorize = async (request: FastifyRequest, reply: FastifyReply): Promise<void> => {
@@ -65,8 +66,8 @@ export function addOperationRoutes(app: FastifyInstance, options: OperationsOpti
       { onRequest: authorize, preParsing, preHandler, bodyLimit: maxBodyBytes },
       (request, reply) =>
         request.headers.accept?.includes(mediaTypes.lines)
-          ? sendLines(name, request, reply, ofRoutes)
-          : sendResult(name, request, reply, ofRoutes),
+          ? sendLines(name, request, reply, routeOptions)
+          : sendResult(name, request, reply, routeOptions),
     );
   }
 }
@@ -126,6 +127,7 @@ async function sendResult(
   await reply.type('application/json').send(JSON.stringify(result));
 }
 
+/** Runs an operation, and streams its progress and then its result or error as lines of JSON. */
 async function sendLines(
   name: OperationName,
   request: FastifyRequest,
@@ -177,6 +179,10 @@ async function answer(
   }
 }
 
+/**
+ * Validates the input of an operation, runs it, and returns its result. With an idempotency key, a change runs only
+ * once.
+ */
 async function runOperation(
   name: OperationName,
   request: FastifyRequest,

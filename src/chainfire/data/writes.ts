@@ -64,12 +64,12 @@ export class Writes {
     this.#options = options;
   }
 
-  /** Rejects with what `run` throws. */
+  /** Queues a write, and resolves with its result. Rejects with what `run` throws. */
   run<T>(run: () => T, client?: object): Promise<T> {
     return this.#add(() => ({ next: () => ({ done: true, value: run() }) }), client);
   }
 
-  /** The same for a write that may be long. It may run again from the start if the disk was full. */
+  /** Queues a write that runs in steps, as it may be long. It may run again from the start if the disk was full. */
   doSteps<T>(run: () => Steps<T>, client?: object): Promise<T> {
     return this.#add(run, client);
   }
@@ -98,6 +98,7 @@ export class Writes {
     }
   }
 
+  /** Schedules a transaction for the waiting writes, unless one is due or writes are held. */
   #schedule(): void {
     if (this.#isDue || this.#isHeld || this.#isUnfinished || this.#waiting.length === 0) return;
     this.#isDue = true;
@@ -113,7 +114,7 @@ export class Writes {
     });
   }
 
-  /** The next writes. Each client has the same share, and those with few writes come first. */
+  /** Takes the next writes. Each client has the same share, and those with few writes come first. */
   #takeSome(): Job[] {
     const clients = [...Map.groupBy(this.#waiting, ({ client }) => client).values()];
     if (clients.length === 1) return this.#waiting.splice(0, maxAtOnce);
@@ -179,6 +180,7 @@ export class Writes {
     });
   }
 
+  /** Finishes a write that takes several steps, responds to it, and lets the next writes run. */
   async #finish(unfinished: Unfinished): Promise<void> {
     this.#isUnfinished = true;
     try {

@@ -7,6 +7,7 @@ import { relayPath } from '#api/agent-protocol.ts';
 import { debugPath } from '#api/debug-protocol.ts';
 import { answerPath, type OperationLine, operationPath, portsHeader, type Question } from '#api/user-protocol.ts';
 import { tunnelPath } from '#api/tunnel-protocol.ts';
+import { isUnknownOperation, unknownOperation } from '#api/unknown-operation.ts';
 import { follow } from '#ops/core/stream.ts';
 import type { Channels } from '#ops/core/agents.ts';
 import type { OperationName } from '#ops/types.ts';
@@ -73,6 +74,10 @@ export class ApiClient {
     });
   }
 
+  /**
+   * Runs an operation at a controller, and yields its events. After a lost connection it waits, and resumes if the
+   * operation can.
+   */
   async *#run(first: Call, resumption: AnyResumption): AsyncGenerator<unknown, unknown> {
     const { clock, terminal } = this.#options;
     const { signal } = first;
@@ -102,6 +107,7 @@ export class ApiClient {
   /** Tries the next controller only if the caller has seen no event. */
   async *#atAnyController(call: Call, pass: (event: unknown) => unknown): AsyncGenerator<unknown, unknown> {
     const key = this.#options.random.hex(16);
+    const path = operationPath(call.name);
     // A change that fails at a controller without the store is not sent to another.
     if (operationRules[call.name].changes) await this.#options.probed;
     let first: unknown;
@@ -116,6 +122,12 @@ export class ApiClient {
           if (event !== undefined) yield event;
         }
       } catch (thrown) {
+        // During an upgrade, another controller may have the operation.
+        if (isUnknownOperation(thrown, path)) {
+          first ??= unknownOperation(path);
+          continue;
+        }
+
         // After an error of the store, a change may have been written.
         const mayRepeat = operationRules[call.name].changes ? thrown instanceof NoAnswer : isUnanswered(thrown);
         if (call.signal.aborted || hasEvents || !mayRepeat) throw thrown;
@@ -127,6 +139,7 @@ export class ApiClient {
     throw first;
   }
 
+  /** Sends an operation to one controller, answers its questions, yields its progress, and returns its result. */
   async *#request(
     server: Server,
     { input, name, ports, ...call }: Call,

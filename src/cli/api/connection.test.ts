@@ -86,6 +86,7 @@ test('the advice to log in again has the address of the login', async (t) => {
     code: 'api_denied',
     detail: 'expired',
     advice: 'Log in: photoncloud-ctl login URL. Or not',
+    advice_actions: [{ name: 'login', input: { url: 'URL' }, command: 'photoncloud-ctl login URL' }],
   });
   const connection = await connect(t, (_, response) =>
     response.writeHead(401, { 'content-type': mediaTypes.error }).end(refusal),
@@ -102,4 +103,30 @@ test('a controller that does not respond leads to the topic on recovery', () => 
       new NoAnswer('https://10.0.0.1:8443', Object.assign(new Error('failed'), { code })).next ?? '',
       /explain recovery$/,
     );
+});
+
+/** Responds as release 2.0.0 does to an operation that it lacks. */
+function refuseAsRelease2(_path: string, response: ServerResponse): void {
+  const error = { status: 404, code: 'not_found', detail: 'the API has no such path for POST' };
+  response.writeHead(404, { 'content-type': mediaTypes.error }).end(JSON.stringify(error));
+}
+
+test('an operation that no controller has fails with advice on the release', async (t) => {
+  const client = new ApiClient(await connect(t, refuseAsRelease2), testContext());
+  await assert.rejects(client.ops.followActivity({ kind: 'drain', name: 'n1' }).next(), {
+    code: 'not_found',
+    where: '/v1/operations/follow-activity',
+    next: /same release as the controllers.*continues/,
+  });
+});
+
+test('during an upgrade, an operation goes to the controller that has it', async (t) => {
+  const connection = await connect(t, refuseAsRelease2);
+  const [upgraded] = (await connect(t, (_path, response) => response.end('{"result":{"changed":true}}\n'))).servers;
+  const [earlier] = connection.servers;
+  assert.ok(earlier?.ca && upgraded?.ca);
+  connection.learn({ urls: [earlier.url, upgraded.url], ca_pem: earlier.ca + upgraded.ca });
+
+  const client = new ApiClient(connection, testContext());
+  assert.deepEqual(await client.ops.cancelActivity({ kind: 'rebalance' }), { changed: true });
 });

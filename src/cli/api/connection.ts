@@ -8,6 +8,7 @@ import { Agent } from 'node:https';
 import { urlToHttpOptions } from 'node:url';
 import { isUntrusted, unreachable } from '#api/client.ts';
 import { type ApiError, mediaTypes } from '#api/user-protocol.ts';
+import { adviceFields, adviceIn, commandFor, commandLine, replaceAction } from '#model/core/advice.ts';
 import { errorCodes, PhotonError } from '#model/core/errors.ts';
 import { installPorts } from '#model/install/installation.ts';
 import { GrantNeeded } from '#ops/write/grant-requests.ts';
@@ -41,7 +42,9 @@ export class NoAnswer extends PhotonError {
     );
     const port =
       URL.parse(url)?.port === '' ? `. The address has no port: controllers listen at ${installPorts.controller}` : '';
-    const lost = isUntrusted(cause) ? '' : '. If its machine is lost, see: photoncloud-ctl explain recovery';
+    const lost = isUntrusted(cause)
+      ? ''
+      : `. If its machine is lost, see: ${commandLine('explainTopic', { topic: 'recovery' })}`;
     super('api_unreachable', message, { where: url, next: next + (port || lost), cause });
   }
 }
@@ -80,8 +83,8 @@ export class Connection {
     this.#urls = login.urls.join();
     this.learn(login);
     const create = this.#agent.createConnection.bind(this.#agent);
-    this.#agent.createConnection = (...given) => {
-      const socket = create(...given);
+    this.#agent.createConnection = (...args) => {
+      const socket = create(...args);
       const inTime = systemClock.deadline(timeoutMs, () => socket?.destroy(timeoutError(timeoutMs)));
       return socket?.once('secureConnect', inTime).once('close', inTime);
     };
@@ -129,7 +132,9 @@ export class Connection {
     }
   }
 
-  /** The JSON of each line, read no faster than it is iterated. Throws as `json`. */
+  /**
+   * Sends a request, and yields the JSON of each line of the response, no faster than it is iterated. Throws as `json`.
+   */
   async *lines<T>(server: Server, request: ApiRequest): AsyncGenerator<T> {
     const response = await this.#open(server, {
       ...request,
@@ -158,6 +163,10 @@ export class Connection {
     this.#agent.destroy();
   }
 
+  /**
+   * Sends a request, and returns a successful response, whose server is then preferred. Throws the API's error, or
+   * NoAnswer.
+   */
   async #open(server: Server, { body, headers, path, signal }: ApiRequest): Promise<IncomingMessage> {
     const options = {
       ...urlToHttpOptions(new URL(path, server.url)),
@@ -185,8 +194,9 @@ export class Connection {
       throw new NoAnswer(server.url, thrown);
     }
     // A controller does not know by which address the user reaches it.
-    const advice = refusal.advice?.replace('photoncloud-ctl login URL', () => `photoncloud-ctl login ${this.#urls}`);
-    throw fromApiError({ ...refusal, ...(advice && { advice }) });
+    const advice = adviceIn(refusal);
+    const withUrl = advice && replaceAction(advice, 'login', () => commandFor('login', { url: this.#urls }));
+    throw fromApiError({ ...refusal, ...adviceFields(withUrl) });
   }
 }
 
@@ -199,19 +209,13 @@ export function readText(file: string): string {
 }
 
 /** Rebuilds the error that the operation has thrown. An internal one of the controller is none of this program. */
-export function fromApiError({
-  advice: next,
-  code,
-  detail,
-  expected,
-  grant_needed: grant,
-  path: where,
-}: ApiError): PhotonError {
+export function fromApiError(error: ApiError): PhotonError {
+  const { code, detail, expected, grant_needed: grant, path: where } = error;
   if (grant)
     return Object.assign(new GrantNeeded(grant.requests as AccessRequest[], grant.may_grant), {
       message: detail,
-      next,
+      next: error.advice,
     });
   const known = errorCodes.find((candidate) => candidate === code && candidate !== 'internal');
-  return new PhotonError(known ?? 'process_failed', detail, { where, expected, next });
+  return new PhotonError(known ?? 'process_failed', detail, { where, expected, next: adviceIn(error) });
 }

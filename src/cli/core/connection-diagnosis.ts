@@ -1,12 +1,13 @@
 // Finds the wrong option behind a refused connection to the store, with a TLS handshake and the client certificate.
 import { X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
+import { commandLine } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { clusterOf } from '#pki/ca/authority.ts';
 import { testHandshake } from '#store/etcd/tls-handshake.ts';
 import type { StoreIdentity, StoreOptions } from '#store/options.ts';
 
-const makeFiles = 'to create them, run photoncloud-ctl store credentials on a machine with the CA directory';
+const makeFiles = `to create them, run ${commandLine('storeCredentials')} on a machine with the CA directory`;
 
 /**
  * Returns an error that names the wrong options, if they caused the refusal, and else `thrown`. `clusterId`: the
@@ -19,12 +20,16 @@ export async function explainRefusal(thrown: unknown, connection: StoreOptions, 
   return (await foreignCertificate(connection, clusterId)) ?? withCluster(thrown, clusterId);
 }
 
-/** Permissions cover one cluster, so a mistyped cluster id looks like missing permissions. */
+/**
+ * Adds to a refusal the advice to check the cluster's id: permissions cover one cluster, so a mistyped id looks like
+ * missing permissions.
+ */
 function withCluster({ code, message, where, next, cause }: PhotonError, clusterId: string): PhotonError {
   const check = `Check that the cluster is ${clusterId} (--cluster)`;
   return new PhotonError(code, message, { where, next: next ? `${check}. ${next}` : check, cause });
 }
 
+/** Returns an error if the client certificate belongs to another cluster. */
 async function foreignCertificate({ certFile }: StoreOptions, clusterId: string): Promise<PhotonError | undefined> {
   if (certFile === undefined) return undefined;
   const own = clusterOf(new X509Certificate(await readFile(certFile)));
@@ -39,6 +44,10 @@ async function foreignCertificate({ certFile }: StoreOptions, clusterId: string)
   );
 }
 
+/**
+ * Tests the TLS handshake of the store's endpoints, and returns an error if the scheme is wrong or a client certificate
+ * is missing.
+ */
 async function wrongHandshake(connection: StoreOptions): Promise<PhotonError | undefined> {
   const identity = await identityOf(connection);
   for (const endpoint of connection.endpoints) {
@@ -57,7 +66,7 @@ async function wrongHandshake(connection: StoreOptions): Promise<PhotonError | u
     if (answer === 'plain')
       return mistake(
         'the store does not use TLS, but the endpoint is https',
-        connection.tls?.advice() ?? 'Secure the store with photoncloud-ctl store secure, or use http',
+        connection.tls?.advice() ?? `Secure the store with ${commandLine('secureStore')}, or use http`,
       );
     if (answer === 'refused' && identity.cert === undefined)
       return mistake(

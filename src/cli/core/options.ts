@@ -2,6 +2,7 @@
 import { accessSync, constants } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
+import { commandLine } from '#model/core/advice.ts';
 import { checkConfig, type ClusterSection, readConfig } from '#platform/config.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { OutputFormat } from './context.ts';
@@ -33,7 +34,9 @@ const machineConfigFile = '/etc/photoncloud/config.toml';
 type FileSettings = Partial<ClusterSection>;
 export type Environment = Readonly<Record<string, string | undefined>>;
 
-/** Paths in a configuration file start at its directory, so that credentials still work after they were copied. */
+/**
+ * Resolves the paths in a configuration file from its directory, so that credentials still work after they were copied.
+ */
 function inDirectory(directory: string, settings: FileSettings): FileSettings {
   const found = (['ca_file', 'cert_file', 'key_file', 'password_file'] as const).flatMap((name) => {
     const path = settings[name];
@@ -43,8 +46,9 @@ function inDirectory(directory: string, settings: FileSettings): FileSettings {
 }
 
 /**
- * Settings in the order flag, environment, file, default. Throws `invalid_config` with the source of the wrong value.
- * `own`: the store of this machine's agent, used if no other store is named.
+ * Returns the settings, each from a flag, the environment, the file or its default, in that order. Throws
+ * `invalid_config` with the source of a wrong value. `own` is the store of this machine's agent, used if no other is
+ * named.
  */
 export async function resolveSettings(flags: GlobalFlags, env: Environment, own?: ClusterSection): Promise<Settings> {
   const file = configFile(flags, env);
@@ -53,7 +57,7 @@ export async function resolveSettings(flags: GlobalFlags, env: Environment, own?
       ? {}
       : inDirectory(dirname(file), ((await readConfig(file, validate)) as { cluster: FileSettings }).cluster);
   const endpoints = flags.endpoints ?? env['PHOTONCLOUD_ENDPOINTS'];
-  const given = {
+  const fromFlags = {
     endpoints: endpoints?.split(',').map((part) => part.trim().replace(/\/$/, '')),
     cluster_id: flags.cluster ?? env['PHOTONCLOUD_CLUSTER'],
     ca_file: flags.caFile ?? env['PHOTONCLOUD_CA_FILE'],
@@ -62,7 +66,7 @@ export async function resolveSettings(flags: GlobalFlags, env: Environment, own?
     username: flags.username ?? env['PHOTONCLOUD_USERNAME'],
     password_file: flags.passwordFile ?? env['PHOTONCLOUD_PASSWORD_FILE'],
   };
-  const overlaid = Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined));
+  const overlaid = Object.fromEntries(Object.entries(fromFlags).filter(([, value]) => value !== undefined));
   const named: FileSettings = { ...fromFile, ...overlaid };
   if (file === undefined && own === undefined && named.endpoints === undefined && named.cluster_id === undefined)
     checkReadable(env);
@@ -87,7 +91,7 @@ export function timeoutOf(flags: GlobalFlags, env: Environment): number {
 export function clusterOf(settings: Settings): string {
   if (settings.cluster_id !== undefined) return settings.cluster_id;
   throw new PhotonError('invalid_argument', 'you are not logged in, and no cluster id is set', {
-    next: 'Log in: photoncloud-ctl login URL. To make this machine a cluster: sudo photoncloud-ctl install. For direct access to the store, set --cluster, PHOTONCLOUD_CLUSTER, or cluster_id under [cluster] in the configuration file',
+    next: `Log in: ${commandLine('login', { url: 'URL' })}. To make this machine a cluster: sudo ${commandLine('install')}. For direct access to the store, set --cluster, PHOTONCLOUD_CLUSTER, or cluster_id under [cluster] in the configuration file`,
   });
 }
 
@@ -106,7 +110,7 @@ function checkReadable(env: Environment): void {
     'invalid_config',
     `no cluster is configured for this user, who can't read ${machineConfigFile}`,
     {
-      next: `Run the command with sudo, log in (photoncloud-ctl login URL), or ask an admin for direct access (photoncloud-ctl store credentials) and put its files into ${dirname(ownConfigFile(env))}`,
+      next: `Run the command with sudo, log in (${commandLine('login', { url: 'URL' })}), or ask an admin for direct access (${commandLine('storeCredentials')}) and put its files into ${dirname(ownConfigFile(env))}`,
     },
   );
 }

@@ -1,6 +1,7 @@
 // db create|list|attach|detach|allow|disallow|shell|rotate|upgrade|restore: database servers, and the databases
 // that apps have on them.
 import type { Command } from '@commander-js/extra-typings';
+import { commandLine } from '#model/core/advice.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import type { DatabaseChange } from '#model/core/generated.ts';
 import type { ListedServer } from '#ops/databases/servers.ts';
@@ -24,8 +25,21 @@ import type { RequestedChange } from '#ops/databases/change.ts';
 import { describeSinglePoints } from '#cli/output/single-points.ts';
 import { showActivity } from '#cli/activities/show.ts';
 
+/** Adds `db` with all its subcommands. */
 export function addDatabaseCommands(program: Command, { env, streams }: { env: Environment; streams: Streams }): void {
   const db = program.command('db');
+  addCreate(db);
+  db.command('list').run(async (context) => {
+    printResult(context, await context.ops.listDatabases(), (servers) => printServers(context, servers));
+  });
+  addShell(db, env, streams);
+  addAttach(db);
+  addChanges(db);
+  addRestore(db);
+}
+
+/** Adds the command `db create`, which creates a database server, or gives one replicas. */
+function addCreate(db: Command): void {
   db.command('create <image> <name>')
     .option('--stack <stack>', 'create it in this stack, as STACK-NAME')
     .option('--cpu <millicores>', 'its CPU limit, in thousandths of a core; default: 1000', positiveNumber)
@@ -47,28 +61,30 @@ export function addDatabaseCommands(program: Command, { env, streams }: { env: E
         progressContext(context).terminal.out(describeSinglePoints(await context.ops.listSinglePoints()));
       return code;
     });
-  db.command('list').run(async (context) => {
-    printResult(context, await context.ops.listDatabases(), (servers) => {
-      context.terminal.out(tableOf(servers, context.terminal.colour));
-      if (servers.some(({ members }) => members?.length))
-        context.terminal.out(`\n${membersTableOf(servers, context.terminal.colour)}`);
-      for (const { allowed_stacks: stacks, server } of servers)
-        if (stacks.length > 0)
-          context.terminal.out(`Stacks that may create databases on ${server}: ${visible(stacks.join(', '))}\n`);
-      for (const { archive_problems: problems, server, windows } of servers) {
-        if (windows.length > 0)
-          context.terminal.out(
-            `${server} can be restored ${windows.map(describeWindow).join(',\n  and after a gap ')}\n`,
-          );
-        for (const problem of problems) context.terminal.out(`${visible(problem)}\n`);
-      }
-      for (const { change, problem: text = change, server } of servers)
-        if (text !== undefined) context.terminal.out(`${server}: ${visible(text)}\n`);
-      for (const { missing } of servers)
-        if (missing) context.terminal.out(`${visible(missing.message)}\n  to fix it: ${visible(missing.advice)}\n`);
-      for (const server of servers) context.terminal.out(keptTextOf(server));
-    });
-  });
+}
+
+/** Prints the table of servers and that of their members, then the notes on them, grouped by kind. */
+function printServers({ terminal }: Context, servers: readonly ListedServer[]): void {
+  terminal.out(tableOf(servers, terminal.colour));
+  if (servers.some(({ members }) => members?.length)) terminal.out(`\n${membersTableOf(servers, terminal.colour)}`);
+
+  for (const { allowed_stacks: stacks, server } of servers)
+    if (stacks.length > 0)
+      terminal.out(`Stacks that may create databases on ${server}: ${visible(stacks.join(', '))}\n`);
+  for (const { archive_problems: problems, server, windows } of servers) {
+    if (windows.length > 0)
+      terminal.out(`${server} can be restored ${windows.map(describeWindow).join(',\n  and after a gap ')}\n`);
+    for (const problem of problems) terminal.out(`${visible(problem)}\n`);
+  }
+  for (const { change, problem: text = change, server } of servers)
+    if (text !== undefined) terminal.out(`${server}: ${visible(text)}\n`);
+  for (const { missing } of servers)
+    if (missing) terminal.out(`${visible(missing.message)}\n  to fix it: ${visible(missing.advice)}\n`);
+  for (const server of servers) terminal.out(keptTextOf(server));
+}
+
+/** Adds the command `db shell`, which runs the engine's client in the server, or in its primary member. */
+function addShell(db: Command, env: Environment, streams: Streams): void {
   db.command('shell <server> [arguments...]')
     .option('-d, --database <database>', 'open this database, such as one that db list names')
     .runOnService(async (context, name, words, { database }) => {
@@ -76,7 +92,7 @@ export function addDatabaseCommands(program: Command, { env, streams }: { env: E
       const engine = server && parseImage(server.image)?.engine;
       if (!engine)
         throw new PhotonError('not_found', `${name} is not a server of db create`, {
-          next: `To list the servers: photoncloud-ctl db list. For a database of your own service, run its client with: photoncloud-ctl exec ${name} CLIENT`,
+          next: `To list the servers: ${commandLine('listDatabases')}. For a database of your own service, run its client with: ${commandLine('exec', { service: name, command: ['CLIENT'] })}`,
         });
       // A restored server has databases that no service has asked for.
       if (
@@ -85,10 +101,10 @@ export function addDatabaseCommands(program: Command, { env, streams }: { env: E
         !server.databases.some((candidate) => candidate.database === database)
       )
         throw new PhotonError('not_found', `${name} has no database ${database}`, {
-          next: 'To list them: photoncloud-ctl db list',
+          next: `To list them: ${commandLine('listDatabases')}`,
         });
       const [primary, second] = server.members?.filter(({ role }) => role === 'primary') ?? [];
-      const next = `To see why: photoncloud-ctl why ${name}`;
+      const next = `To see why: ${commandLine('explainSubject', { subject: name })}`;
       if (server.members && !primary) throw new PhotonError('not_found', `${name} has no known primary`, { next });
       if (second)
         throw new PhotonError('conflict', `two members of ${name} report that they are the primary`, { next });
@@ -103,11 +119,9 @@ export function addDatabaseCommands(program: Command, { env, streams }: { env: E
         streams,
       );
     });
-  addAttach(db);
-  addChanges(db);
-  addRestore(db);
 }
 
+/** Adds the commands `db attach` and `db detach`. */
 function addAttach(db: Command): void {
   const command = (name: string) =>
     deploymentFlags(db.command(name))
@@ -127,6 +141,7 @@ function addAttach(db: Command): void {
     );
 }
 
+/** Adds the command `db restore`, which restores a server or one database to a point in time. */
 function addRestore(db: Command): void {
   db.command('restore <server>')
     .requiredOption('--at <time>', 'such as 2026-12-01T08:00:00Z or "10 minutes ago"; db list shows the possible times')
@@ -159,6 +174,7 @@ function addRestore(db: Command): void {
     });
 }
 
+/** Adds the subcommands of `db` that change a server, such as `allow`, `rotate` and `upgrade`. */
 function addChanges(db: Command): void {
   for (const [verb, allow] of [
     ['allow', true],
@@ -173,7 +189,7 @@ function addChanges(db: Command): void {
     .option('-d, --database <database>', 'only this database, as db list names it')
     .addOption(allowFlag())
     .runOnService(async (context, server, { allowHostAccess, database }) => {
-      const started = await withConsent(context, { allowHostAccess, isStored: true }, (consent) =>
+      const started = await withConsent(context, { allowHostAccess, isUnreviewed: true }, (consent) =>
         context.ops.startDatabaseRotation({ server, database, ...consent }),
       );
       const code = await showChange(context, server, started);
@@ -219,10 +235,11 @@ function keptTextOf({ restore, server }: ListedServer): string {
   if (restore?.kept_as === undefined) return '';
   const { database, kept_as: kept } = restore;
   return `${server}: its last restore kept the previous ${database} as ${kept}. It stays until you drop it; a drop is not recorded.
-  To read it: photoncloud-ctl db shell ${server} -d ${kept}
-  To drop it: photoncloud-ctl db shell ${server} -- -c 'DROP DATABASE "${kept}"'\n`;
+  To read it: ${commandLine('databaseShell', { server, database: kept })}
+  To drop it: ${commandLine('databaseShell', { server, clientArguments: ['-c', `DROP DATABASE "${kept}"`] })}\n`;
 }
 
+/** Renders a table with a row for each database, and for each server that has none. */
 function tableOf(servers: readonly ListedServer[], colour: boolean): string {
   const rows = servers.flatMap(({ databases, image, server, state }) =>
     (databases.length > 0 ? databases : [{ database: '', services: [] }]).map((entry) => [

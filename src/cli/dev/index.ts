@@ -4,6 +4,7 @@
 // store, as it would let them run programs as this user.
 import { existsSync } from 'node:fs';
 import { readFile, rm } from 'node:fs/promises';
+import { commandLine } from '#model/core/advice.ts';
 import { readTable } from '#platform/config.ts';
 import { diskFiles, makeDirectory } from '#platform/system/files.ts';
 import { findProgram, runTool } from '#platform/system/exec.ts';
@@ -28,14 +29,15 @@ export interface DevOptions {
 const nodeId = 'dev';
 type Ctl = (args: readonly string[], input?: string) => Promise<string>;
 
+/** Runs a cluster of one machine in a directory until Ctrl-C, and then stops its processes. */
 export async function dev({ dir: named, flags, terminal, signal }: DevOptions): Promise<number> {
   refuseFlags(flags);
   const dir = path.resolve(named);
   const machine = new Machine(dir, signal);
   let release: (() => void) | undefined;
   try {
-    const left = await takeOver(dir, machine);
-    if (left > 0) terminal.out(`stopped ${left} processes of an earlier run\n`);
+    const stoppedCount = await takeOver(dir, machine);
+    if (stoppedCount > 0) terminal.out(`stopped ${stoppedCount} processes of an earlier run\n`);
     const reserved = await reservePorts(dir);
     ({ release } = reserved);
     const { ports } = reserved;
@@ -78,9 +80,9 @@ export async function dev({ dir: named, flags, terminal, signal }: DevOptions): 
     // The journal would keep a link.
     const mayPrint = terminal.interactive || !process.env['JOURNAL_STREAM'];
     const link = mayPrint ? await ctl(['cluster', 'dashboard']).catch(() => undefined) : undefined;
-    terminal.out(`dashboard   ${link?.trim() ?? 'to get a link, run photoncloud-ctl dashboard'}\n`);
+    terminal.out(`dashboard   ${link?.trim() ?? `to get a link, run ${commandLine('createLoginLink')}`}\n`);
     terminal.out(
-      `logs        ${dir}/*.log\n\nIn another shell:\n${unsetOthers()}  export PHOTONCLOUD_CONFIG=${config}\n  photoncloud-ctl status\n\nIt runs until Ctrl-C.\n`,
+      `logs        ${dir}/*.log\n\nIn another shell:\n${unsetOthers()}  export PHOTONCLOUD_CONFIG=${config}\n  ${commandLine('clusterStatus')}\n\nIt runs until Ctrl-C.\n`,
     );
     await machine.untilOver();
     return exitCodes.done;
@@ -110,15 +112,16 @@ function unsetOthers(): string {
 
 /** Throws for global flags: they name another store or an output format, and neither applies to dev. */
 function refuseFlags(flags: GlobalFlags): void {
-  const [given] = Object.keys(flags);
-  if (given === undefined) return;
-  const flag = `--${given.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`;
+  const [firstFlag] = Object.keys(flags);
+  if (firstFlag === undefined) return;
+  const flag = `--${firstFlag.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`;
   throw new PhotonError('invalid_argument', `dev does not accept ${flag}: it starts its own store`, {
     expected: 'only --dir',
     next: 'To use another store, start photoncloud-controller and photoncloud-agent yourself',
   });
 }
 
+/** Creates the directory and takes it over. An error of the file system gets advice. */
 async function takeOver(dir: string, machine: Machine): Promise<number> {
   try {
     makeDirectory(dir);

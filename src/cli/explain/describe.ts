@@ -42,6 +42,7 @@ const titles: Partial<Record<Kind, string>> = {
   event: 'Events',
 };
 
+/** Prints a record with its unknown fields or its problems, and then the records that belong to it. */
 async function printOne(context: Context, description: Description): Promise<void> {
   const { terminal } = context;
   const { kind, id, valid, record, related, unknown_fields: unknownFields = [] } = description;
@@ -72,6 +73,7 @@ async function printOne(context: Context, description: Description): Promise<voi
   }
 }
 
+/** Prints the status of a service: its readiness, its rollout, what blocks it, and its conditions. */
 function printStatus(context: Context, { valid, record: document, related, status }: Description): void {
   const { terminal, clock } = context;
   const view = viewOf(clock.now(), related);

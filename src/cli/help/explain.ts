@@ -1,13 +1,14 @@
 // explain [TOPIC | KIND[.FIELD…]]: shows how to do a task that has no command, or the fields of a record from its
 // schema.
 import { type Command, Help } from '@commander-js/extra-typings';
+import { programName } from '#model/core/command-table.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { nearest } from '#model/validation/did-you-mean.ts';
 import { resolveSchema, type Schema, schemaOf } from '#model/validation/schema.ts';
 import { allKinds, findKind, isOperatorKind } from '#ops/store/kinds.ts';
 import type { Terminal } from '#platform/terminal.ts';
 import { connectionHelp } from './connection.ts';
-import { exampleLine, guidePath, programName } from './texts.ts';
+import { exampleLine, guidePath } from './texts.ts';
 import { type Topic, topics } from './topics.ts';
 
 /** Adds `explain`, which needs no cluster. */
@@ -40,9 +41,9 @@ export function explain(subject: string): string {
   const [first = '', ...fields] = name.replaceAll('[]', '').split('.');
   const kind = findKind(first);
   if (kind) return fieldText(kind, schemaOf(kind), fields);
-  const ofService = pathsIn(schemaOf('service'), 'service').find((path) => path.endsWith(`.${name}`));
+  const serviceField = pathsIn(schemaOf('service'), 'service').find((path) => path.endsWith(`.${name}`));
   const near =
-    ofService ??
+    serviceField ??
     nearest(first, [...Object.entries(topics).flatMap(([own, { aliases = [] }]) => [own, ...aliases]), ...allKinds]);
   throw new PhotonError(
     'invalid_argument',
@@ -53,6 +54,7 @@ export function explain(subject: string): string {
   );
 }
 
+/** Renders a topic of `explain`: its text, examples, and where to read more. */
 function topicText({ compose, examples = {}, fields = [], guides = [], manifest, text }: Topic): string {
   const commands = Object.entries(examples).map(([purpose, line]) => `  # ${purpose}\n  ${exampleLine(line)}\n`);
   const more = [
@@ -85,6 +87,7 @@ function pathsIn(schema: Schema, path: string): string[] {
   ];
 }
 
+/** Returns the explanation of the field at a path in a schema, with its own fields. Throws for an unknown field. */
 function fieldText(path: string, schema: Schema, [next, ...rest]: readonly string[]): string {
   const fields = fieldsOf(schema);
   if (next !== undefined) {

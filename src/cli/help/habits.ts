@@ -2,10 +2,10 @@
 // Guarantees: a habit only replaces words of a command line, and hides none of our commands. A habit that would stop or
 // delete a service only names our command, whose meaning may differ.
 import type { CommandUnknownOpts as Command } from '@commander-js/extra-typings';
+import { programName } from '#model/core/command-table.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { commandOf, readCommandLine, replaceWords, subcommand } from '#cli/core/command-line.ts';
 import { expandAliases, findAlias } from './aliases.ts';
-import { programName } from './texts.ts';
 
 /**
  * `runs`: our words, which replace the habit's. `ignores`: options that would change nothing. `use`: the commands to
@@ -69,6 +69,9 @@ export const habits: Readonly<Record<string, Habit>> = {
   'volume prune': use('volume list', 'volume delete VOLUME'),
   'network ls|list|create|inspect': use('explain service-discovery', 'get addresses'),
   'env get|show': use('env list SERVICE'),
+  'app ls|list': use('stack list', 'app search'),
+  'app rm|remove|delete|uninstall': use('stack delete STACK'),
+  'db rm|remove|delete': use('delete service SERVER', 'db detach SERVICE'),
   // Swarm
   'service|services ls|list': { runs: 'get services' },
   'service ps': instances,
@@ -240,7 +243,7 @@ const optionHints: Readonly<Record<string, string>> = {
   '* --endpoint': 'Did you mean --endpoints?',
   'stack deploy -d': 'Use --detach.',
   'stack deploy --remove-orphans': 'Use --prune.',
-  'stack deploy --with-registry-auth': `Log the cluster in once: ${programName} registry login HOST --user NAME`,
+  'stack deploy --with-registry-auth': `Log the cluster in once: ${programName} cluster registry login HOST --user NAME`,
   'stack delete -v|--volumes': `Volumes always stay. To delete one afterwards: ${programName} volume delete VOLUME`,
   'scale --replicas': `Use: ${programName} scale SERVICE=NUMBER`,
   'job exec -d|--detach|-p|--publish|-v|--volume|--name|--image': `To start an app, write a compose file, and run: ${programName} stack deploy STACK`,

@@ -1,5 +1,6 @@
 // Gives the commands their texts, their groups and the form of their help.
 import { type CommandUnknownOpts as Command, Help, type Option } from '@commander-js/extra-typings';
+import { programName } from '#model/core/command-table.ts';
 import { shortName } from '#model/install/installation.ts';
 import { accessTexts } from './commands/access.ts';
 import { appTexts } from './commands/apps.ts';
@@ -14,7 +15,7 @@ import { type CommandTexts, commonArguments } from './commands/text.ts';
 import { optionHint } from './habits.ts';
 import { layouts } from './layout.ts';
 import { docsDirectory } from '#model/install/installation.ts';
-import { exampleLine, guidePath, programName } from './texts.ts';
+import { exampleLine, guidePath } from './texts.ts';
 
 export const commandTexts: CommandTexts = {
   ...stackTexts,
@@ -41,10 +42,11 @@ const end = `More help:
   ${programName} explain             health checks, resource limits, bind
                                       mounts, cron jobs, backup schedules, SSO
   ${programName} explain connection  connection options, and CI pipelines
+  ${programName} user completion     complete commands and names with Tab
 
 Habits from Docker and kubectl, such as ps, restart and service ls, work or name the right command.
 
-Exit codes: 0 success, 1 failure (diff: there is a difference), 2 invalid input, 3 timed out while waiting, 4 conflict
+Exit codes: 0 success, 1 failure (apply --diff: there is a difference), 2 invalid input, 3 timed out while waiting, 4 conflict
 
 Documentation on each node: ${docsDirectory}/index.md`;
 
@@ -77,6 +79,7 @@ function withOptionsLast(help: string): string {
   return `${[...sections.filter((section) => !options.includes(section)), ...options].join('\n\n')}\n`;
 }
 
+/** Returns the help of a command: commander's text, then examples and guides. */
 function formatHelp(command: Command, help: Help): string {
   const wrap = (text: string): string => help.boxWrap(text, help.helpWidth ?? 80);
   const standard = Help.prototype.formatHelp.call(help, command, help);

@@ -1,5 +1,6 @@
 // job run|list|stop: starts, lists and stops runs of jobs.
 import type { Command } from '@commander-js/extra-typings';
+import { commandLine } from '#model/core/advice.ts';
 import { scheduleOf } from '#model/jobs/defaults.ts';
 import { age, parseDuration } from '#model/core/duration.ts';
 import { exitCodes } from '#model/core/errors.ts';
@@ -44,6 +45,7 @@ export function exitCodeOfRun(run: JobRun): number {
   return code > 0 && code <= 255 ? code : runExitCodes.unknown;
 }
 
+/** Starts a run of a job, waits for its end unless `detach` is set, and returns the exit code. */
 async function start(context: Context, job: string, detach: boolean, timeoutMs?: number): Promise<number> {
   const { terminal } = context;
   const created = await context.ops.runJob({ job });
@@ -54,11 +56,11 @@ async function start(context: Context, job: string, detach: boolean, timeoutMs?:
   progressContext(context).terminal.out(`job-run/${created.id} created\n`);
   const { code, run } = await followWait(context, context.ops.waitRun({ run: created.id, timeoutMs }), timeoutMs ?? 0);
   if (!run || !isOver(run)) {
-    if (run) terminal.err(`the run continues; stop it with: photoncloud-ctl job stop ${run.run_id}\n`);
+    if (run) terminal.err(`the run continues; stop it with: ${commandLine('stopRun', { run: run.run_id })}\n`);
     return code;
   }
   printResult(context, run, ({ run_id: id, state }) => {
-    if (state !== 'succeeded') terminal.err(`for its output: photoncloud-ctl job logs ${id}\n`);
+    if (state !== 'succeeded') terminal.err(`for its output: ${commandLine('readJobOutput', { run: id })}\n`);
   });
   return exitCodeOfRun(run);
 }
@@ -72,6 +74,7 @@ async function stop(context: Context, name: string, timeoutMs?: number): Promise
   return run && isOver(run) ? exitCodes.done : code;
 }
 
+/** Prints a table of the jobs, with the schedule and the last run of each. */
 async function printJobs(context: Context): Promise<void> {
   printTable(
     context,
@@ -91,6 +94,7 @@ async function printJobs(context: Context): Promise<void> {
   );
 }
 
+/** Prints a table with the runs of a job. */
 async function printRuns(context: Context, job: string): Promise<void> {
   const { clock } = context;
   const header = ['RUN', 'STATE', 'TASKS', 'EXIT', 'TRIGGER', 'AGE', 'TOOK', 'MESSAGE'];

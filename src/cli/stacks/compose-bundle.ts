@@ -3,6 +3,7 @@
 import { readFileSync, realpathSync, type Stats, statSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { resolve } from 'node:path';
+import { commandLine } from '#model/core/advice.ts';
 import type { ImageBuild } from '#compose/build.ts';
 import { type ComposeBundle, contentOf, packBundle, usualFiles } from '#compose/bundle.ts';
 import { parseEnvFile } from '#compose/file/env-file.ts';
@@ -56,12 +57,13 @@ function statOf(path: string): Stats | 'unreadable' | undefined {
 
 const ignore = (): void => undefined;
 
+/** Returns the compose files to use by default: those in COMPOSE_FILE, or the usual ones of this directory. */
 function composeFiles(variables: Variables, envFiles: readonly string[]): string[] {
   const texts = (envFiles.length > 0 ? envFiles : ['.env']).map((name) => readLocal(name)?.text ?? '');
-  const ofFiles = new Map(
+  const fileVariables = new Map(
     texts.flatMap((text) => [...parseEnvFile(text, { variables, refuse: ignore, missing: ignore })]),
   );
-  const named = variables.get('COMPOSE_FILE') ?? ofFiles.get('COMPOSE_FILE');
+  const named = variables.get('COMPOSE_FILE') ?? fileVariables.get('COMPOSE_FILE');
   const names = named ? named.split(':') : usualFiles((name) => readLocal(name) !== undefined);
   if (!names)
     throw new PhotonError('invalid_argument', 'there is no compose file in this directory', {
@@ -114,7 +116,7 @@ export async function confirmedVariables(
     'invalid_argument',
     'variables of the cluster choose what is sent from this machine; nothing was written',
     {
-      next: `If that is intended, give them the same values in .env or the shell. To remove one: photoncloud-ctl stack unset-env ${stack} NAME`,
+      next: `If that is intended, give them the same values in .env or the shell. To remove one: ${commandLine('unsetStackVariables', { stack, names: ['NAME'] })}`,
     },
   );
 }

@@ -1,6 +1,7 @@
 // env list|set|unset: reads and changes the environment variables of a service, or those of a stack's compose files.
 // Guarantees: the value of an environment variable never comes from the arguments.
 import type { Command } from '@commander-js/extra-typings';
+import { commandLine } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { isVariableName } from '#model/stacks/rules.ts';
 import { recordOfDocument } from '#ops/store/read.ts';
@@ -27,36 +28,36 @@ export function addEnvCommands(program: Command, stdin: StackHost['stdin']): voi
   const command = (name: string) => env.command(name).addArgument(serviceOrStackArgument());
   command('list')
     .argument('[service...]')
-    .run(async (context, given, services) =>
-      printVariables(context, await findServiceOrStack(context, given), services),
+    .run(async (context, subject, services) =>
+      printVariables(context, await findServiceOrStack(context, subject, 'read'), services),
     );
   deploymentFlags(command('set').addOption(allowFlag()))
     .argument('<name>')
     // Commander would print them.
     .allowExcessArguments()
-    .run(async (context, given, name, flags, { args }) => {
+    .run(async (context, subject, name, flags, { args }) => {
       if (args.length > 2 || name.includes('='))
-        throw refusal(given, 'the value must not be an argument, which other users can see');
-      const owner = await findServiceOrStack(context, given);
+        throw refusal(subject, 'the value must not be an argument, which other users can see');
+      const owner = await findServiceOrStack(context, subject, 'change');
       if (owner.stack !== undefined && !isVariableName(name))
-        throw refusal(given, 'the name of a variable has only letters, digits and underscores');
+        throw refusal(subject, 'the name of a variable has only letters, digits and underscores');
 
       const value = await readValue(context, name, stdin);
       // The usual cause is a failed command before a pipe.
-      if (value === '') throw refusal(given, 'the value is empty');
+      if (value === '') throw refusal(subject, 'the value is empty');
       return changeVariables(context, owner, { [name]: value }, flags);
     });
   deploymentFlags(command('unset').addOption(allowFlag()))
     .argument('<name...>')
-    .run(async (context, given, names, flags) => {
+    .run(async (context, subject, names, flags) => {
       const variables = Object.fromEntries(names.map((name) => [name, null]));
-      return changeVariables(context, await findServiceOrStack(context, given), variables, flags);
+      return changeVariables(context, await findServiceOrStack(context, subject, 'change'), variables, flags);
     });
 }
 
 function refusal(owner: string, problem: string): PhotonError {
   return new PhotonError('invalid_argument', problem, {
-    next: `Use: photoncloud-ctl env set ${owner} NAME, and type or pipe the value`,
+    next: `Use: ${commandLine('setServiceVariable', { service: owner, name: 'NAME' })}, and type or pipe the value`,
   });
 }
 
@@ -80,6 +81,7 @@ function changeVariables(
   return showingRequestedBuild(context, stack, timeoutOf(flags), () => deploy(context, stack, run, deployFlags(flags)));
 }
 
+/** Prints the environment variables of a service, or of a stack's services. */
 async function printVariables(context: Context, { service, stack }: ServiceOrStack, services: string[]): Promise<void> {
   const { ops, terminal } = context;
   if (service !== undefined && services.length > 0) throw needsStack('a list of services', service);
@@ -101,6 +103,6 @@ async function findStackOf({ ops }: Context, service: string): Promise<string> {
   const [stack] = records.map(({ record }) => recordOfDocument('service', record).stack);
   if (stack !== undefined) return stack;
   throw new PhotonError('invalid_argument', `the service ${service} belongs to no stack`, {
-    next: `Its record has its environment variables: photoncloud-ctl get service ${service} -o yaml`,
+    next: `Its record has its environment variables: ${commandLine('getRecords', { kind: 'service', ids: [service], output: 'yaml' })}`,
   });
 }

@@ -5,6 +5,7 @@ import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import tar from 'tar-stream';
+import { textOf } from '#model/core/advice.ts';
 import { revisionOf } from '#model/apps/revision.ts';
 import { confirmRestore } from '#ops/install/restore.ts';
 import { stackUrls } from '#ops/stacks/urls.ts';
@@ -177,7 +178,7 @@ test('a failed job has its advice in the status, and a redirect is no address of
   const { key, value } =
     (await context.store.list(prefixOf('demo', 'job-run'))).kvs[0] ?? assert.fail('the job has no run');
   await putAs(context, key, { ...(JSON.parse(value) as object), state: 'failed' });
-  await expect(stack(['status']), 0, /shop-migrate: do: .*job logs shop-migrate\/.*job run shop-migrate\n/);
+  await expect(stack(['status']), 0, /shop-migrate: do: .*logs --run shop-migrate\/.*job run shop-migrate\n/);
   await expect(run(context, ['job', 'run', 'shop-migrate', '--detach', '--wait']), 0);
 });
 
@@ -521,7 +522,7 @@ test('history and variables go with the stack, but stay as long as its data does
   await deploy(web(`${withPassword}\n    volumes: ["data:/data"]`, 1, 'volumes: { data: {} }'));
   await expect(stack(['delete', '--yes']), 0, /history and variables stay .*--purge/);
   await expect(run(context, ['stack', 'list', '-o', 'json']), 0, /^\[\]/);
-  for (const args of [['delete', '--yes'], ['rollback']]) await expect(stack(args), 1, /there is no stack shop/);
+  for (const args of [['delete', '--yes'], ['rollout undo']]) await expect(stack(args), 1, /there is no stack shop/);
   await deploy({});
   await expect(stack(['env list']), 0, /swordfish/);
   await expect(stack(['delete', '--yes', '--purge']), 2, /may have the passwords of its data/);
@@ -664,10 +665,10 @@ test("a deployer's variable reaches no granted service by an operator's pipeline
     );
   assert.equal(refusal('shop', own), undefined);
   assert.match(
-    refusal('shop', { ...own, variables: { ...own.variables, version: forged.variables?.version } }) ?? '',
+    textOf(refusal('shop', { ...own, variables: { ...own.variables, version: forged.variables?.version } }) ?? ''),
     /only an operator/,
   );
-  assert.match(refusal('blog', { stack: 'blog' }) ?? '', /outside the stacks/);
+  assert.match(textOf(refusal('blog', { stack: 'blog' }) ?? ''), /outside the stacks/);
 });
 
 test('a granted service moves to another node only after a question, if kept files place it', async (t) => {
@@ -743,7 +744,7 @@ test('the record of another cluster brings no variables, and missing ones name a
   await expect(run(context, ['apply', '-f', '-'], { input }), 0, /variables is ignored/);
   assert.deepEqual(await record(), { stack: 'shop' });
   await changeStackRecord(context, 'shop', () => copied);
-  await expect(stack(['env set', 'B'], { input: 'c' }), 2, /is missing[^]*stack unset-env shop A\./);
+  await expect(stack(['env set', 'B'], { input: 'c' }), 2, /is missing[^]*env unset stack\/shop A\./);
   await expect(stack(['env unset', 'A']), 0);
   await deploy(web());
 });

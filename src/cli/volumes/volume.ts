@@ -1,6 +1,7 @@
 // volume list|show|bind|release|start-empty|start-unchecked|delete: shows where data is and what uses it, lets
 // instances start without it, or deletes it.
 import type { Command } from '@commander-js/extra-typings';
+import { commandLine } from '#model/core/advice.ts';
 import { changingFilesNote } from '#model/backups/words.ts';
 import { bytesText } from '#model/core/bytes.ts';
 import { exitCodes } from '#model/core/errors.ts';
@@ -62,7 +63,7 @@ export function addVolumeCommands(program: Command): void {
         context.terminal.out(`${slots.startsWith('/') ? 'services' : slots} may start on ${node} with ${data}\n`);
         if (last !== undefined)
           context.terminal.out(
-            `The last backup of the previous data is ${last}. Until it expires: photoncloud-ctl backup restore ${slots} ${last}\n`,
+            `The last backup of the previous data is ${last}. Until it expires: ${commandLine('restoreBackup', { slots, snapshot: last })}\n`,
           );
       },
     );
@@ -91,6 +92,7 @@ export function addVolumeCommands(program: Command): void {
     });
 }
 
+/** Renders a table of volumes. It has columns for backups only if a volume has one. */
 function tableOf(rows: readonly VolumeRow[], { clock, terminal: { colour } }: Context): string {
   const hasBackups = rows.some((row) => row.backup_at !== undefined);
   const header = [
@@ -109,6 +111,7 @@ function tableOf(rows: readonly VolumeRow[], { clock, terminal: { colour } }: Co
   return renderTable(header, cells, colour);
 }
 
+/** Formats the facts of a volume as one line each. */
 function textOf({ data_of: dataOf, in_use: isUsed, is_own: isOwn, ...row }: VolumeRow, nowMs: number): string {
   const creator =
     isOwn === undefined ? 'unknown' : isOwn ? 'PhotonCloud' : 'another program: PhotonCloud never deletes it';

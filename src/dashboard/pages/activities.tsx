@@ -1,9 +1,10 @@
 // The long work of the controller, such as moves and reboots: its state, its progress, and the action that cancels it.
+import { commandLine } from '#model/core/advice.ts';
 import { useOperation } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import { Notice, Section } from '#dashboard/ui/layout.tsx';
-import { ctl, Sentence, Status, type Tone, wordsOf } from '#dashboard/ui/text.tsx';
+import { Sentence, Status, type Tone, wordsOf } from '#dashboard/ui/text.tsx';
 import { Meter } from '#dashboard/ui/usage.tsx';
 
 export type Activity = ResultOf<'listActivities'>[number];
@@ -11,7 +12,7 @@ type ActivityKind = Activity['kind'];
 
 const watch = ['move', 'volume-order', 'rebalance', 'reboot', 'database-change', 'takeover', 'backup-request'] as const;
 
-/** The activities of a kind, or of all kinds; the newest first. */
+/** Returns the activities of a kind, or of all kinds; the newest first. */
 export function useActivities(kind?: ActivityKind) {
   return useOperation('listActivities', { kind }, { watch });
 }
@@ -40,13 +41,13 @@ export function ActivityProgress({ activity }: { activity: Activity }) {
   const { description, message, share } = activity;
   return (
     <>
-      <Sentence text={message} />
+      <Sentence text={message} actions={activity.advice_actions} />
       {share !== undefined && <Meter label={`Progress of the ${description}`} share={share} />}
     </>
   );
 }
 
-/** The activities that have not ended, of one kind or of all. Shows nothing if there is none. */
+/** Shows the activities that have not ended, of one kind or of all. Shows nothing if there is none. */
 export function ActivitiesUnderWay({ kind }: { kind?: ActivityKind }) {
   const open = useActivities(kind).data?.filter((activity) => !hasEnded(activity)) ?? [];
   if (open.length === 0) return null;
@@ -89,7 +90,7 @@ export function CancelActivity({ activity }: { activity: Activity }) {
       input={{ kind, name }}
       stack={stack}
       changes={[{ subject: description, action: 'update', notes: [texts.effect] }]}
-      command={ctl('activity', 'cancel', idOf(activity))}
+      command={commandLine('cancelActivity', { kind: idOf(activity) })}
     />
   );
 }

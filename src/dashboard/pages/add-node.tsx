@@ -1,6 +1,7 @@
 // The command that joins a machine, and the machines that ask to join without a token.
 import { useState } from 'react';
 import { Link } from 'wouter';
+import { commandLine } from '#model/core/advice.ts';
 import { useMay } from '#dashboard/api/current-user.ts';
 import { useOperation, useRecords } from '#dashboard/api/queries.ts';
 import type { RecordOf, ResultOf } from '#dashboard/api/types.ts';
@@ -9,7 +10,7 @@ import { Action } from '#dashboard/ui/action.tsx';
 import { CheckField, CopyField, TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Facts, Failure, Notice, Section } from '#dashboard/ui/layout.tsx';
 import { Table } from '#dashboard/ui/table.tsx';
-import { ctl, flags, printable, Sentence, Status, Time } from '#dashboard/ui/text.tsx';
+import { printable, Sentence, Status, Time } from '#dashboard/ui/text.tsx';
 
 type Machine = RecordOf<'waiting-machine'>;
 
@@ -21,7 +22,7 @@ const roleLabels = {
   builder: 'Builder: fetches repositories and builds images',
 };
 
-/** The name and the roles of a new node: their input, their flags and their fields. */
+/** Returns the name and the roles of a new node: their input, their flags and their fields. */
 function useNewNode() {
   const { bind, reset, values } = useFields({ node: '' });
   const [roles, setRoles] = useState<string[]>([]);
@@ -45,11 +46,11 @@ function useNewNode() {
     reset();
     setRoles([]);
   };
-  return { input, words: flags({ node: input.node, roles: roles.join() }), fields, onClose };
+  return { input, fields, onClose };
 }
 
 export function AddNode() {
-  const { fields, input, onClose, words } = useNewNode();
+  const { fields, input, onClose } = useNewNode();
   return (
     <Action
       label="Add a node"
@@ -64,7 +65,7 @@ export function AddNode() {
           notes: ['you get a command with which one machine joins, within an hour'],
         },
       ]}
-      command={ctl('node', 'token', 'create', ...words)}
+      command={commandLine('createToken', input)}
       onClose={onClose}
       showResult={(token) => <JoinSteps {...token} isIngress={input.roles.includes('ingress')} />}
     >
@@ -73,7 +74,9 @@ export function AddNode() {
   );
 }
 
+/** Shows the commands with which a new machine joins, and whether it has joined. */
 function JoinSteps({
+  advice_actions: actions,
   command,
   isIngress,
   token_id: id,
@@ -83,7 +86,7 @@ function JoinSteps({
   return (
     <>
       {warnings.map((text) => (
-        <Notice key={text} tone="warn" title={<Sentence text={text} isAdvice />} />
+        <Notice key={text} tone="warn" title={<Sentence text={text} actions={actions} />} />
       ))}
       <p>
         On the new machine, install the package of PhotonCloud {version}. Then run this there in a shell of root, as
@@ -99,7 +102,7 @@ function JoinSteps({
       {/* `install` prepares Docker and the firewall. Without the join, it would create another cluster. */}
       <CopyField
         label="Join the cluster"
-        text={`${command} && ${ctl('install')}`}
+        text={`${command} && ${commandLine('install')}`}
         hint="It is shown only once. Keep it secret until you have used it."
       />
       <JoinState id={id} />
@@ -107,6 +110,7 @@ function JoinSteps({
   );
 }
 
+/** Shows whether a machine has joined with this token, or the token has expired. */
 function JoinState({ id }: { id: string }) {
   const token = useRecords('join-token', id, { everyMs });
   const [record] = token.data ?? [];
@@ -126,7 +130,7 @@ function JoinState({ id }: { id: string }) {
   );
 }
 
-/** An active node can still be unable to run apps, so its problems follow. */
+/** Shows whether a new node has joined, and then its problems: an active node can still be unable to run apps. */
 function JoinedNode({ node }: { node: string }) {
   const found = useRecords('node', node);
   const all = useOperation('listProblems', {});
@@ -182,8 +186,9 @@ export function WaitingMachines() {
   );
 }
 
+/** Shows the buttons that approve or reject a waiting machine. */
 function Decide({ decision, hostname, ip, key_sha256: key, machine_id: machine, remote_ip: remote }: Machine) {
-  const { fields, input, onClose, words } = useNewNode();
+  const { fields, input, onClose } = useNewNode();
   const [isCompared, setCompared] = useState(false);
   const decided = (after: string) =>
     [
@@ -202,7 +207,7 @@ function Decide({ decision, hostname, ip, key_sha256: key, machine_id: machine, 
           operation="approveMachine"
           input={{ ...input, machine, key }}
           changes={decided('approved')}
-          command={ctl('node', 'approve', machine, '--key', key, ...words)}
+          command={commandLine('approveMachine', { ...input, machine, key })}
           isIncomplete={!isCompared}
           onOpen={() => setCompared(false)}
           onClose={onClose}
@@ -220,7 +225,7 @@ function Decide({ decision, hostname, ip, key_sha256: key, machine_id: machine, 
         operation="rejectMachine"
         input={{ machine }}
         changes={decided('rejected')}
-        command={ctl('node', 'reject', machine)}
+        command={commandLine('rejectMachine', { machine })}
       />
     </>
   );

@@ -3,6 +3,7 @@
 import { startAuthentication } from '@simplewebauthn/browser';
 import { useMutation } from '@tanstack/react-query';
 import { useEffect, useState } from 'react';
+import { commandLine } from '#model/core/advice.ts';
 import { loginPaths, type OidcLogin } from '#api/user-protocol.ts';
 import { call, deviceSecret, post, statusOf } from '#dashboard/api/client.ts';
 import { logIn, useLoginMethods } from '#dashboard/api/current-user.ts';
@@ -20,7 +21,7 @@ interface UserLoginProps {
   onDone: () => void;
 }
 
-/** The ways in which a user logs in. */
+/** Shows the ways in which a user logs in. */
 export function UserLogin({ name, onDone }: UserLoginProps) {
   const { data: methods } = useLoginMethods();
   const { values, bind } = useFields({ name: name ?? '', password: '', code: '' });
@@ -59,7 +60,7 @@ export function UserLogin({ name, onDone }: UserLoginProps) {
   );
 }
 
-/** Nothing of a previous session stays in the page's memory. */
+/** Loads the dashboard again after a login, so that nothing of a previous session stays in memory. */
 function enter(): void {
   if (location.pathname === '/login') location.replace('/');
   else location.reload();
@@ -112,6 +113,7 @@ function useLink(run: (steps: () => Promise<void>) => void): { token?: string; i
   return link;
 }
 
+/** Shows the login page: for a password, a passkey, single sign-on, or a login link. */
 export function Login() {
   const { data: methods } = useLoginMethods();
   const { mutate, error, isPending, isSuccess } = useMutation({
@@ -150,7 +152,7 @@ export function Login() {
           <UserLogin onDone={enter} />
           <p className="muted">
             No login? Ask an admin for an invitation. An operator also gets a link with{' '}
-            <code>photoncloud-ctl dashboard</code>.
+            <code>{commandLine('createLoginLink')}</code>.
           </p>
         </div>
       )}

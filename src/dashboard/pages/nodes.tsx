@@ -1,12 +1,13 @@
 // The nodes, and one node with its conditions, usage and instances.
 import { lazy, Suspense } from 'react';
 import { Link, useParams } from 'wouter';
+import { commandLine } from '#model/core/advice.ts';
 import { useOperation, useRecords } from '#dashboard/api/queries.ts';
 import type { RecordOf, ResultOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import { Empty, Facts, Failure, Loaded, Loading, Notice, Page, Section } from '#dashboard/ui/layout.tsx';
 import { LoadedTable, Table } from '#dashboard/ui/table.tsx';
-import { ctl, Paragraph, Time, wordsOf } from '#dashboard/ui/text.tsx';
+import { Paragraph, Time, wordsOf } from '#dashboard/ui/text.tsx';
 import { Amount, Meter, unknown } from '#dashboard/ui/usage.tsx';
 import { AddNode, WaitingMachines } from './add-node.tsx';
 import { History } from './events.tsx';
@@ -32,8 +33,8 @@ function NodeList() {
   const nodes = useRecords('node');
   const usage = useOperation('listUsage', { subject: 'nodes' }, measured);
   const usages = new Map(usage.data?.map((row) => [row.node_id, row]));
-  const share = (label: string, of: keyof Usage['shares']) => (node: NodeRecord) => (
-    <Meter label={`${label} of ${node.node_id}`} share={usages.get(node.node_id)?.shares[of]} />
+  const share = (label: string, resource: keyof Usage['shares']) => (node: NodeRecord) => (
+    <Meter label={`${label} of ${node.node_id}`} share={usages.get(node.node_id)?.shares[resource]} />
   );
   return (
     <Page
@@ -121,6 +122,7 @@ const intents = [
   },
 ] as const;
 
+/** Shows a button for each intent that the node does not have now. */
 function NodeActions({ node: { node_id: node, intent: before = 'active' } }: { node: NodeRecord }) {
   return intents
     .filter(({ after }) => after !== before)
@@ -139,7 +141,7 @@ function NodeActions({ node: { node_id: node, intent: before = 'active' } }: { n
             notes: [note],
           },
         ]}
-        command={ctl('node', label.toLowerCase(), node)}
+        command={commandLine(operation, { node })}
       />
     ));
 }
@@ -194,6 +196,7 @@ function NodeDetails({ node }: { node: NodeRecord }) {
   );
 }
 
+/** Shows how much of its CPU, memory and disks a node uses. */
 function Gauges({ usage: { cpu_millicores: cpu, memory_bytes: memory, resources, disks = [] } }: { usage: Usage }) {
   const gauges = [
     { label: 'CPU', of: 'cpu_millicores', used: cpu, all: resources.cpu_millicores } as const,
@@ -223,14 +226,15 @@ function Gauges({ usage: { cpu_millicores: cpu, memory_bytes: memory, resources,
   );
 }
 
+/** Lists the instances on a node, with their usage. */
 function Instances({ node }: { node: string }) {
   const instances = useRecords('instance');
   const own = instances.data?.filter(({ node_id: id }) => id === node) ?? [];
   const { data: usage } = useOperation('listUsage', { subject: 'instances', node }, measured);
   const usages = new Map(usage?.map((row) => [`${row.service}/${row.instance_id}`, row]));
   const keyOf = ({ service, instance_id: id }: RecordOf<'instance'>): string => `${service}/${id}`;
-  const amount = (of: keyof Usage['shares']) => (instance: RecordOf<'instance'>) => (
-    <Amount of={of} value={usages.get(keyOf(instance))?.[of]} />
+  const amount = (resource: keyof Usage['shares']) => (instance: RecordOf<'instance'>) => (
+    <Amount of={resource} value={usages.get(keyOf(instance))?.[resource]} />
   );
   return (
     <Section title="Instances" note={own.length || undefined}>

@@ -1,11 +1,13 @@
 // The nodes and devices of the WireGuard mesh. A cluster without one shows nothing.
 import { useRecords } from '#dashboard/api/queries.ts';
 import type { RecordOf } from '#dashboard/api/types.ts';
+import { advise, commandFor, commandLine } from '#model/core/advice.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import { Section } from '#dashboard/ui/layout.tsx';
 import { Table } from '#dashboard/ui/table.tsx';
-import { ctl, Paragraph } from '#dashboard/ui/text.tsx';
+import { Paragraph } from '#dashboard/ui/text.tsx';
 
+/** Lists the peers of the WireGuard mesh, if there are any. */
 export function Peers() {
   const { data: peers = [] } = useRecords('peer');
   if (peers.length === 0) return null;
@@ -28,7 +30,10 @@ export function Peers() {
           { title: 'Actions', cell: (peer) => peer.type === 'device' && <DeleteDevice peer={peer} /> },
         ]}
       />
-      <Paragraph className="muted" text="To add a device, run this on it: photoncloud-ctl peer add NAME" isAdvice />
+      <Paragraph
+        className="muted"
+        {...advise`To add a device, run this on it: ${commandFor('addDevice', { name: 'NAME' })}`}
+      />
     </Section>
   );
 }
@@ -48,7 +53,7 @@ function DeleteDevice({ peer: { address, name } }: { peer: RecordOf<'peer'> }) {
           notes: ['the device no longer reaches the cluster'],
         },
       ]}
-      command={ctl('peer', 'delete', name)}
+      command={commandLine('deleteDevice', { name })}
     />
   );
 }

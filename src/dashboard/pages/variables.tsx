@@ -1,12 +1,13 @@
 // Shows and changes the environment variables of a stack, or of one service.
 import { useMutation } from '@tanstack/react-query';
 import { type ReactNode, useEffect, useState } from 'react';
+import { commandLine } from '#model/core/advice.ts';
 import { useMay } from '#dashboard/api/current-user.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import { CheckField, TextArea, TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Empty, Failure, Section } from '#dashboard/ui/layout.tsx';
 import { Table } from '#dashboard/ui/table.tsx';
-import { ctl, printable, QuietButton } from '#dashboard/ui/text.tsx';
+import { printable, QuietButton } from '#dashboard/ui/text.tsx';
 
 /** The variables of a stack are for its compose files. */
 type Owner = { stack: string; service?: undefined } | { stack: string | undefined; service: string };
@@ -31,6 +32,7 @@ interface VariablesProps {
   reveal: () => Promise<Partial<Record<string, string>>>;
 }
 
+/** Shows a table of environment variables, with actions to change them. Hidden values are read only on request. */
 export function Variables({ title, note, owner, variables, version, reveal }: VariablesProps) {
   const shown = useMutation({ mutationFn: reveal, gcTime: 0 });
   const { reset: hide } = shown;
@@ -97,22 +99,28 @@ export function Variables({ title, note, owner, variables, version, reveal }: Va
 
 /** Returns the part of an `Action` that sets a variable, or with null removes it. */
 function changeOf({ stack, service }: Owner, name: string, value: string | null) {
-  const verb = value === null ? 'unset' : 'set';
   return service === undefined
     ? ({
         operation: 'setStackVariables',
         input: { stack: stack ?? '', setVariables: { [name]: value } },
         stack,
-        command: ctl('stack', `${verb}-env`, stack ?? '', name),
+        command:
+          value === null
+            ? commandLine('unsetStackVariables', { stack: stack ?? '', names: [name] })
+            : commandLine('setStackVariable', { stack: stack ?? '', name }),
       } as const)
     : ({
         operation: 'changeService',
         input: { service, variables: { [name]: value } },
         stack,
-        command: ctl('env', verb, service, name),
+        command:
+          value === null
+            ? commandLine('unsetServiceVariables', { service, names: [name] })
+            : commandLine('setServiceVariable', { service, name }),
       } as const);
 }
 
+/** Shows the action that sets an environment variable: a new one, or the one with `name`. */
 function Change({
   owner,
   label,

@@ -7,7 +7,6 @@ import { call, RequestError } from '#dashboard/api/client.ts';
 import { noteChanges } from '#dashboard/api/live.ts';
 import { useMay } from '#dashboard/api/current-user.ts';
 import type { InputOf, OperationName, ProgressOf, ResultOf } from '#dashboard/api/types.ts';
-import { scopeOfError } from './advice.ts';
 import { type AccessRequest, type Change, Changes, HostAccess, Planned } from './changes.tsx';
 import { Failure } from './layout.tsx';
 import { Outcome, useDryRun } from './review.tsx';
@@ -44,6 +43,7 @@ interface ActionProps<N extends OperationName> {
   onDone?: (result: ResultOf<N>) => void;
 }
 
+/** Shows a button that opens the confirmation of an operation. Shows nothing if the user may not run it. */
 export function Action<N extends OperationName>(props: ActionProps<N>) {
   const [isOpen, setOpen] = useState(false);
   if (!useMay(props.operation, props.stack)) return null;
@@ -71,7 +71,7 @@ export function Action<N extends OperationName>(props: ActionProps<N>) {
   );
 }
 
-/** Operations that write several records report the failure of each in their result. */
+/** Throws if the result of an operation that writes several records reports a failure of one. */
 function checkWritten(result: unknown): void {
   const records = (Array.isArray(result) ? result : []) as Partial<ResultOf<'applyDocuments'>[number]>[];
   const failures = records.flatMap(({ error, id, kind }) =>
@@ -86,6 +86,10 @@ function checkWritten(result: unknown): void {
     });
 }
 
+/**
+ * Returns the state of an action's dialog: its dry run, the call itself, and the host access that the user must
+ * confirm.
+ */
 function useConfirmation<N extends OperationName>({
   operation,
   input,
@@ -116,7 +120,7 @@ function useConfirmation<N extends OperationName>({
   const mayGrant = useMay('addGrant') && needed?.may_grant !== false;
   // Other operations, such as a restart, take no confirmation: their error says how to grant.
   const isAsked = mayGrant && requests.length > 0 && (dryRun !== undefined || granting.has(operation));
-  const isOwn = (request: AccessRequest): boolean => !request.is_stored && ofOwnFiles.has(operation);
+  const isOwn = (request: AccessRequest): boolean => !request.is_stored && operationsWithOwnFiles.has(operation);
   const values = useValues(isAsked ? requests.filter((request) => !isOwn(request)) : [], needed !== undefined);
   return { dryRun, change, requests, values, isAsked, isExplained: isAsked && needed !== undefined };
 }
@@ -151,7 +155,7 @@ function useValues(requests: readonly AccessRequest[], isRefused: boolean) {
   return uses.length > 0 ? query : undefined;
 }
 
-const ofOwnFiles = new Set<OperationName>(['applyDocuments', 'deployApp', 'deployStack']);
+const operationsWithOwnFiles = new Set<OperationName>(['applyDocuments', 'deployApp', 'deployStack']);
 const granting = new Set<OperationName>([
   'addGrant',
   'approveCommit',
@@ -163,6 +167,7 @@ const granting = new Set<OperationName>([
   'setSecret',
 ]);
 
+/** Shows each request for host access, with its environment variables once they are loaded. */
 function Requests({
   label,
   requests,
@@ -183,11 +188,11 @@ function Requests({
   );
 }
 
+/** Shows the dialog in which the user reviews and confirms an action. */
 function Confirmation<N extends OperationName>(props: ActionProps<N>) {
   const { label, title, changes, command, look, isIncomplete, children, showError, showResult, onDone, onClose } =
     props;
   const { dryRun, change, requests, values, isAsked, isExplained } = useConfirmation(props);
-  const scope = scopeOfError(props.operation, props.input);
   const [agreed, setAgreed] = useState('');
   const dialog = useRef<HTMLDialogElement>(null);
   const titleId = useId();
@@ -221,7 +226,7 @@ function Confirmation<N extends OperationName>(props: ActionProps<N>) {
             {children}
             {changes && <Changes changes={changes} />}
             {dryRun && (
-              <Outcome dryRun={dryRun} scope={scope} isBrief>
+              <Outcome dryRun={dryRun} isBrief>
                 {(preview) => <Planned preview={preview} />}
               </Outcome>
             )}
@@ -242,9 +247,7 @@ function Confirmation<N extends OperationName>(props: ActionProps<N>) {
             </div>
             {change.error &&
               !isExplained &&
-              ((change.error instanceof RequestError && showError?.(change.error)) || (
-                <Failure error={change.error} scope={scope} />
-              ))}
+              ((change.error instanceof RequestError && showError?.(change.error)) || <Failure error={change.error} />)}
           </div>
         )}
         <footer className="row">

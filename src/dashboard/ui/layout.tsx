@@ -3,7 +3,6 @@ import type { UseQueryResult } from '@tanstack/react-query';
 import { type ReactNode, useId } from 'react';
 import { Link, useLocation } from 'wouter';
 import { RequestError, statusOf } from '#dashboard/api/client.ts';
-import type { ActionScope } from './advice.ts';
 import { Paragraph, Sentence, type Tone } from './text.tsx';
 
 interface PageProps {
@@ -70,7 +69,7 @@ export function Section({
   );
 }
 
-/** Each tab has an address. */
+/** Shows tabs, of which each is a link to its own address. */
 export function Tabs({ tabs }: { tabs: readonly { label: string; href: string; isCurrent?: boolean }[] }) {
   const [location] = useLocation();
   return (
@@ -108,7 +107,7 @@ export function Notice({ tone, title, children }: { tone: Tone; title: ReactNode
   );
 }
 
-/** `children`: how to get the first one. */
+/** Shows that a list is empty. `children` say how to get the first entry. */
 export function Empty({ title, children }: { title: string; children?: ReactNode }) {
   return (
     <div className="empty">
@@ -128,9 +127,9 @@ export function Loading() {
   );
 }
 
-/** What failed, why, and what to do. `scope`: what the advice may act on; see `scopeOfError`. */
-export function Failure({ error, scope }: { error: Error; scope?: ActionScope | undefined }) {
-  const { advice, expected, path } = error instanceof RequestError ? error.problem : {};
+/** Shows what failed, why, and what to do. */
+export function Failure({ error }: { error: Error }) {
+  const { advice, advice_actions: actions, expected, path } = error instanceof RequestError ? error.problem : {};
   return (
     <Notice tone={statusOf(error) === 403 ? 'idle' : 'bad'} title={<Sentence text={error.message} />}>
       {path && !error.message.includes(path) && (
@@ -139,14 +138,14 @@ export function Failure({ error, scope }: { error: Error; scope?: ActionScope | 
         </p>
       )}
       {expected && <p>Expected: {expected}</p>}
-      {advice && <Paragraph text={advice} isAdvice actsOn={scope} />}
+      {advice && <Paragraph text={advice} actions={actions} />}
     </Notice>
   );
 }
 
 /**
- * The last answer, and a dialog in it, outlast a failure of the controller. Without a connection, the frame has the
- * warning.
+ * Shows the result of a query, or that it is loading or has failed. The last result, and a dialog in it, outlast a
+ * failure of the controller. Without a connection, the frame has the warning.
  */
 export function Loaded<T>({
   query: { data, error },

@@ -3,6 +3,7 @@
 // members and to machines that the operator names, as input of a step.
 import { createReadStream, existsSync } from 'node:fs';
 import { isIPv4 } from 'node:net';
+import { advise, commandFor, commandLine } from '#model/core/advice.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { etcdPaths } from '#model/install/installation.ts';
 import { readSinglePoints } from '#ops/explain/doctor/single-points.ts';
@@ -192,7 +193,7 @@ export async function removeMachine(
     const hosts = [...addressesOf(members), ...(toleranceOf(members) < 0 ? [] : await controllerHosts(context))];
     if (!hosts.includes(ip) && !(await machines.nodeAt(ip)))
       throw new PhotonError('invalid_argument', `${name} is neither a member nor a node`, {
-        next: 'See photoncloud-ctl control-plane list',
+        next: advise`See ${commandFor('listControlPlane')}`,
       });
     const removal = await checkRemoval(machines, members, ip);
     const { healthy, known } = removal;
@@ -253,7 +254,7 @@ export async function removeDeadMember(context: InstallContext, machines: Machin
 }
 
 const rotation = 'docs/guides/control-plane.md#replace-the-ca';
-const ifDiskIsStolen = `If others may get its disk, replace the CA (${rotation}), then the master key: photoncloud-ctl secret rotate-key --key-is-stolen`;
+const ifDiskIsStolen = `If others may get its disk, replace the CA (${rotation}), then the master key: ${commandLine('rotateKey', { is_stolen: true })}`;
 
 /** Returns the addresses of the running controllers. */
 export async function controllerHosts(context: InstallContext): Promise<string[]> {

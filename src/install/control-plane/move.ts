@@ -8,6 +8,7 @@ import { randomUUID } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { chown, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { etcdPaths, installPaths, installPorts, unitPrograms } from '#model/install/installation.ts';
 import { createAuthorities } from '#pki/ca/authority.ts';
@@ -37,11 +38,12 @@ export async function untilHealthy(signal: AbortSignal, options: StoreOptions, e
   );
 }
 
+/** Moves the keys from the embedded store into a new etcd on this machine, and then retires the embedded store. */
 export function moveStore(context: InstallContext, ip: string): Promise<void> {
   return withStore(context, async ({ access, admin, storeCa }) => {
     if (!(await access.isOn()))
       throw new PhotonError('unsupported', 'the permissions of the store are off', {
-        next: 'Run photoncloud-ctl store secure first',
+        next: advise`Run ${commandFor('secureStore')} first`,
       });
     const settings = settingsOf(context, ip, [ip]);
     await writeCertificates(ip, storeCa);

@@ -3,6 +3,7 @@
 // before it deletes their records, so that the same command continues after an interruption.
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { commandLine } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Node } from '#model/core/generated.ts';
 import { etcdPaths } from '#model/install/installation.ts';
@@ -147,7 +148,7 @@ async function readReplacement(context: Context, name: string, members: readonly
   const replacement = findReplacement(name, await readRecords(context, 'node'), members, saved);
   if (replacement) return replacement;
   throw new PhotonError('not_found', `${name} is neither a node nor a member of the control plane`, {
-    next: 'See photoncloud-ctl node list',
+    next: `See ${commandLine('listNodes')}`,
   });
 }
 
@@ -175,7 +176,10 @@ async function probe(
   return (await respondsOverSsh(context, node, sshUser)) ? ['its SSH server'] : [];
 }
 
-/** A reinstalled machine does not count: it may have the same address and machine id, but has no agent. */
+/**
+ * Checks whether the machine of a node responds over SSH. A reinstalled machine does not count: it may have the same
+ * address and machine id, but has no agent.
+ */
 async function respondsOverSsh(context: Context, node: Node, sshUser: string | undefined): Promise<boolean> {
   const shell = await openNodeShell(context, node, sshUser).catch(() => undefined);
   context.signal.throwIfAborted();

@@ -73,12 +73,12 @@ export async function addNodes(
   const own = await ownRelease();
   const shells: RootShell[] = [];
   try {
-    return await withReleases(options.release ?? [], async (given) => {
+    return await withReleases(options.release ?? [], async (releases) => {
       const targets: Target[] = [];
       for (const host of new Set(hosts)) {
         const shell = await openShell(context, host);
         shells.push(shell);
-        targets.push(await examine(context, shell, { ...options, given, own, others: targets }));
+        targets.push(await examine(context, shell, { ...options, given: releases, own, others: targets }));
       }
       await confirmPackages(context, targets, options.yes);
       await afterChecks?.();
@@ -91,6 +91,7 @@ export async function addNodes(
 
 const isIngress = ({ roles }: NewNodeOptions): boolean => roles?.includes('ingress') === true;
 
+/** Examines a machine over SSH before it is added, and chooses its release and its node id. */
 async function examine(
   context: InstallContext,
   shell: RootShell,
@@ -166,6 +167,7 @@ async function addAll(context: InstallContext, targets: readonly Target[], optio
   );
 }
 
+/** Makes a machine a node over SSH: installs its packages and the release, joins it, and waits until it is active. */
 async function add(
   context: InstallContext,
   target: Target,
@@ -204,6 +206,7 @@ async function add(
   });
 }
 
+/** Joins a machine to the cluster over SSH, with a token for one use that it revokes afterwards. */
 async function join(
   context: InstallContext,
   { isNew, nodeId, shell }: Target,

@@ -4,6 +4,7 @@
 import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { commandLine } from '#model/core/advice.ts';
 import { asPhotonError, exitCodes, PhotonError } from '#model/core/errors.ts';
 import {
   appJournal,
@@ -32,6 +33,7 @@ import type { InstallHost } from '#install/context.ts';
 import { tryTool } from '#install/machine/facts.ts';
 import { requireRelease, requireRoot } from '#install/machine/machine.ts';
 
+/** Removes PhotonCloud from this machine after a confirmation, and with `purge` its data too. */
 export async function uninstall(
   { terminal }: InstallHost,
   { purge, yes }: { purge: boolean; yes: boolean },
@@ -42,7 +44,7 @@ export async function uninstall(
   const { data_dir: dataDir, docker = {} } = existsSync(defaultConfigFile) ? await readTable(defaultConfigFile) : {};
   if (existsSync(unitPrograms['photoncloud-etcd'].settings))
     terminal.err(
-      'This machine is a member of etcd. If its cluster continues, that needs: photoncloud-ctl control-plane remove ADDRESS\n',
+      `This machine is a member of etcd. If its cluster continues, that needs: ${commandLine('removeControlPlane', { machine: 'ADDRESS' })}\n`,
     );
   await warnOfOldContainers(terminal, docker as EngineSettings);
   if (!yes) await confirm(terminal, purge ? data : undefined);
@@ -76,7 +78,7 @@ export async function uninstall(
   if (purge && typeof dataDir === 'string' && existsSync(dataDir))
     terminal.out(`${dataDir} stays, because it may have other files. It has the node's keys: delete it yourself.\n`);
   if (!purge && data.length > 0)
-    terminal.out(`Its volumes stay, and so do ${data.join(', ')}. \`photoncloud-ctl install\` starts it again.\n`);
+    terminal.out(`Its volumes stay, and so do ${data.join(', ')}. \`${commandLine('install')}\` starts it again.\n`);
   return exitCodes.done;
 }
 
@@ -103,7 +105,7 @@ export async function warnOfOldContainers(
     .filter((name) => name.endsWith(takenOverSuffix) && !name.includes('/'));
   if (names.length > 0)
     terminal.err(
-      `These containers stay stopped: ${names.sort().join(', ')}. To use them again, first run: photoncloud-ctl stack hand-back STACK\n`,
+      `These containers stay stopped: ${names.sort().join(', ')}. To use them again, first run: ${commandLine('handBackStack', { stack: 'STACK' })}\n`,
     );
 }
 

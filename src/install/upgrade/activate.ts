@@ -7,6 +7,7 @@ import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { commandLine } from '#model/core/advice.ts';
 import { asPhotonError, exitCodes, PhotonError } from '#model/core/errors.ts';
 import { installPaths, type UnitProgram } from '#model/install/installation.ts';
 import { checkFit } from '#plan/install/upgrade/upgrade.ts';
@@ -44,6 +45,7 @@ const pollMs = 500;
 const isOnTrial = (): boolean => existsSync(installPaths.revertUnit);
 const isCurrent = async ({ id }: Release): Promise<boolean> => (await currentRelease())?.id === id;
 
+/** Makes this program's release the machine's current one. If daemons run another one, it starts on trial. */
 export async function activate(host: InstallHost): Promise<number> {
   requireRoot();
   const release = await requireRelease();
@@ -63,10 +65,11 @@ export async function activate(host: InstallHost): Promise<number> {
   } finally {
     lock.close();
   }
-  if (programs.length === 0) host.terminal.out('To make this machine a cluster: sudo photoncloud-ctl install\n');
+  if (programs.length === 0) host.terminal.out(`To make this machine a cluster: sudo ${commandLine('install')}\n`);
   return exitCodes.done;
 }
 
+/** Switches this machine to a release, and rolls back to `previous` unless its programs become ready. */
 async function tryRelease(
   { signal, terminal }: InstallHost,
   release: Release,
@@ -159,6 +162,7 @@ async function followCurrent(program: UnitProgram): Promise<void> {
 const syncUnits = (): Promise<string> =>
   runProgram('sync', [installPaths.units, join(installPaths.units, 'multi-user.target.wants')]);
 
+/** Installs and schedules the unit that rolls back to this release when the trial's deadline passes. */
 async function beginTrial({ dir }: Release): Promise<void> {
   await diskFiles.write(
     installPaths.revertUnit,

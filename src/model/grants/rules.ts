@@ -1,7 +1,9 @@
 // Rules for grants.
+import { commandLine } from '#model/core/advice.ts';
 import type { Grant } from '#model/core/generated.ts';
 import type { Refuse } from '#model/core/problem.ts';
 
+/** Refuses a grant with both `spec_sha256` and `later_revisions`, or with neither unless it is only for loopback. */
 export function checkGrant(
   { access, later_revisions: isLasting = false, spec_sha256: spec }: Grant,
   refuse: Refuse,
@@ -14,6 +16,6 @@ export function checkGrant(
       '$.spec_sha256',
       undefined,
       'required',
-      'is missing: copy it from photoncloud-ctl why SERVICE, or set later_revisions',
+      `is missing: copy it from ${commandLine('explainSubject', { subject: 'SERVICE' })}, or set later_revisions`,
     );
 }

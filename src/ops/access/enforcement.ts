@@ -56,6 +56,9 @@ export async function* waitEnforced(
   }
 }
 
+/**
+ * Repeats `check` until nothing is left to wait for, or the wait has another outcome. Yields progress after a while.
+ */
 async function* repeatCheck(
   { clock, signal }: OpContext,
   untilMs: number,
@@ -147,7 +150,10 @@ async function withAddressesOfServices(context: OpContext, keys: readonly string
   return enforced;
 }
 
-/** Until the controller has deleted such a peer, the nodes rightly confirm that they have it. */
+/**
+ * Checks whether one of these keys is the WireGuard peer of a deleted node. Until the controller has deleted it, the
+ * nodes rightly confirm that they have it.
+ */
 async function hasPeerOfDeletedNode(context: OpContext, keys: readonly string[]): Promise<boolean> {
   const peers = (await readRecords(context, 'peer')).filter(
     ({ address, type }) => type === 'node' && keys.includes(keyOf(context.clusterId, 'peer', address)),

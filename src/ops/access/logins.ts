@@ -1,4 +1,5 @@
 // What the operations on users and on credentials share.
+import { advise, commandFor, commandLine } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Credential } from '#model/core/generated.ts';
 import { checkStackName } from '#model/stacks/rules.ts';
@@ -50,7 +51,7 @@ export interface RemainingAccess {
   users: string[];
   /** The users that had not accepted its invitation yet, and whose links no longer work. */
   ended_invitations: string[];
-  /** The name for `store credentials`, if a certificate for the store has the user's name. It stays valid. */
+  /** The name for `cluster store credentials`, if a certificate for the store has the user's name. It stays valid. */
   certificate?: string;
 }
 
@@ -75,7 +76,9 @@ export async function dashboardUrls(context: CredentialsContext): Promise<[strin
     );
   const [url, ...others] = new Set([...(isServed ? [`https://${host}`] : []), ...(await context.logins.urls())]);
   if (url !== undefined) return [url, ...others];
-  throw new PhotonError('api_unreachable', 'no controller with an API runs', { next: 'See: photoncloud-ctl status' });
+  throw new PhotonError('api_unreachable', 'no controller with an API runs', {
+    next: advise`See: ${commandFor('clusterStatus')}`,
+  });
 }
 
 /** A result with a secret that logs the CLI in. */
@@ -87,7 +90,7 @@ export interface WithLoginCommand {
 export async function loginCommand(context: OpContext): Promise<WithLoginCommand> {
   try {
     const { caFingerprint, controllers } = await findJoinTarget(context);
-    return { login_command: `photoncloud-ctl login ${controllers.join()} --ca-fingerprint sha256:${caFingerprint}` };
+    return { login_command: commandLine('login', { url: controllers.join(), fingerprint: `sha256:${caFingerprint}` }) };
   } catch (thrown) {
     if (thrown instanceof PhotonError && thrown.code === 'not_found') return {};
     throw thrown;
@@ -95,9 +98,9 @@ export async function loginCommand(context: OpContext): Promise<WithLoginCommand
 }
 
 /** Throws `invalid_argument` unless a user or a token may have this name. */
-export function checkName(name: string, of: 'user' | 'token'): void {
+export function checkName(name: string, kind: 'user' | 'token'): void {
   if (isValidName(name)) return;
-  throw new PhotonError('invalid_argument', `${JSON.stringify(name)} can't be the name of a ${of}`, {
+  throw new PhotonError('invalid_argument', `${JSON.stringify(name)} can't be the name of a ${kind}`, {
     expected: 'up to 32 lower-case letters, digits, dots, hyphens and underscores, but not anonymous or controller',
   });
 }

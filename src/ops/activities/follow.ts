@@ -1,4 +1,5 @@
 // Follows an activity to its outcome. Changes nothing.
+import { adviceFields, adviceIn } from '#model/core/advice.ts';
 import type { Activity, ActivityId, ActivityStatus } from '#model/activities/activity.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { hasOutcome } from '#model/stacks/deployments.ts';
@@ -32,7 +33,7 @@ export const lostProgress: Progress = {
 
 /**
  * Waits until an activity has its outcome. The wait is `done` only if the activity has succeeded. Throws `api_denied`
- * if the kind needs a role for the cluster.
+ * if the kind needs a role for the cluster, and `invalid_argument` if the name is missing.
  * @role viewer for stacks
  */
 export async function* followActivity(
@@ -41,6 +42,8 @@ export async function* followActivity(
 ): AsyncGenerator<WaitEvent, FollowResult> {
   const refusal = whyHidden(context, kind);
   if (refusal !== undefined) throw new PhotonError('api_denied', refusal);
+  if (!name && kind !== 'rebalance')
+    throw new PhotonError('invalid_argument', `the name of the ${kind} is missing`, { where: 'name' });
 
   const watched = activityPrefixes(context, kind, name);
   const readTables = tableReader(context.clusterId, watched);
@@ -76,8 +79,8 @@ function nodeRow(node: string, status: ActivityStatus): Row {
 
 /** Returns the status of an activity as the progress of a wait. */
 export function progressOfActivity(status: ActivityStatus): Progress {
-  const { advice, message: text, share, state } = status;
-  const details = { text, ...(advice !== undefined && { advice }), ...(share !== undefined && { share }) };
+  const { message: text, share, state } = status;
+  const details = { text, ...adviceFields(adviceIn(status)), ...(share !== undefined && { share }) };
   if (state === 'succeeded') return { state: 'done', ...details };
   return { state: hasOutcome(status) ? 'failed' : 'waiting', ...details };
 }

@@ -1,5 +1,6 @@
 // Reads the usage, as the agents of all nodes report it.
 // Guarantees: a node that does not respond is named, and delays the others by seconds at most.
+import { commandLine } from '#model/core/advice.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { parseTime } from '#ops/core/time-options.ts';
 import type { OpContext } from '#ops/core/context.ts';
@@ -135,10 +136,10 @@ function rangeOf({ since = '1h', until }: UsageHistoryQuery, nowMs: number): His
 }
 
 async function seriesOf(context: OpContext, { route, service, stack }: UsageHistoryQuery): Promise<Partial<Series>> {
-  const ofRoute = route === undefined ? {} : { route };
-  if (service === undefined) return { ...ofRoute, ...(stack !== undefined && { stack }) };
+  const routeField = route === undefined ? {} : { route };
+  if (service === undefined) return { ...routeField, ...(stack !== undefined && { stack }) };
   const { record } = await readValid(context, 'service', [idOf('service', service)]);
-  return { ...ofRoute, stack: record.stack ?? '', service: record.name };
+  return { ...routeField, stack: record.stack ?? '', service: record.name };
 }
 
 /** Asks the nodes at the same time. `answers`: by node. */
@@ -158,6 +159,7 @@ async function nodeIdsOf(context: OpContext): Promise<string[]> {
   return (await listKind(context, 'node')).map((entry) => keyIdsOf(entry)[0] ?? '');
 }
 
+/** Yields the current usage of a subject at intervals, until it is aborted. */
 async function* measure(
   context: AgentsContext,
   { node, subject }: UsageQuery,
@@ -240,5 +242,5 @@ function failureOf(nodeId: string, thrown: unknown): string {
 }
 
 function silenceOf(nodeId: string): string {
-  return `${nodeId} does not respond; for the reason: photoncloud-ctl why node/${nodeId}`;
+  return `${nodeId} does not respond; for the reason: ${commandLine('explainSubject', { subject: `node/${nodeId}` })}`;
 }

@@ -1,6 +1,7 @@
 // Runs one command with the image, variables and volumes of a service, as a job that exists only for this run.
 // Guarantees: checks the records and their grant before the first write. Deletes them at the end, even after an error
 // or the signal.
+import { advise, commandFor, messageFields } from '#model/core/advice.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { JobRun, Run, Service } from '#model/core/generated.ts';
@@ -104,6 +105,7 @@ async function openAsOperator<Channel>(
   return context.openAgents();
 }
 
+/** Returns the grants for a one-off run. If one needs consent and the service has it as it is, the request says so. */
 async function confirmRecords(
   context: OpContext,
   service: Service,
@@ -129,11 +131,14 @@ async function* deleteRecords(context: OpContext, changes: readonly Change[]): A
     if (error)
       yield {
         type: 'warning',
-        message: `${name} is left: ${error.message}. To delete it: photoncloud-ctl delete ${name}`,
+        ...messageFields(
+          advise`${name} is left: ${error.message}. To delete it: ${commandFor('deleteRecords', { kind: name })}`,
+        ),
       };
   }
 }
 
+/** Plans the job and the policies of a one-off run of a service. Throws if one of them exists already. */
 async function planRecords(
   context: OpContext,
   service: Service,
@@ -161,6 +166,7 @@ async function digestOf(context: OpContext, service: Service): Promise<string | 
   return imageToRun(revisions.find(({ revision }) => revision === requested));
 }
 
+/** Yields the output of a run from its start to its end, and returns the ended run. */
 async function* followRun(context: AgentsContext, created: JobRun): AsyncGenerator<OneOffEvent, JobRun | undefined> {
   const id = `${created.service}/${created.run_id}`;
   yield* untilStarted(context, created);
@@ -222,7 +228,7 @@ async function* connect<Channel>(
   }
   const answer = await asked;
   if (!(answer instanceof PhotonError)) return answer;
-  const { code, message, next = 'Run the command again' } = answer;
+  const { advice: next = 'Run the command again', code, message } = answer;
   if (code === 'policy_refused') throw new NotAttached(message);
   throw new PhotonError(code, `could not connect to the container, so the command has not run: ${message}`, {
     next,

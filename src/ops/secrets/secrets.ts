@@ -1,5 +1,6 @@
 // Creates, changes, lists, reads and deletes secrets. Values are in base64.
 // Each operation throws `invalid_argument` for an invalid name; those that need a controller also throw as `Secrets`.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { replicasOf, updateSettingsOf } from '#model/apps/defaults.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Secret, Service } from '#model/core/generated.ts';
@@ -46,7 +47,7 @@ export async function setSecret(context: SecretsContext, input: SetInput): Promi
   if (input.isNew && (await hasSecret(context, id)))
     throw new PhotonError('already_exists', 'exists already', {
       where: secretTitle(id),
-      next: `To change it: ${secretCommand('set', id)}`,
+      next: advise`To change it: ${secretCommand('set', id)}`,
     });
   return withSecrets(context, async (secrets) => {
     const plan = await planSecrets(context, secrets, [{ ...id, value: Buffer.from(input.value, 'base64') }]);
@@ -60,6 +61,7 @@ export async function setSecret(context: SecretsContext, input: SetInput): Promi
   });
 }
 
+/** Returns how a new version of a secret reaches a service: by a restart, a signal or its file, or only later. */
 function effectOn(service: Service, { name }: SecretId): Effect {
   const uses = service.run?.secrets?.filter((use) => use.name === name) ?? [];
   const has = (mode: string): boolean => uses.some(({ on_change: onChange = 'restart' }) => onChange === mode);
@@ -80,6 +82,7 @@ export interface ListedSecret extends ListedVersion {
   stack?: string;
 }
 
+/** Reads the services, and returns a lookup of those that use a secret, or one version of it. */
 async function readUses(context: OpContext): Promise<(id: SecretId, version?: string) => string[]> {
   const services = await readRecords(context, 'service');
   const uses = Map.groupBy(
@@ -124,7 +127,7 @@ export async function secretHistory(context: OpContext, input: SecretName): Prom
   if (!(await hasSecret(context, id)))
     throw new PhotonError('not_found', 'does not exist', {
       where: secretTitle(id),
-      next: 'List the secrets: photoncloud-ctl secret list',
+      next: advise`List the secrets: ${commandFor('listSecrets')}`,
     });
   const [{ record }, servicesOf] = await Promise.all([
     readValid(context, 'secret', [id.scope, id.name]),

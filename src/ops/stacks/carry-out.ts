@@ -1,6 +1,7 @@
 // The steps in which the controller carries out a deployment. `nextStep` in src/plan chooses them (ADR 55).
 // Guarantees: a step can be repeated at any point, and returns the next status, which its caller stores. It writes
 // records only with the roles of the deployment's author, and only while no later step has begun.
+import { adviceFields, adviceIn, advise, commandFor, replaceAdvice } from '#model/core/advice.ts';
 import { updateSettingsOf } from '#model/apps/defaults.ts';
 import { rollbackAdvice } from '#model/core/commands.ts';
 import { age } from '#model/core/duration.ts';
@@ -95,6 +96,7 @@ export async function takeStep({ deployment, type }: DeploymentStep, input: Step
   }
 }
 
+/** Returns the status of a deployment after an error in this step: it rolls back, or ends. */
 function afterError({ deployment, type }: DeploymentStep, problem: string): StatusChange {
   // The errors are worded for an operation that checks all before its first write.
   const message = problem.replace('; nothing was written', '');
@@ -111,7 +113,10 @@ function afterError({ deployment, type }: DeploymentStep, problem: string): Stat
   return { state: 'failed', failure: { message } };
 }
 
-/** A grant of the failed deployment reserves the service's volumes, and the controller adds no grant. */
+/**
+ * Returns the status of a deployment whose rollback would need a grant. A grant of the failed deployment reserves the
+ * service's volumes, and the controller adds no grant.
+ */
 function awaitsGrant({ stack, status }: KeptDeployment, { requests }: GrantNeeded): StatusChange {
   const services = listed(requests.map(({ service }) => service));
   return {
@@ -119,7 +124,7 @@ function awaitsGrant({ stack, status }: KeptDeployment, { requests }: GrantNeede
     // The rollback has deleted the services that the deployment had created.
     ...(createdIn(status?.baseline?.services).length > 0 && { partial: true }),
     message: `it is not rolled back, because the previous version of ${services} needs a grant now`,
-    advice: `as an operator, roll back: photoncloud-ctl stack rollback ${stack} --allow-host-access`,
+    ...adviceFields(advise`as an operator, roll back: ${commandFor('rollbackWithHostAccess', { stack })}`),
   };
 }
 
@@ -159,11 +164,13 @@ async function forWrites({ context, deployment, guards }: Step, more: readonly G
 // ---------------------------------------------------------------- forward
 
 /** Notes what the deployment will change. If nodes must pull images first, `prepareDeployments` continues. */
-async function begin(deployment: KeptDeployment, given: StackRecords, input: StepInput) {
+async function begin(deployment: KeptDeployment, requested: StackRecords, input: StepInput) {
   const { context, history } = input;
   // A deployer may have written the deployment by hand, and the nodes pull before any write is checked.
   const isChecked = !isDeployer(context.principal) || deployment.is_written;
-  const desired = isChecked ? given : { ...given, services: await checkServices(context, deployment, given.services) };
+  const desired = isChecked
+    ? requested
+    : { ...requested, services: await checkServices(context, deployment, requested.services) };
 
   const [services, policies, grants, instances, nodes] = await Promise.all([
     readServices(context),
@@ -292,12 +299,11 @@ async function stateUnlessReady(work: Work, leaving: readonly string[]): Promise
 
   const { advice, ...cause } = failure;
   const decision = await checkRollback(work);
-  if ('blockedBy' in decision)
-    return { failure: cause, ...(advice !== undefined && { advice }), ...staysFailed(deployment, decision) };
+  if ('blockedBy' in decision) return { failure: cause, ...adviceFields(advice), ...staysFailed(deployment, decision) };
 
   // The user need not roll back any more.
-  const remaining = advice?.replace(rollbackAdvice(deployment.stack), 'deploy a fix');
-  return { state: 'rolling_back', message: 'rolling back', failure: cause, ...(remaining && { advice: remaining }) };
+  const remaining = advice && replaceAdvice(advice, rollbackAdvice(deployment.stack), 'deploy a fix');
+  return { state: 'rolling_back', message: 'rolling back', failure: cause, ...adviceFields(remaining) };
 }
 
 /**
@@ -329,7 +335,7 @@ async function awaitServices(
   if (outcome === 'done') return { held };
 
   const message = outcome === 'failed' ? problem : `not ready after ${age(limitMs)}: ${problem}`;
-  return { failure: { message, advice: pending?.advice, ...(service !== undefined && { service }) } };
+  return { failure: { message, advice: adviceIn(pending), ...(service !== undefined && { service }) } };
 }
 
 /** Waits, without a deadline, until a user has promoted the canaries or resumed the rollout. */
@@ -361,9 +367,9 @@ async function checkRollback({ context, desired, status }: Work) {
 }
 
 function staysFailed({ stack }: KeptDeployment, decision: { blockedBy: string; isForData?: true }): StatusChange {
-  const advice = `deploy a fix. If the previous version can read the data, roll back: photoncloud-ctl stack rollback ${stack}`;
+  const advice = advise`deploy a fix. If the previous version can read the data, roll back: ${commandFor('rollbackStack', { stack })}`;
   const message = `it is not rolled back, because ${decision.blockedBy}`;
-  return { state: 'failed', message, ...(decision.isForData && { advice }) };
+  return { state: 'failed', message, ...(decision.isForData && adviceFields(advice)) };
 }
 
 /** Ends a deployment that has failed before its first write: the stack points at its previous one again. */

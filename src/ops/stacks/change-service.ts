@@ -1,6 +1,7 @@
 // Changes the environment variables, domains and databases of one service where the change lasts: in the record of its
 // stack, which each deployment adds to the compose files, or else in its own record.
 // Guarantees: no message has the value of an environment variable.
+import { type Advice, advise, commandFor } from '#model/core/advice.ts';
 import type { Deployment, Service, ServiceOverrides, Stack } from '#model/core/generated.ts';
 import { ownField } from '#model/core/json.ts';
 import { serviceVariable } from '#model/stacks/rules.ts';
@@ -49,8 +50,10 @@ type Changing = AsyncGenerator<ChangeEvent, Written[]>;
 export async function* changeService(context: ChangeContext, input: ChangeInput): Changing {
   const { databases = {}, domains = {}, service: name, variables = {}, ...options } = input;
   const changes = { databases, domains, variables };
-  const left = (await readOne(context, 'service', [name])) ? undefined : await findLeftOverrides(context, name);
-  if (left) return yield* removeLeft(context, left, name, changes, options);
+  const orphanedOverrides = (await readOne(context, 'service', [name]))
+    ? undefined
+    : await findLeftOverrides(context, name);
+  if (orphanedOverrides) return yield* removeLeft(context, orphanedOverrides, name, changes, options);
   const { modRevision, record: service } = await readValid(context, 'service', [name]);
   for (const host of Object.keys(domains)) checkHostName(host);
   checkChanges(service, changes);
@@ -69,7 +72,7 @@ export async function* changeService(context: ChangeContext, input: ChangeInput)
   checkChange('service', [name], record);
   const records = {
     contents: [],
-    manifests: [{ ...manifestOf(context, record, 'the change'), readAt: modRevision, isStored: true }],
+    manifests: [{ ...manifestOf(context, record, 'the change'), readAt: modRevision, isUnreviewed: true }],
   };
   if (hosts.length > 0) await refuseTakenRoutes(context, await planChanges(context, records.manifests));
   const { dryRun, showValues: _plain, ...consent } = options;
@@ -103,21 +106,25 @@ async function findLeftOverrides(context: ChangeContext, service: string): Promi
 /** Removes domains and databases that the record of a stack keeps for a deleted service. */
 async function* removeLeft(
   context: ChangeContext,
-  read: Stack,
+  stackRecord: Stack,
   name: string,
   changes: AllChanges,
   { dryRun }: DryRun,
 ): Changing {
-  const before = read.overrides?.[name] ?? {};
+  const before = stackRecord.overrides?.[name] ?? {};
   const isAdded = Object.values({ ...changes.variables, ...changes.domains, ...changes.databases }).some(
     (change) => change !== null,
   );
   if (isAdded || firstMissing(before, [], changes) !== undefined)
     throw refusal({ name }, 'it does not exist, so only the domains and databases that it had can be removed');
-  const overrides = overridesWith(read.overrides, name, changedLists(undefined, before, changes) as ServiceOverrides);
+  const overrides = overridesWith(
+    stackRecord.overrides,
+    name,
+    changedLists(undefined, before, changes) as ServiceOverrides,
+  );
   if (!dryRun)
-    await changeStackRecord(context, read.stack, (record) => {
-      refuseChanged(record, read);
+    await changeStackRecord(context, stackRecord.stack, (record) => {
+      refuseChanged(record, stackRecord);
       return { ...record, overrides: Object.keys(overrides).length > 0 ? overrides : undefined };
     });
   yield {
@@ -148,6 +155,9 @@ async function isInFiles(
   return project.services.has(service.name) || findings.some(({ effect }) => effect === 'refused');
 }
 
+/**
+ * Stores changed environment variables, domains and databases of one service in its stack, and deploys the stack again.
+ */
 async function* changeInStack(
   context: ChangeContext,
   { content, deployment, record }: { record: Stack; content: Content; deployment: Deployment },
@@ -185,11 +195,11 @@ async function* changeInStack(
 }
 
 /** Says how to change what a service has from the source of its stack. */
-function whereToChange({ source, stack }: Stack): string {
+function whereToChange({ source, stack }: Stack): Advice {
   if (source?.git)
-    return `Change it in the repository, or with: photoncloud-ctl stack deploy ${stack} --from ${source.git.url} --host HOST`;
-  const edit = `Change it in the compose files: photoncloud-ctl stack edit ${stack}`;
+    return advise`Change it in the repository, or with: ${commandFor('connectStack', { stack, url: source.git.url, routes: ['HOST'] })}`;
+  const edit = advise`Change it in the compose files: ${commandFor('editStackFile', { stack })}`;
   return source?.template
-    ? `${edit}. To change the host name of the app: photoncloud-ctl app update ${stack} --host HOST`
+    ? advise`${edit}. To change the host name of the app: ${commandFor('deployApp', { stack, hosts: ['HOST'] })}`
     : edit;
 }

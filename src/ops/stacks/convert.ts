@@ -3,10 +3,10 @@ import type { ComposeBundle } from '#compose/bundle.ts';
 import type { ComposeInput, Conversion } from '#compose/convert.ts';
 import { groupFindings } from '#compose/file/findings.ts';
 import type { ImageVolumes } from '#compose/implied-volumes.ts';
+import { advise, commandFor, messageFields } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Service } from '#model/core/generated.ts';
 import { ownField } from '#model/core/json.ts';
-import { secretScopeOf, secretCommand } from '#model/secrets/secrets.ts';
 import { checkStackName } from '#model/stacks/rules.ts';
 import { checkCount } from '#ops/write/admission.ts';
 import type { OpContext } from '#ops/core/context.ts';
@@ -104,17 +104,18 @@ async function* checkFindings(conversion: Conversion): AsyncGenerator<FindingEve
     throw new PhotonError('invalid_record', 'the compose files have keys that are refused; nothing was written');
 }
 
+/** Returns, for each image, the volumes that it declares, and the running services that keep such volumes. */
 function volumesByImage(
   bundle: ComposeBundle,
   images: readonly string[],
   running: readonly Service[],
 ): Map<string, ImageVolumes> {
   const keptBy = running.filter(({ run }) => run?.image_volumes !== undefined).map(({ name }) => name);
-  const of = (image: string): ImageVolumes => ({
+  const volumesOfImage = (image: string): ImageVolumes => ({
     paths: ownField(bundle.image_volumes ?? {}, image) as string[] | undefined,
     keptBy,
   });
-  return new Map(images.map((image) => [image, of(image)]));
+  return new Map(images.map((image) => [image, volumesOfImage(image)]));
 }
 
 /**
@@ -136,7 +137,7 @@ export async function* convertBundle(
   for (const { name, path = '-' } of secrets)
     yield {
       type: 'warning',
-      message: `  ${secretCommand('create', { scope: secretScopeOf(input.stack), name })} --from-file ${path}`,
+      ...messageFields(advise`  ${commandFor('createSecret', { name, stack: input.stack, file: path })}`),
     };
   if (input.stack === undefined && services.length > 1)
     yield {

@@ -1,5 +1,6 @@
 // Deletes the services, jobs and policies of a stack. Its data and the secrets of users stay.
 // Guarantees: data that stays keeps its passwords: the history, the variables, and the secrets of the deployments.
+import { type Advice, advise, commandFor, joinAdvice, messageFields } from '#model/core/advice.ts';
 import { releaseVolumeCommand } from '#model/core/commands.ts';
 import { count } from '#model/core/count.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
@@ -44,10 +45,9 @@ export async function* deleteStack(
   context: SecretsContext | (SecretsContext & AgentsContext),
   { confirm, purge = false, stack }: { stack: string; confirm?: boolean; purge?: boolean },
 ): AsyncGenerator<StackEvent, (Written | KeptVolume)[]> {
-  const isLeft =
-    purge &&
-    ((await readOne(context, 'stack', [stack])) ?? (await secretNames(context, stack)).some(isOfRecord(stack)));
-  const { services } = yield* (isLeft ? readStack : findStack)(context, stack);
+  // `findStack` throws for a stack without services, of which `purge` may still find something to delete.
+  const mayBeEmpty = purge && (await hasLeftovers(context, stack));
+  const { services } = yield* mayBeEmpty ? readStack(context, stack) : findStack(context, stack);
   const names = services.map((service) => keyIdsOf(service)[0] ?? '');
   // Even with `confirm`: it covers only the deletion of this stack.
   await refuseServerInUse(context, names);
@@ -56,80 +56,129 @@ export async function* deleteStack(
     ...describeKept(stack, await readKeptData(context, stack, services)),
     ...(await describeDatabases(context, stack)),
   ];
+  const deletion: Deletion = { stack, names, record, data, purge };
+  refuseDeletion(deletion, confirm === true);
+
+  // The source is disconnected first, so that it does not deploy the services again.
+  const deployments = record ? await readHistory(context, record) : [];
+  await disconnectStack(context, { stack });
+  if (record) await changeStackRecord(context, stack, (current) => withoutDeployments(current, deployments));
+
+  // The stack is read again, as a deployment may have written further records until now.
+  const present = await follow(readStack(context, stack), () => undefined);
+  const secrets = await secretNames(context, stack);
+  const records = yield* deleteWithSecrets(context, stack, [...present.services, ...present.policies], secrets);
+  const deletesHistory = isComplete(records) && data.length === 0;
+  const failure = deletesHistory ? await deleteRecord(context, stack, secrets) : undefined;
+  if (failure && purge) records.push(failure);
+  yield { type: 'deleted', records };
+
+  const isFromGit = isOfGit(record, deployments);
+  if ('openAgents' in context && isFromGit) yield* forgetBuilds(context, stack);
+
+  yield* describeHistoryAndSecrets(deletion, { failure, records, secrets });
+  const volumes = await readRecords(context, 'volume');
+  const kept = volumes.filter(({ service }) => names.includes(service));
+  yield* describeDataAndImages(recordsIn(services), { isFromGit, kept, volumes });
+  return [...records, ...kept.map(toKeptVolume)];
+}
+
+/** The facts of a stack that is about to be deleted. */
+interface Deletion {
+  stack: string;
+  /** The names of its services. */
+  names: readonly string[];
+  record: Stack | undefined;
+  /** A sentence for each volume and database that stays, with how to delete it. */
+  data: readonly (string | Advice)[];
+  purge: boolean;
+}
+
+/** Checks whether the record of a stack, or one of that record's secrets, exists. */
+async function hasLeftovers(context: SecretsContext, stack: string): Promise<boolean> {
+  if (await readOne(context, 'stack', [stack])) return true;
+  return (await secretNames(context, stack)).some(isOfRecord(stack));
+}
+
+/** Names what is deleted with the record of a stack. */
+function describeHistory(record: Stack | undefined): string {
+  return record?.variables ? `its history and the variables ${record.variables.names.join(', ')}` : 'its history';
+}
+
+/** Throws if the deletion would lose the passwords of data that stays, or if the user has not confirmed it. */
+function refuseDeletion({ data, names, purge, record, stack }: Deletion, isConfirmed: boolean): void {
   const hasData = data.length > 0;
-  const history = `its history${record?.variables ? ` and the variables ${record.variables.names.join(', ')}` : ''}`;
+  const history = describeHistory(record);
   if (purge && hasData)
     throw new PhotonError(
       'invalid_argument',
       `could not delete ${history}: they may have the passwords of its data; nothing was deleted`,
       {
         where: `stack ${stack}`,
-        next: `If you no longer need that data, first delete it. ${data.join('. ')}`,
+        next: advise`If you no longer need that data, first delete it. ${joinAdvice(data, '. ')}`,
       },
     );
-  if (confirm !== true) {
-    const ofServices =
-      names.length > 0 ? [`stop and delete ${count(names.length, 'service')}: ${names.join(', ')}`] : [];
-    const ofRecord = purge || (record && !hasData) ? [`delete ${history}`] : [];
-    throw new PhotonError(
-      'unconfirmed',
-      `this would ${[...ofServices, ...ofRecord].join('; and ') || 'delete the stack'}`,
-      {
-        where: `stack ${stack}`,
-        next: 'To delete them, add --yes. The data in their volumes stays, and with it the passwords of their compose file',
-      },
-    );
-  }
-  const deployments = record ? await readHistory(context, record) : [];
-  // First, so that the source does not deploy the services again.
-  await disconnectStack(context, { stack });
-  if (record) await changeStackRecord(context, stack, (stack) => withoutDeployments(stack, deployments));
-  // A deployment may have written further records until now.
-  const present = await follow(readStack(context, stack), () => undefined);
-  const secrets = await secretNames(context, stack);
-  const records = yield* deleteWithSecrets(context, stack, [...present.services, ...present.policies], secrets);
-  const failure = isComplete(records) && !hasData ? await deleteRecord(context, stack, secrets) : undefined;
-  if (failure && purge) records.push(failure);
-  yield { type: 'deleted', records };
-  if ('openAgents' in context && isOfGit(record, deployments)) yield* forgetBuilds(context, stack);
-  const stays = `Its history and variables stay with its data. To delete them after the data: ${purgeCommand(stack)}`;
+  if (isConfirmed) return;
+
+  const effects: string[] = [];
+  if (names.length > 0) effects.push(`stop and delete ${count(names.length, 'service')}: ${names.join(', ')}`);
+  if (purge || (record && !hasData)) effects.push(`delete ${history}`);
+  throw new PhotonError('unconfirmed', `this would ${effects.join('; and ') || 'delete the stack'}`, {
+    where: `stack ${stack}`,
+    next: 'To delete them, add --yes. The data in their volumes stays, and with it the passwords of their compose file',
+  });
+}
+
+/** Reports what has become of the history, the variables and the secrets of a deleted stack. */
+function* describeHistoryAndSecrets(
+  { data, purge, record, stack }: Deletion,
+  { failure, records, secrets }: { failure: Written | undefined; records: Written[]; secrets: readonly string[] },
+): Generator<StackEvent> {
+  const hasData = data.length > 0;
+  const history = describeHistory(record);
+  const stays = advise`Its history and variables stay with its data. To delete them after the data: ${purgeCommand(stack)}`;
   if (failure && !purge)
     yield {
       type: 'warning',
-      message: `could not delete ${history}: ${failure.error?.message}. To retry: ${purgeCommand(stack)}`,
+      ...messageFields(
+        advise`could not delete ${history}: ${failure.error?.message}. To retry: ${purgeCommand(stack)}`,
+      ),
     };
   if (record && isComplete(records) && !failure)
-    yield { type: 'note', message: hasData ? stays : `Deleted ${history}` };
+    yield { type: 'note', ...messageFields(hasData ? stays : `Deleted ${history}`) };
   if (record?.overrides && hasData)
     yield {
       type: 'note',
       message: 'If you deploy it again, its services get the domains and databases that were added to them',
     };
+
   const created = secrets.filter((name) => !isOfDeployment(name) && !isOfRecord(stack)(name));
   if (created.length > 0)
     yield {
       type: 'note',
       message: `Its secrets stay, and are used if you deploy the stack again: ${created.join(', ')}`,
     };
-  const volumes = await readRecords(context, 'volume');
-  const kept = volumes.filter(({ service }) => names.includes(service));
-  if (kept.length > 0) for (const message of describeData(kept, recordsIn(services))) yield { type: 'note', message };
-  const built = [...builtImagesOf(recordsIn(services)).keys()];
-  if (built.length > 0 && !isOfGit(record, deployments))
+}
+
+/** Reports which data of these deleted services stays, and which images a new deployment must build. */
+function* describeDataAndImages(
+  services: Service[],
+  { isFromGit, kept, volumes }: { isFromGit: boolean; kept: readonly Volume[]; volumes: readonly Volume[] },
+): Generator<StackEvent> {
+  if (kept.length > 0)
+    for (const message of describeData(kept, services)) yield { type: 'note', ...messageFields(message) };
+
+  const built = [...builtImagesOf(services).keys()];
+  if (built.length > 0 && !isFromGit)
     yield { type: 'note', message: `To deploy the stack again, add --build if its files build ${built.join(', ')}` };
+
   const shared = sharedWithOthers(kept, volumes);
   if (shared.length > 0)
     yield { type: 'warning', message: `Do not delete what other services use too: ${shared.join('; ')}` };
-  const places = kept.map(
-    ({ node_id, service, slot, sources }): KeptVolume => ({
-      kind: 'volume',
-      id: `${service}/${slot}`,
-      action: 'kept',
-      node_id,
-      sources,
-    }),
-  );
-  return [...records, ...places];
+}
+
+function toKeptVolume({ node_id, service, slot, sources }: Volume): KeptVolume {
+  return { kind: 'volume', id: `${service}/${slot}`, action: 'kept', node_id, sources };
 }
 
 /** Returns the record of a stack for which the controller deploys nothing more. */
@@ -140,28 +189,30 @@ function withoutDeployments(record: Stack, [latest]: readonly KeptDeployment[]) 
 
 const isOfRecord = (stack: string) => (name: string) =>
   [variablesSecret, deploymentsSecret].some((of) => of(stack).name === name);
-const purgeCommand = (stack: string): string => `photoncloud-ctl stack delete ${stack} --yes --purge`;
+const purgeCommand = (stack: string): Advice => commandFor('deleteStack', { stack, confirm: true, purge: true });
 
 /** Says for each service and slot with data how to delete it. */
-function describeKept(stack: string, { services, slots }: KeptData): string[] {
+function describeKept(stack: string, { services, slots }: KeptData): (string | Advice)[] {
   const ofSlots = slots.map(({ service, slot, sources = [] }) => {
     const own = sources.filter((source) => stackInName(source) === stack);
-    const commands = own.map((name) => `photoncloud-ctl volume delete ${name} --yes`);
+    const commands = own.map((name) => commandFor('deleteVolume', { name, confirm: true }));
     // The cluster deletes no directory of a machine, and other volumes may have other users.
     if (own.length === 0 || own.length < sources.length)
       commands.push(
-        `delete its files on the node yourself; as an operator: ${releaseVolumeCommand(`${service}/${slot}`)}`,
+        advise`delete its files on the node yourself; as an operator: ${releaseVolumeCommand(`${service}/${slot}`)}`,
       );
-    return `For ${service}/${slot} (${sources.join(', ') || 'invalid'}): ${commands.join('; ')}`;
+    return advise`For ${service}/${slot} (${sources.join(', ') || 'invalid'}): ${joinAdvice(commands, '; ')}`;
   });
   return [
-    ...(services.length > 0 ? [`For ${services.join(', ')}: photoncloud-ctl stack delete ${stack} --yes`] : []),
+    ...(services.length > 0
+      ? [advise`For ${services.join(', ')}: ${commandFor('deleteStack', { stack, confirm: true })}`]
+      : []),
     ...ofSlots,
   ];
 }
 
 /** Says for each database that the stack has or may have on a shared server how to delete it. */
-async function describeDatabases(context: SecretsContext, stack: string): Promise<string[]> {
+async function describeDatabases(context: SecretsContext, stack: string): Promise<(string | Advice)[]> {
   const all = await readRecords(context, 'service');
   const seen = all
     .flatMap((server) => (server.stack === stack ? [] : databasesOn(server, all)))
@@ -171,13 +222,13 @@ async function describeDatabases(context: SecretsContext, stack: string): Promis
     const [, server] = /^database\.([^.]+)\.[^.]+\.url$/.exec(name) ?? [];
     if (server === undefined || all.some((service) => service.name === server)) return [];
     const command = secretCommand('delete', { scope: stack, name });
-    return `It may have a database on ${server}, which is deleted or hidden from your role. If that database no longer exists: ${command}`;
+    return advise`It may have a database on ${server}, which is deleted or hidden from your role. If that database no longer exists: ${command}`;
   });
-  const ofSeen = seen.map(
+  const visibleTexts = seen.map(
     (database) =>
-      `For the database ${sqlNameOf(database)}: drop it in photoncloud-ctl db shell ${database.server}; photoncloud-ctl delete service ${jobNameOf(database)}`,
+      advise`For the database ${sqlNameOf(database)}: drop it in ${commandFor('databaseShell', { server: database.server })}; ${commandFor('deleteRecords', { kind: 'service', ids: [jobNameOf(database)] })}`,
   );
-  return [...ofSeen, ...hidden];
+  return [...visibleTexts, ...hidden];
 }
 
 /** Deletes the deployments and the record of a stack, and then its secrets. Returns the failure, if there is one. */
@@ -219,7 +270,7 @@ function sharedWithOthers(kept: readonly Volume[], all: readonly Volume[]): stri
   });
 }
 
-function describeData(volumes: readonly Volume[], services: readonly Service[]): string[] {
+function describeData(volumes: readonly Volume[], services: readonly Service[]): (string | Advice)[] {
   const places = volumes.map(
     ({ node_id: node, service, slot, sources }) => `  ${service}/${slot} on ${node}: ${sources.join(', ')}`,
   );
@@ -233,6 +284,6 @@ function describeData(volumes: readonly Volume[], services: readonly Service[]):
     'Its data stays, and is used if you deploy the stack again:',
     ...places,
     ...(names.length > 0 ? ['To delete volumes with their data, when their services have ended:'] : []),
-    ...names.map((name) => `  photoncloud-ctl volume delete ${name} --yes`),
+    ...names.map((name) => advise`  ${commandFor('deleteVolume', { name, confirm: true })}`),
   ];
 }

@@ -2,6 +2,7 @@
 // Guarantees: a source and its token are stored only after a builder has read the ref with them. A pinned host key
 // changes only if the user names the fingerprint of the new one.
 import { withRoutes } from '#compose/added-routes.ts';
+import { type Advice, advise, commandFor, messageFields } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { CommitAttempt, GitSource, Service, Stack } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
@@ -66,7 +67,7 @@ export interface ConnectInput {
 function gitOf(stack: string, record: Stack | undefined): GitSource {
   if (record?.source?.git) return record.source.git;
   throw new PhotonError('not_found', `the stack ${stack} follows no repository`, {
-    next: `To connect one: photoncloud-ctl stack deploy ${stack} --from URL`,
+    next: advise`To connect one: ${commandFor('connectStack', { stack, url: 'URL' })}`,
   });
 }
 
@@ -163,8 +164,8 @@ async function* openSource(context: StackContext, input: ConnectInput, isDryRun:
       next: 'To replace them with those of the repository, add --prune. Set the values of your local .env first, with stack set-env',
     });
   const { host_key: _pinned, paused: _paused, ...kept } = before ?? {};
-  const given = Object.fromEntries(Object.entries(settings).filter(([, value]) => value !== undefined));
-  const git: GitSource = { ref: 'HEAD', ...kept, ...given, url, request: context.random.hex(8) };
+  const setFields = Object.fromEntries(Object.entries(settings).filter(([, value]) => value !== undefined));
+  const git: GitSource = { ref: 'HEAD', ...kept, ...setFields, url, request: context.random.hex(8) };
   validated('stack', { stack, source: { git } });
   if (isSsh) git.host_key = yield* pinHostKey(context, input, before);
   if (isSsh && isDryRun && (newKey || !(await readDeployKey(context, stack))))
@@ -184,13 +185,17 @@ async function* openSource(context: StackContext, input: ConnectInput, isDryRun:
     const next = isSsh
       ? `Check the URL, and add this read-only deploy key in the settings of the repository: ${publicKey}`
       : 'Check the URL, and give a token that may read the repository: --token-file FILE';
-    throw new PhotonError(thrown.code, thrown.describe(), { next });
+    throw new PhotonError(thrown.code, thrown.describe(), { next, facts: publicKey ? { deployKey: publicKey } : {} });
   });
   if (settings.path !== undefined) await repository.checkDirectory(commit, settings.path);
   await repository.checkFiles(commit, git);
   return { before, commit, git: { ...git, ref }, repository };
 }
 
+/**
+ * Returns the SSH host key of a repository's server. Throws `host_key_changed` unless it is the expected or the pinned
+ * one.
+ */
 async function* pinHostKey(
   context: StackContext,
   { fingerprint: expected, stack, url }: ConnectInput,
@@ -226,7 +231,10 @@ async function ensureDeployKey(context: SecretsContext, stack: string, isNew: bo
   return key.public_key;
 }
 
-/** A route of the compose files has precedence over one of `--host`, so a deployed host may only redirect. */
+/**
+ * Describes the repository, the files and the hosts that a stack follows. A route of the compose files has precedence
+ * over one of `--host`, so a deployed host may only redirect.
+ */
 function describeSource(
   stack: string,
   { env_files = [], files = [], path, ref, routes = [], url }: GitSource,
@@ -251,13 +259,13 @@ export async function* describeFollowing(
   if (!found?.ok || !git) return;
   const { modRevision: revision, record } = found.entry;
   const status = await readRecord(context, 'stack-status', [stack]);
-  const note = (message: string) => ({ type: 'note', message }) as const;
+  const note = (message: string | Advice) => ({ type: 'note', ...messageFields(message) }) as const;
   yield note(describeSource(stack, git, services));
   const history = await readHistory(context, record);
   yield note(describeDeployed(history, lineageOf(record, history)[0]));
   for (const { details, message, reason } of followingObstacles(stack, git, status)) {
     yield note(message);
-    yield note(`  do: ${adviceOn(reason, {}, details)}`);
+    yield note(advise`  do: ${adviceOn(reason, {}, details)}`);
   }
   if (!git.paused) {
     const { state, text } = commitProgress({ record, revision, status }, git);
@@ -353,7 +361,7 @@ export async function* approveCommit(
   if (!isWaiting || commit !== attempt.commit)
     throw new PhotonError('conflict', `${isWaiting ? `commit ${attempt.commit}` : 'no commit'} waits for a grant now`, {
       where: `stack ${stack}`,
-      next: `See: photoncloud-ctl stack status ${stack}`,
+      next: advise`See: ${commandFor('stackStatus', { stack })}`,
     });
   const remote = await remoteOf(context, stack, git);
   const variables = await readVariables(context, record);
@@ -394,12 +402,12 @@ export async function* waitCommit(
     const [obstacle = deployment?.message] = awaited.flatMap((name) => describeObstacle(clusterId, mirror, name) ?? []);
     return obstacle === undefined ? progress : { ...progress, text: `${progress.text}; ${obstacle}` };
   };
-  const ofServices = [
+  const servicePrefixes = [
     prefixOf(clusterId, 'deployment-status', stack),
     prefixOf(clusterId, 'instance'),
     ...routePrefixes(clusterId),
   ];
-  const watched = [keyOf(clusterId, 'stack', stack), keyOf(clusterId, 'stack-status', stack), ...ofServices];
+  const watched = [keyOf(clusterId, 'stack', stack), keyOf(clusterId, 'stack-status', stack), ...servicePrefixes];
   let result = yield* waitRows(context, { rows: [{ name: stack, evaluate }], watched }, timeoutMs);
   // The controller waits only for the changed services: the others are no reason to roll back.
   if (result.outcome === 'done' && !(untilBuild === true && attempt?.has_build_log))

@@ -22,17 +22,18 @@ export async function checkLeftData(context: OpContext, services: readonly Chang
   const { declared, ignoreDataOn = [], inactive, nodes, present, volumes } = facts;
   if (volumes.length === 0) return;
   const desired = services.map(({ record }) => record as Service);
-  for (const { base, notes, record } of services) {
+  for (const { base, notes, record, unusedVolumes } of services) {
+    const noted = new Set(unusedVolumes);
     const before = base as Service | undefined;
     const after = record as Service;
     // The same revision keeps its image, whatever its tag names now.
     if (!declared.has(after.name) || (before && revisionOf(before) === revisionOf(after))) continue;
     const change = { before, after, declared: declared.get(after.name) };
-    const left = [
+    const orphans = [
       ...leftByUpdate(change, volumes, before ? await readInstances(context, after.name) : []),
       ...leftByRename(change, volumes, { names: [...declared.keys(), ...inactive], present }),
     ].filter((data) => !isHandedOver(data, change, desired));
-    for (const { isDatabase, record: volume, source, undo } of [...left, ...leftByPath(change, volumes)]) {
+    for (const { isDatabase, record: volume, source, undo } of [...orphans, ...leftByPath(change, volumes)]) {
       const { node_id: id, service, slot } = volume;
       const node = nodes.find((node) => node.node_id === id);
       const keep =
@@ -48,8 +49,9 @@ export async function checkLeftData(context: OpContext, services: readonly Chang
           `${after.name} ${undo ? 'may' : 'would'} start without the database in the volume ${source} on ${id}`,
           `To use it, ${undo ?? keep}. To deploy anyway, add ${ignoring([node])}; the volume stays`,
         );
-      if (!undo && !notes.some((note) => note.includes(source)))
-        notes.push(unusedDataNote([source], `${service}/${slot} on ${id}`));
+      if (undo || noted.has(source)) continue;
+      noted.add(source);
+      notes.push(unusedDataNote([source], `${service}/${slot} on ${id}`));
     }
   }
 }

@@ -1,5 +1,6 @@
 // Restarts the services of a deployment whose image was built or loaded again on a node, under the same tag.
 // Guarantees: writes nothing. A node that does not respond causes a warning, and blocks no deployment.
+import { advise, commandFor, messageFields, textOf } from '#model/core/advice.ts';
 import { asPhotonError, type PhotonError } from '#model/core/errors.ts';
 import type { Service } from '#model/core/generated.ts';
 import { listed } from '#model/core/phrases.ts';
@@ -48,10 +49,15 @@ export async function* withRebuiltImages(
     const next = candidate && restarted.find(({ manifest }) => manifest.key === change.manifest.key);
     if (!next) return change;
     const note = `${candidate.service.run?.image} names a new image on ${listed(outdated.get(candidate) ?? [])}`;
-    return { ...next, notes: [...new Set([...change.notes, ...next.notes, note])] };
+    const notes = new Map([...change.notes, ...next.notes, note].map((each) => [textOf(each), each]));
+    return { ...next, notes: [...notes.values()] };
   });
 }
 
+/**
+ * Returns the changed services whose instances would keep running an image with a local tag, with those instances by
+ * node.
+ */
 async function readCandidates(context: AgentsContext, changes: readonly Change[]): Promise<Candidate[]> {
   const candidates: Candidate[] = [];
   for (const change of changes.filter(({ isValid, manifest }) => manifest.kind === 'service' && isValid)) {
@@ -85,7 +91,10 @@ async function askNodes(context: AgentsContext, candidates: readonly Candidate[]
   return { outdated, errors };
 }
 
-/** A job has no `restart`, and runs again only if its record changes. */
+/**
+ * Warns of each job that does not run again although its image was rebuilt: a job runs again only if its record
+ * changes.
+ */
 function* warnOfJobs(changes: readonly Change[], rebuilt: readonly Candidate[]): Generator<MessageEvent> {
   for (const { manifest, record, verdict } of changes) {
     const job = record as Service;
@@ -93,7 +102,9 @@ function* warnOfJobs(changes: readonly Change[], rebuilt: readonly Candidate[]):
     if (rebuilt.some(({ service }) => service.run?.image === job.run?.image))
       yield {
         type: 'warning',
-        message: `${job.name} does not run again for the new image of ${job.run?.image}. To run it: photoncloud-ctl job run ${job.name}`,
+        ...messageFields(
+          advise`${job.name} does not run again for the new image of ${job.run?.image}. To run it: ${commandFor('runJob', { job: job.name })}`,
+        ),
       };
   }
 }

@@ -3,6 +3,7 @@
 // Guarantees: content is checked when it is read, because any deployer of the stack may have written it.
 import { gunzipSync, gzipSync } from 'node:zlib';
 import type { ComposeBundle } from '#compose/bundle.ts';
+import { advise, commandFor } from '#model/core/advice.ts';
 import { bytesText } from '#model/core/bytes.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { Stack } from '#model/core/generated.ts';
@@ -80,7 +81,7 @@ export async function readStackState(context: OpContext, stack: string): Promise
 function conflictError(stack: string, problem: string): PhotonError {
   return new PhotonError('conflict', `${problem}; no service was changed`, {
     where: `stack ${stack}`,
-    next: `See what has changed with photoncloud-ctl stack history ${stack}, and run the command again`,
+    next: advise`See what has changed with ${commandFor('stackHistory', { stack })}, and run the command again`,
   });
 }
 
@@ -92,11 +93,11 @@ export function refuseOtherBase({ lineage: [current], record }: StackState, base
   throw conflictError(record.stack, `${current.created_by} has made deployment ${current.number} meanwhile`);
 }
 
-/** Throws `conflict` if the current deployment, the variables or the domains have changed since `read`. */
-export function refuseChanged(record: Stack, read: Stack): void {
-  if (currentNumber(record) !== currentNumber(read) || record.cancelled !== read.cancelled)
+/** Throws `conflict` if the current deployment, the variables or the domains have changed since `asRead`. */
+export function refuseChanged(record: Stack, asRead: Stack): void {
+  if (currentNumber(record) !== currentNumber(asRead) || record.cancelled !== asRead.cancelled)
     throw conflictError(record.stack, 'it was deployed, rolled back or deleted meanwhile');
-  if (!sameJson(record.variables, read.variables) || !sameJson(record.overrides, read.overrides))
+  if (!sameJson(record.variables, asRead.variables) || !sameJson(record.overrides, asRead.overrides))
     throw conflictError(record.stack, 'its variables or domains were changed meanwhile');
 }
 
@@ -147,7 +148,7 @@ export async function readVariables(
   if (variables) return Object.fromEntries(variables);
   throw new PhotonError('invalid_record', `version ${version} is ${found ? 'no list of variables' : 'missing'}`, {
     where: secretTitle(id),
-    next: `Remove them all, and set them again: photoncloud-ctl stack unset-env ${record.stack} ${record.variables.names.join(' ')}. If its files need them, first run stack delete, which keeps the data`,
+    next: advise`Remove them all, and set them again: ${commandFor('unsetStackVariables', { stack: record.stack, names: record.variables.names })}. If its files need them, first run stack delete, which keeps the data`,
   });
 }
 
@@ -190,7 +191,7 @@ export async function readContent(
       deployment ? `the files of deployment ${deployment.number} were not kept` : `has ${which}`,
       {
         where: `stack ${stack}`,
-        next: `To list its deployments: photoncloud-ctl stack history ${stack}`,
+        next: advise`To list its deployments: ${commandFor('stackHistory', { stack })}`,
       },
     );
   }

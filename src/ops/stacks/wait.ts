@@ -1,5 +1,6 @@
 // Waits for the services of a stack, for the controller's verdict, and follows a deployment to its outcome, for the CLI
 // and the dashboard. Changes nothing.
+import { type Advice, adviceFields, adviceIn, textOf } from '#model/core/advice.ts';
 import { updateSettingsOf } from '#model/apps/defaults.ts';
 import type { DeploymentStatus } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
@@ -39,6 +40,7 @@ export async function* waitDeployed(
   return yield* waitRows(context, rowsOf(context, services.map(targetOf), runs), timeoutMs);
 }
 
+/** Waits for a deployment and its services, and yields their progress. After a failure, it names the failed service. */
 async function* followDeployment(context: OpContext, [stack = '', number = '']: string[], timeoutMs: number): Wait {
   const { clock, clusterId } = context;
   const untilMs = clock.monotonic() + timeoutMs;
@@ -69,6 +71,7 @@ async function* followDeployment(context: OpContext, [stack = '', number = '']: 
   return service === undefined ? result : { ...result, unfinished: [service] };
 }
 
+/** Converts the status of a deployment to the progress of a wait: waiting, done or failed. */
 function progressOfDeployment(status: DeploymentStatus | undefined): Progress {
   const text = describeStatus(status);
   if (status?.state === 'succeeded' || status?.state === 'paused') return { state: 'done', text };
@@ -77,7 +80,7 @@ function progressOfDeployment(status: DeploymentStatus | undefined): Progress {
     return { state: 'waiting', text: status.message === undefined ? 'failed' : `failed; ${status.message}` };
   if (status?.pulled) return { state: 'waiting', text, share: status.pulled.bytes / status.pulled.total_bytes };
   if (!hasOutcome(status)) return { state: 'waiting', text };
-  return { state: 'failed', text, ...(status?.advice !== undefined && { advice: status.advice }) };
+  return { state: 'failed', text, ...adviceFields(adviceIn(status)) };
 }
 
 /** Returns the row of a service that leaves the verdict to its deployment, unless that has succeeded. */
@@ -130,7 +133,10 @@ export async function stackRows(context: OpContext, { leaving, services, stack }
   return rowsOf(context, targets, runs, leaving);
 }
 
-/** `runIds`: the job and the id of each run. */
+/**
+ * Returns the rows to wait for: one for each run, and one for each other service. `runIds` has the job and the id of
+ * each run.
+ */
 function rowsOf(
   context: OpContext,
   all: readonly Target[],
@@ -167,7 +173,7 @@ export async function* waitStack(
     evaluate(mirror) {
       const progress = row.evaluate(mirror);
       const held = holdOf(context.clusterId, mirror, row.service ?? '');
-      latest.set(row, { ...progress, held });
+      latest.set(row, { ...progress, held: held?.text });
       return held === undefined ? progress : { ...progress, state: 'done' };
     },
   });
@@ -186,14 +192,14 @@ export function waitResumed(context: OpContext, services: readonly string[]): Wa
     name,
     evaluate(mirror: Mirror): Progress {
       const held = holdOf(context.clusterId, mirror, name);
-      return held === undefined ? { state: 'done', text: 'continues' } : { state: 'waiting', text: held };
+      return held === undefined ? { state: 'done', text: 'continues' } : { state: 'waiting', text: textOf(held) };
     },
   }));
   return waitRows(context, { rows, watched: routePrefixes(context.clusterId) }, forEverMs);
 }
 
 /** Returns what a user must do so that the rollout of a service continues; undefined if it waits for no user. */
-function holdOf(clusterId: string, mirror: Mirror, name: string): string | undefined {
+function holdOf(clusterId: string, mirror: Mirror, name: string): Advice | undefined {
   const service = name === '' ? undefined : mirroredEntry(clusterId, mirror, 'service', name);
   const status = service && mirroredEntry(clusterId, mirror, 'service-status', name)?.record;
   if (!service || !status || status.observed_mod_revision < service.modRevision) return undefined;

@@ -1,4 +1,5 @@
 // Collects facts for doctor, or the reason why this user can't read them.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { asPhotonError } from '#model/core/errors.ts';
 import type { Known, Unknown } from '#plan/core/finding.ts';
 
@@ -11,6 +12,7 @@ export async function known<T>(ask: () => Promise<T> | T): Promise<Known<T>> {
   }
 }
 
+/** Converts an error to the reason why a fact is unknown, with advice. Throws a bug of the program again. */
 function unknownFrom(thrown: unknown): Unknown {
   const { code = '', path } = thrown as NodeJS.ErrnoException;
   if (code === 'EACCES' || code === 'EPERM')
@@ -18,11 +20,11 @@ function unknownFrom(thrown: unknown): Unknown {
   const error = asPhotonError(thrown);
   if ((error.cause as NodeJS.ErrnoException | undefined)?.code === 'EACCES') return unknownFrom(error.cause);
   if (error.code === 'internal' && code === '') throw thrown;
-  const { expected, message, next, where } = error;
+  const { advice: next, expected, message, where } = error;
   if (error.code === 'store_denied')
     return {
       unknown: `no access: ${message}`,
-      next: 'run the command with the credentials of an operator; to create them: photoncloud-ctl store credentials',
+      next: advise`run the command with the credentials of an operator; to create them: ${commandFor('storeCredentials')}`,
     };
   const place = where === undefined || message.includes(where) ? '' : `${where}: `;
   return {

@@ -1,4 +1,5 @@
 // A record that an operation is about to write, compared with the store.
+import { type Advice, noteFields } from '#model/core/advice.ts';
 import type { Service } from '#model/core/generated.ts';
 import type { AnyRecord } from '#model/core/kinds.ts';
 import type { Difference } from '#ops/store/differences.ts';
@@ -25,14 +26,16 @@ export interface Change {
   verdict: Verdict;
   differences: Difference[];
   /** Notes for the operator, such as fields of the document that are ignored. */
-  notes: string[];
+  notes: (string | Advice)[];
+  /** The volumes whose data the service no longer uses, as far as the notes name them. */
+  unusedVolumes?: string[];
   facts: WriteFacts & { author: Author };
   /** Replaces the whole record, including the fields of controllers and agents. */
   whole: boolean;
 }
 
 /** A change as the operator sees it before the write. */
-export interface PlannedChange extends Pick<Written, 'kind' | 'id' | 'key' | 'notes'> {
+export interface PlannedChange extends Pick<Written, 'kind' | 'id' | 'key' | 'notes' | 'advice_actions'> {
   action: Verdict;
   differences: Difference[];
   /** A job, policy or secret that the cluster generates for a managed database. */
@@ -51,10 +54,10 @@ export interface PlannedChange extends Pick<Written, 'kind' | 'id' | 'key' | 'no
 export function grantSubject({
   base,
   isValid,
-  manifest: { deployerInput, isStored = false, key, kind, supplied = [] },
+  manifest: { deployerInput, isUnreviewed = false, key, kind, supplied = [] },
   record,
 }: Change): Subject {
-  return { kind, key, record, before: isValid ? base : undefined, deployerInput, isStored, supplied };
+  return { kind, key, record, before: isValid ? base : undefined, deployerInput, isUnreviewed, supplied };
 }
 
 /** Returns the plain data of a change. */
@@ -67,11 +70,12 @@ export function plannedOf(change: Change): PlannedChange {
     key,
     action: verdict,
     differences,
-    ...(notes.length > 0 && { notes }),
+    ...noteFields(notes),
     ...inPlainWords(change),
   };
 }
 
+/** Describes a change that concerns databases in a user's words, and marks its internal records and fields. */
 function inPlainWords({
   base,
   differences,

@@ -25,6 +25,7 @@ export class Owners {
   /** The name of a deleted service stays with the stack that has its backups. By service, and by key. */
   readonly #withBackups = new Map<string, Map<string, string | undefined>>();
 
+  /** Indexes a record by what it says about the ownership of stacks, services and volumes. */
   put(parsed: ParsedEntry): void {
     if (!parsed.ok) {
       const { ids, key, kind } = parsed.invalid;
@@ -54,9 +55,10 @@ export class Owners {
     }
   }
 
-  delete(key: string, { ids: { name = '', service: of = '', stack = '' }, kind }: ParsedKey): void {
+  /** Removes a deleted record from the indexes. */
+  delete(key: string, { ids: { name = '', service: serviceName = '', stack = '' }, kind }: ParsedKey): void {
     if (kind === 'quota') this.quotas.delete(stack);
-    this.#withBackups.get(of)?.delete(key);
+    this.#withBackups.get(serviceName)?.delete(key);
     this.policies.delete(key);
     this.volumes.delete(key);
     const service = kind === 'service' ? this.services.get(name) : undefined;
@@ -86,6 +88,7 @@ export class Owners {
     return stacks.flatMap((stack) => [...(this.#byStack.get(stack) ?? [])]);
   }
 
+  /** Adds a service to the indexes, in place of its previous version. */
   #putService(service: Service): void {
     const { name, stack } = service;
     const before = this.services.get(name);

@@ -2,6 +2,7 @@
 // Guarantees: a deletion, and a change that needs no further block, is never refused. So that such changes cannot fill
 // the store either, a service counts with the revisions that it can get, a scheduled job with its runs, and a run with
 // the tasks that it can get.
+import { advise } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { JobRun, Service } from '#model/core/generated.ts';
 import { parseJsonObject } from '#model/core/json.ts';
@@ -116,7 +117,7 @@ export class StoreUsage {
       if (this.#usesAtMost(stack, share)) continue;
       const exceeded = { pool: 'record_bytes', share, stack };
       return new PhotonError('too_large', `the change would exceed ${describeShare(exceeded)} in the store`, {
-        next: `Delete services, policies or runs, lower job.keep or job.parallelism, or move large files into an image or a volume; or ${adviceOnQuota(exceeded.pool, stack)}`,
+        next: advise`Delete services, policies or runs, lower job.keep or job.parallelism, or move large files into an image or a volume; or ${adviceOnQuota(exceeded.pool, stack)}`,
       });
     }
     return undefined;
@@ -146,6 +147,7 @@ export class StoreUsage {
     return previous;
   }
 
+  /** Adds a record's bytes to the totals of its name and its group, or subtracts them if `sign` is -1. */
   #add({ name, records, reserved, revisions, runGrowth, waitingRuns }: Charge, sign: 1 | -1): void {
     const word = firstWordOf(name);
     const group = this.#groups.get(word) ?? { total: 0, byName: new Map<string, Bytes>() };
@@ -165,6 +167,7 @@ export class StoreUsage {
     else this.#groups.set(word, group);
   }
 
+  /** Returns who pays for a record in the store, and how many bytes; undefined if it is not counted. */
   #chargeOf(key: string, value: string | undefined): Charge | undefined {
     const parsed = parseKey(this.#clusterId, key);
     if (!value || !parsed || !countedKinds.includes(parsed.kind)) return undefined;

@@ -1,6 +1,7 @@
 // Shows the drain of a node as an activity. Pure.
 // Guarantees: reports success only if a controller has reported the node empty and no instance record is left, draining
 // and invalid ones included.
+import { adviceFields } from '#model/core/advice.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import { intentOf, nodeStateOf } from '#model/nodes/defaults.ts';
 import { emptyText, whyStillOnNode, type LeftOver, leftOnNodes } from '#plan/placement/drain.ts';
@@ -38,8 +39,8 @@ function drainStatus(tables: ClusterTables, nodeId: string): ActivityStatus {
     return { state: 'running', message: 'its record is invalid: fix it to continue' };
   if (!node) return { state: 'failed', message: 'its record was deleted' };
 
-  const left = leftOnNodes(tables, new Set([nodeId])).get(nodeId) ?? [];
-  const leftMessage = leftText(tables, left);
+  const remaining = leftOnNodes(tables, new Set([nodeId])).get(nodeId) ?? [];
+  const leftMessage = leftText(tables, remaining);
   if (intentOf(node) !== 'draining' && nodeStateOf(node) !== 'draining')
     return { state: 'cancelled', message: `the drain was cancelled: its intent is ${intentOf(node)}; ${leftMessage}` };
   const condition = drainConditionOf(node);
@@ -51,18 +52,23 @@ function drainStatus(tables: ClusterTables, nodeId: string): ActivityStatus {
     record.from === nodeId && !hasEnded(record) ? viewMove(tables, record) : [],
   );
   const share = moves.length > 0 && { share: copiedShare(moves) };
-  if (left.length > 0) return { state: 'running', message: `${leftMessage}${lost}`, ...share };
+  if (remaining.length > 0) return { state: 'running', message: `${leftMessage}${lost}`, ...share };
   if (moves[0]) return { state: 'running', message: `no instance left; ${moves[0].message}`, ...share };
   if (condition.reason === 'floating_not_moved')
-    return { state: 'running', message: `no instance left; ${condition.message}`, advice: adviceOn(condition.reason) };
+    return {
+      state: 'running',
+      message: `no instance left; ${condition.message}`,
+      ...adviceFields(adviceOn(condition.reason)),
+    };
   if (condition.reason !== 'done')
     return { state: 'running', message: 'no instance left; waiting for the controller to confirm' };
   return { state: 'succeeded', message: `drained: ${emptyText(tables, nodeId)}` };
 }
 
-function leftText(tables: ClusterTables, left: readonly LeftOver[]): string {
-  if (left.length === 0) return 'no instance left';
-  const held = left.map((leftover) => ({
+/** Describes the instances that are still on a draining node, and why. */
+function leftText(tables: ClusterTables, remaining: readonly LeftOver[]): string {
+  if (remaining.length === 0) return 'no instance left';
+  const held = remaining.map((leftover) => ({
     name: `${leftover.service}/${leftover.instance}`,
     ...whyStillOnNode(tables, leftover),
   }));
@@ -72,5 +78,5 @@ function leftText(tables: ClusterTables, left: readonly LeftOver[]): string {
     .slice(0, shown)
     .map(({ message, name, reason }) => (reason === 'moving' ? message : `${name}: ${message}`));
   const more = held.length > shown ? `; and ${held.length - shown} more` : '';
-  return `${count(left.length, 'instance')} left: ${[...new Set(texts)].join('; ')}${more}`;
+  return `${count(remaining.length, 'instance')} left: ${[...new Set(texts)].join('; ')}${more}`;
 }

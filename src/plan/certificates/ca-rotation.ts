@@ -81,6 +81,7 @@ export function evaluateRotation(context: CoreContext, options: RotationOptions 
   return next ? evaluateTrust(context, record, next, options) : evaluateRenewal(context, record, options);
 }
 
+/** Returns the record in which the named CAs have these states from now on. */
 function withState(
   record: CertificateAuthorities,
   states: ReadonlyMap<string, AuthorityRecord['state']>,
@@ -96,6 +97,7 @@ function withState(
 
 // ---------------------------------------------------------------- trust
 
+/** Evaluates the step `trust` of a rotation: the next CA signs once the controllers have its key and all trust it. */
 function evaluateTrust(
   context: CoreContext,
   record: CertificateAuthorities,
@@ -147,6 +149,9 @@ function storeTlsProblems(
   return [];
 }
 
+/**
+ * Lists the nodes that do not trust a root yet, and for which a rotation waits. With `finish`, only live ones count.
+ */
 function withoutTrust({ invalid, nodes }: CoreContext, rootId: string, finish: boolean): Waiting[] {
   const waits: Waiting[] = [];
   for (const { id, health, entry } of nodes.known) {
@@ -178,6 +183,10 @@ interface Holding {
   isIdle?: boolean;
 }
 
+/**
+ * Evaluates the step `renewal` of a rotation: old roots retire once no certificate needs them. Returns undefined
+ * without old roots.
+ */
 function evaluateRenewal(
   context: CoreContext,
   record: CertificateAuthorities,
@@ -235,6 +244,7 @@ function holdersOfOldCertificates(context: CoreContext, existing: ReadonlySet<st
   return waits;
 }
 
+/** Lists each node, and each service on a node, with its current and its previous certificates. */
 function holdings({ snapshot }: CoreContext): Holding[] {
   const { nodeBindings, issued } = snapshot.tables;
   const found: Holding[] = [];

@@ -57,7 +57,7 @@ import type { RecordWrite } from '#plan/core/cluster/actions.ts';
 import { planAction, remove } from '#plan/core/cluster/context.ts';
 import { type ClusterTables, entriesOf, type Schedule } from '#plan/core/cluster/snapshot.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
-import { closed, continuedIn, failed, isOpen, pruned, recordAfter, retained } from './archive-results.ts';
+import { sealBaseBackups, continuedIn, failed, isOpen, pruned, recordAfter, retained } from './archive-results.ts';
 import { recordsIn } from './change.ts';
 import { parseImage } from './engines.ts';
 import { dataVolumeOf, type Server, serverOf } from './records.ts';
@@ -130,6 +130,9 @@ export function hasInvalidTarget({ invalid }: ClusterTables): boolean {
 const searchingMoveOf = (tables: ClusterTables, service: string): Move | undefined =>
   searchingMoves(tables).find(({ record }) => record.service === service)?.record;
 
+/**
+ * Plans the archive of each database server that needs one, retires those without a server, and deletes stray orders.
+ */
 export function planArchives(context: PlanContext): void {
   const { tables } = context.snapshot;
   if (tables.meta?.record.uid === undefined || hasInvalidTarget(tables)) return;
@@ -201,6 +204,7 @@ function firstPathOf(meta: ClusterMeta, volume: Volume, ids: Pick<Archive, 'serv
   return (isOlder ? previousPathsOf(meta, ids)[0] : undefined) ?? repositoryPathOf(meta, ids);
 }
 
+/** Plans the archive of one slot: takes the results of its orders, starts the next work, and writes its record. */
 function planSlot(context: PlanContext, slot: ArchivedSlot, all: readonly Entry<VolumeOrder>[]): void {
   const { nowMs, tables } = context.snapshot;
   const { server, service, settings, volume } = slot;
@@ -233,7 +237,7 @@ function planSlot(context: PlanContext, slot: ArchivedSlot, all: readonly Entry<
   for (const order of all)
     if (order.record.owner === ownerOf(volume)) advance(turn, order);
     else if (order.record.repository?.path === record.repository) turn.orders.push(order.record);
-  turn.record = closed(
+  turn.record = sealBaseBackups(
     turn.record,
     (snapshot) =>
       isDamaged(record, snapshot) ||
@@ -311,7 +315,10 @@ function advance(turn: Turn, entry: Entry<VolumeOrder>): void {
 const runs = ({ orders }: Turn, work: ArchiveWork['work']): boolean =>
   orders.some(({ archive }) => archive?.work === work);
 
-/** Checks whether work is due, and no order does it. After a failure, it waits for a pause. */
+/**
+ * Checks whether an order for this work should start now: its time has come, no order does it yet, and the pause after
+ * its last failure is over.
+ */
 function isDue(
   turn: Turn,
   work: ArchiveWork['work'],
@@ -358,7 +365,7 @@ function give(turn: Turn, approach: Approach, target: BackupTarget, fields: Fiel
   turn.orders.push(record);
 }
 
-/** `target`: undefined if the server needs no archive. */
+/** Starts the next work on an archive that is due. `target` is undefined if the server needs no archive. */
 function startWork(turn: Turn, target: BackupTarget | undefined): void {
   const { context, slot } = turn;
   const { backupTargets, meta } = context.snapshot.tables;
@@ -404,6 +411,7 @@ function nextRunMs({ context }: Turn, schedule: Schedule | undefined, afterMs: n
   return (schedule && context.snapshot.schedules.nextRun(schedule, afterMs)) ?? afterMs + dayMs;
 }
 
+/** Orders a base backup or the saving of WAL, whichever is due. */
 function save(turn: Turn, target: BackupTarget, approach: Approach): void {
   const { record, slot } = turn;
   const open = record.bases.filter(isOpen);

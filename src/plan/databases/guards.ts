@@ -1,5 +1,6 @@
 // Finds the changes after which an app would get an empty database, or none. Pure.
 // Guarantees: no refusal prevents a repair, or names a stack that the user cannot read.
+import { type Advice, advise, commandFor, commandName } from '#model/core/advice.ts';
 import { dataVolumes, replicatedVolumeOf, volumeOfSlot } from '#model/volumes/mounts.ts';
 import type { Backup, Service, Volume } from '#model/core/generated.ts';
 import { commandOf, runsDatabase } from '#plan/volumes/database-detection.ts';
@@ -12,7 +13,7 @@ import { memberCounts } from './replicas.ts';
 export interface Objection {
   service: string;
   message: string;
-  next: string;
+  next: string | Advice;
 }
 
 /** Checks whether a service is a database server. A job is none, although the job of a `run` inherits the marker. */
@@ -55,12 +56,12 @@ export function membersRefusal(before: Service | undefined, after: Service, hasB
 }
 
 /**
- * Returns the refusal of a new server that lacks members of a deleted one: they may have the newest data. `left`: its
+ * Returns the refusal of a new server that lacks members of a deleted one: they may have the newest data. `keptVolumes`: its
  * volume records.
  */
-export function returnRefusal(server: Service, left: readonly Volume[]): Objection | undefined {
+export function returnRefusal(server: Service, keptVolumes: readonly Volume[]): Objection | undefined {
   const own = dataVolumes(server.run).map(({ source }) => source);
-  const slots = left.flatMap(({ slot, sources }) =>
+  const slots = keptVolumes.flatMap(({ slot, sources }) =>
     own.some((source) => sources.includes(volumeOfSlot(source, Number(slot)))) ? Number(slot) : [],
   );
   const last = Math.max(0, ...slots);
@@ -68,7 +69,7 @@ export function returnRefusal(server: Service, left: readonly Volume[]): Objecti
   return {
     service: server.name,
     message: 'could not create the database server: a deleted server of this name had more members',
-    next: `Choose another name, or continue with its data: photoncloud-ctl db create, with --replicas ${memberCounts.find((count) => count > last)}`,
+    next: advise`Choose another name, or continue with its data: ${commandName('createDatabaseServer')}, with --replicas ${memberCounts.find((count) => count > last)}`,
   };
 }
 
@@ -85,7 +86,7 @@ export function scaleRefusal(server: Service, services: readonly Service[]): Obj
   return {
     service: server.name,
     message: `could not scale the database server: each further instance would be an empty database under the same name${reached}`,
-    next: `Keep one instance and raise its resources; or, for the failover of PostgreSQL: photoncloud-ctl db create ${server.run?.image} ${shortNameOf(server)}${server.stack === undefined ? '' : ` --stack ${server.stack}`} --replicas 3`,
+    next: advise`Keep one instance and raise its resources; or, for the failover of PostgreSQL: ${commandFor('createDatabaseServer', { image: server.run?.image ?? 'IMAGE', name: shortNameOf(server), stack: server.stack, replicas: 3 })}`,
   };
 }
 
@@ -110,7 +111,7 @@ export function deletionRefusal(
     return {
       service: server.name,
       message: `could not delete the database server: ${why}`,
-      next: `${next}. To delete it anyway: photoncloud-ctl delete service ${server.name} --force`,
+      next: advise`${next}. To delete it anyway: ${commandFor('deleteRecords', { kind: 'service', ids: [server.name], force: true })}`,
     };
   }
   return undefined;
@@ -152,18 +153,18 @@ export function checkRenames(
       const server = stored.find(({ name }) => name === request.server);
       const existing = (server ? databasesOn(server, stored) : []).filter(({ stack }) => stack === app.stack);
       if (existing.some(({ name }) => name === request.name)) continue;
-      const left = existing.filter((database) => isLeft(database, stored, desired));
+      const orphans = existing.filter((database) => isLeft(database, stored, desired));
       const unused = existing.filter(
         (database) =>
           consumersOfDatabase(database, stored).length === 0 && !desired.some((other) => asksFor(other, database)),
       );
-      const previous = left.length > 0 ? left : unused;
+      const previous = orphans.length > 0 ? orphans : unused;
       if (previous.length === 0) continue;
       const service = app.name;
       const instead = `a new, empty database on ${request.server}, while the data in ${previous.map(sqlNameOf).join(', ')} stays behind`;
       const keep = `To use that data, add ${previous.map(({ name }) => `"name: ${name}"`).join(' or ')} to its entry in x-photoncloud.databases`;
       const next = `${keep}. To start empty, add "name: ${request.name}"`;
-      if (left.length > 0)
+      if (orphans.length > 0)
         found.refusals.push({ service, message: `could not deploy it: it would get ${instead}`, next });
       else found.warnings.push({ service, message: `gets ${instead}`, next: keep });
     }

@@ -2,6 +2,7 @@
 // database. Pure.
 // Guarantees: a new server starts only with its data. A restore has succeeded only once the server is ready, with each
 // member that has a node, and accepts the present passwords of its apps.
+import { commandLine } from '#model/core/advice.ts';
 import type { DatabaseChange, Service } from '#model/core/generated.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
@@ -107,6 +108,7 @@ export function nextOfRestore(context: PlanContext, at: Restoring): Step {
   return restoredAt === undefined ? followMove(context, at) : setPasswords(context, at, restoredAt);
 }
 
+/** Follows the move that restores a whole server, and passes on a cancellation, a failure or its end. */
 function followMove(context: PlanContext, at: Restoring): Step {
   const { change, entry, restore } = at;
   const { revision, tables } = context.snapshot;
@@ -131,7 +133,9 @@ function setPasswords(context: PlanContext, { change, entry, restore }: Restorin
   const { tables } = context.snapshot;
   const jobs = databasesOn(entry.record, recordsIn(tables.services)).map(jobNameOf).sort();
   const advice =
-    jobs.length > 0 ? `. Its apps may be unable to log in until: photoncloud-ctl db rotate ${change.service}` : '';
+    jobs.length > 0
+      ? `. Its apps may be unable to log in until: ${commandLine('startDatabaseRotation', { server: change.service })}`
+      : '';
   const runOf = (job: string) =>
     [...(tables.jobRuns.get(job)?.values() ?? [])].find(({ createRevision }) => createRevision > restoredAt);
   const due = jobs.filter((job) => !runOf(job));
@@ -160,6 +164,7 @@ function primarySlotOf({ snapshot }: PlanContext, { service }: Server): string |
   return primary && String(primary.slot ?? 0);
 }
 
+/** Writes and follows the order that restores one database to a point in time. */
 function followOrder(context: PlanContext, at: Restoring, database: string): Step {
   const { change, restore, server } = at;
   const { tables } = context.snapshot;

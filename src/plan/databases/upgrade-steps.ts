@@ -2,6 +2,7 @@
 // Guarantees: the server has stopped before the dump, so no acknowledged write is lost. If a job fails, the server
 // returns to the previous image and volume. It returns only after the node has stopped the new version, and never if
 // clients may have reached that.
+import { commandLine } from '#model/core/advice.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { Assignment, DatabaseChange, JobRun, Run, Service, ServiceInstance } from '#model/core/generated.ts';
 import { withAuthor } from '#plan/grants/authors.ts';
@@ -32,6 +33,7 @@ interface Upgrading {
 const stopWithinMs = 180_000;
 const cancelled = 'it was cancelled';
 
+/** Returns the next step of a server's upgrade, by its phase. */
 export function nextOfUpgrade(context: PlanContext, at: Upgrading): Step {
   const { change, entry } = at;
   if (change.phase === 'settling') return settle(context, at);
@@ -39,7 +41,7 @@ export function nextOfUpgrade(context: PlanContext, at: Upgrading): Step {
   if (begun && mayHaveTakenWrites(context, change, begun)) return finish(context, at, begun, false);
   if (begun) return change.problem === undefined ? followJobs(context, at, begun) : stopAll(context, at, begun);
   if (change.phase === undefined || change.phase === 'stopping') return stopServer(context, at);
-  const why = `the server no longer waits for its jobs. See: photoncloud-ctl why ${change.service}`;
+  const why = `the server no longer waits for its jobs. See: ${commandLine('explainSubject', { subject: change.service })}`;
   // The runs of a deleted job are stopped, and the server waits for their instances.
   return { ...ending(change, problemOf(at, why)), writes: jobsOfUpgrades(context, change).map(remove) };
 }
@@ -126,6 +128,10 @@ function plannedOf(
   return { ...planned, server: withAuthor(planned.server, server.service, isByDeployer ? 'deployer' : 'stored') };
 }
 
+/**
+ * Stops a server for its upgrade, and then starts the jobs that dump and load. It cancels if that is no longer
+ * possible.
+ */
 function stopServer(context: PlanContext, at: Upgrading): Step {
   const { change, entry } = at;
   const { nowMs, tables } = context.snapshot;
@@ -163,6 +169,7 @@ function stopServer(context: PlanContext, at: Upgrading): Step {
   };
 }
 
+/** Waits for the dump, the load and the new server. If one of them fails, it rolls back. */
 function followJobs(context: PlanContext, at: Upgrading, begun: Upgrade): Step {
   const { change, entry, server, upgrade } = at;
   const { tables } = context.snapshot;
@@ -219,9 +226,9 @@ function stopAll(context: PlanContext, at: Upgrading, begun: Upgrade): Step {
 /** Deletes the jobs, and gives the server its final record. */
 function finish(context: PlanContext, { change, entry, upgrade }: Upgrading, begun: Upgrade, hasFailed: boolean): Step {
   const { image, volumes = [] } = begun.dump.run ?? {};
-  const [previous = '', next] = volumes.map(({ source }) => source);
+  const [previous = '', next = 'NAME'] = volumes.map(({ source }) => source);
   const { output: _output, problem, ...succeeded } = change;
-  const back = `The server rolls back to ${image}, with all its data. To delete the incomplete copy: photoncloud-ctl volume delete ${next}`;
+  const back = `The server rolls back to ${image}, with all its data. To delete the incomplete copy: ${commandLine('deleteVolume', { name: next })}`;
   const result = hasFailed
     ? { ...change, problem: `${problem?.slice(0, 600)}. ${back}` }
     : { ...succeeded, upgrade: { ...upgrade, previous_volume: previous } };
@@ -234,6 +241,7 @@ function finish(context: PlanContext, { change, entry, upgrade }: Upgrading, beg
   };
 }
 
+/** Waits until the server is ready after an upgrade or its rollback, and then ends the change. */
 function settle(context: PlanContext, { change, entry, server, upgrade }: Upgrading): Step {
   if (change.problem === undefined && server.image !== upgrade.image)
     return ending(

@@ -1,5 +1,6 @@
 // Decides what `install` changes: on a new machine everything, later only what is missing.
 // Guarantees: never creates a cluster over the files of another one, and never replaces a file with settings.
+import { commandLine } from '#model/core/advice.ts';
 import {
   installPaths,
   installPorts,
@@ -37,6 +38,7 @@ export interface InstallRequest {
   backupAt?: string | undefined;
 }
 
+/** Plans the changes that make this machine a new, restored or repaired installation, and lists what prevents them. */
 export function planInstall(facts: MachineFacts, files: ClusterFiles, request: InstallRequest): Planned<InstallChange> {
   const { configured } = facts;
   const isRestore = request.backupAt !== undefined;
@@ -104,18 +106,22 @@ function planCluster({ networks }: MachineFacts, { serviceRange: named }: Instal
   };
 }
 
+/** Plans an install from a backup. An existing store, an interrupted install or a member of etcd prevents it. */
 function planRestore(
   { configured }: MachineFacts,
   { hasJoined, hasStore, hasUnfinishedStore }: ClusterFiles,
 ): Planned<ClusterChange> {
   const replace = `to replace it: systemctl stop photoncloud-chainfire; mv ${installPaths.store} ${installPaths.store}.old`;
   const { settings } = unitPrograms['photoncloud-etcd'];
-  const leave = `restore on another machine. If most members are lost permanently, continue here, with this machine's volumes: photoncloud-ctl uninstall; mv ${settings} ${settings}.old`;
+  const leave = `restore on another machine. If most members are lost permanently, continue here, with this machine's volumes: ${commandLine('uninstall')}; mv ${settings} ${settings}.old`;
   const troubles = [
     hasStore &&
       failure(`this machine has a store: ${installPaths.store}`, `to continue with it, omit --restore; ${replace}`),
     hasUnfinishedStore &&
-      failure('an install was interrupted on this machine', 'delete its files: photoncloud-ctl uninstall --purge'),
+      failure(
+        'an install was interrupted on this machine',
+        `delete its files: ${commandLine('uninstall', { purge: true })}`,
+      ),
     configured.includes('photoncloud-etcd') && failure('this machine is a member of etcd', leave),
   ];
   return {
@@ -129,7 +135,7 @@ function planRestore(
  * the loss.
  */
 function checkFiles({ configured }: MachineFacts, { hasCa, hasStore }: ClusterFiles): Trouble[] {
-  const advice = `restore its backup: photoncloud-ctl install --restore FILE (see ${installPaths.controller}/backups). To delete the cluster instead: photoncloud-ctl uninstall --purge`;
+  const advice = `restore its backup: ${commandLine('install', { restore: 'FILE' })} (see ${installPaths.controller}/backups). To delete the cluster instead: ${commandLine('uninstall', { purge: true })}`;
   if (hasStore && !hasCa) return [failure(`the CA of this cluster is missing: ${installPaths.ca}`, advice)];
   if (!hasStore && (configured.length === 0 || configured.includes('photoncloud-chainfire')))
     return [

@@ -1,6 +1,7 @@
 // Decides whether a machine can become a node, and what must change on it first.
 // Guarantees: keeps every setting of the machine's owner. Only ufw gets rules, and only for public ports: the agent
 // opens the others (ufw.ts). For other firewalls the operator gets the list of ports.
+import { commandLine } from '#model/core/advice.ts';
 import { portRangeOf } from '#model/nodes/defaults.ts';
 import { dependencies } from '#model/install/dependencies.ts';
 import { installPaths, installPorts, routePorts, type UnitProgram } from '#model/install/installation.ts';
@@ -56,6 +57,7 @@ export const warning = (message: string, advice: string): Trouble => ({ result: 
 export const startablePrograms = (configured: readonly UnitProgram[]): UnitProgram[] =>
   configured.filter((program) => program !== 'photoncloud-chainfire' || !configured.includes('photoncloud-etcd'));
 
+/** Checks a machine for an install, and returns its troubles and the changes that prepare it. */
 export function planMachine(facts: MachineFacts, role: MachineRole): Planned<MachineChange> {
   const served = { ...role, isIngress: role.isIngress || facts.node?.servesRoutes === true };
   const parts: Partial<Planned<MachineChange>>[] = [
@@ -96,6 +98,7 @@ export function planIngressNode(
   return { missing, troubles, changes: [...changes, ...(planFirewall(facts, role).changes ?? [])] };
 }
 
+/** Returns what is wrong with this machine for a node, such as its kernel, tools, free space and address ranges. */
 function checkSystem(facts: MachineFacts): Trouble[] {
   const { configured, docker, freeBytes, isClockSynchronized, kernel, lxc, missingTools, networks, podman } = facts;
   // A machine that is a node already must still get its other changes.
@@ -182,6 +185,7 @@ function lxcSettingFor(dockerError: string): string {
   return 'check that nesting is on: lxc.apparmor.profile = generated and lxc.apparmor.allow_nesting = 1 (Proxmox VE: the feature nesting)';
 }
 
+/** Checks that the ports of the daemons and of routes are free, and plans to disable the unit of Caddy's package. */
 function planPorts(facts: MachineFacts, { isIngress, programs }: MachineRole): Planned<MachineChange> {
   const { caddyUnit, listeners, missingTools } = facts;
   const ownerOf = (port: number): string | undefined => listeners.find((listener) => listener.port === port)?.owner;
@@ -217,6 +221,7 @@ function planPorts(facts: MachineFacts, { isIngress, programs }: MachineRole): P
   return { troubles, changes: isFreed ? [{ change: 'disable_caddy_unit' }] : [] };
 }
 
+/** Warns of each program whose version is outside the tested range. */
 function checkVersions({ caddyVersion, docker, podman }: MachineFacts, { isIngress }: MachineRole): Trouble[] {
   const found = {
     Docker: docker?.isSnap ? undefined : docker?.version,
@@ -230,7 +235,7 @@ function checkVersions({ caddyVersion, docker, podman }: MachineFacts, { isIngre
     const message = `${program} ${version} is outside the tested range, ${oldest} to ${newest}`;
     return warning(
       message,
-      'it may work: check the machine with photoncloud-ctl doctor. See docs/getting-started/install.md#what-was-tested',
+      `it may work: check the machine with ${commandLine('diagnoseCluster')}. See docs/getting-started/install.md#what-was-tested`,
     );
   });
 }
@@ -242,6 +247,7 @@ const snapProblem = {
     'copy the data of its volumes elsewhere, because snap remove docker deletes them. Then remove it, and install the package docker.io or docker-ce',
 };
 
+/** Checks that Docker is fit, and plans to start it and to turn on live restore. */
 function planDocker({ configured, docker }: MachineFacts): Partial<Planned<MachineChange>> {
   if (!docker)
     return {
@@ -271,6 +277,7 @@ function planDocker({ configured, docker }: MachineFacts): Partial<Planned<Machi
   };
 }
 
+/** Plans to start Podman's socket, or warns that this Podman can't run the cluster's containers. */
 function planPodman({
   hasNetavark,
   isListening,
@@ -297,6 +304,7 @@ function withLiveRestore(text: string, isEmpty: boolean): string {
   return text.replace(/\{(\s*)/, '{$1"live-restore": true,$1');
 }
 
+/** Plans the rules of ufw that this machine needs. For another firewall, it only gives advice. */
 function planFirewall(
   { firewall, networks, node, configured }: MachineFacts,
   { isIngress, isInMesh, programs }: MachineRole,
@@ -314,7 +322,7 @@ function planFirewall(
       `the TCP ports ${closed.join(', ')} only from the cluster's nodes and your own networks`,
       ...(ports.length > 0 ? [`${ports.join(', ')} from everywhere`] : []),
       ...(isInMesh ? [`the UDP port ${wireguardPort}`, `packets that ${wireguardInterface} forwards`] : []),
-      `and everything from the containers, only on the interfaces br-*: ${pool}, and this node's row of photoncloud-ctl get ranges`,
+      `and everything from the containers, only on the interfaces br-*: ${pool}, and this node's row of ${commandLine('getRecords', { kind: 'ranges' })}`,
     ].join('; ')}`;
     return {
       troubles: [
@@ -325,8 +333,12 @@ function planFirewall(
   // The owner may have allowed a port only for some sources, or denied it.
   const missing = ports.filter((port) => !new RegExp(`[ ,]${port}([/, ]|$)`, 'm').test(firewall.rules));
   const hasPool = firewall.rules.includes(` ${pool}`);
-  const ofMesh = isInMesh && !firewall.rules.includes(` ${wireguardPort}`) ? [`allow ${wireguardPort}/udp`] : [];
-  const rules = [...missing.map((port) => `allow ${port}/tcp`), ...ofMesh, ...(hasPool ? [] : [containersRule(pool)])];
+  const meshRules = isInMesh && !firewall.rules.includes(` ${wireguardPort}`) ? [`allow ${wireguardPort}/udp`] : [];
+  const rules = [
+    ...missing.map((port) => `allow ${port}/tcp`),
+    ...meshRules,
+    ...(hasPool ? [] : [containersRule(pool)]),
+  ];
   return { changes: rules.length > 0 ? [{ change: 'open_firewall', rules }] : [] };
 }
 

@@ -1,6 +1,7 @@
 // Finds the group that moves with a slot's data: its volumes, the slots that share one of them on its node, and their
 // joiners. Pure.
 // Guarantees: the group is closed: nothing outside it uses one of its volumes on that node.
+import { adviceFields, advise, commandFor, type WithActions } from '#model/core/advice.ts';
 import { isMachineFile, runOfSlot, shareableVolumes } from '#model/volumes/mounts.ts';
 import { serviceKindOf } from '#model/jobs/defaults.ts';
 import type { Entry } from '#model/store/entry.ts';
@@ -31,6 +32,7 @@ interface Member {
   job?: Service;
 }
 
+/** Lists the slots that have data or instances on a node, and the jobs, each with its mounts. */
 function membersOn(tables: ClusterTables, node: string): Member[] {
   const slots = new Map<string, Member>();
   const memberOf = (slot: SlotId): Member => {
@@ -75,13 +77,13 @@ export function groupsOn(tables: ClusterTables, node: string): Group[] {
     dataOf(owner).some((data) => member.mounts.some((source) => overlaps(source, data)));
   const joins = (member: Member, other: Member): boolean =>
     joined.get(member.service)?.some(({ name }) => name === other.service) ?? false;
-  const left = new Set(members);
+  const ungrouped = new Set(members);
   return members.flatMap((first) => {
-    if (!first.record || !left.delete(first)) return [];
+    if (!first.record || !ungrouped.delete(first)) return [];
     const group = [first];
     for (const member of group)
-      for (const other of left)
-        if ((uses(member, other) || uses(other, member) || joins(member, other)) && left.delete(other))
+      for (const other of ungrouped)
+        if ((uses(member, other) || uses(other, member) || joins(member, other)) && ungrouped.delete(other))
           group.push(other);
     return {
       node,
@@ -107,7 +109,7 @@ export function groupOfSlot(tables: ClusterTables, { service, slot }: SlotId, no
 }
 
 /** Why data does not move, and what the operator can do. */
-export interface Obstacle {
+export interface Obstacle extends WithActions {
   problem: string;
   advice: string;
 }
@@ -141,7 +143,7 @@ export function whyTied(tables: ClusterTables, group: Group, withPaths: boolean)
     const name = `${pinned.service}/${pinned.instance_id}`;
     return {
       problem: `${name} uses it, and was placed by hand`,
-      advice: `delete the instance: photoncloud-ctl delete instance ${name}`,
+      ...adviceFields(advise`delete the instance: ${commandFor('deleteRecords', { kind: 'instance', ids: [name] })}`),
     };
   }
   const external = [...services, ...assignments].flatMap(({ run }) =>

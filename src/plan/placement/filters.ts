@@ -233,7 +233,7 @@ export const filters = {
   },
   max_per_node: {
     scope: 'instance',
-    fits: (_use, { placement: { max_per_node: most } }, same) => most === undefined || same < most,
+    fits: (_use, { placement: { max_per_node: maxPerNode } }, same) => maxPerNode === undefined || same < maxPerNode,
     lack: ({ placement }) => `take another instance (max_per_node is ${placement.max_per_node})`,
     explain: ({ byService, view }, { placement, service }) =>
       reasonOf('node_full', {
@@ -345,8 +345,8 @@ function factsFor(constraint: string, node: Node): string[] {
     capacity: pairs(capacity),
     labels: pairs(labels),
   });
-  const read = facts.filter(([name]) => constraint.includes(`node.${name}`));
-  return (read.length > 0 ? read : facts.slice(-1)).map(([name, value = []]) =>
+  const referenced = facts.filter(([name]) => constraint.includes(`node.${name}`));
+  return (referenced.length > 0 ? referenced : facts.slice(-1)).map(([name, value = []]) =>
     value.length === 0 ? `no ${name}` : `the ${name} ${[value].flat().join(', ')}`,
   );
 }
@@ -386,6 +386,18 @@ function portsNeeded(use: NodeUse, { meshMode, ownPorts, run, service, upstreams
     (called) => called.bind === undefined && isMissing(shared?.upstreams.get(calledName(called))),
   );
   return ownPorts + (shared?.control === undefined ? 1 : 0) + missing.length;
+}
+
+/** Returns the rule that keeps an instance from these nodes, if more capacity on them would not help. */
+export function refusingRule(
+  request: PlacementRequest,
+  refused: ReadonlyMap<PlacementFilter | undefined, readonly NodeUse[]>,
+): 'deployers' | 'max_per_node' | 'share' | undefined {
+  const byPolicy = refused.get('policy') ?? [];
+  if (byPolicy.some(({ node }) => nodePolicyRefusal(node, request)?.rule === 'deployers')) return 'deployers';
+
+  const [filter, ...others] = filterNames.filter((name) => refused.has(name));
+  return others.length === 0 && (filter === 'max_per_node' || filter === 'share') ? filter : undefined;
 }
 
 /** Returns the share of its stack that one more instance would exceed on a node. */

@@ -6,7 +6,10 @@ interface Build {
   args: readonly string[];
 }
 
-/** The other flags have paths, which differ between machines with the same files. */
+/**
+ * Returns the `--build-arg` flags of a build as a comparable text. The other flags have paths, which differ between
+ * machines with the same files.
+ */
 function buildArgumentsOf({ args }: Build): string {
   return JSON.stringify(args.filter((flag) => flag.startsWith('--build-arg=')).sort());
 }
@@ -16,5 +19,5 @@ export function imagesWithOtherArguments(before: readonly Build[], after: readon
   // If several services build one name, the last build keeps it.
   const byImage = (builds: readonly Build[]) => new Map(builds.map((build) => [build.image, buildArgumentsOf(build)]));
   const previous = byImage(before);
-  return [...byImage(after)].flatMap(([image, given]) => ((previous.get(image) ?? given) === given ? [] : image));
+  return [...byImage(after)].flatMap(([image, args]) => ((previous.get(image) ?? args) === args ? [] : image));
 }

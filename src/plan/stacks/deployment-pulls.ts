@@ -1,5 +1,6 @@
 // Prepares a deployment: its nodes pull the new images before any service changes. Pure.
 // Guarantees: a node that is not alive blocks no deployment. An order exists only while a deployment waits for it.
+import { adviceFields, advise, commandFor } from '#model/core/advice.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
 import { age } from '#model/core/duration.ts';
@@ -36,6 +37,10 @@ export function pullsBefore(changed: readonly Service[], facts: PullFacts): Depl
   return [...new Map(pulls.map((pull) => [`${pull.image_digest ?? pull.image} ${pull.nodes.join()}`, pull])).values()];
 }
 
+/**
+ * Returns the pulls that a new image of a service needs: one on each node that runs it, or else one on any eligible
+ * node.
+ */
 function pullsOf(service: Service, { instances, nodes, services }: PullFacts): DeploymentPull[] {
   const { name, run } = service;
   // The operation has sent the images that were built.
@@ -79,6 +84,7 @@ export function prepareDeployments(context: PlanContext): void {
   for (const entry of preparing.sort((a, b) => (a.key < b.key ? -1 : 1))) prepare(context, entry);
 }
 
+/** Orders and follows the pulls of a deployment, and lets it roll out when all have succeeded. */
 function prepare(context: PlanContext, entry: Entry<DeploymentStatus>): void {
   const { key, record: status } = entry;
   const { nowMs } = context.snapshot;
@@ -100,10 +106,13 @@ function prepare(context: PlanContext, entry: Entry<DeploymentStatus>): void {
   const retryAt = (parseTimestamp(status.since) ?? 0) + (failed ? awaitedImageMs : maxStepMs);
   if ((failed && !pull.is_awaited) || nowMs >= retryAt) {
     const cause = problem ?? `the pull of ${pull.image} took ${age(maxStepMs)}`;
-    const advice =
-      'check the name and the tag of the image, and that the node reaches its registry; then deploy again. To add a login: photoncloud-ctl registry login';
+    const advice = advise`check the name and the tag of the image, and that the node reaches its registry; then deploy again. To add a login: ${commandFor('loginRegistry', { registry: 'HOST', username: 'USER' })}`;
     // Nothing is written yet, so this only points the stack at its previous deployment.
-    return advance({ state: 'rolling_back', failure: { message: `${pull.service} on ${node}: ${cause}` }, advice });
+    return advance({
+      state: 'rolling_back',
+      failure: { message: `${pull.service} on ${node}: ${cause}` },
+      ...adviceFields(advice),
+    });
   }
 
   context.blocked.push({ key, ...explain('image_pulling', { node, image: pull.image }), retryAt });

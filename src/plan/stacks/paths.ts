@@ -70,6 +70,9 @@ export type Decision =
 /** A machine that lacks the path sees by the name of its volume that it is a file. */
 const fileSuffix = '.file';
 
+/**
+ * Decides where a relative path of a compose file goes: to its recorded place, this machine, a copy, or a new volume.
+ */
 export function decidePlace(relative: RelativePath, facts: PlaceFacts): Decision {
   const { kind = 'directory', name, path } = relative;
   const origin = `${facts.stack}:${name}`;
@@ -137,6 +140,9 @@ function usersOf(path: string, { desired }: PlaceFacts): Service[] {
   return desired.filter(({ run }) => run?.volumes?.some(({ source }) => source === path));
 }
 
+/**
+ * Checks whether a service may run on a node: placement and driver allow it, and its data is there or a slot has none.
+ */
 export function mayRun(
   { mode, name, placement = {}, replicas = 1, run = {} }: Service,
   node: Node,

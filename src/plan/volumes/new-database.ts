@@ -65,10 +65,10 @@ function hasSharedSocket({ assignment }: Work, { socketDirectories = [] }: Found
   );
 }
 
-/** In most images, `/var/run` is a symlink to `/run`. */
+/** Replaces a leading `/var/run` by `/run`, to which it is a symlink in most images. */
 export const withoutVarRun = (path: string): string => path.replace(/^\/var\/run(?=\/|$)/, '/run');
 
-/** An app chooses the path, and users read it beside commands. */
+/** Shortens a path, and replaces its unusual characters: an app chooses it, and users read it beside commands. */
 const shownPath = (path: string): string => path.replaceAll(/[^\w./-]/g, '?').slice(-200);
 
 /** Returns those of the databases that last: on a disk, and in a volume. */
@@ -131,11 +131,11 @@ export function whyHeld(work: Work): Reason | undefined {
 
   const { isLate, isServing } = work.memory.databases ?? {};
   const earlier = expectedBy(work).filter(({ id }) => id !== anyDatabase);
-  const ofSameKind = earlier.findLast((database) => kindOf(database) === kindOf(found));
+  const sameKind = earlier.findLast((database) => kindOf(database) === kindOf(found));
   // An app that adds another kind of database may start that one first.
-  if (!isLate && !(isServing && ofSameKind)) return undefined;
+  if (!isLate && !(isServing && sameKind)) return undefined;
 
-  const previous = ofSameKind ?? earlier.at(-1);
+  const previous = sameKind ?? earlier.at(-1);
   const { service, slot = 0 } = work.assignment;
   return reasonOf('database_new', {
     slot: `${service}/${slot}`,

@@ -65,7 +65,7 @@ export async function openResponse(options: HttpRequest, timeoutMs: number, body
   });
 }
 
-/** The body of a response from `openResponse`. Rejects as `exchange`. */
+/** Reads the body of a response from `openResponse`. Rejects as `exchange`. */
 export function readBody(response: IncomingMessage, { timeoutMs, maxAnswerBytes }: Bounds): Promise<string> {
   return within(timeoutMs, response, textOf(response, maxAnswerBytes));
 }
@@ -79,6 +79,7 @@ function send(options: HttpRequest, timeoutMs: number, body?: string): ClientReq
   return request({ ...fresh, ...tunnel, ...options }).end(body);
 }
 
+/** Waits for the head of a response. After a requested upgrade, it also returns the socket. */
 function headOf(request: ClientRequest): Promise<OpenResponse> {
   return new Promise((resolve, reject) => {
     request.on('error', reject);

@@ -20,7 +20,10 @@ export interface Http2Options {
 export const maxStreams = 128;
 
 class Response extends Http2ServerResponse {
-  /** Without an error, Node.js would report to the client that nothing is missing. */
+  /**
+   * Destroys the response, by default with an error: without one, Node.js would report to the client that nothing is
+   * missing.
+   */
   override destroy(error = new Error('the response was cut short')): this {
     return super.destroy(error);
   }
@@ -87,6 +90,7 @@ export class Http2Sessions {
     for (const socket of this.#open.values()) socket.destroy();
   }
 
+  /** Passes an HTTP/2 request to the handler in the form of an HTTP/1 request, with a time limit for its body. */
   #take(socket: TLSSocket, request: Http2ServerRequest, response: Http2ServerResponse): unknown {
     const { onDropped, onRequest, timeoutMs } = this.#options;
     const { headers, stream } = request;

@@ -308,6 +308,7 @@ export class Credentials {
     return current !== undefined && includesRoles(current.roles, holder.roles);
   }
 
+  /** Reads the records on which one source of a credential depends. */
   async #recordsOf({ user }: Holder, source: string): Promise<SourceRecords> {
     const [type = '', id = ''] = source.split('/');
     if (type === 'user') return { user: await this.users.find(user) };
@@ -346,9 +347,9 @@ export class Credentials {
 function readingOnce(store: Store): Store {
   const reads = new Map<string, ReturnType<Store['get']>>();
   const get: Store['get'] = (key) => {
-    const read = reads.get(key) ?? store.get(key);
-    reads.set(key, read);
-    return read;
+    const reading = reads.get(key) ?? store.get(key);
+    reads.set(key, reading);
+    return reading;
   };
   return overriding(store, { get });
 }

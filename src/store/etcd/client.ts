@@ -43,6 +43,7 @@ class EtcdStore implements Store {
     return { kv: kv && keyValue(kv), revision: revisionNumber(answer.header.revision) };
   }
 
+  /** Lists the keys below a prefix. If a compaction interrupts it, it starts again, unless a revision was asked for. */
   async list(
     prefix: string,
     options: { keysOnly?: boolean; revision?: number } = {},
@@ -57,6 +58,7 @@ class EtcdStore implements Store {
     }
   }
 
+  /** Runs the operations if all guards hold. Otherwise it returns the current values of the guarded keys. */
   async transact(guards: readonly Guard[], operations: readonly Operation[]): Promise<TransactionResult> {
     checkTransaction(guards, operations);
     const keys = [...new Set(guards.map((guard) => guard.key))];
@@ -93,6 +95,7 @@ class EtcdStore implements Store {
     return answer.ID;
   }
 
+  /** Renews a lease once, and returns its time to live in seconds: 0 if it has expired. */
   leaseKeepAlive(lease: string): Promise<number> {
     return this.#connection.call(
       { ...this.#read('keep a lease alive', `lease ${lease}`), open: true },
@@ -145,6 +148,7 @@ class EtcdStore implements Store {
     this.#connection.close();
   }
 
+  /** Lists the keys below a prefix page by page, at one revision. */
   async #listOnce(
     prefix: string,
     options: { keysOnly?: boolean; revision?: number },

@@ -3,6 +3,7 @@
 // it. For the same reason, all clusters of a target share one repository at a fixed path; a tag names the cluster of
 // each snapshot, and a restored cluster has a tag of its own.
 import { readFile } from 'node:fs/promises';
+import { advise, commandFor } from '#model/core/advice.ts';
 import type { TargetKeys } from '#model/backups/backups.ts';
 import { parseEntry } from '#model/validation/parse-entry.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
@@ -50,7 +51,7 @@ export async function sendClusterBackup(
     if (parsed?.ok) return parsed.entry.record;
     throw new PhotonError('not_found', 'is missing or invalid', {
       where: key,
-      next: 'See: photoncloud-ctl backup target list',
+      next: advise`See: ${commandFor('listBackupTargets')}`,
     });
   };
   const meta = (await read(keyOf(clusterId, 'cluster'))) as ClusterMeta;
@@ -83,7 +84,7 @@ async function whenUnlocked<T>(write: () => Promise<T>, signal: AbortSignal, ret
   });
 }
 
-/** If `use` meets damage, has the repository repaired, and calls it once more. */
+/** Calls `use`. If that meets damage, repairs the repository, and calls it once more. */
 async function withRepair<T>(restic: Restic, use: () => Promise<T>): Promise<T> {
   try {
     return await use();
@@ -105,6 +106,7 @@ async function noteSaved(file: string, id: string): Promise<string[]> {
   return saved;
 }
 
+/** Deletes the cluster's daily backups beyond the retention, and those inherited from before a restore if it may. */
 async function forgetOld(
   restic: Restic,
   meta: ClusterMeta,

@@ -27,6 +27,7 @@ const changes = new PQueue({ concurrency: 1 });
 /** Returns what follows `br-` in the name of a bridge, as Docker names them. */
 const suffixOf = (name: string): string => sha256Hex(name).slice(0, 12);
 
+/** Lists Podman's networks that have the requested labels, in Docker's format. */
 export async function listNetworks(apis: Apis, { options = {} }: Request): Promise<object[]> {
   const { label: required = [] } = (options['filters'] ?? {}) as { label?: string[] };
   const hasLabels = ({ labels = {} }: Network): boolean =>
@@ -42,6 +43,7 @@ export async function listNetworks(apis: Apis, { options = {} }: Request): Promi
     }));
 }
 
+/** Creates a Podman network and its bridge from Docker's request. */
 export async function createNetwork(apis: Apis, { options }: Request): Promise<{ Id: string }> {
   const { EnableIPv6, IPAM, Labels, Name } = options as object as Docker.NetworkCreateOptions;
   const network = {
@@ -73,13 +75,14 @@ function withBridges({ libpod }: Apis): Promise<Network[]> {
     const keepers = [...(await interfaceNames())].filter((name) =>
       new RegExp(`^${keeperPrefix}[0-9a-f]{12}$`).test(name),
     );
-    const left = new Set(keepers.map((name) => name.slice(keeperPrefix.length)));
+    const withoutNetwork = new Set(keepers.map((name) => name.slice(keeperPrefix.length)));
     const networks = await libpod<Network[]>({ method: 'GET', path: '/networks/json' });
     for (const network of networks) {
       const suffix = suffixOf(network.name);
-      if (network.network_interface === `br-${suffix}` && !left.delete(suffix)) await addBridge(suffix, network);
+      if (network.network_interface === `br-${suffix}` && !withoutNetwork.delete(suffix))
+        await addBridge(suffix, network);
     }
-    for (const suffix of left) await ip([`link delete br-${suffix}`, `link delete ${keeperPrefix}${suffix}`]);
+    for (const suffix of withoutNetwork) await ip([`link delete br-${suffix}`, `link delete ${keeperPrefix}${suffix}`]);
     return networks;
   });
 }
@@ -87,6 +90,7 @@ function withBridges({ libpod }: Apis): Promise<Network[]> {
 /** Runs all commands, even after a failure: another process may do the same. */
 const ip = (commands: readonly string[]) => runTool('ip', ['-force', '-batch', '-'], `${commands.join('\n')}\n`);
 
+/** Creates the bridge of a Podman network, with its gateway addresses and a port that keeps it in existence. */
 async function addBridge(suffix: string, { name, subnets = [] }: Network): Promise<void> {
   const bridge = `br-${suffix}`;
   const keeper = keeperPrefix + suffix;
@@ -114,9 +118,9 @@ async function addBridge(suffix: string, { name, subnets = [] }: Network): Promi
  * reach nothing outside their machine, and a port that is published on loopback does not respond.
  */
 async function enableForwarding(bridge: string, subnets: readonly { subnet: string }[]): Promise<void> {
-  const ofIpv6 = { [`ipv6/conf/${bridge}/accept_ra`]: '0', 'ipv6/conf/all/forwarding': '1' };
-  const ofIpv4 = { [`ipv4/conf/${bridge}/route_localnet`]: '1', 'ipv4/ip_forward': '1' };
-  const settings = { ...ofIpv4, ...(subnets.some(({ subnet }) => subnet.includes(':')) && ofIpv6) };
+  const ipv6Settings = { [`ipv6/conf/${bridge}/accept_ra`]: '0', 'ipv6/conf/all/forwarding': '1' };
+  const ipv4Settings = { [`ipv4/conf/${bridge}/route_localnet`]: '1', 'ipv4/ip_forward': '1' };
+  const settings = { ...ipv4Settings, ...(subnets.some(({ subnet }) => subnet.includes(':')) && ipv6Settings) };
   for (const [name, value] of Object.entries(settings)) await writeFile(`/proc/sys/net/${name}`, value);
 }
 
@@ -148,6 +152,7 @@ async function removeFromNftables({ id, network_interface: bridge, subnets = [] 
   if (chains.length > 0) await runTool('nft', ['--file', '-'], `${[...rules, ...chains].join('\n')}\n`);
 }
 
+/** Deletes the rules and chains that Podman's netavark has created in iptables for the subnets of a network. */
 async function removeFromIptables({ subnets = [] }: Network): Promise<void> {
   for (const { subnet } of subnets) {
     const iptables = (...args: string[]) =>

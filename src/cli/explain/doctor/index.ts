@@ -2,6 +2,7 @@
 // Guarantees: writes nothing in the store, and leaves nothing on this machine.
 import { existsSync } from 'node:fs';
 import { Argument, type Command } from '@commander-js/extra-typings';
+import { commandLine } from '#model/core/advice.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import { defaultConfigFile, pathsOf } from '#model/nodes/node-files.ts';
 import { readPassphrase } from '#pki/ca/passphrase.ts';
@@ -50,6 +51,7 @@ export function addDoctorCommand(program: Command, env: Environment): void {
     );
 }
 
+/** Runs the checks of these topics, prints the findings, and returns the exit code. */
 async function doctor(context: Context, requested: readonly Topic[], options: DoctorOptions): Promise<number> {
   const { terminal } = context;
   const findings = await checkMesh(options);
@@ -88,7 +90,7 @@ async function localFacts(
   if (endpoints.length === 0) {
     if (existsSync(defaultConfigFile) || (options.agentConfig ?? options.caDir) !== undefined)
       terminal.err(
-        'this machine is not checked through the API; to check it: photoncloud-ctl doctor --context direct\n',
+        `this machine is not checked through the API; to check it: ${commandLine('diagnoseHere', { context: 'direct' })}\n`,
       );
     return undefined;
   }
@@ -102,6 +104,9 @@ async function localFacts(
   return { agent, ...(authorities && { authorities }), isOwn: await servesOneUser(endpoints) };
 }
 
+/**
+ * Gathers the facts about this machine's agent for `doctor`. Throws if there is none, or it belongs to another cluster.
+ */
 async function agentFacts(
   { clock, clusterId, terminal }: Context,
   requested: readonly Topic[],
@@ -110,7 +115,7 @@ async function agentFacts(
   const file = agentConfig ?? defaultConfigFile;
   if (!existsSync(file)) {
     throw new PhotonError('not_found', `no agent is configured on this machine: ${file} does not exist`, {
-      next: 'run photoncloud-ctl doctor on the nodes too, or name the configuration file of the agent with --agent-config',
+      next: `run ${commandLine('diagnoseHere')} on the nodes too, or name the configuration file of the agent with --agent-config`,
     });
   }
   const settings = await readAgentSettings(file, env);
@@ -133,6 +138,7 @@ async function agentFacts(
 
 const tones = { pass: 'good', warn: 'warn', fail: 'bad' } as const;
 
+/** Renders findings as aligned lines, each with its advice. */
 function textOf(findings: readonly Finding[], colour: boolean): string {
   const width = Math.max(...findings.map(({ check }) => check.length)) + 2;
   return findings

@@ -1,12 +1,13 @@
 // The times to which a server can be restored, and the form that starts such a restore.
 import { useState } from 'react';
 import { Link, useLocation } from 'wouter';
+import { commandLine } from '#model/core/advice.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import type { Change } from '#dashboard/ui/changes.tsx';
 import { CheckField, nameRule, SelectField, TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Empty, Notice, Section } from '#dashboard/ui/layout.tsx';
-import { Command, ctl, flags, Paragraph, Sentence } from '#dashboard/ui/text.tsx';
+import { Command, Paragraph, Sentence } from '#dashboard/ui/text.tsx';
 import { localValue } from '#dashboard/ui/time-range.tsx';
 import { consumersOf, type Server } from './servers.tsx';
 
@@ -43,7 +44,10 @@ export function RestoreWindows(server: Server) {
   );
 }
 
-/** The records have only the last change of a server, and do not show which databases it has now. */
+/**
+ * Shows how to list, read and delete the databases that restores have kept. The records have only the last change of a
+ * server, and do not show which databases it has now.
+ */
 export function KeptDatabases({ members, restore, server, windows }: Server) {
   const kept = restore?.kept_as;
   if (kept === undefined && windows.length === 0) return null;
@@ -86,6 +90,7 @@ export function KeptDatabases({ members, restore, server, windows }: Server) {
 const whole = '*';
 const copy = '+';
 
+/** Describes what a restore changes: it creates a copy of the server, or replaces the server or one database. */
 function changeFor(server: Server, scope: string, as: string): Change {
   const target = server.stack === undefined ? as : `${server.stack}-${as}`;
   if (scope === copy)
@@ -115,6 +120,7 @@ const outsideWindows = (
   </div>
 );
 
+/** Shows the action that restores a database server to a point in time. */
 function Restore(listed: Server) {
   const { databases, server, state, windows } = listed;
   const [, navigate] = useLocation();
@@ -149,7 +155,7 @@ function Restore(listed: Server) {
       operation="startDatabaseRestore"
       input={{ server, at, as, database, isMachineOff, confirm: true }}
       {...(scope !== '' && !isOutside && { changes: [{ ...changeFor(listed, scope, values.as), differences }] })}
-      command={ctl('db', 'restore', server, ...flags({ at, as, database, 'machine-is-off': isMachineOff }))}
+      command={commandLine('startDatabaseRestore', { server, at, as, database, isMachineOff })}
       isIncomplete={at === '' || isOutside || scope === ''}
       onOpen={() => {
         reset();
@@ -166,7 +172,7 @@ function Restore(listed: Server) {
         <Notice tone={warnings.length > 0 ? 'warn' : 'busy'} title="The restore has started">
           <p>The server's page shows its progress. {kept && `The present database is kept as ${kept}.`}</p>
           {warnings.map((text) => (
-            <Paragraph key={text} text={text} isAdvice />
+            <Paragraph key={text} text={text} />
           ))}
         </Notice>
       )}

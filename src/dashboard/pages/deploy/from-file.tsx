@@ -2,11 +2,11 @@
 // secrets.
 import { useState } from 'react';
 import { useLocation, useSearchParams } from 'wouter';
+import { commandLine } from '#model/core/advice.ts';
 import { useOwnStack } from '#dashboard/api/current-user.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import { CheckField, TextField } from '#dashboard/ui/fields.tsx';
 import { Review, useDryRun } from '#dashboard/ui/review.tsx';
-import { ctl } from '#dashboard/ui/text.tsx';
 import { Editor } from './editor.tsx';
 import { bundleOf, type ComposeFile, isManifest } from './files.ts';
 import { DeployPage } from './page.tsx';
@@ -23,6 +23,7 @@ const hints = {
 let draft: ComposeFile[] | undefined;
 addEventListener('beforeunload', (event) => draft?.some(({ text }) => text !== '') && event.preventDefault());
 
+/** Shows the page that deploys pasted or dropped files, with a review of the changes. */
 export function FromFile() {
   const [typed, setTyped] = useState(useSearchParams()[0].get('stack'));
   const [files, setFiles] = useState(draft ?? [{ path: 'compose.yaml', text: '' }]);
@@ -45,13 +46,7 @@ export function FromFile() {
       title={`Deploy ${stack}`}
       operation="deployStack"
       input={input}
-      command={ctl(
-        'stack',
-        'deploy',
-        stack,
-        ...input.bundle.names.flatMap((name) => ['-f', name]),
-        ...(prune ? ['--prune'] : []),
-      )}
+      command={commandLine('deployFiles', { stack, files: input.bundle.names, prune })}
       isDisabled={!isComplete}
       {...callbacks}
       onDone={(deployed) => {
@@ -82,6 +77,7 @@ export function FromFile() {
   );
 }
 
+/** Shows the button that applies these manifests. */
 function Apply({ files }: { files: readonly ComposeFile[] }) {
   const paths = files.map(({ path }) => path);
   const [, navigate] = useLocation();
@@ -92,7 +88,7 @@ function Apply({ files }: { files: readonly ComposeFile[] }) {
       title={`Apply ${paths.join(', ')}`}
       operation="applyDocuments"
       input={{ sources: files.map(({ path, text }) => ({ file: path, text })) }}
-      command={ctl('apply', ...paths.flatMap((path) => ['-f', path]))}
+      command={commandLine('apply', { files: paths })}
       onDone={() => {
         draft = undefined;
         navigate('/');

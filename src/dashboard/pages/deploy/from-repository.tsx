@@ -1,6 +1,7 @@
 // Connects a stack to a git repository, or changes its connection.
 import { useState } from 'react';
 import { Link, useSearchParams } from 'wouter';
+import { commandLine } from '#model/core/advice.ts';
 import type { RequestError } from '#dashboard/api/client.ts';
 import { noteChanges } from '#dashboard/api/live.ts';
 import { useOwnStack } from '#dashboard/api/current-user.ts';
@@ -11,7 +12,7 @@ import { changeOf } from '#dashboard/ui/changes.tsx';
 import { CheckField, CopyField, SecretField, TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Loaded, Notice } from '#dashboard/ui/layout.tsx';
 import { Findings, type StackEvent } from '#dashboard/ui/review.tsx';
-import { ctl, flags, QuietButton, Sentence } from '#dashboard/ui/text.tsx';
+import { QuietButton, Sentence } from '#dashboard/ui/text.tsx';
 import { hostOf } from '#dashboard/ui/values.ts';
 import { DeployPage } from './page.tsx';
 
@@ -48,6 +49,7 @@ function textsOf(stack: string, git: Git) {
   };
 }
 
+/** Shows the form that connects a stack to a git repository, or changes its source. */
 function Form({ name, isDefault, stacks }: { name: string; isDefault: boolean; stacks: readonly RecordOf<'stack'>[] }) {
   const gitOf = (stack: string): Git => stacks.find((candidate) => candidate.stack === stack)?.source?.git;
   const git = gitOf(name);
@@ -57,9 +59,9 @@ function Form({ name, isDefault, stacks }: { name: string; isDefault: boolean; s
   const url = values.url.trim();
   const host = hostOf(values.host);
   const isSsh = url !== '' && !/^https?:/.test(url);
-  const given = (field: keyof typeof values): string | undefined => values[field].trim() || undefined;
+  const valueOf = (field: keyof typeof values): string | undefined => values[field].trim() || undefined;
   const routes = [
-    ...(host ? [{ host, service: given('service'), port: Number(values.port) || undefined }] : []),
+    ...(host ? [{ host, service: valueOf('service'), port: Number(values.port) || undefined }] : []),
     ...(git?.routes?.slice(1) ?? []),
   ];
   const files = values.files.split(' ').filter(Boolean);
@@ -67,11 +69,11 @@ function Form({ name, isDefault, stacks }: { name: string; isDefault: boolean; s
   const input = {
     stack: values.stack.trim(),
     url,
-    ref: given('ref'),
-    path: given('path') ?? (git?.path && '.'),
+    ref: valueOf('ref'),
+    path: valueOf('path') ?? (git?.path && '.'),
     files: files.length > 0 || git?.files ? files : undefined,
     routes: routes.length > 0 || git?.routes ? routes : undefined,
-    ...(isSsh ? { fingerprint: given('fingerprint') } : { token: given('token') }),
+    ...(isSsh ? { fingerprint: valueOf('fingerprint') } : { token: valueOf('token') }),
     variables: Object.fromEntries(variables.filter(([key]) => key !== '')),
     prune,
   };
@@ -156,6 +158,7 @@ function VariableFields({ variables, onChange }: { variables: Variables; onChang
   );
 }
 
+/** Shows the button that connects a stack to a git repository, and deploys it. */
 function Connect({ input, git }: { input: InputOf<'connectStack'>; git: Git }) {
   const [events, setEvents] = useState<StackEvent[]>([]);
   const { stack, url, ref, path, files = [], routes = [], variables = {}, token, fingerprint, prune } = input;
@@ -172,15 +175,7 @@ function Connect({ input, git }: { input: InputOf<'connectStack'>; git: Git }) {
   const hosts = routes.map(({ host, port, service }) =>
     [host, service && [service, port].filter(Boolean).join(':')].filter(Boolean).join('='),
   );
-  const options = flags({
-    ref,
-    path,
-    file: files,
-    host: hosts,
-    'token-file': token && '-',
-    'host-key': fingerprint,
-    prune,
-  });
+  const options = { ref, path, files, routes: hosts, tokenFile: token && '-', fingerprint, prune };
   return (
     <Action
       label="Deploy"
@@ -190,7 +185,7 @@ function Connect({ input, git }: { input: InputOf<'connectStack'>; git: Git }) {
       input={input}
       isDisabled={stack === '' || url === ''}
       changes={[{ ...changeOf(`stack/${stack}`, git, Object.fromEntries(settings)), notes }]}
-      command={ctl('stack', 'deploy', stack, '--from', url, ...options)}
+      command={commandLine('connectStack', { stack, url, ...options })}
       showError={explainDenial}
       onOpen={() => setEvents([])}
       onProgress={(event) => setEvents((last) => [...last, event])}
@@ -206,8 +201,11 @@ function Connect({ input, git }: { input: InputOf<'connectStack'>; git: Git }) {
   );
 }
 
-function explainDenial({ problem: { advice = '', code, detail } }: RequestError) {
-  const [key] = /ssh-ed25519 .*/.exec(advice) ?? [];
+/**
+ * Explains that a repository has denied access, and shows the deploy key if there is one. Returns false for other
+ * errors.
+ */
+function explainDenial({ problem: { code, deploy_key: key, detail } }: RequestError) {
   return (
     code === 'git_denied' && (
       <Notice tone="bad" title={<Sentence text={detail} />}>

@@ -1,5 +1,6 @@
 // One app of a catalog: what it runs, what it asks for, and its installation.
 import { type ReactNode, useState } from 'react';
+import { commandLine } from '#model/core/advice.ts';
 import { useOwnStack } from '#dashboard/api/current-user.ts';
 import { useOperation } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
@@ -7,11 +8,12 @@ import { Action } from '#dashboard/ui/action.tsx';
 import { SecretField, TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Facts, Loaded, Notice, Page, Section } from '#dashboard/ui/layout.tsx';
 import { hostOf, newSeed } from '#dashboard/ui/values.ts';
-import { ctl, Output, printable } from '#dashboard/ui/text.tsx';
+import { Output, printable } from '#dashboard/ui/text.tsx';
 import { useProgress } from './progress.tsx';
 
 type Shown = ResultOf<'showApp'>;
 
+/** Shows the page that installs an app of a catalog as a stack. */
 export default function Install({ template }: { template: string }) {
   const shown = useOperation('showApp', { template }, { watch: ['catalog'], everyMs: Infinity });
   const name = template.replace(/^.*\//, '');
@@ -62,7 +64,7 @@ export default function Install({ template }: { template: string }) {
             (routes.length > 0 && host === '') ||
             missing.some((variable) => variable.is_required && !variables[variable.name])
           }
-          command={ctl('app', 'install', template, '--as', stack, ...(host ? ['--host', host] : []))}
+          command={commandLine('installApp', { template, stack, host })}
           {...callbacks}
         />
       </div>
@@ -91,6 +93,7 @@ export default function Install({ template }: { template: string }) {
 const lines = (texts: readonly string[]): ReactNode =>
   texts.length > 0 && texts.map((text) => <div key={text}>{printable(text)}</div>);
 
+/** Shows the facts and warnings of an app's template. */
 function About({ shown }: { shown: Shown }) {
   const { access, app, catalog, files, fixed, generated, images, published, readable, refused, routes } = shown;
   const warnings = {

@@ -1,9 +1,9 @@
 // The error rates of a rollout with canaries, and the two ways to end it.
+import { commandLine } from '#model/core/advice.ts';
 import { useOperation } from '#dashboard/api/queries.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import { Loaded, Section } from '#dashboard/ui/layout.tsx';
 import { Table } from '#dashboard/ui/table.tsx';
-import { ctl } from '#dashboard/ui/text.tsx';
 import { RollBack } from './actions.tsx';
 import { type OfService, recordsOf } from './service.ts';
 
@@ -15,15 +15,16 @@ interface CanaryProps extends OfService {
   nameOf: (revision: string) => string | undefined;
 }
 
+/** Compares the canaries with the other instances, and offers to promote them or to roll back. */
 export function Canary({ service, revision, previous, nameOf }: CanaryProps) {
   const { name, stack } = service;
   const calls = useOperation('compareCanary', { service: name }, { watch: [`service-status/${name}`], everyMs: 5000 });
-  const old = useOperation('compareRevisions', { service: name }, { watch: recordsOf(name) }).data?.find(
+  const previousRevision = useOperation('compareRevisions', { service: name }, { watch: recordsOf(name) }).data?.find(
     (revision) => revision.revision === previous,
   );
   const actions = (
     <>
-      {old && <RollBack service={service} to={old} />}
+      {previousRevision && <RollBack service={service} to={previousRevision} />}
       <Action
         label="Promote"
         look="primary"
@@ -38,7 +39,7 @@ export function Canary({ service, revision, previous, nameOf }: CanaryProps) {
             notes: ['the revision of the canaries replaces all instances'],
           },
         ]}
-        command={ctl('rollout', 'promote', name)}
+        command={commandLine('promoteRollout', { service: name })}
       />
     </>
   );

@@ -1,5 +1,6 @@
 // The routes of a service, with the DNS and the certificate of each host name.
 import { Link } from 'wouter';
+import { commandLine } from '#model/core/advice.ts';
 import { useMay } from '#dashboard/api/current-user.ts';
 import { useOperation } from '#dashboard/api/queries.ts';
 import type { RecordOf, ResultOf } from '#dashboard/api/types.ts';
@@ -8,7 +9,7 @@ import { Action } from '#dashboard/ui/action.tsx';
 import { TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Failure, Loaded, Section } from '#dashboard/ui/layout.tsx';
 import { useSettled } from '#dashboard/ui/review.tsx';
-import { ctl, Paragraph, Status, Time } from '#dashboard/ui/text.tsx';
+import { Paragraph, Status, Time } from '#dashboard/ui/text.tsx';
 import { hostOf } from '#dashboard/ui/values.ts';
 import { type OfService, recordsOf, useStackOf } from './service.ts';
 
@@ -29,6 +30,7 @@ const certificateStates = {
   unknown: ['idle', 'Certificate unknown'],
 } as const;
 
+/** Shows the domains of a service with their certificates, and its TCP and UDP routes. */
 export function Domains({ service }: OfService) {
   const { name, routes = [] } = service;
   const record = useStackOf(service);
@@ -88,7 +90,7 @@ function Dns({ host }: { host: string }) {
   );
 }
 
-/** `all`: one for each ingress node. */
+/** Shows the state of a host's certificate. `all` has one for each ingress node, and one that is not valid counts. */
 function Certificate({ all, isSecure }: { all: ResultOf<'listHostCertificates'>; isSecure: boolean }) {
   const certificate = all.find(({ state }) => state !== 'valid') ?? all[0];
   if (!certificate)
@@ -112,6 +114,7 @@ function Certificate({ all, isSecure }: { all: ResultOf<'listHostCertificates'>;
   );
 }
 
+/** Shows the button that adds a domain to a service. */
 function Add({ service: { name, stack } }: OfService) {
   const { values, bind, reset } = useFields({ host: '', port: '' });
   const host = hostOf(values.host);
@@ -125,7 +128,7 @@ function Add({ service: { name, stack } }: OfService) {
       input={{ service: name, domains: { [host]: { port } } }}
       stack={stack}
       isIncomplete={host === ''}
-      command={ctl('domain', 'add', name, host, ...(port ? ['--port', port] : []))}
+      command={commandLine('addDomain', { service: name, host, port })}
       onOpen={reset}
     >
       <div className="fields">
@@ -144,7 +147,10 @@ function Add({ service: { name, stack } }: OfService) {
   );
 }
 
-/** A domain that the source of a stack gives is changed there. */
+/**
+ * Shows the button that removes a domain. For a domain from the source or the files of a stack, it links to those
+ * instead.
+ */
 function Remove({
   service: { name, stack },
   record,
@@ -174,7 +180,7 @@ function Remove({
       operation="changeService"
       input={{ service: name, domains: { [host]: null } }}
       stack={stack}
-      command={ctl('domain', 'remove', name, host)}
+      command={commandLine('removeDomain', { service: name, host })}
     />
   );
 }

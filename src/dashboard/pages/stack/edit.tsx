@@ -4,6 +4,7 @@
 import { keepPreviousData, useQuery } from '@tanstack/react-query';
 import { useState } from 'react';
 import { Link, useSearchParams } from 'wouter';
+import { commandLine } from '#model/core/advice.ts';
 import { call } from '#dashboard/api/client.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
@@ -11,7 +12,6 @@ import Code from '#dashboard/ui/code.tsx';
 import { CheckField } from '#dashboard/ui/fields.tsx';
 import { Empty, Loaded, Notice } from '#dashboard/ui/layout.tsx';
 import { findingsOf, Review, useDryRun } from '#dashboard/ui/review.tsx';
-import { ctl } from '#dashboard/ui/text.tsx';
 import { Compared } from './compared.tsx';
 import { Export } from './export.tsx';
 import { PausesCommits } from './pauses-commits.tsx';
@@ -29,6 +29,7 @@ interface Draft {
 const drafts = new Map<string, Draft>();
 addEventListener('beforeunload', (event) => drafts.size > 0 && event.preventDefault());
 
+/** Loads a file of the stack's current deployment, and shows the form that edits it. */
 export default function Edit({ stack, record }: OfStack) {
   const file = useSearchParams()[0].get('file') ?? undefined;
   const latest = record?.deployment;
@@ -65,6 +66,10 @@ function useDraft(stack: string, { file, text = '' }: StackFile): [Draft | undef
   return [kept?.text === text ? undefined : kept, keep];
 }
 
+/**
+ * Shows the editor for a file of a stack, with a review of the changes. Warns if another deployment has changed the
+ * file.
+ */
 function Form({ stack, record, stored }: Omit<OfStack, 'services'> & { stored: StackFile }) {
   const { file, files, number } = stored;
   const [draft, keep] = useDraft(stack, stored);
@@ -110,7 +115,7 @@ function Form({ stack, record, stored }: Omit<OfStack, 'services'> & { stored: S
                 stack={stack}
                 isDisabled={!dryRun}
                 isIncomplete={!dryRun}
-                command={ctl('stack', 'edit', stack, file, ...(prune ? ['--prune'] : []))}
+                command={commandLine('editStackFile', { stack, file, prune })}
                 onDone={() => keep()}
               >
                 <PausesCommits record={record} />

@@ -1,14 +1,18 @@
 // Saves the current deployment of a stack as a project of Docker Compose, in a zip file.
 import { type ZipOptions, zipSync } from 'fflate';
+import { commandLine } from '#model/core/advice.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import { Notice } from '#dashboard/ui/layout.tsx';
-import { ctl, Paragraph } from '#dashboard/ui/text.tsx';
+import { Paragraph } from '#dashboard/ui/text.tsx';
 import { saveFile } from '#dashboard/ui/values.ts';
 
 type Project = ResultOf<'exportStack'>;
 
-/** Git executes the settings of a repository, and on Windows a backslash can lead out of the directory. */
+/**
+ * Checks whether a path is unsafe in an archive: git executes the settings of a repository, and on Windows a backslash
+ * can lead out of the directory.
+ */
 const isUnsafe = ({ path }: { path: string }): boolean => /(^|\/)(\.git|HEAD)(\/|$)|\\/i.test(path);
 
 const entriesOf = ({ archives, files }: Project) => [
@@ -40,6 +44,7 @@ function warningsOf(project: Project): string[] {
   ];
 }
 
+/** Shows the button that downloads a stack's files as a zip file for Docker Compose. */
 export function Export({ stack }: { stack: string }) {
   return (
     <Action
@@ -49,7 +54,7 @@ export function Export({ stack }: { stack: string }) {
       operation="exportStack"
       input={{ stack }}
       stack={stack}
-      command={ctl('stack', 'export', stack)}
+      command={commandLine('exportStack', { stack })}
       onDone={(project) => save(stack, project)}
       showResult={(project) => (
         <Notice
@@ -58,7 +63,7 @@ export function Export({ stack }: { stack: string }) {
         >
           <p>Any deployer of the stack may have written these files: read them before you run or deploy them.</p>
           {warningsOf(project).map((text) => (
-            <Paragraph key={text} text={text} isAdvice />
+            <Paragraph key={text} text={text} />
           ))}
         </Notice>
       )}

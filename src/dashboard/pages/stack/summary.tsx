@@ -1,12 +1,13 @@
 // The first tab of a stack: its source, its services, and the calls between them.
 import { lazy, Suspense } from 'react';
 import { Link } from 'wouter';
+import { commandLine } from '#model/core/advice.ts';
 import { useOperation } from '#dashboard/api/queries.ts';
 import { ServiceTable } from '#dashboard/pages/subjects.tsx';
 import { Action } from '#dashboard/ui/action.tsx';
 import { Loaded, Loading, Section } from '#dashboard/ui/layout.tsx';
 import { Table } from '#dashboard/ui/table.tsx';
-import { ctl, Status } from '#dashboard/ui/text.tsx';
+import { Status } from '#dashboard/ui/text.tsx';
 import { type Call, securityOf } from './calls.ts';
 import type { OfStack } from './stack.ts';
 
@@ -16,6 +17,7 @@ const Source = lazy(() => import('./source.tsx'));
 /** The layout of more takes seconds, and is no longer readable. */
 const maxOnMap = 60;
 
+/** Shows a stack's source, its services, and the calls between them. */
 export function Summary({ stack, services, record }: OfStack) {
   const calls = useOperation('listCalls', { stack }, { watch: ['service', 'policy', 'calls', 'cluster', 'instance'] });
   return (
@@ -48,6 +50,7 @@ export function Summary({ stack, services, record }: OfStack) {
   );
 }
 
+/** Lists the calls of a stack's services, with their security. Calls that the user can allow come first. */
 function Calls({ stack, calls }: { stack: string; calls: readonly Call[] }) {
   return (
     <Table
@@ -83,7 +86,7 @@ function Allow({ stack, call: { source, target, allowing } }: { stack: string; c
       operation="applyDocuments"
       input={{ sources: [{ file: 'policy.json', text }] }}
       stack={stack}
-      command={`echo '${text}' | ${ctl('apply', '-f', '-')}`}
+      command={`echo '${text}' | ${commandLine('apply', { files: ['-'] })}`}
     >
       <p className="muted">Allow it only if you expect this call: a node could report calls that never happened.</p>
     </Action>

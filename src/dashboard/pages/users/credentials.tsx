@@ -1,6 +1,7 @@
 // The tables of sessions, passkeys and API tokens, and the form for a new token.
 import { type ReactNode, useState } from 'react';
 import { Link } from 'wouter';
+import { commandLine } from '#model/core/advice.ts';
 import { describeRoles, type Roles } from '#dashboard/api/current-user.ts';
 import { useOperation } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
@@ -8,7 +9,7 @@ import { Action } from '#dashboard/ui/action.tsx';
 import { CopyField, SelectField, TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Empty, Loaded, Section } from '#dashboard/ui/layout.tsx';
 import { type Column, Table } from '#dashboard/ui/table.tsx';
-import { ctl, flags, printable, Time, wordsOf } from '#dashboard/ui/text.tsx';
+import { printable, Time, wordsOf } from '#dashboard/ui/text.tsx';
 import { Remaining } from './remaining.tsx';
 
 type Credential = ResultOf<'listSessions'>[number];
@@ -27,7 +28,7 @@ const types = {
   token: { title: 'API tokens', name: 'Name', list: 'listApiTokens', verb: 'revoke', end: 'revokeApiToken' },
 } as const;
 
-/** A name in the audit log, with a link to its records there. */
+/** Shows a name in the audit log, with a link to its records there. */
 export function Actor({ name }: { name: string }) {
   return <Link href={`/audit?actor=${encodeURIComponent(name)}`}>{printable(name)}</Link>;
 }
@@ -41,6 +42,7 @@ interface CredentialsProps {
   children?: ReactNode;
 }
 
+/** Lists the credentials of one type, of one user or of all, each with the action that ends it. */
 export function Credentials({ type, user, actions, children }: CredentialsProps) {
   const { title, name, list, verb, end } = types[type];
   // The stream of changes has no credentials.
@@ -62,7 +64,7 @@ export function Credentials({ type, user, actions, children }: CredentialsProps)
           notes: [isCurrent ? 'this logs you out' : 'the logins that came from it end too'],
         },
       ]}
-      command={ctl(type, verb, id)}
+      command={commandLine(end, { id })}
       onDone={(ended) => 'remaining' in ended && setRevoked(ended)}
     >
       {type === 'token' && (
@@ -127,16 +129,18 @@ export function Credentials({ type, user, actions, children }: CredentialsProps)
   );
 }
 
+/** Shows the action that creates a personal token, or one for a pipeline. */
 export function CreateToken({ isPersonal = false }) {
   const { values, bind, reset } = useFields({ name: '', role: isPersonal ? '' : 'deployer', stacks: '', days: '90' });
   const { name, role, days } = values;
   const stacks = role === '' ? [] : values.stacks.split(/[ ,]+/).filter(Boolean);
   const roles = role === '' ? 'it has your roles' : `it is ${role} of ${stacks.join(', ') || 'the whole cluster'}`;
+  const operation = isPersonal ? 'createPersonalToken' : 'createApiToken';
   return (
     <Action
       label="Create a token"
       title={isPersonal ? 'Create a personal token' : 'Create a token for a pipeline'}
-      operation={isPersonal ? 'createPersonalToken' : 'createApiToken'}
+      operation={operation}
       input={{
         stacks,
         ttlMs: Number(days) * 86_400_000,
@@ -150,7 +154,7 @@ export function CreateToken({ isPersonal = false }) {
           notes: [roles, isPersonal ? 'it is revoked if your user is disabled' : 'it stays if you leave'],
         },
       ]}
-      command={ctl('token', 'create', ...flags({ personal: isPersonal, role, stack: stacks, ttl: `${days}d`, name }))}
+      command={commandLine(operation, { role, stacks, ttl: `${days}d`, name })}
       onOpen={reset}
       showResult={({ token }) => (
         <CopyField label="Token" hint="Copy the token now. It is shown only once." text={token} />

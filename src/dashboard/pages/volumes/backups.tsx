@@ -1,6 +1,7 @@
 // The backups of each slot, and the actions that make, verify and restore one.
 import { useState } from 'react';
 import { Link } from 'wouter';
+import { commandLine } from '#model/core/advice.ts';
 import { useOperation } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { ServiceLinks } from '#dashboard/pages/subjects.tsx';
@@ -8,7 +9,7 @@ import { Action } from '#dashboard/ui/action.tsx';
 import { SelectField } from '#dashboard/ui/fields.tsx';
 import { Empty, Notice, Section } from '#dashboard/ui/layout.tsx';
 import { LoadedTable } from '#dashboard/ui/table.tsx';
-import { ctl, Sentence, Status, Time } from '#dashboard/ui/text.tsx';
+import { Sentence, Status, Time } from '#dashboard/ui/text.tsx';
 
 type Backups = ResultOf<'listBackups'>[number];
 
@@ -19,7 +20,7 @@ const contents: Record<NonNullable<Backups['backup_content']>, string> = {
   files: 'Changing files; for a consistent copy, set backup.stop: true',
 };
 
-/** Without `service`: those of all services. `warning`: what else a restore does. */
+/** Shows the backups of one service, or of all. `warning` says what else a restore does. */
 export function Backups({ service: only, warning }: { service?: string; warning?: string }) {
   const backups = useOperation('listBackups', {}, { watch: ['backup'] });
   return (
@@ -54,6 +55,7 @@ export function Backups({ service: only, warning }: { service?: string; warning?
 
 const slotOf = ({ service, slot }: Backups): string => `${service}/${slot}`;
 
+/** Shows the state of a slot's backups: running, failed, or how far the last one was checked. */
 function State({
   backup_at: last,
   has_backup_failed: hasFailed,
@@ -93,6 +95,7 @@ const started = (title: string, progress: string) => () => (
   </Notice>
 );
 
+/** Shows the actions on a slot's backups, such as the restore of a chosen one. */
 function Actions({ backups, warning }: { backups: Backups; warning: string | undefined }) {
   const [chosen, setChosen] = useState<string>();
   const { damaged = [], incomplete, snapshots, stack } = backups;
@@ -140,7 +143,7 @@ function Actions({ backups, warning }: { backups: Backups; warning: string | und
         title={`Back up ${slots}`}
         operation="runBackup"
         input={{ slots }}
-        command={ctl('backup', 'run', slots)}
+        command={commandLine('runBackup', { slots })}
         showResult={started(`A backup of ${slots} is requested`, inState)}
         {...common('a new backup starts now')}
       />
@@ -151,7 +154,7 @@ function Actions({ backups, warning }: { backups: Backups; warning: string | und
             title={`Verify a backup of ${slots}`}
             operation="runBackup"
             input={{ slots, task: 'verify', snapshot }}
-            command={ctl('backup', 'verify', slots, snapshot)}
+            command={commandLine('verifyBackup', { slots, snapshot })}
             showResult={started(`The verification of backup ${snapshot} is requested`, inState)}
             {...common('the node restores it to a scratch volume, and checks it')}
           >
@@ -163,7 +166,7 @@ function Actions({ backups, warning }: { backups: Backups; warning: string | und
             title={`Restore ${slots}`}
             operation="restoreBackup"
             input={{ slots, snapshot, ...(skipDamaged && { skipDamaged }), confirm: true }}
-            command={ctl('backup', 'restore', slots, snapshot, ...(skipDamaged ? ['--skip-damaged'] : []))}
+            command={commandLine('restoreBackup', { slots, snapshot, skipDamaged })}
             showResult={started(`The restore of ${slots} from backup ${snapshot} has started`, inMoves)}
             {...common('the service stops, and starts on the backup; its present data is kept as another volume')}
           >

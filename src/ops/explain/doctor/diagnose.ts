@@ -1,5 +1,6 @@
 // Diagnoses certificates and the store, and suggests fixes.
 // Guarantees: writes nothing.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Kind, RecordByKind } from '#model/core/kinds.ts';
 import { adviceOn } from '#model/explain/advice.ts';
@@ -30,7 +31,10 @@ export interface DoctorContext extends OpContext, Partial<Pick<AgentsContext, 'o
 }
 
 const noMachine: LocalFacts = {
-  agent: { unknown: 'the files of nodes can be read only there', next: 'run photoncloud-ctl doctor on the nodes too' },
+  agent: {
+    unknown: 'the files of nodes can be read only there',
+    next: advise`run ${commandFor('diagnoseHere')} on the nodes too`,
+  },
   isOwn: false,
 };
 
@@ -72,6 +76,7 @@ export async function diagnoseCluster(
   return diagnose({ ...facts, store: { ...store, isOwn, voters } }, asked);
 }
 
+/** Runs `ask` for the named nodes, or for all. The result is unknown if this connection can't reach agents. */
 async function askAgents<T>(
   { openAgents, ...context }: DoctorContext,
   all: StoreFacts['nodes'],
@@ -79,7 +84,10 @@ async function askAgents<T>(
   ask: (context: AgentsContext, nodes: readonly string[]) => Promise<T>,
 ): Promise<Known<T>> {
   if (!openAgents)
-    return { unknown: 'this connection reads only records', next: 'run photoncloud-ctl doctor network os' };
+    return {
+      unknown: 'this connection reads only records',
+      next: advise`run ${commandFor('diagnoseCluster', { topics: ['network', 'os'] })}`,
+    };
   return isKnown(all)
     ? known(() => ask({ ...context, openAgents }, named ?? all.value.map(({ node_id: id }) => id)))
     : all;
@@ -90,7 +98,11 @@ async function gatherIngress(
   nodes: StoreFacts['nodes'],
   fetchRoute?: FetchRoute,
 ): Promise<Known<IngressFacts[]>> {
-  if (!fetchRoute) return { unknown: 'this connection reads only records', next: 'run photoncloud-ctl doctor ingress' };
+  if (!fetchRoute)
+    return {
+      unknown: 'this connection reads only records',
+      next: advise`run ${commandFor('diagnoseCluster', { topics: ['ingress'] })}`,
+    };
   return isKnown(nodes) ? known(() => fetchRoutes(context, nodes.value, fetchRoute)) : nodes;
 }
 
@@ -156,6 +168,7 @@ async function gatherStore(context: OpContext, nodeId: string | undefined): Prom
   };
 }
 
+/** Reads a record, or returns undefined if it is absent. Throws if it is invalid. */
 async function recordOf<K extends Kind>(
   context: OpContext,
   kind: K,

@@ -3,6 +3,7 @@
 // Guarantees: no unit is created or started without its secrets. An app gets one signal for all files that change
 // together, and none if it has started with them. An instance that is refused or leaves gets no new version. Secrets
 // are removed only if the store is trusted.
+import { commandName } from '#model/core/advice.ts';
 import { type ResolvedRun, resolveRun } from '#model/apps/run.ts';
 import { abilitiesOf, driverOf } from '#model/core/drivers.ts';
 import type { SecretUse } from '#model/core/generated.ts';
@@ -112,7 +113,7 @@ function whyWaiting({ snapshot, used, work }: Position): ReturnType<typeof expla
   const hasVersions = used.every(({ version }) => version !== undefined);
   const failure = hasVersions
     ? { problem: wait?.message, advice: wait?.facts?.advice }
-    : { problem: 'its assignment names no version', advice: 'write the service with photoncloud-ctl apply' };
+    : { problem: 'its assignment names no version', advice: `write the service with ${commandName('apply').text}` };
   return explainReason(reasonOf('secret_pending', { secrets: secrets.slice(0, 8), ...failure }));
 }
 
@@ -135,6 +136,10 @@ function dueSignals({ unit, written }: Position): string[] {
   return unit?.state === 'running' && written?.due?.run === runKey(unit) ? written.due.signals : [];
 }
 
+/**
+ * Returns the fields of the action that writes these versions of an app's secrets: the changed files, and the signals
+ * that follow.
+ */
 function writeOf(at: Position, versions: string[]) {
   const { run, snapshot, unit, work, written } = at;
   const { revision = '', stack } = work.assignment;

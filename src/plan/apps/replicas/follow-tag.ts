@@ -3,6 +3,7 @@
 // Guarantees: no update of a service with data without a backup that has just succeeded, none beyond a grant, and none
 // to an image that has failed. A check that is due waits for the end of a rollout. An image that a user has undone
 // stays undone until the tag moves again.
+import { commandLine } from '#model/core/advice.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import type { ServiceRevision, ServiceStatus } from '#model/core/generated.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
@@ -67,6 +68,7 @@ function newestRevisionOf({ base, context, service }: ManagedService): ServiceRe
   return revisions.sort((a, b) => (a.created_at < b.created_at ? 1 : -1))[0];
 }
 
+/** Returns the condition for an automatic update of the image that has failed or was rolled back, if there is one. */
 function failuresOf(managed: ManagedService): ReportedCondition[] {
   const { context, decision, service } = managed;
   const { followed, image_digest: image = '' } =
@@ -83,6 +85,10 @@ function failuresOf(managed: ManagedService): ReportedCondition[] {
     : [];
 }
 
+/**
+ * Asks the registry whether a followed tag has moved, and if so plans the update. It waits while a rollout is
+ * unfinished.
+ */
 function check(managed: ManagedService, due: string): Outcome {
   const { context, decision, image, replicas, service, update } = managed;
   if (decision.rollout.state !== 'complete' || replicas === 0 || update.paused) return 'waits';
@@ -92,7 +98,11 @@ function check(managed: ManagedService, due: string): Outcome {
   context.images.set(key, asked.question);
   const answer = memory.images?.get(key);
   if (!answer) return waits(managed);
-  if ('refusal' in answer) return skip(answer.refusal, answer.advice ?? 'add a login: photoncloud-ctl registry login');
+  if ('refusal' in answer)
+    return skip(
+      answer.refusal,
+      answer.advice ?? `add a login: ${commandLine('loginRegistry', { registry: 'HOST', username: 'USER' })}`,
+    );
   if ('problem' in answer)
     return skip(answer.problem, 'check the registry and run.image; the controller asks again on schedule');
   const { digest } = answer;
@@ -104,11 +114,12 @@ function check(managed: ManagedService, due: string): Outcome {
   )
     return skip(
       `the tag names ${digest}, but the grant holds only for the running image`,
-      `as an operator: photoncloud-ctl rollout restart ${service.name}; or apply it with --allow-host-access --later-revisions`,
+      `as an operator: ${commandLine('restartService', { service: service.name })}; or apply it with --allow-host-access --later-revisions`,
     );
   return updateTo(managed, answer, sha256Hex(`${decision.revision} ${digest} ${due}`).slice(0, 16));
 }
 
+/** Records a new revision with the image that the tag now names, after a backup of the data if one is needed. */
 function updateTo(
   managed: ManagedService,
   answer: Extract<ImageAnswer, { digest: string }>,

@@ -82,6 +82,9 @@ function candidate(found: Map<number, Candidate>, number: number): Candidate {
   return slot;
 }
 
+/**
+ * Chooses which of the occupied slots stay within `room`, and fills the rest with empty slots. The others are surplus.
+ */
 function chooseSlots(found: ReadonlyMap<number, Candidate>, room: number, beside: readonly InstanceView[]): Slot[] {
   const all = [...found.values()];
   // The order matters only if some slots must end.
@@ -157,12 +160,12 @@ function inTurn(ordered: Candidate[]): Candidate[] {
 
 function worth(slot: Candidate): number {
   if (slot.isUnknown) return 16;
-  const some = (test: (view: InstanceView) => boolean): boolean => slot.occupants.some(({ view }) => test(view));
+  const hasOccupant = (test: (view: InstanceView) => boolean): boolean => slot.occupants.some(({ view }) => test(view));
   return (
-    (some((view) => view.record.pinned === true) ? 8 : 0) +
-    (some((view) => view.ready) ? 4 : 0) +
-    (some((view) => view.mayServe) ? 2 : 0) +
-    (some((view) => !view.failedWithNode) ? 1 : 0)
+    (hasOccupant((view) => view.record.pinned === true) ? 8 : 0) +
+    (hasOccupant((view) => view.ready) ? 4 : 0) +
+    (hasOccupant((view) => view.mayServe) ? 2 : 0) +
+    (hasOccupant((view) => !view.failedWithNode) ? 1 : 0)
   );
 }
 

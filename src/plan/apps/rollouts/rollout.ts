@@ -89,11 +89,11 @@ export function decideRollout(input: RolloutInput): RolloutDecision {
     revision,
     target,
     unreadable,
-    isOutdated: (of, isReady) => {
-      if (of === target.revision || unreadable !== undefined) return false;
+    isOutdated: (revisionId, isReady) => {
+      if (revisionId === target.revision || unreadable !== undefined) return false;
       if (hasChangedData(input) && (rollout.state === 'paused' || rollout.state === 'failed')) return false;
       // A paused rollout keeps the instances that it has created, a failed one only the ready ones.
-      return !(of === revision && (rollout.state === 'paused' || (rollout.state === 'failed' && isReady)));
+      return !(revisionId === revision && (rollout.state === 'paused' || (rollout.state === 'failed' && isReady)));
     },
     deadlineMs:
       rollout.state === 'progressing' ? (wrongChecksAtMs(input, rollout) ?? timeOf(rollout.deadline)) : undefined,
@@ -117,7 +117,10 @@ function hasChangedData(input: RolloutInput): boolean {
   return input.isFollowed === true || hasReplacedImageOnData(input, input.revision);
 }
 
-/** Old instances that all still run beside the new ones have not been replaced, unless the slots have volumes. */
+/**
+ * Checks whether a rollout has already started another image on the data of a service. Old instances that all still run
+ * beside the new ones have not been replaced, unless the slots have volumes.
+ */
 function hasReplacedImageOnData(input: RolloutInput, revision: string): boolean {
   const { replicas, instancesBefore = replicas, revisions, running, status, usesData } = input;
   const rollout = status?.record.rollout;
@@ -172,6 +175,7 @@ function hasBegunReplicas(
   return previous !== undefined && !isReplicated(previous) && isReplicated(revision) && running.includes(revision);
 }
 
+/** Returns the state of a rollout that begins now: paused or progressing, and with canaries if it needs a promotion. */
 function beginRollout(input: RolloutInput, previous: string | undefined): RolloutState {
   const { nowMs, revision } = input;
   const from = previous === revision || leavesDatabase(input, previous) ? undefined : previous;
@@ -243,6 +247,7 @@ function afterCanaries({ available, nowMs, replicas, service }: RolloutInput, ro
 
 // ---------------------------------------------------------------- progress
 
+/** Returns the next state of a rollout: complete, still as it is, or after its deadline rolled back or failed. */
 function afterProgress(input: RolloutInput, rollout: RolloutState): RolloutState {
   const { isComplete, nowMs, revisions, service } = input;
   const { from_revision: previous, state } = rollout;

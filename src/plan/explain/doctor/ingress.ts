@@ -88,6 +88,7 @@ export function checkCaddyVersions(nodes: Known<readonly Node[]>): Finding[] {
   return checkFindings('caddy', caddyVersionFindings(nodes.value).map(troubleOfFinding), 0, '');
 }
 
+/** Returns what is wrong with an ingress node: it is unreachable or behind, its Caddy is too old, or routes fail. */
 function nodeTroubles({ answers, node: record, table, unrouted }: IngressFacts): (Trouble | undefined)[] {
   const { caddy, ingress_revision: applied, ip, node_id: node } = record;
   if (unrouted && !isUnrouted(unrouted)) {
@@ -110,14 +111,14 @@ function nodeTroubles({ answers, node: record, table, unrouted }: IngressFacts):
         }),
     ];
   const lacksProtocol = table.proxies?.proxy_protocol && !caddy?.features.includes('proxy_protocol');
-  const old = lacksProtocol ? troubleOf(reasonOf('caddy_too_old')) : undefined;
+  const tooOld = lacksProtocol ? troubleOf(reasonOf('caddy_too_old')) : undefined;
   const failed = table.routes.map(({ host, path, service }, at) => {
     const problem = problemOf(answers[at]);
     return problem === undefined
       ? undefined
       : troubleOf(reasonOf('route_failed', { node, host, path, service, problem }), { node });
   });
-  return [behind, old && { ...old, message: `node ${node}: ${old.message}` }, ...failed];
+  return [behind, tooOld && { ...tooOld, message: `node ${node}: ${tooOld.message}` }, ...failed];
 }
 
 function problemOf(answer: RouteAnswer | undefined): string | undefined {

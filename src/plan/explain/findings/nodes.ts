@@ -1,4 +1,5 @@
 // Findings of nodes: absent agents, the conditions that they report, cordons and reboots.
+import { advise } from '#model/core/advice.ts';
 import { editCommand } from '#model/core/commands.ts';
 import type { Condition, Node } from '#model/core/generated.ts';
 import { adviceOn } from '#model/explain/advice.ts';
@@ -16,13 +17,14 @@ import { repeatsRecord } from './records.ts';
 export const absences: ReadonlySet<string> = new Set<ReasonCode>(['node_doubt', 'node_lost', 'node_failed']);
 
 export function nodeFindings(facts: IndexedFacts): ClusterFinding[] {
-  const ofNodes = recordsOf(facts.tables.nodes).flatMap((node) => {
+  const perNode = recordsOf(facts.tables.nodes).flatMap((node) => {
     const view = facts.nodes.get(node.node_id);
     return [...absenceFindings(facts, node, view), ...reportedFindings(facts, node), ...intentFindings(node, view)];
   });
-  return [...ofNodes, ...massLossFindings(facts), ...rollingRebootFindings(facts)];
+  return [...perNode, ...massLossFindings(facts), ...rollingRebootFindings(facts)];
 }
 
+/** Returns the finding for a node whose agent does not report, if it is such a node. */
 function absenceFindings({ tables }: IndexedFacts, record: Node, view: NodeView): ClusterFinding[] {
   const { conditions, ip, node_id: node } = record;
   if (view.health === 'alive' || view.health === 'unknown') return [];
@@ -31,7 +33,7 @@ function absenceFindings({ tables }: IndexedFacts, record: Node, view: NodeView)
   const lost = conditions?.find(({ type }) => type === 'node_lost');
   const lastHeartbeat = tables.reports.get(node)?.node?.record.last_heartbeat;
   const isMeshSuspect = tables.peers.has(ip) && reason !== 'node_doubt';
-  const advice = isMeshSuspect ? `${checkMeshPath}. Otherwise, ${adviceOn(reason, { node })}` : undefined;
+  const advice = isMeshSuspect ? advise`${checkMeshPath}. Otherwise, ${adviceOn(reason, { node })}` : undefined;
   const since = lost?.since ?? lastHeartbeat;
   const about = { edit: editCommand('node', node) };
   const finding = findingOf(`node/${node}`, explain(reason, { node }), { node, since, advice, about });
@@ -54,9 +56,10 @@ const caddyFaults: ReadonlySet<string> = new Set<ReasonCode>([
   'caddy_unreachable',
 ]);
 
+/** Returns a finding for each condition of a node that no other finding covers. */
 function reportedFindings(facts: IndexedFacts, { conditions = [], node_id: node }: Node): ClusterFinding[] {
   const table = facts.tables.ingress.get(node)?.record;
-  const hasRoutes = table !== undefined && table.routes.length > 0;
+  const hasRoutes = table !== undefined && (table.routes.length > 0 || table.dashboard !== undefined);
   return conditions.flatMap((condition) => {
     const { type } = condition;
     if (type === 'node_lost' || type === 'mass_loss' || isRouteReport(condition)) return [];
@@ -105,7 +108,7 @@ function massLossFindings({ nodes, tables }: IndexedFacts): ClusterFinding[] {
   return [findingOf('cluster', reason, { since, about: missing ? { node: missing.id } : {} })];
 }
 
-/** Finds the failure of the last rolling reboot. It also affects the nodes whose turn has not come. */
+/** Finds the failure of the last rolling reboot. It also affects the nodes that still wait. */
 function rollingRebootFindings({ nowMs, tables }: IndexedFacts): ClusterFinding[] {
   const run = tables.reboot?.record;
   const failure = run && rebootFailure(run, nowMs);

@@ -1,9 +1,10 @@
 // A problem: a finding as `problems`, `status`, alerts and the dashboard show it.
 import type { ReasonDetails } from '#model/core/generated.ts';
 import { severities, type Severity } from '#model/core/reason-row.ts';
+import type { WithActions } from '#model/core/advice.ts';
 
 /** Something that needs the operator's attention. */
-export interface ClusterProblem {
+export interface ClusterProblem extends WithActions {
   /** `cluster`, `store`, a key, or a record such as `service/web`, possibly with a slot. */
   subject: string;
   /** Of the service or the host name that it concerns. */
@@ -17,8 +18,6 @@ export interface ClusterProblem {
   message: string;
   /** What the operator can do. */
   advice: string;
-  /** The advice may have a command that a node has written. */
-  is_reported?: true;
 }
 
 /** Compares two problems so that the more severe one sorts first. */

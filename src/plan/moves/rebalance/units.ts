@@ -69,15 +69,15 @@ export function settledService(context: PlanContext, name: string): Settled | st
 }
 
 /** Returns the unit that moves one slot, without its data. */
-export function slotUnitOf(context: PlanContext, of: Settled, slot: number): Unit {
-  const architectures = nextRevisionOf(context.snapshot.tables, of.service)?.image_architectures;
-  const request = placementRequestOf(of.service, of.spec, {
+export function slotUnitOf(context: PlanContext, settled: Settled, slot: number): Unit {
+  const architectures = nextRevisionOf(context.snapshot.tables, settled.service)?.image_architectures;
+  const request = placementRequestOf(settled.service, settled.spec, {
     slot,
     claims: context.disks,
-    affinities: context.affinitiesOf(of.service),
+    affinities: context.affinitiesOf(settled.service),
     architectures,
   });
-  return { node: of.nodes.get(slot) ?? '', members: [{ of, request }] };
+  return { node: settled.nodes.get(slot) ?? '', members: [{ of: settled, request }] };
 }
 
 /** Returns why an instance can't move, even with its data; undefined if it can. */
@@ -90,9 +90,9 @@ function whyFixed({ spec }: Settled, { record }: InstanceView): string | undefin
 }
 
 /** Returns why an instance can't move by itself; undefined if it can. */
-export function whyStays(context: PlanContext, of: Settled, view: InstanceView): string | undefined {
-  const { service, spec } = of;
-  const fixed = whyFixed(of, view);
+export function whyStays(context: PlanContext, settled: Settled, view: InstanceView): string | undefined {
+  const { service, spec } = settled;
+  const fixed = whyFixed(settled, view);
   if (fixed !== undefined) return fixed;
   if (tiesOf(context, view.assignment?.record).length > 0) return 'it has data, which moves only with --with-data';
   // The volumes of its image are unknown until its agent has reported a container.
@@ -103,36 +103,41 @@ export function whyStays(context: PlanContext, of: Settled, view: InstanceView):
     return 'its volumes may get data on its node';
   if (context.joinedWith(service.name).length > 0) return 'it runs together with another service (run.join)';
   const { max_surge: surge, max_unavailable: spare, order } = updateSettingsOf(service);
-  const isNeeded = of.views.size < 2 || spare < 1;
+  const isNeeded = settled.views.size < 2 || spare < 1;
   return (order === 'stop-first' || surge === 0) && isNeeded ? 'it would stop before its successor starts' : undefined;
 }
 
-/** Returns the unit that moves the slots of a group with their data, or why they stay. */
-export function dataUnitOf(
+/** The instances that move together, or why they cannot. */
+export type PlannedMove = { move: Unit } | { blockedBy: string };
+
+/** Plans how the slots of a group move together with their data, or returns why they must stay. */
+export function planGroupMove(
   context: PlanContext,
   group: Group,
   options: Move['options'],
   find: (service: string) => Settled | string,
-): Unit | string {
+): PlannedMove {
   const obstacle = obstacleOf(context.snapshot.tables, group, options?.with_paths);
-  if (obstacle) return `${obstacle.problem}; ${obstacle.advice}`;
+  if (obstacle) return { blockedBy: `${obstacle.problem}; ${obstacle.advice}` };
+
   const members: Member[] = [];
   for (const { service, slot } of group.slots) {
     if (!group.assignments.some((assignment) => assignment.service === service && assignment.slot === slot)) continue;
-    const of = find(service);
-    if (typeof of === 'string') return of;
-    const view = of.views.get(slot);
-    const fixed = view && whyFixed(of, view);
-    if (fixed !== undefined) return fixed;
-    for (const { request } of slotUnitOf(context, of, slot).members) {
-      // The others of the group arrive with it.
+    const settled = find(service);
+    if (typeof settled === 'string') return { blockedBy: settled };
+    const view = settled.views.get(slot);
+    const fixed = view && whyFixed(settled, view);
+    if (fixed !== undefined) return { blockedBy: fixed };
+
+    for (const { request } of slotUnitOf(context, settled, slot).members) {
+      // An affinity within the group needs no check, as both services arrive together.
       const affinities = request.affinities.filter(
         (other) => !group.slots.some((slot) => slot.service === other.service),
       );
-      members.push({ of, request: { ...request, affinities } });
+      members.push({ of: settled, request: { ...request, affinities } });
     }
   }
-  return { node: group.node, members, group };
+  return { move: { node: group.node, members, group } };
 }
 
 /** What a search for targets reads. */
@@ -182,6 +187,7 @@ function harmsNeighbours(
   });
 }
 
+/** Returns the nodes to which a unit could move, and which are better than its own, or as good. */
 function alternativesOf({ context, moves, placers }: Survey, unit: Unit, degree: 'better' | 'as-good'): NodeUse[] {
   const { group, members, node } = unit;
   const [first] = members;

@@ -50,6 +50,7 @@ export function planAddresses(snapshot: ClusterSnapshot): ClusterAction[] {
   });
 }
 
+/** Converts the decisions about virtual addresses into writes, each with its reason. */
 function writesOf({ nowMs, tables }: ClusterSnapshot, decisions: AddressDecisions): AddressWrite[] {
   const { creations, releases, renewals, deletions } = decisions;
   return [
@@ -75,10 +76,10 @@ function writesOf({ nowMs, tables }: ClusterSnapshot, decisions: AddressDecision
 /** Splits the writes of one service into transactions. Those of one name stay together. */
 function transactionsOf(writes: readonly AddressWrite[]): AddressWrite[][] {
   const transactions: AddressWrite[][] = [];
-  for (const ofName of Map.groupBy(writes, ({ record }) => calledName(record)).values()) {
+  for (const sameName of Map.groupBy(writes, ({ record }) => calledName(record)).values()) {
     const last = transactions.at(-1);
-    if (last && last.length + ofName.length <= maxWrites) last.push(...ofName);
-    else transactions.push(ofName);
+    if (last && last.length + sameName.length <= maxWrites) last.push(...sameName);
+    else transactions.push(sameName);
   }
   return transactions;
 }
@@ -105,6 +106,7 @@ export function findUnaddressed(snapshot: ClusterSnapshot): ReadonlyMap<string, 
   return found;
 }
 
+/** Returns, by service, why one of its names has no virtual address. */
 function explainUnaddressed(snapshot: ClusterSnapshot, broken: readonly string[]): Map<string, Explained> {
   const facts = addressFactsOf(snapshot, snapshot.nowMs);
   const found = new Map<string, Explained>();

@@ -189,7 +189,9 @@ export async function removeMachine(
   try {
     const members = await listMembers(context.connection);
     const ip = await machines.addressOf(name);
-    if (!addressesOf(members).includes(ip) && !(await machines.nodeAt(ip)))
+    // A replaced machine that returns has only its controller.
+    const hosts = [...addressesOf(members), ...(toleranceOf(members) < 0 ? [] : await controllerHosts(context))];
+    if (!hosts.includes(ip) && !(await machines.nodeAt(ip)))
       throw new PhotonError('invalid_argument', `${name} is neither a member nor a node`, {
         next: advise`See ${commandFor('listControlPlane')}`,
       });
@@ -247,10 +249,7 @@ async function expel(machines: Machines, { ip, isMember, staying, healthy }: Rem
 /** Removes a member whose machine is off, and therefore keeps its files. */
 export async function removeDeadMember(context: InstallContext, machines: Machines, removal: Removal): Promise<void> {
   await expel(machines, removal);
-  machines.say(
-    removal.ip,
-    `its disk still has the CA's keys: erase it before the machine starts again. ${ifDiskIsStolen}`,
-  );
+  machines.say(removal.ip, `unless it was erased, the old disk still has the CA's keys. ${ifDiskIsStolen}`);
   await report(context, removal.healthy);
 }
 

@@ -44,7 +44,7 @@ function causeOf(facts: IndexedFacts, record: ServiceInstance): Cause | undefine
   const { node_id: node, reason, reason_code: code, state } = record;
   const { entry, health } = facts.nodes.get(node);
   // An instance that was registered by hand needs no node, and may still have a fault of its own.
-  const hasOwnFault = state === 'unhealthy' && reason !== undefined && code !== 'node_lost';
+  const hasOwnFault = (state === 'unhealthy' || state === 'starting') && reason !== undefined && code !== 'node_lost';
   if (!entry && health !== 'unknown' && !hasOwnFault) return explain('node_deleted', { node });
   if (code === 'node_lost') return undefined;
 

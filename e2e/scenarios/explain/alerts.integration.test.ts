@@ -63,7 +63,7 @@ test('the next leader repeats an unconfirmed alert with its id, and reports the 
   t.after(() => store.close());
   const bad = key(cluster, 'services/bad');
   await store.transact([], [{ type: 'put', key: bad, value: 'not JSON' }]);
-  assert.match((await cluster.ctl(['problems'])).stdout, /^warning\n {2}service\/bad: invalid_record/m);
+  assert.match((await cluster.ctl(['problems'])).stdout, /^warning(, since \S+)?\n {2}service\/bad: invalid_record/m);
   await eventually(cluster, 'an alert', () => about('firing').length > 0);
   const [first, second] = cluster.controllers;
   await (first && (await leads(cluster, first)) ? first : second)?.kill();

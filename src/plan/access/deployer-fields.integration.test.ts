@@ -74,7 +74,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       'service request_id task slot snapshot created_at results.slot results.snapshot results.problem results.warning ended_at',
   },
   'database-change': {
-    harmless: `service stack request_id upgrade.image upgrade.previous_volume cancelled phase since message outcome problem output
+    harmless: `service stack request_id upgrade.image upgrade.previous_volume cancelled was_cancelled phase since message outcome problem output
       rotation.databases.name rotation.databases.stack rotation.databases.adding rotation.databases.switching rotation.databases.removing
       rotation.done rotation.written_to rotation.written_at`,
     executes: 'restore.at restore.move_id restore.from restore.database restore.is_trusted restore.restored_at',

@@ -16,6 +16,7 @@ import { type AddressInfo, connect, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { buffer, text } from 'node:stream/consumers';
 import { after, before, describe, test, type TestContext } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { createGunzip, createZstdDecompress, gunzipSync, gzipSync, zstdDecompressSync } from 'node:zlib';
 import { hashSync } from 'bcryptjs';
 import { condaProgram } from '#testing/real-parts.ts';
@@ -460,6 +461,10 @@ function testCaddy(command: () => string, expected: ProbedFeature[]): void {
     const guess = (index: number) => ask('/admin', as(`alice:${index}`), { from: '127.0.0.66' });
     const guesses = Array.from({ length: 1500 }, (_, index) => guess(index));
     await Promise.race(guesses);
+    // As on an overloaded machine, and for longer than Caddy waits for a connection by default.
+    process.kill(caddy.pid, 'SIGSTOP');
+    await sleep(3500);
+    process.kill(caddy.pid, 'SIGCONT');
     const served = [await ask('/admin', as('alice:right')), await ask('/')];
     const statuses = Map.groupBy(await Promise.all(guesses), ({ status }) => status);
 

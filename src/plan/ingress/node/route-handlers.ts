@@ -228,8 +228,20 @@ function redirection({ keep_path: keepsPath = true, permanent, to }: NonNullable
   return { handler: 'static_response', status_code: permanent ? 308 : 307, headers: { Location: [location] } };
 }
 
+/**
+ * A connection to the sidecar is accepted or refused at once. Caddy's own timeout of 3 s would only expire while Caddy
+ * waits for a processor, and then respond with 502.
+ */
+const sidecarTransport = { protocol: 'http', dial_timeout: '30s' };
+
+/** Returns Caddy's handler that passes a request to a port of the sidecar. */
 function proxyTo(address: string, { trusted }: Door): object {
-  return { handler: 'reverse_proxy', upstreams: [{ dial: address }], ...(trusted && { trusted_proxies: trusted }) };
+  return {
+    handler: 'reverse_proxy',
+    upstreams: [{ dial: address }],
+    transport: sidecarTransport,
+    ...(trusted && { trusted_proxies: trusted }),
+  };
 }
 
 /**
@@ -330,7 +342,7 @@ function proxyToApp(route: TableRoute, prefix: string, door: Door): object {
   };
   return {
     ...proxyTo(route.upstream_addr, door),
-    ...(route.grpc && { transport: { protocol: 'http', versions: ['h2c', '2'] } }),
+    ...(route.grpc && { transport: { ...sidecarTransport, versions: ['h2c', '2'] } }),
     headers: { request: headerOperations(headers) },
     ...streamSettings(door.has('stream_close_delay')),
     ...responseHandlers(route, door),

@@ -5,10 +5,9 @@ import { embed } from '#model/core/embed.ts';
 import { withVariables } from '#model/core/shell-word.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { proxyCheck } from '#model/ingress/proxy-check.ts';
-import { noRoute, routeErrorHeader } from '#model/ingress/route-options.ts';
+import { noRoute, routeErrorHeader, unroutedHost } from '#model/ingress/route-options.ts';
 import { installPorts } from '#model/install/installation.ts';
 import type { KeepalivedConfig } from '#plan/core/node/keepalived-view.ts';
-import { unroutedHost } from '#plan/explain/doctor/ingress.ts';
 import { busyWriteCalls } from '#platform/system/hangs.ts';
 
 const steps = embed(import.meta, './keepalived-steps.sh');

@@ -4,7 +4,7 @@
 import { explain } from '#model/explain/reasons.ts';
 import { caddyAddressesOf } from '#model/ingress/routes.ts';
 import { meshProcessOf, type NodeSnapshot, type Observed, type ProcessView } from '#plan/core/node/snapshot.ts';
-import { unroutedHost } from '#plan/explain/doctor/ingress.ts';
+import { unroutedHost } from '#model/ingress/route-options.ts';
 import { plainPortOf } from '#plan/ingress/node/keepalived.ts';
 import { exchange, type HttpRequest } from '#platform/net/http-request.ts';
 import type { Clock, Log, Timer } from '#platform/ports.ts';

@@ -33,6 +33,9 @@ export const routeErrorHeader = 'X-Photoncloud-Error';
 /** Its value for a request that matches no route. */
 export const noRoute = 'no_route';
 
+/** A host name that no route can have. */
+export const unroutedHost = '_doctor';
+
 /** The length of a node's `caddy.unusable_routes` from which the list may be incomplete. */
 export const maxUnusableRoutes = 1024;
 

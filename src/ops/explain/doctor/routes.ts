@@ -5,6 +5,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import { floatingAddressOf } from '#model/ingress/floating-address.ts';
 import { ingressRole } from '#model/ingress/routes.ts';
 import type { IngressTable, Node } from '#model/core/generated.ts';
+import { unroutedHost } from '#model/ingress/route-options.ts';
 import {
   type IngressFacts,
   isUnrouted,
@@ -12,7 +13,6 @@ import {
   type RouteAnswer,
   type RouteRequest,
   sampleHostOf,
-  unroutedHost,
 } from '#plan/explain/doctor/ingress.ts';
 import type { StoreFacts } from '#plan/explain/doctor/facts.ts';
 import { isKnown } from '#plan/core/finding.ts';

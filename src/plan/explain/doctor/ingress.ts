@@ -34,9 +34,6 @@ export interface IngressFacts {
   answers: RouteAnswer[];
 }
 
-/** No route can have this name. */
-export const unroutedHost = '_doctor';
-
 /** Returns the HTTP and HTTPS ports of Caddy at the node's address. */
 export function ingressPortsOf({ caddy, ip }: Node): { plain: number | undefined; secure: number | undefined } {
   const ports = (caddy?.listen ?? []).flatMap((address) => {

@@ -26,8 +26,8 @@ const appStopS = 60;
 const ownStopS = 2;
 
 /**
- * Removes what the agent has left. With `volumes`, also deletes those that this node has created, and says which of
- * them stay.
+ * Removes what the agent has left: apps, networks, its own daemons, secrets, firewall rules and WireGuard. With
+ * `volumes`, also deletes those that this node has created, and says which of them stay.
  */
 export async function clean(
   config: AgentConfig,
@@ -40,7 +40,7 @@ export async function clean(
   const starter = new LocalStarter({ dataDir: config.data_dir, clock, files });
   await starter.endForgotten();
   const engines = listEngines(enginesOf(openDrivers({ config, clock, log, files, starter })));
-  const results = await Promise.allSettled(engines.map((engine) => empty(engine, volumes, say)));
+  const results = await Promise.allSettled(engines.map((engine) => emptyEngine(engine, volumes, say)));
   // The sidecar, Caddy and keepalived.
   for (const { spec } of await starter.list()) {
     await starter.stop(spec.name, 'SIGTERM', ownStopS);
@@ -56,7 +56,7 @@ export async function clean(
 }
 
 /** Removes all units and networks of an engine, and with `withVolumes` its volumes too. */
-async function empty(engine: Engine, withVolumes: boolean, say: (line: string) => void): Promise<void> {
+async function emptyEngine(engine: Engine, withVolumes: boolean, say: (line: string) => void): Promise<void> {
   const units = await engine.list();
   await Promise.all(units.map(({ id }) => engine.stop(id, undefined, appStopS)));
   for (const { id } of units) await engine.remove(id);
@@ -69,6 +69,7 @@ async function empty(engine: Engine, withVolumes: boolean, say: (line: string) =
     });
 }
 
+/** Removes this node's entries from /etc/hosts, and its nftables tables. */
 async function removeRules(table: string): Promise<void> {
   const filter = createFirewall(table);
   const hosts = await filter.readHosts();

@@ -85,14 +85,14 @@ export async function openInterfaces(config: AgentConfig, log: Log): Promise<Mai
   const watchdog = createWatchdog(clock, log, stalledAfterMs);
   const shared = await openSharedParts(config, log);
   const { asking, connection, controllers, drivers, engines, facts } = shared;
-  const opened = asking && (await openApi(config, { ...shared, ...connection, asking, log }));
+  const apiParts = asking && (await openApi(config, { ...shared, ...connection, asking, log }));
 
   const findCopy = copyFinder(storeOf(engines, 'volumes'), facts.machineId);
-  const handlerParts = { ...createHandlerParts(config, shared, opened), findCopy, log };
+  const handlerParts = { ...createHandlerParts(config, shared, apiParts), findCopy, log };
   const networkParts = { ...connection, clock, config, log, random };
   const interfaces: MainInterfaces = {
     ...connection,
-    ...opened,
+    ...apiParts,
     clock,
     random,
     log,
@@ -130,7 +130,7 @@ export async function openInterfaces(config: AgentConfig, log: Log): Promise<Mai
     localNetwork,
     floatingNetwork,
     wireguard: new Wireguard({ ...networkParts, controllers }),
-    ufw: isAgentUnit() ? new Ufw({ ...networkParts, apiPort: opened?.apiPort }) : undefined,
+    ufw: isAgentUnit() ? new Ufw({ ...networkParts, apiPort: apiParts?.apiPort }) : undefined,
     sidecar: createSidecarAdmin,
   };
   return { ...interfaces, ...(await optionalInterfaces(config, shared, log)) };
@@ -185,6 +185,7 @@ async function openSharedParts(config: AgentConfig, log: Log) {
 
   const credentials = credentialsReader(config, files, clock);
   const controllers = config.controller && (await KnownControllers.open(config, files, log));
+  // The options for requests to the controllers; undefined if the configuration names none.
   const asking = controllers && controllerClientOptions(config, controllers, credentials);
 
   await stopForgottenProcesses(starter, log);

@@ -46,9 +46,9 @@ export function openHandlers(parts: HandlerParts, tools: OrderTools): OrderHandl
     isRoot: process.getuid?.() === 0,
   });
   const directory = pathsOf(parts.config.data_dir).orders;
-  const moving = { ...parts, ...tools, copies, rsync: new Rsync(`${directory}/rsync`) };
+  const moveParts = { ...parts, ...tools, copies, rsync: new Rsync(`${directory}/rsync`) };
   const receive = new Receiver({
-    ...moving,
+    ...moveParts,
     scratch: new Scratch(copies, tools.marks, parts.named),
     servesApi: parts.api !== undefined,
   });
@@ -57,7 +57,7 @@ export function openHandlers(parts: HandlerParts, tools: OrderTools): OrderHandl
   return {
     ...(oneShots && pushed && saved && { build: new Builds({ ...parts, ...tools, oneShots, pushed, saved }) }),
     pull: pullHandler(parts.clock, parts.config.policy, tools),
-    send: sendHandler({ ...moving, directory: `${directory}/send` }),
+    send: sendHandler({ ...moveParts, directory: `${directory}/send` }),
     receive,
     outdate: outdateHandler(copies, tools.marks, parts.findCopy),
     revert: revertHandler(copies, tools.marks),

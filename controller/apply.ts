@@ -52,7 +52,11 @@ export class Applier {
     return waits.length === 0 ? undefined : Math.max(0, Math.min(...waits));
   }
 
-  /** Writes the actions of a plan that wait for no backoff, those for sidecars first. Returns which are done. */
+  /**
+   * Writes the actions of a plan that wait for no backoff, in two rounds: first the records that sidecars read and the
+   * run specs that new assignments name, then the rest. Each write needs `fence`, the leader's guard. Returns the
+   * actions that are done, and counts of the others.
+   */
   async apply(actions: readonly ClusterAction[], fence: Guard): Promise<Applied> {
     const nowMs = this.#ports.clock.monotonic();
     const desired = new Set(actions.map(nameOf));
@@ -61,8 +65,8 @@ export class Applier {
     // The transactions of one commit have no order, and a sidecar must find the record and the networks of a service
     // that is placed.
     const isForSidecars = ({ kind }: ClusterAction): boolean => kind === 'target_write' || kind === 'address_write';
-    const { targets = [], others = [] } = Object.groupBy(due, (action) =>
-      isForSidecars(action) ? 'targets' : 'others',
+    const { sidecarActions = [], others = [] } = Object.groupBy(due, (action) =>
+      isForSidecars(action) ? 'sidecarActions' : 'others',
     );
     const specs = runSpecWritesOf(others).map(
       (write): ClusterAction => ({
@@ -73,13 +77,13 @@ export class Applier {
         guards: [],
       }),
     );
-    const first = await commitActions(this.#ports, [...targets, ...specs], fence);
-    const bySpec = new Map(specs.map((action) => [action.key, first.get(action)]));
-    const outcomes = new Map([...first, ...(await this.#commitAfter(bySpec, others, fence))]);
+    const firstOutcomes = await commitActions(this.#ports, [...sidecarActions, ...specs], fence);
+    const bySpec = new Map(specs.map((action) => [action.key, firstOutcomes.get(action)]));
+    const outcomes = new Map([...firstOutcomes, ...(await this.#commitAfter(bySpec, others, fence))]);
     const applied: Applied = { done: [], conflicts: 0, failed: 0, fenced: false };
     for (const action of [...specs, ...due]) {
       const outcome = outcomes.get(action);
-      if (outcome) this.#take(action, outcome, applied, due.length <= namedActions);
+      if (outcome) this.#recordOutcome(action, outcome, applied, due.length <= namedActions);
     }
     if (due.length > namedActions)
       this.#ports.log.info(
@@ -89,14 +93,17 @@ export class Applier {
     return applied;
   }
 
-  /** Writes the actions whose run specs were written. Each of the others gets the outcome of its run spec. */
+  /**
+   * Writes the actions, each only if the run specs that it names are unchanged since their write (`specs`, by key). An
+   * action whose run spec could not be written is skipped, and gets that outcome.
+   */
   async #commitAfter(
     specs: ReadonlyMap<string, Outcome | undefined>,
     actions: readonly ClusterAction[],
     fence: Guard,
   ): Promise<Map<ClusterAction, Outcome>> {
     const outcomes = new Map<ClusterAction, Outcome>();
-    const guarded = new Map<ClusterAction, ClusterAction>();
+    const originalOf = new Map<ClusterAction, ClusterAction>();
     for (const action of actions) {
       const guards = [...action.guards];
       for (const { key } of action.specs ?? []) {
@@ -104,15 +111,15 @@ export class Applier {
         if (outcome?.status === 'done') guards.push({ key, modRevision: outcome.revision });
         else if (outcome) outcomes.set(action, outcome);
       }
-      if (!outcomes.has(action)) guarded.set({ ...action, guards }, action);
+      if (!outcomes.has(action)) originalOf.set({ ...action, guards }, action);
     }
-    for (const [copy, outcome] of await commitActions(this.#ports, [...guarded.keys()], fence))
-      outcomes.set(guarded.get(copy) ?? copy, outcome);
+    for (const [guardedAction, outcome] of await commitActions(this.#ports, [...originalOf.keys()], fence))
+      outcomes.set(originalOf.get(guardedAction) ?? guardedAction, outcome);
     return outcomes;
   }
 
   /** Counts and logs the outcome of an action. After a failure, it delays the action's next attempt. */
-  #take(action: ClusterAction, outcome: Outcome, applied: Applied, named: boolean): void {
+  #recordOutcome(action: ClusterAction, outcome: Outcome, applied: Applied, logsEachAction: boolean): void {
     const { clock, log, random, onOutcome } = this.#ports;
     const name = nameOf(action);
     const fields = { action: action.kind, key: action.key, reason: action.reason };
@@ -121,7 +128,7 @@ export class Applier {
       applied.done.push(action);
       this.#backoffs.delete(name);
       this.#writtenRevision = Math.max(this.#writtenRevision, outcome.revision);
-      if (named && action.kind !== 'status_write') log.info(fields, 'done');
+      if (logsEachAction && action.kind !== 'status_write') log.info(fields, 'done');
       else log.debug(fields, 'done');
     } else if (outcome.status === 'conflict') {
       applied.conflicts++;
@@ -158,6 +165,7 @@ function nameOf(action: ClusterAction): string {
   return `${action.kind} ${action.key}`;
 }
 
+/** Converts an action to the writes and guards of a transaction. A write without a record is a deletion. */
 export function groupOf(action: ClusterAction): WriteGroup {
   const writes = action.writes.map(({ key, record, expect }) =>
     record ? { key, value: encodeRecord(record), expect } : { key, expect },

@@ -47,16 +47,16 @@ export class ClusterView {
   readonly #orderChangedMs = new Map<string, number>();
   readonly #heartbeats = new Map<string, string>();
   readonly #clocks = new Map<string, ClockSeen>();
-  readonly #recall = new LastKnownRecords();
+  readonly #lastKnown = new LastKnownRecords();
   /** Nodes whose reports may differ from the records. */
   readonly #reporters = new Set<string>();
   /** Own writes that the watch has not reported yet: key → mod_revision. */
-  readonly #ahead = new Map<string, number>();
+  readonly #ownWriteRevisions = new Map<string, number>();
   /** Changes that caused an exception, by key. */
   readonly #missed = new Map<string, Change>();
   /** The valid records that may be frozen, by key. */
   readonly #services = new Map<string, ValidEntry<'service'>>();
-  readonly #others = new Map<string, ValidEntry>();
+  readonly #otherFreezables = new Map<string, ValidEntry>();
   /** Those of them that the tables have as invalid. */
   readonly #frozen = new Map<string, { input: RecordInput; why: string }>();
   #leaderSinceMs = Number.POSITIVE_INFINITY;
@@ -81,14 +81,14 @@ export class ClusterView {
   /** Applies changes. Returns whether they can change the plan. */
   apply({ changes, relisted = false }: Pick<ChangeSet, 'changes'> & Partial<Pick<ChangeSet, 'relisted'>>): boolean {
     // A restored store has lower revisions.
-    if (relisted) this.#ahead.clear();
+    if (relisted) this.#ownWriteRevisions.clear();
     let relevant = false;
     for (const change of changes) {
       const parsed = parseKey(this.tables.clusterId, change.key);
       if (parsed?.kind === 'event' || this.#isKnown(change)) continue;
       // The output of a task does not affect the plan; the next full pass deletes the output of deleted runs.
       relevant ||= parsed?.kind !== 'job-output';
-      this.#takeOver(change);
+      this.#applyChange(change);
       if (parsed?.ids['node_id'] !== undefined) this.#reporters.add(parsed.ids['node_id']);
     }
     return relevant;
@@ -97,17 +97,20 @@ export class ClusterView {
   /** Applies the controller's own writes before the watch reports them. */
   applyOwn(changes: readonly Change[]): void {
     for (const change of changes) {
-      this.#takeOver(change);
-      if (change.after) this.#ahead.set(change.key, change.after.modRevision);
+      this.#applyChange(change);
+      if (change.after) this.#ownWriteRevisions.set(change.key, change.after.modRevision);
     }
   }
 
-  /** Checks whether the watch reports an own write that was applied before, or an earlier change. */
+  /**
+   * Checks whether a change from the watch can be skipped: it is this controller's own write, which `applyOwn` has
+   * applied, or older than that. Forgets the own write once the watch has caught up with it.
+   */
   #isKnown({ after, key }: Change): boolean {
-    const ahead = this.#ahead.get(key);
-    if (ahead === undefined || (after && after.modRevision < ahead)) return ahead !== undefined;
-    this.#ahead.delete(key);
-    return after?.modRevision === ahead;
+    const ownRevision = this.#ownWriteRevisions.get(key);
+    if (ownRevision === undefined || (after && after.modRevision < ownRevision)) return ownRevision !== undefined;
+    this.#ownWriteRevisions.delete(key);
+    return after?.modRevision === ownRevision;
   }
 
   /** Returns and forgets the nodes whose reports must be compared with the records again; with `all`, every node. */
@@ -122,10 +125,10 @@ export class ClusterView {
   }
 
   /** Applies a change of the store to this view. If that throws, it notes the change as missed. */
-  #takeOver(change: Change): void {
+  #applyChange(change: Change): void {
     const { key, after } = change;
     this.#missed.delete(key);
-    for (const records of [this.#services, this.#others, this.#frozen]) records.delete(key);
+    for (const records of [this.#services, this.#otherFreezables, this.#frozen]) records.delete(key);
     try {
       if (after) this.#put(after);
       else this.#remove(key);
@@ -138,10 +141,13 @@ export class ClusterView {
   /** Returns the valid services, frozen or not. With `all`, also the other records that may be frozen. */
   inputs(all: boolean): RecordInput[] {
     const services = [...this.#services.values()];
-    return [...services.map(serviceInput), ...(all ? otherInputs([...this.#others.values()], services) : [])];
+    return [...services.map(serviceInput), ...(all ? otherInputs([...this.#otherFreezables.values()], services) : [])];
   }
 
-  /** Makes exactly those of the inputs that have a reason count as invalid. */
+  /**
+   * Freezes the records for which `whyFrozen` gives a reason: they count as invalid, so that the planner skips them.
+   * All other frozen records become valid again.
+   */
   freeze(inputs: readonly RecordInput[], whyFrozen: (input: RecordInput) => string | undefined): void {
     const thawed = new Map(this.#frozen);
     for (const input of inputs) {
@@ -156,7 +162,7 @@ export class ClusterView {
     }
     for (const [key, { input }] of thawed) {
       this.#frozen.delete(key);
-      this.#recall.around(this.tables, key, () => putParsed(this.tables, input.parsed));
+      this.#lastKnown.around(this.tables, key, () => putParsed(this.tables, input.parsed));
     }
   }
 
@@ -193,7 +199,7 @@ export class ClusterView {
     answers: Pick<ClusterMemory, 'images' | 'silentForMs' | 'maintained' | 'pruned' | 'quorumWithout'> = {},
   ): ClusterSnapshot {
     const missed = [...this.#missed.values()];
-    for (const change of missed) this.#takeOver(change);
+    for (const change of missed) this.#applyChange(change);
     this.#forgetPorts();
     return {
       revision,
@@ -211,7 +217,7 @@ export class ClusterView {
         ingressBehindSinceMs: this.#ingressBehindSinceMs,
         orderChangedMs: this.#orderChangedMs,
         clockOffMs: new Map([...this.#clocks].flatMap(([id, { offMs }]) => (offMs === undefined ? [] : [[id, offMs]]))),
-        recall: this.#recall,
+        recall: this.#lastKnown,
         ...answers,
         ...(this.#massLossMs !== undefined && { massLossMs: this.#massLossMs }),
       },
@@ -225,7 +231,7 @@ export class ClusterView {
     if (!parsed) return;
     if (parsed.ok && parsed.kind === 'instance')
       noteReadiness(this.#readySinceMs, this.tables, parsed.entry, this.#clock.monotonic());
-    this.#recall.around(this.tables, kv.key, () => putParsed(this.tables, parsed));
+    this.#lastKnown.around(this.tables, kv.key, () => putParsed(this.tables, parsed));
     if (parsed.ok) this.#noteValid(parsed);
     if (!parsed.ok) {
       const [problem] = parsed.invalid.problems;
@@ -248,13 +254,13 @@ export class ClusterView {
 
   #noteValid(parsed: ValidEntry): void {
     const { key } = parsed.entry;
-    if (isFreezable(parsed.kind)) this.#others.set(key, parsed);
+    if (isFreezable(parsed.kind)) this.#otherFreezables.set(key, parsed);
     // A service with an invalid expression is invalid only in the tables.
     else if (parsed.kind === 'service' && !this.tables.invalid.has(key)) this.#services.set(key, parsed);
   }
 
   #remove(key: string): void {
-    this.#recall.around(this.tables, key, () => removeKey(this.tables, key));
+    this.#lastKnown.around(this.tables, key, () => removeKey(this.tables, key));
     this.#readySinceMs.delete(key);
     this.#orderChangedMs.delete(key);
     if (key.startsWith(this.#livenessPrefix)) this.#noteAbsent(key.slice(this.#livenessPrefix.length));
@@ -269,6 +275,7 @@ export class ClusterView {
     if (!this.tables.reports.get(nodeId)?.node) this.#noteHeartbeat(nodeId, record);
   }
 
+  /** Estimates how far a node's clock is off, from the time in each new heartbeat. */
   #noteHeartbeat(nodeId: string, { last_heartbeat: heartbeat }: Pick<Node, 'last_heartbeat'>): void {
     const before = this.#heartbeats.get(nodeId);
     if (heartbeat === undefined || heartbeat === before) return;
@@ -287,6 +294,7 @@ export class ClusterView {
     else if (!this.#ingressBehindSinceMs.has(nodeId)) this.#ingressBehindSinceMs.set(nodeId, this.#clock.monotonic());
   }
 
+  /** Notes since when a node has no liveness record. An invalid record counts as present. */
   #noteAbsent(nodeId: string): void {
     const { clusterId, invalid, liveness } = this.tables;
     if (liveness.has(nodeId) || invalid.has(keyOf(clusterId, 'liveness', nodeId)) || this.#absentSinceMs.has(nodeId))
@@ -299,6 +307,7 @@ export class ClusterView {
     this.#reporters.add(record.node_id);
   }
 
+  /** Keeps the planner from assigning these ports on the node's machine for `avoidPortMs`. */
   #avoid(nodeId: string, ports: readonly number[]): void {
     if (ports.length === 0) return;
     const machine = machineOf(this.tables, nodeId);

@@ -173,7 +173,7 @@ export class Controller {
   #ownerless: OwnerlessSince = new Map();
   readonly #history: HistoryWriter;
   #refusal: StoreRefusal | undefined;
-  #keepingIdentity: Promise<void> | undefined;
+  #savingIdentity: Promise<void> | undefined;
 
   constructor(ports: ControllerPorts & { files: StateFiles }, config: ControllerConfig, identity: StoreIdentity) {
     const { clock, log, random, store } = ports;
@@ -417,12 +417,12 @@ export class Controller {
     await this.#events.close();
     await this.#election?.close();
     this.#mirror.close();
-    await this.#keepingIdentity;
-    await this.#keepIdentity();
+    await this.#savingIdentity;
+    await this.#saveIdentity();
   }
 
   /** Saves the identity of the store. A failure is only logged, as this process still has it in memory. */
-  async #keepIdentity(everyRevisions?: number): Promise<void> {
+  async #saveIdentity(everyRevisions?: number): Promise<void> {
     try {
       await this.#identity.save(everyRevisions);
     } catch (thrown) {
@@ -434,12 +434,12 @@ export class Controller {
    * Saves the identity of the store, but waits only briefly: a leader whose disk hangs would stop planning and still
    * renew its lease.
    */
-  async #keepIdentityInPass(): Promise<void> {
-    if (this.#keepingIdentity) return;
+  async #saveIdentityInPass(): Promise<void> {
+    if (this.#savingIdentity) return;
     const late = Promise.withResolvers<void>();
     const timer = this.#ports.clock.after(maxWaitForDiskMs, late.resolve);
-    this.#keepingIdentity = this.#keepIdentity(saveEveryRevisions).finally(() => (this.#keepingIdentity = undefined));
-    await Promise.race([this.#keepingIdentity, late.promise]);
+    this.#savingIdentity = this.#saveIdentity(saveEveryRevisions).finally(() => (this.#savingIdentity = undefined));
+    await Promise.race([this.#savingIdentity, late.promise]);
     timer.cancel();
   }
 
@@ -452,16 +452,17 @@ export class Controller {
 
     const isTrusted = this.#trustsStore();
     await this.#followFormat();
-    await this.#keepIdentityInPass();
+    await this.#saveIdentityInPass();
     // A leader that does not trust the store must not act, so its missing passes are no reason to resign.
     if (!isTrusted) this.#resignation.cancel();
     if (!isTrusted || !leadership) return undefined;
 
     // A plan must see the writes of the previous pass.
     if (this.#mirror.revision < this.#applier.writtenRevision) return { againInMs: mirrorWaitMs };
-    await this.#examine();
+    await this.#findSlowRecords();
     const next = await this.#guard.pass(this.#inputs(), () => this.#act(leadership, full));
 
+    // The mark in the record `history` lets daemons notice a store that has lost writes.
     const history = this.#mirror.get(keyOf(this.#config.clusterId, 'history'));
     const markInMs = await this.#history.mark(leadership.fence, history, this.#identity.mark);
     if (this.leads()) this.#resignation.noteSuccess();
@@ -473,8 +474,11 @@ export class Controller {
     return this.#view.inputs(this.#guard.suspectsAll);
   }
 
-  /** Examines the records of nodes first: the trials of stacks need the nodes. */
-  async #examine(): Promise<void> {
+  /**
+   * Lets the guard plan suspect records on trial, to freeze those that make planning too slow. The records of nodes are
+   * first, as the trials of stacks need the nodes.
+   */
+  async #findSlowRecords(): Promise<void> {
     const inputs = this.#inputs();
     const nodeInputs = inputs.filter(isOfNode);
     const stackInputs = inputs.filter((input) => !isOfNode(input));
@@ -483,6 +487,7 @@ export class Controller {
     await this.#guard.examine(stackInputs, () => this.#newTrial([...stackInputs, ...frozen]));
   }
 
+  /** Creates a trial plan of the current cluster, which has a record of `withheld` only if it is given as an input. */
   #newTrial(withheld: readonly RecordInput[]): Trial<RecordInput> {
     const { clusterId, name } = this.#config;
     const facts = factsOf(clusterId, this.#mirror, { leader: name, nowMs: this.#ports.clock.now(), access: undefined });
@@ -506,7 +511,10 @@ export class Controller {
     if (isUnsupported) await election?.close();
   }
 
-  /** Checks whether this controller trusts the store. Reports each change. */
+  /**
+   * Checks whether this controller trusts the store, and reports each change. If the store was restored or replaced, or
+   * is trusted again, the grace periods restart, as the agents need time to reconnect.
+   */
   #trustsStore(): boolean {
     const { log, clock } = this.#ports;
     const { clusterId } = this.#config;
@@ -614,6 +622,7 @@ export class Controller {
       this.#settledNames = addresses.length === 0 ? tables.nameChanges : undefined;
     }
     if (full || this.#settledNodes !== tables.nodeChanges) {
+      // The address ranges of the nodes' containers, and the mesh between them.
       const networks = [...planRanges(tables), ...planContainerMesh(tables)];
       // First, as the bridges of new instances wait for them.
       plan.actions.unshift(...networks);

@@ -30,7 +30,8 @@ export interface CopyPorts extends Pick<ApplyPorts, 'store' | 'clock' | 'log' | 
 const auditedBytes = 262_144;
 
 /**
- * Copies the reports with changes, or with `all` those of every node. Returns whether everything was written. Throws
+ * Copies the agents' changed reports, or with `all` every node's, into the records of nodes and instances. A node that
+ * has exceeded its share of written bytes waits for a later pass. Returns whether everything was written. Throws
  * `too_large` if their plan takes too long; the caller must then retry with `all`.
  */
 export async function copyReports(ports: CopyPorts, fence: Guard, all: boolean): Promise<boolean> {
@@ -38,9 +39,9 @@ export async function copyReports(ports: CopyPorts, fence: Guard, all: boolean):
   const nowMs = clock.monotonic();
   for (const [id, meter] of copied) if (meter.bytes(nowMs) === 0) copied.delete(id);
   const mustWait = (id: string): boolean => (copied.get(id)?.bytes(nowMs) ?? 0) > shareBytes.states;
-  const reporters = view.takeReporters(all);
-  const waiting = reporters.filter(mustWait);
-  const nodeIds = reporters.filter((id) => !mustWait(id));
+  const reportingNodes = view.takeReporters(all);
+  const waiting = reportingNodes.filter(mustWait);
+  const nodeIds = reportingNodes.filter((id) => !mustWait(id));
   view.noteReporters(waiting);
   const facts = addresses.facts();
   const { actions, connect } = guard.limit('reports', () => planReports(view.tables, nodeIds, facts));
@@ -52,7 +53,7 @@ export async function copyReports(ports: CopyPorts, fence: Guard, all: boolean):
     onOutcome(action, outcome.status);
     if (outcome.status === 'done') {
       view.applyOwn(changesOf(groupOf(action), outcome.revision, current));
-      count(copied, action, nowMs);
+      chargeToNode(copied, action, nowMs);
       events.note(eventsByAction.get(action) ?? []);
     } else if (outcome.status === 'failed')
       log.error(
@@ -65,7 +66,8 @@ export async function copyReports(ports: CopyPorts, fence: Guard, all: boolean):
   return isComplete && waiting.length === 0;
 }
 
-function count(copied: CopyPorts['copied'], { acts = [], writes }: ClusterAction, nowMs: number): void {
+/** Adds the bytes that an action has written to the meter of the node that each record belongs to. */
+function chargeToNode(copied: CopyPorts['copied'], { acts = [], writes }: ClusterAction, nowMs: number): void {
   for (const { key, record } of writes) {
     if (!record || !('node_id' in record) || record.node_id === undefined) continue;
     const meter = copied.get(record.node_id) ?? new WriteMeter(shareBytes.states);

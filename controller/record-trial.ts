@@ -58,7 +58,10 @@ export const serviceInput = oncePer((service: ValidEntry<'service'>): RecordInpu
   return inputOf(service, stack ?? name, stack);
 });
 
-/** Returns the inputs of records that are no services. Those of unknown services all have the same owner. */
+/**
+ * Wraps records other than services for the guard against slow plans. Each gets the `owner` that its planning time
+ * counts for: its node, its stack, or the owners of the services that it names. Those of unknown services share one.
+ */
 export function otherInputs(records: readonly ValidEntry[], services: readonly ValidEntry<'service'>[]): RecordInput[] {
   const byName = new Map(services.map((service) => [service.entry.record.name, serviceInput(service)]));
   const orders = new Map(records.filter(({ kind }) => kind === 'volume-order').map((order) => [idOf(order), order]));
@@ -96,8 +99,9 @@ function isPlanned(parsed: ParsedEntry): boolean {
 }
 
 /**
- * Returns a trial that does all that the controller does with its inputs, and discards the results. A plan has a record
- * of `withheld` only as an input, and any other record of a service together with that service.
+ * Returns a trial: its `plan` runs all planners on the given records plus the cluster-wide ones, and discards the
+ * results, so that the caller can time it. A service brings its other records along. A record of `withheld` is part of
+ * a plan only if it is given.
  */
 export function recordTrial(
   { addresses, facts, snapshot }: { snapshot: ClusterSnapshot; facts: ProblemFacts; addresses: AddressFacts },

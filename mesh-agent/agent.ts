@@ -75,7 +75,7 @@ export class MeshAgent implements Serving {
   /** Removed or replaced services whose connections are still open. */
   readonly #closing = new Set<MeshService>();
   readonly #clusters = new Map<string, Promise<Cluster>>();
-  readonly #ready = new Map<string, Cluster>();
+  readonly #openClusters = new Map<string, Cluster>();
   /** Current endpoints of each store, from the latest configuration. */
   readonly #storeEndpoints = new Map<string, readonly string[]>();
   readonly #refusals = new Refusals();
@@ -187,6 +187,7 @@ export class MeshAgent implements Serving {
     return countedTogether(counts) ?? { inbound: 0, accepting: false, calls: 0, failed: 0 };
   }
 
+  /** Lists the open connections that have this service as their caller or their callee. */
   live(service: string): ConnectionView[] {
     const name = new RegExp(`(^|/service/)${service}$`);
     return [...this.#services.values()]
@@ -196,7 +197,9 @@ export class MeshAgent implements Serving {
 
   /** Returns the known endpoints of a service, and how this sidecar's services reach them. */
   endpoints(service: string): EndpointsView {
-    const found = [...this.#ready.values()].flatMap(({ discovery }) => discovery.targets().get(service) ?? [])[0];
+    const found = [...this.#openClusters.values()].flatMap(
+      ({ discovery }) => discovery.targets().get(service) ?? [],
+    )[0];
     const endpoints = (found?.endpoints ?? []).map(({ instanceId, ip, port, meshPort }) => ({
       instance_id: instanceId,
       ip,
@@ -212,7 +215,7 @@ export class MeshAgent implements Serving {
   policies(service: string): PoliciesView {
     const concerns = (...named: string[]): boolean =>
       service === anyService || named.includes(service) || named.includes(anyService);
-    const policies = [...this.#ready.values()].flatMap(({ discovery }) => discovery.policies());
+    const policies = [...this.#openClusters.values()].flatMap(({ discovery }) => discovery.policies());
     return {
       pairs: [...this.#services.values()]
         .flatMap((service) => service.pairs())
@@ -223,7 +226,7 @@ export class MeshAgent implements Serving {
   }
 
   recordTexts(keys: readonly string[]): RecordText[] {
-    return [...this.#ready.values()].flatMap(({ addresses, discovery }) =>
+    return [...this.#openClusters.values()].flatMap(({ addresses, discovery }) =>
       keys.map((key) => ({ key, text: discovery.textOf(key) ?? addresses.textOf(key) ?? '' })),
     );
   }
@@ -249,7 +252,7 @@ export class MeshAgent implements Serving {
     const broken = [...new Set([...this.#services.keys(), ...this.#problems.keys()])].flatMap((service) =>
       this.problemsOf(service),
     );
-    const unknown = [...this.#ready.values()]
+    const unknown = [...this.#openClusters.values()]
       .filter(({ discovery }) => !discovery.isKnown)
       .map(() => 'policies are not loaded from the store yet');
     for (const [name, { lacksRecord }] of this.#services)
@@ -262,7 +265,7 @@ export class MeshAgent implements Serving {
 
   /** Returns the maximum age of policies and revocations. */
   #staleMs(): number {
-    return Math.max(0, ...[...this.#ready.values()].map(({ discovery }) => discovery.staleMs() ?? 0));
+    return Math.max(0, ...[...this.#openClusters.values()].map(({ discovery }) => discovery.staleMs() ?? 0));
   }
 
   /** Ignores changes while the next process starts. If that fails, `hold(false)` applies them here. */
@@ -279,7 +282,7 @@ export class MeshAgent implements Serving {
    */
   async hasBegun(): Promise<boolean> {
     await this.#began.promise;
-    return [...this.#ready.values()].every(({ discovery }) => discovery.isKnown);
+    return [...this.#openClusters.values()].every(({ discovery }) => discovery.isKnown);
   }
 
   /**
@@ -302,10 +305,10 @@ export class MeshAgent implements Serving {
     for (const watcher of this.#watchers) watcher.cancel();
     this.#timer?.cancel();
     this.#settle?.cancel();
-    const unnamed = this.#names?.stop();
+    const namesStopped = this.#names?.stop();
     await this.#reloading.catch(() => undefined);
     await Promise.all([
-      unnamed,
+      namesStopped,
       ...[...this.#services.values()].map((service) => service.close(this.#options.limits.drainMs)),
     ]);
     this.#services.clear();
@@ -318,7 +321,7 @@ export class MeshAgent implements Serving {
     );
   }
 
-  /** Requests share a reload that has not begun: each one reads the files of all services. */
+  /** Reloads the configuration after the running reload. Callers share a reload that has not begun yet. */
   #reload(): Promise<void> {
     if (this.#isReloadWaiting) return this.#reloading;
     this.#isReloadWaiting = true;
@@ -353,7 +356,7 @@ export class MeshAgent implements Serving {
   /** Describes a service as a caller of names. Returns an empty list until its cluster's addresses are loaded. */
   #callerOf(service: MeshService): Caller[] {
     const { name, allow, cluster, forwardsDns } = service.config;
-    const addresses = this.#ready.get(clusterKey(cluster))?.addresses;
+    const addresses = this.#openClusters.get(clusterKey(cluster))?.addresses;
     return addresses
       ? [
           {
@@ -384,7 +387,7 @@ export class MeshAgent implements Serving {
       this.#unfinished.add(config.name);
       this.#storeEndpoints.set(clusterKey(config.cluster), config.cluster.chainfire_endpoint);
       // Replace a service whose changes cannot be applied in place.
-      if (running && !inPlace(running.config, config)) this.#remove(config.name, running);
+      if (running && !canApplyInPlace(running.config, config)) this.#remove(config.name, running);
       if (this.#isLeaving && !this.#services.has(config.name)) return;
       const service = this.#services.get(config.name) ?? (await this.#create(config));
       await service.apply(config);
@@ -446,7 +449,7 @@ export class MeshAgent implements Serving {
     const found = this.#clusters.get(key);
     if (found) return found;
     const opened = this.#openCluster(config).then((cluster) => {
-      this.#ready.set(key, cluster);
+      this.#openClusters.set(key, cluster);
       return cluster;
     });
     this.#clusters.set(key, opened);
@@ -457,15 +460,17 @@ export class MeshAgent implements Serving {
   /** Connects to the store of a service's cluster, and starts to follow its instances and addresses. */
   async #openCluster({ cluster, identity }: ServiceConfig): Promise<Cluster> {
     const { openStore, stateDir, clock, random, log } = this.#options;
-    const first =
+    const initialIdentity =
       identity &&
       (await Promise.resolve(identity)
         .then(readIdentity)
         .catch(() => undefined));
-    let shown: StoreIdentity = first ? { ca: first.bundle, cert: first.cert, key: first.key } : {};
+    let storeIdentity: StoreIdentity = initialIdentity
+      ? { ca: initialIdentity.bundle, cert: initialIdentity.cert, key: initialIdentity.key }
+      : {};
     const key = clusterKey(cluster);
     const store = await openStore(cluster, {
-      identity: () => (shown = this.#storeIdentity(key) ?? shown),
+      identity: () => (storeIdentity = this.#storeIdentity(key) ?? storeIdentity),
       currentEndpoints: () => this.#storeEndpoints.get(key) ?? cluster.chainfire_endpoint,
     });
     const discovery = new Discovery({
@@ -506,7 +511,7 @@ export class MeshAgent implements Serving {
   async #closeCluster(key: string): Promise<void> {
     const opened = this.#clusters.get(key);
     this.#clusters.delete(key);
-    this.#ready.delete(key);
+    this.#openClusters.delete(key);
     this.#storeEndpoints.delete(key);
     const cluster = await opened?.catch(() => undefined);
     await cluster?.addresses.close();
@@ -515,7 +520,7 @@ export class MeshAgent implements Serving {
   }
 }
 
-function inPlace(before: ServiceConfig, after: ServiceConfig): boolean {
+function canApplyInPlace(before: ServiceConfig, after: ServiceConfig): boolean {
   return before.protocol === after.protocol && clusterKey(before.cluster) === clusterKey(after.cluster);
 }
 

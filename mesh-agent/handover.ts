@@ -74,8 +74,8 @@ export class Handover implements AdminAnswers {
   }
 
   /**
-   * Returns whether another process takes over, if it starts within this time. After each one that fails, waits as long
-   * for the next.
+   * Waits up to `withinMs` for a successor to be started, and returns whether it has taken over. If it fails, the wait
+   * begins again.
    */
   async isReplacedSoon(withinMs: number): Promise<boolean> {
     for (;;) {
@@ -142,9 +142,9 @@ export class Handover implements AdminAnswers {
     const options = { detached: true, env: { ...env, [successorVariable]: '1' }, ...(cwd !== undefined && { cwd }) };
     const child = spawn(command, args, { ...options, stdio: ['ignore', 'inherit', 'inherit', 'ipc'] });
     try {
-      await this.#served(child);
+      await this.#waitUntilServing(child);
     } catch (thrown) {
-      await ended(child, this.#clock);
+      await stopChild(child, this.#clock);
       await this.#serving.hold(false);
       throw thrown;
     }
@@ -155,7 +155,7 @@ export class Handover implements AdminAnswers {
   /**
    * Waits until the next sidecar serves every service of this one. Rejects if it exits, lacks one, or takes too long.
    */
-  #served(child: ChildProcess): Promise<void> {
+  #waitUntilServing(child: ChildProcess): Promise<void> {
     return new Promise((resolve, reject) => {
       const failed = (why: string): void =>
         reject(
@@ -163,7 +163,7 @@ export class Handover implements AdminAnswers {
             next: 'Check its log. The current sidecar continues',
           }),
         );
-      const giveUp = this.#clock.deadline(startMs, () => failed(`timed out after ${startMs / 1000} s`));
+      const cancelDeadline = this.#clock.deadline(startMs, () => failed(`timed out after ${startMs / 1000} s`));
       openLine(child, {
         listeningAt: (where: string, worker: number) => this.#serving.listeningAt(where, worker),
         connections: (service: string, instance: string | undefined) => this.connections(service, instance),
@@ -174,7 +174,7 @@ export class Handover implements AdminAnswers {
         takeOver: async (next: ServedService[]) => {
           const missing = missingIn(next, await this.#serving.services());
           if (missing.length > 0) return failed(`it lacks ${missing.join(', ')}`);
-          giveUp();
+          cancelDeadline();
           resolve();
         },
       });
@@ -200,12 +200,12 @@ function missingIn(next: readonly ServedService[], previous: readonly ServedServ
 }
 
 /** Ends a process and its children. It may already have accepted connections, which get some time to finish. */
-async function ended(child: ChildProcess, clock: Clock): Promise<void> {
+async function stopChild(child: ChildProcess, clock: Clock): Promise<void> {
   const { pid } = child;
   if (pid === undefined || child.exitCode !== null || child.signalCode !== null) return;
   const exit = new Promise<void>((resolve) => child.once('exit', () => resolve()));
   child.kill('SIGINT');
-  const giveUp = clock.deadline(endMs, () => process.kill(-pid, 'SIGKILL'));
+  const cancelDeadline = clock.deadline(endMs, () => process.kill(-pid, 'SIGKILL'));
   await exit;
-  giveUp();
+  cancelDeadline();
 }

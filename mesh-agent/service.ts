@@ -103,13 +103,13 @@ export class MeshService {
   readonly #streams: Streams;
   /** By `inboundName`. */
   readonly #inbound = new Map<string, Inbound>();
-  /** These, and the ports that still close. */
-  readonly #reaching = new Set<Inbound>();
+  /** The inbound ports of `#inbound`, and those that are still closing. */
+  readonly #openInbounds = new Set<Inbound>();
   /** Of the instances with subsets, by their id. */
   readonly #checks = new Map<string, SubsetChecks>();
   readonly #listeners = new Map<string, Listener>();
   /** Connections of the app to virtual addresses. */
-  readonly #byName = new LocalConnections();
+  readonly #virtualAddressConnections = new LocalConnections();
   readonly #portProblems = new Map<string, { message: string; isInbound: boolean; taken?: string }>();
   readonly #subscription: { cancel(): void };
   readonly #stopping = new Set<Promise<void>>();
@@ -248,10 +248,10 @@ export class MeshService {
   /** Returns how calls from and to this service are secured. */
   pairs(): PairView[] {
     const query = this.#policyQuery();
-    const neighbours = [...this.#ports.discovery.networks().keys()].filter((key) =>
+    const servicesOnSharedNetworks = [...this.#ports.discovery.networks().keys()].filter((key) =>
       commonNetwork(query.networksOf, key, query.target),
     );
-    const inbound = [...new Set([anyService, ...namedSources(query, () => true), ...neighbours])].map(
+    const inbound = [...new Set([anyService, ...namedSources(query, () => true), ...servicesOnSharedNetworks])].map(
       (source): PairView => {
         const { accepts, rule } = resolvePolicy({ ...query, source });
         const access = decideAccess(query, source === anyService ? undefined : source);
@@ -287,14 +287,14 @@ export class MeshService {
   }
 
   /**
-   * Starts the checks of new instances. A process that takes over waits for them: until then it would end the calls of
-   * its callers.
+   * Starts the subset checks of new instances. A process that takes over from another waits for the first results, as
+   * its callers would otherwise see the instances in no subset and close their connections.
    */
   async #checkSubsets(): Promise<void> {
     for (const { id, subsets } of this.#config.instances) {
       if (!subsets || this.#checks.has(id)) continue;
       const onChecked = (): void => {
-        for (const inbound of this.#reaching) if (inbound.instanceId === id) inbound.subsetChecked();
+        for (const inbound of this.#openInbounds) if (inbound.instanceId === id) inbound.subsetChecked();
       };
       const ports = () => this.#config.instances.filter((instance) => instance.id === id);
       this.#checks.set(
@@ -302,6 +302,7 @@ export class MeshService {
         new SubsetChecks({ ...this.#ports, log: this.#log.child({ instance: id }), ports, onChecked }),
       );
     }
+    // `#unpin` is unset only while the first configuration is applied.
     if (this.#ports.takesOver && !this.#unpin)
       await Promise.all([...this.#checks.values()].map(({ checked }) => checked));
   }
@@ -319,6 +320,7 @@ export class MeshService {
     return this.#client.connect(socket);
   }
 
+  /** Returns the host names of this service's stack; undefined until its record and the addresses are loaded. */
   #currentNames(): StackNames | undefined {
     const { addresses, discovery } = this.#ports;
     const own = discovery.target(this.#config.name);
@@ -348,7 +350,7 @@ export class MeshService {
 
   /** Serves a connection of the app to the virtual address of another service. */
   call(socket: Socket, service: string): Promise<void> {
-    this.#byName.add(socket);
+    this.#virtualAddressConnections.add(socket);
     return this.#outbound.upstream(socket, { service, isChecked: true });
   }
 
@@ -415,12 +417,12 @@ export class MeshService {
     // Closes idle connections that were kept for further calls.
     this.#calls.close();
     const leaving = [...this.#listeners.values()].map(({ leave }) => leave(withinMs));
-    await Promise.all([this.#byName.closed(), this.#streams.leave(withinMs), ...leaving]);
+    await Promise.all([this.#virtualAddressConnections.closed(), this.#streams.leave(withinMs), ...leaving]);
   }
 
-  /** Opens no further connections to the apps of other instances than these. Also for a service that closes. */
+  /** Stops the subset checks of all instances except `instances`, and opens no further connections to their apps. */
   keepApps(instances: ServiceConfig['instances']): void {
-    for (const inbound of this.#reaching)
+    for (const inbound of this.#openInbounds)
       if (!instances.some(({ id }) => id === inbound.instanceId)) inbound.forgetApp();
     this.#keepChecks(instances);
   }
@@ -436,7 +438,7 @@ export class MeshService {
     const deadline = clock.after(drainMs, () => this.#calls.abort());
     await this.#listening;
     await Promise.all([
-      this.#byName.drain(clock, drainMs, () => this.#outbound.closeIdle()),
+      this.#virtualAddressConnections.drain(clock, drainMs, () => this.#outbound.closeIdle()),
       ...stopped,
       ...this.#stopping,
     ]);
@@ -461,7 +463,7 @@ export class MeshService {
     for (const inbound of this.#inbound.values()) inbound.recheck();
   }
 
-  /** Refuses all callers until policies and revocations are known, as they could forbid the call. */
+  /** Decides whether the policies admit a caller. Refuses all callers until policies and revocations are loaded. */
   #check(caller: Caller): PolicyResult {
     const query = this.#policyQuery();
     const access = decideAccess(query, caller.transport === 'mtls' ? caller.source : undefined);
@@ -499,6 +501,7 @@ export class MeshService {
     };
   }
 
+  /** Runs `#listen` after all earlier runs have ended. */
   #listenInTurn(): Promise<void> {
     const turn = this.#listening.then(() => this.#listen());
     this.#listening = turn.catch(() => undefined);
@@ -542,11 +545,13 @@ export class MeshService {
     }
 
     // An instance counts as served only if all its inbound ports listen, and all ports for the app's own calls too.
-    const isLocalClosed = [...this.#portProblems.values()].some(({ isInbound }) => !isInbound);
-    const closed = new Set(
+    const hasLocalPortProblem = [...this.#portProblems.values()].some(({ isInbound }) => !isInbound);
+    const idsNotListening = new Set(
       instances.filter((instance) => !this.#inbound.get(inboundName(instance))?.listening).map(({ id }) => id),
     );
-    this.#accepting = isLocalClosed ? [] : [...new Set(instances.map(({ id }) => id))].filter((id) => !closed.has(id));
+    this.#accepting = hasLocalPortProblem
+      ? []
+      : [...new Set(instances.map(({ id }) => id))].filter((id) => !idsNotListening.has(id));
 
     this.#retry?.cancel();
     if (this.#portProblems.size > 0 && !this.#closed) this.#listenLater();
@@ -628,7 +633,7 @@ export class MeshService {
 
     await inbound.listen();
     this.#inbound.set(name, inbound);
-    this.#reaching.add(inbound);
+    this.#openInbounds.add(inbound);
     const key = localPortKey(service, id, bind.host, bind.port);
     if (hasLocalCalls) localPorts.set(key, inbound);
 
@@ -636,7 +641,7 @@ export class MeshService {
       stop: async (drainMs) => {
         if (localPorts.get(key) === inbound) localPorts.delete(key);
         await inbound.close(drainMs);
-        this.#reaching.delete(inbound);
+        this.#openInbounds.delete(inbound);
         if (this.#inbound.get(name) === inbound) this.#inbound.delete(name);
       },
       leave: (withinMs) => inbound.leave(withinMs),

@@ -115,6 +115,7 @@ export class Workers implements Serving {
     return (await this.#ask<CallView[]>('seenCalls')).flat();
   }
 
+  /** Returns each worker's texts of these records; none at all unless every worker responds. */
   async recordTexts(keys: readonly string[]): Promise<RecordText[]> {
     const all = await this.#ask<RecordText[]>('recordTexts', keys);
     // A process that does not respond may still have open connections.
@@ -141,6 +142,7 @@ export class Workers implements Serving {
     return AggregatorRegistry.aggregate(await this.#ask<object[]>('metrics')).metrics();
   }
 
+  /** Passes `hold` on to all workers. When the hold ends, this process first reclaims the paths of its Unix sockets. */
   async hold(isHeld: boolean): Promise<void> {
     if (!isHeld) await reclaimPaths();
     await this.#ask('hold', isHeld);
@@ -175,6 +177,7 @@ export class Workers implements Serving {
     );
   }
 
+  /** Forks the worker with this index. `listeningAt` finds an existing listening socket that it can take over. */
   #start(index: number, listeningAt: (where: string) => Promise<Listening>): void {
     const [, program = ''] = process.argv;
     const child = fork(program, process.argv.slice(2), { env: { ...process.env, [workerVariable]: String(index) } });
@@ -247,24 +250,24 @@ function servedByAll(all: readonly ServedService[][]): ServedService[] {
   return [...names]
     .sort((a, b) => (a < b ? -1 : 1))
     .map((service) => {
-      const each = all.map((services) => services.find((candidate) => candidate.service === service));
-      const common = (field: 'instances' | 'trusts'): string[] =>
-        (each[0]?.[field] ?? []).filter((value) => each.every((service) => service?.[field].includes(value)));
-      const same = (field: 'config_digest' | 'fingerprint_sha256'): string => {
-        const value = each[0]?.[field] ?? '';
-        return each.every((service) => service?.[field] === value) ? value : '';
+      const reports = all.map((services) => services.find((candidate) => candidate.service === service));
+      const valuesInAll = (field: 'instances' | 'trusts'): string[] =>
+        (reports[0]?.[field] ?? []).filter((value) => reports.every((service) => service?.[field].includes(value)));
+      const valueIfAllAgree = (field: 'config_digest' | 'fingerprint_sha256'): string => {
+        const value = reports[0]?.[field] ?? '';
+        return reports.every((service) => service?.[field] === value) ? value : '';
       };
-      const unreached = each.flatMap((service) => service?.unreached ?? []);
+      const unreached = reports.flatMap((service) => service?.unreached ?? []);
       return {
         service,
-        config_digest: same('config_digest'),
-        instances: common('instances'),
-        fingerprint_sha256: same('fingerprint_sha256'),
-        trusts: common('trusts'),
-        problems: [...new Set(each.flatMap((service) => service?.problems ?? []))],
-        taken: [...new Set(each.flatMap((service) => service?.taken ?? []))],
-        closed_streams: each.find((service) => service?.closed_streams)?.closed_streams,
-        ...(each[0]?.subsets && { subsets: each[0].subsets }),
+        config_digest: valueIfAllAgree('config_digest'),
+        instances: valuesInAll('instances'),
+        fingerprint_sha256: valueIfAllAgree('fingerprint_sha256'),
+        trusts: valuesInAll('trusts'),
+        problems: [...new Set(reports.flatMap((service) => service?.problems ?? []))],
+        taken: [...new Set(reports.flatMap((service) => service?.taken ?? []))],
+        closed_streams: reports.find((service) => service?.closed_streams)?.closed_streams,
+        ...(reports[0]?.subsets && { subsets: reports[0].subsets }),
         ...(unreached.length > 0 && { unreached }),
       };
     });

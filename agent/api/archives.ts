@@ -28,7 +28,10 @@ export async function answerArchive(
   });
 }
 
-/** Grants the channel, and answers with the result of `use`. The client sends only if `use` reads. */
+/**
+ * Accepts the websocket, passes the chunks of the uploaded archive to `use`, and reports its success or failure to the
+ * client. The client is asked to send the archive only when `use` starts to read.
+ */
 export async function receiveArchive(
   request: IncomingMessage,
   use: (chunks: AsyncGenerator<Buffer>) => Promise<void>,

@@ -20,8 +20,8 @@ export interface BuildSource extends GitSource, ImageSource {
 const sendMs = 900_000;
 
 /**
- * Serves a request about a stack's builds on an upgraded connection: it builds, sends a log or an image, or forgets
- * them.
+ * Serves one request about a stack's builds on a websocket: it builds an image, sends a build log, sends an image after
+ * the sizes of its parts, or forgets the stack's builds. The node's policy can refuse all but the last.
  */
 export function answerBuilds(
   { builds, images, policy, repositories, saved }: BuildSource,
@@ -43,10 +43,10 @@ export function answerBuilds(
       if (!saved || !(await images.keep(asked.id, stack)))
         throw new PhotonError('not_found', 'this node does not have the image');
       await saved.open(asked.id, signal, async (content) => {
-        const late = setTimeout(() => upgrade.socket.destroy(), sendMs);
+        const sendTimeout = setTimeout(() => upgrade.socket.destroy(), sendMs);
         await send([Buffer.from(content.sizes.join())])
           .then(() => send(content.read()))
-          .finally(() => clearTimeout(late));
+          .finally(() => clearTimeout(sendTimeout));
       });
     }
   });

@@ -28,11 +28,14 @@ export class Enforcement implements Part {
     this.#pass = pass;
   }
 
-  /** Returns the parts that lag behind one of these records. Throws `invalid_argument`, and the `store_*` errors. */
+  /**
+   * Returns the components of this node that do not yet enforce the current version of the records at `keys`; `store`
+   * before the agent's first pass. Throws `invalid_argument`, and the `store_*` errors.
+   */
   async lagging(keys: readonly string[]): Promise<Enforcer[]> {
     const sidecars = await this.#options.sidecars();
-    const known = await Promise.all(sidecars.map((sidecar) => sidecar.recordTexts(keys)));
-    const records = await Promise.all(keys.map((key) => this.#read(key, known)));
+    const sidecarTexts = await Promise.all(sidecars.map((sidecar) => sidecar.recordTexts(keys)));
+    const records = await Promise.all(keys.map((key) => this.#read(key, sidecarTexts)));
     if (!this.#pass) return ['store'];
 
     const applied = { ...this.#pass, callRules: this.#pass.reading.callRules, peers: this.#options.peers() };
@@ -40,10 +43,10 @@ export class Enforcement implements Part {
   }
 
   /**
-   * Reads a record from the store, and checks whether every sidecar has that version. `known` has the texts of each
-   * sidecar.
+   * Reads a record from the store, and checks whether every sidecar has that version. `sidecarTexts` has, for each
+   * sidecar, its copies of the records; an empty text means a deleted record.
    */
-  async #read(key: string, known: Awaited<ReturnType<SidecarAdmin['recordTexts']>>[]): Promise<CurrentRecord> {
+  async #read(key: string, sidecarTexts: Awaited<ReturnType<SidecarAdmin['recordTexts']>>[]): Promise<CurrentRecord> {
     const { clusterId, store } = this.#options;
     const { ids = {}, kind } = parseKey(clusterId, key) ?? {};
     if (!kind || !enforcedKinds.has(kind)) throw new PhotonError('invalid_argument', `no node enforces ${key}`);
@@ -57,7 +60,7 @@ export class Enforcement implements Part {
       kind,
       id: Object.values(ids).join('/'),
       record: parsed?.ok ? parsed.entry.record : undefined,
-      isInSidecars: known.every((texts) => texts?.some((text) => text.key === key) && texts.every(isCurrent)),
+      isInSidecars: sidecarTexts.every((texts) => texts?.some((text) => text.key === key) && texts.every(isCurrent)),
     };
   }
 }

@@ -52,7 +52,11 @@ export async function answerGit(source: GitSource, stack: string | undefined, up
   });
 }
 
-/** Returns no entry if the volumes are unknown. The repository chooses the registry, so an answer may be hostile. */
+/**
+ * Asks the registry which volumes an image declares, and returns the one entry `[image, paths]`. Returns no entry if
+ * the registry is not allowed or fails, or if the paths are too long: the repository chooses the registry, so it may be
+ * hostile.
+ */
 export async function volumesOf(
   source: GitSource,
   stack: string | undefined,

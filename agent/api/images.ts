@@ -33,6 +33,7 @@ export async function answerImages(
   await images.receive(client.user, asked, (load) => receiveArchive(request, load));
 }
 
+/** Responds with the instances of a service that run an outdated image. */
 export async function answerOutdated(
   { findOutdated }: ImageSource,
   service: string,

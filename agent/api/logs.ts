@@ -23,6 +23,7 @@ interface LogOptions {
   policy: () => NodePolicy;
 }
 
+/** Responds with the removed instances whose logs this node still has, one JSON object a line. */
 export async function answerGone({ logs, policy }: LogOptions, name: string, response: ServerResponse): Promise<void> {
   const refusal = functionRefusal('logs', policy());
   if (refusal !== undefined) return refuse(response, 403, 'policy_refused', refusal);
@@ -42,35 +43,39 @@ export async function answerLogs(
     refuse(response, 404, 'not_found', 'this node has no output of the instance');
 }
 
-/** Returns whether there is any output. */
+/**
+ * Streams the log lines that match the query, one JSON object a line. Returns false, and sends nothing, if this node
+ * has no log of the instance.
+ */
 async function sendLogs(response: ServerResponse, source: LogSource, asked: LogRequest): Promise<boolean> {
-  const gone = new AbortController();
-  response.once('close', () => gone.abort());
+  const clientLeft = new AbortController();
+  response.once('close', () => clientLeft.abort());
   const { grep, tail, untilMs } = asked.query;
-  const open = (query: LogQuery) => source.read({ ...asked, query }, gone.signal);
+  const open = (query: LogQuery) => source.read({ ...asked, query }, clientLeft.signal);
   let query = asked.query;
+  // With a filter, `tail` counts only the lines that match, so a first read finds where those begin.
   if ((grep ?? untilMs) !== undefined && tail !== undefined) {
     const { tail: _tail, ...rest } = query;
-    const before = await open({ ...rest, follow: false });
-    if (!before) return false;
-    const after = await positionBefore(before, asked.query, tail);
+    const wholeLog = await open({ ...rest, follow: false });
+    if (!wholeLog) return false;
+    const after = await positionBefore(wholeLog, asked.query, tail);
     query = { ...rest, ...(after !== undefined && { after }) };
   }
   const found = await open(query);
   if (!found) return false;
   response.writeHead(200, { 'content-type': 'application/x-ndjson', 'cache-control': 'no-store', connection: 'close' });
   response.flushHeaders();
-  const alive = setInterval(() => response.writableNeedDrain || response.write('\n'), emptyLineEveryMs);
+  const keepAlive = setInterval(() => response.writableNeedDrain || response.write('\n'), emptyLineEveryMs);
   try {
     for await (const items of found) {
       const text = await slices.run(() =>
         items.flatMap((item) => (matches(item, query) ? `${JSON.stringify(item)}\n` : [])).join(''),
       );
-      if (text !== '' && !response.write(text)) await drained(response, gone.signal);
-      if (gone.signal.aborted) break;
+      if (text !== '' && !response.write(text)) await drained(response, clientLeft.signal);
+      if (clientLeft.signal.aborted) break;
     }
   } finally {
-    clearInterval(alive);
+    clearInterval(keepAlive);
   }
   response.end();
   return true;
@@ -93,20 +98,22 @@ async function positionBefore(
   query: LogQuery,
   tail: number,
 ): Promise<string | undefined> {
-  const before: (string | undefined)[] = [];
+  const positions: (string | undefined)[] = [];
   let last: LogLine | undefined;
   const note = (items: readonly LogItem[]): void => {
     for (const item of items) {
       if (!('text' in item)) continue;
-      if (matches(item, query)) before.push(last?.at);
-      if (before.length > tail) before.shift();
+      if (matches(item, query)) positions.push(last?.at);
+      if (positions.length > tail) positions.shift();
       last = item;
     }
   };
   for await (const items of found) await slices.run(() => note(items));
-  return before.length < tail ? undefined : tail === 0 ? last?.at : before[0];
+  if (positions.length < tail) return undefined;
+  return tail === 0 ? last?.at : positions[0];
 }
 
+/** Waits until the client has read the buffered output or has left. Disconnects it after `patienceMs`. */
 async function drained(response: ServerResponse, gone: AbortSignal): Promise<void> {
   const late = setTimeout(() => response.destroy(), patienceMs);
   await once(response, 'drain', { signal: gone }).catch(() => undefined);

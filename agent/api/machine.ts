@@ -20,6 +20,7 @@ export async function answerSystem(source: MachineSource, response: ServerRespon
   return answerLines(source, response, async () => [await readOs()]);
 }
 
+/** Tests the network path from this node to each of the nodes `peers`, and responds with one line for each. */
 export function answerPaths(source: MachineSource, peers: string[], response: ServerResponse): Promise<void> {
   return answerLines(source, response, async () => {
     const addresses = await source.addressesOf(peers);

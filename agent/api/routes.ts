@@ -71,9 +71,10 @@ export async function createRoutes(
   tunnels: Tunnels,
   admit: ClientGate['admit'],
 ): Promise<FastifyInstance> {
-  const known: string[] = [];
-  const notFound = async (response: ServerResponse) => refuse(response, 404, 'not_found', `known: ${known.join(', ')}`);
-  const unknown = ({ raw }: FastifyRequest, reply: FastifyReply): void =>
+  const routeNames: string[] = [];
+  const notFound = async (response: ServerResponse) =>
+    refuse(response, 404, 'not_found', `known: ${routeNames.join(', ')}`);
+  const answerNotFound = ({ raw }: FastifyRequest, reply: FastifyReply): void =>
     void admit(raw, reply.hijack().raw, () => notFound(reply.raw));
   // The listener passes its requests on; this server never listens.
   const app = Fastify({
@@ -81,17 +82,17 @@ export async function createRoutes(
     schemaController: { compilersFactory: { buildValidator: withoutSchemas, buildSerializer: withoutSchemas } },
     routerOptions: { maxParamLength: 3100 },
     exposeHeadRoutes: false,
-    frameworkErrors: (_error, request, reply) => unknown(request, reply),
+    frameworkErrors: (_error, request, reply) => answerNotFound(request, reply),
   });
   app.removeAllContentTypeParsers();
-  app.setNotFoundHandler(unknown).setErrorHandler((_error, request, reply) => unknown(request, reply));
+  app.setNotFoundHandler(answerNotFound).setErrorHandler((_error, request, reply) => answerNotFound(request, reply));
   const route = <A>(
     method: 'DELETE' | 'GET',
     url: string,
     parse: (url: string) => A | undefined,
     answer: Answer<A>,
   ): void => {
-    known.push(`${method} ${url}`);
+    routeNames.push(`${method} ${url}`);
     const handler = ({ raw }: FastifyRequest, reply: FastifyReply): Promise<void> =>
       admit(raw, reply.hijack().raw, (client) => {
         const asked = parse(raw.url ?? '');

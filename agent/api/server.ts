@@ -50,11 +50,11 @@ export async function openAgentApi(options: AgentApiOptions): Promise<AgentApi> 
   const { clock, listen, log } = options;
   const gate = new ClientGate(options);
   const tunnels = new Tunnels({ ...options, random: systemRandom });
-  let certPem = '';
-  const contextOf = async () => {
-    const own = await options.credentials();
-    certPem = own.certPem + own.bundlePem;
-    return { cert: own.certPem, key: own.keyPem, ca: own.bundlePem };
+  let loadedPems = '';
+  const loadTlsContext = async () => {
+    const credentials = await options.credentials();
+    loadedPems = credentials.certPem + credentials.bundlePem;
+    return { cert: credentials.certPem, key: credentials.keyPem, ca: credentials.bundlePem };
   };
   const admit: ClientGate['admit'] = (request, response, work) =>
     gate.admit(request, response, (client) => {
@@ -66,13 +66,15 @@ export async function openAgentApi(options: AgentApiOptions): Promise<AgentApi> 
   let enforcement: Enforcement | undefined;
   const served = { ...options, enforcement: () => enforcement };
   const settings = {
-    context: await contextOf().catch(() => ({})),
+    context: await loadTlsContext().catch(() => ({})),
     timeoutMs,
     most: maxConnections,
     onRequest: async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
       const { url = '' } = request;
-      const forNodes = url.startsWith(copiesPath) ? receiver : url.startsWith(peerImagesPath) && options.transfers;
-      if (forNodes) return forNodes.answer(request, response, (node) => listener.know(request.socket, `node ${node}`));
+      // Other nodes call to move data or to fetch an image. Those requests bypass the gate for users.
+      const nodeHandler = url.startsWith(copiesPath) ? receiver : url.startsWith(peerImagesPath) && options.transfers;
+      if (nodeHandler)
+        return nodeHandler.answer(request, response, (node) => listener.know(request.socket, `node ${node}`));
       // On demand: fastify takes 2 MiB and 40 ms, and many agents never get a request.
       routes ??= import('./routes.ts').then(({ createRoutes }) => createRoutes(served, tunnels, admit));
       (await routes).routing(request, response);
@@ -88,9 +90,9 @@ export async function openAgentApi(options: AgentApiOptions): Promise<AgentApi> 
     });
   });
   const renewal = repeat(clock, renewEveryMs, 'api_certificate', async () => {
-    const before = certPem;
-    const context = await contextOf().catch(() => undefined);
-    if (context && certPem !== before) listener.renew(context);
+    const before = loadedPems;
+    const context = await loadTlsContext().catch(() => undefined);
+    if (context && loadedPems !== before) listener.renew(context);
   });
   const { host: address, port } = listener.address;
   log.info({ address, port }, 'serving the API');

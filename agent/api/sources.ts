@@ -43,21 +43,25 @@ export class NodeLogs implements LogSource {
   async read(asked: LogRequest, signal: AbortSignal): Promise<AsyncGenerator<LogItem[]> | undefined> {
     const { instanceId, query, service } = asked;
     const instance = { service, instanceId, stack: query.stack };
-    const readKept = (rest: LogQuery) => this.#archive.read(instance, rest, signal);
-    if (query.archived) return readKept(query);
+    const readArchived = (rest: LogQuery) => this.#archive.read(instance, rest, signal);
+    if (query.archived) return readArchived(query);
     const readCurrent = async (rest: LogQuery) => {
       const current = await this.#readCurrent({ ...asked, query: rest }, signal);
-      return current && continueAfterRemoval(current, rest, readKept);
+      return current && continueAfterRemoval(current, rest, readArchived);
     };
     if (await this.#archive.begins(instance, query, signal)) {
       // Until its removal, a container has the same lines as the archive.
-      const kept = await firstLineOf(await this.#archive.readLast(instance, signal));
-      if (!kept || !sameJson(kept, await firstLineOf(await readCurrent({ follow: false }))))
-        return keptAndCurrent(query, readKept, readCurrent);
+      const archived = await firstLineOf(await this.#archive.readLast(instance, signal));
+      if (!archived || !sameJson(archived, await firstLineOf(await readCurrent({ follow: false }))))
+        return archivedThenCurrent(query, readArchived, readCurrent);
     }
-    return (await readCurrent(query)) ?? readKept(query);
+    return (await readCurrent(query)) ?? readArchived(query);
   }
 
+  /**
+   * Lists the removed instances with archived logs of the comma-separated services in `name`. For `ownPrograms`, it
+   * lists the logs of the node's own daemons as if they were such instances.
+   */
   async gone(name: string): Promise<GoneInstance[]> {
     if (name !== ownPrograms) return this.#archive.list(name.split(','));
     const own = (await this.#processes.names()).filter((name) => !name.startsWith(appProcessPrefix));
@@ -99,13 +103,14 @@ async function firstLineOf(output: AsyncGenerator<LogItem[]> | undefined): Promi
 }
 
 /** Yields the archived output, and that of a later container or process of the same instance, as after a boot. */
-async function* keptAndCurrent(query: LogQuery, readKept: Read, readCurrent: Read): AsyncGenerator<LogItem[]> {
+async function* archivedThenCurrent(query: LogQuery, readArchived: Read, readCurrent: Read): AsyncGenerator<LogItem[]> {
   const { after: _after, ...later } = query;
   let { tail } = query;
+  // The current lines count towards `tail`; the archive supplies the remainder.
   if (tail !== undefined)
     for await (const items of (await readCurrent({ ...later, follow: false })) ?? [])
       tail -= items.filter((item) => 'at' in item).length;
-  yield* (await readKept({ ...query, ...(tail !== undefined && { tail: Math.max(0, tail) }) })) ?? [];
+  yield* (await readArchived({ ...query, ...(tail !== undefined && { tail: Math.max(0, tail) }) })) ?? [];
   yield* (await readCurrent(later)) ?? [];
 }
 
@@ -116,7 +121,7 @@ async function* keptAndCurrent(query: LogQuery, readKept: Read, readCurrent: Rea
 export async function* continueAfterRemoval(
   current: AsyncGenerator<LogItem[]>,
   query: LogQuery,
-  readKept: Read,
+  readArchived: Read,
 ): AsyncGenerator<LogItem[]> {
   let rest = query;
   try {
@@ -127,8 +132,8 @@ export async function* continueAfterRemoval(
     }
   } catch (thrown) {
     if (asPhotonError(thrown).code !== 'not_found') throw thrown;
-    const kept = await readKept(rest);
-    if (kept) yield* kept;
+    const archived = await readArchived(rest);
+    if (archived) yield* archived;
     // A follower has received the lines as they were written.
     else if (!query.follow) throw thrown;
   }

@@ -61,9 +61,9 @@ export class Tunnels {
     const { log, policy } = this.#options;
     const { instanceId: instance, service } = asked;
     const { user } = client;
-    const forbidden = functionRefusal('tunnel', policy());
-    if (forbidden === undefined) await this.#access.ready();
-    const refusal = forbidden ?? this.#access.refusal(service);
+    const nodeRefusal = functionRefusal('tunnel', policy());
+    if (nodeRefusal === undefined) await this.#access.ready();
+    const refusal = nodeRefusal ?? this.#access.refusal(service);
     if (refusal !== undefined) {
       log.warn({ user, service, instance, reason: refusal }, 'refused a tunnel');
       return refuse(response, 403, 'policy_refused', refusal);
@@ -119,14 +119,14 @@ export class Tunnels {
   }
 }
 
-/** Waits until the socket is connected. Throws `not_found`: another instance may accept the connection. */
+/** Waits until the socket is connected. A failure throws `not_found`, so that the client tries another instance. */
 async function connected(app: Socket, what: string): Promise<void> {
-  const inTime = systemClock.deadline(connectMs, () => app.destroy(timeoutError(connectMs)));
+  const cancelTimeout = systemClock.deadline(connectMs, () => app.destroy(timeoutError(connectMs)));
   try {
     await once(app, 'connect');
   } catch (thrown) {
     throw new PhotonError('not_found', `could not connect to ${what}: ${(thrown as Error).message}`, { cause: thrown });
   } finally {
-    inTime();
+    cancelTimeout();
   }
 }

@@ -70,17 +70,19 @@ export class UserAccess {
     this.#mirror?.close();
   }
 
+  /** Starts to watch the cluster's record and its network policies in the store. */
   #follow(): Mirror {
     const { clusterId, onChange, store } = this.#options;
     const mirror = openMirror(store, [keyOf(clusterId, 'cluster'), prefixOf(clusterId, 'policy')], this.#options);
     mirror.onChange(({ changes }) => {
-      for (const change of changes) this.#take(change);
+      for (const change of changes) this.#applyChange(change);
       if (changes.length > 0) onChange();
     });
     return mirror;
   }
 
-  #take({ after, key }: Change): void {
+  /** Updates the cached policies or the cluster's record. A change without `after` is a deletion. */
+  #applyChange({ after, key }: Change): void {
     const parsed = after && parseEntry(this.#options.clusterId, after);
     if (!after) this.#policies.delete(key);
     else if (parsed?.ok && parsed.kind === 'policy') this.#policies.set(key, parsed.entry.record);

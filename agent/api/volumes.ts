@@ -35,7 +35,10 @@ export async function answerDeletion(
   else refuse(response, 404, 'not_found', `this node has no volume ${name}`);
 }
 
-/** Answers a question about what other programs have on this node. */
+/**
+ * Responds with what `find` returns about data and containers that PhotonCloud does not manage, if the node's policy
+ * allows `purpose`.
+ */
 export async function answerFound(
   { foreign, policy }: VolumeSource,
   find: (foreign: Driver['foreign']) => unknown,

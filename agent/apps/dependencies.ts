@@ -67,6 +67,9 @@ export class Dependencies implements Part {
     return Promise.all(records.map(async (record) => ({ record, isReachable: await this.#isReachable(record) })));
   }
 
+  /**
+   * Checks whether an instance accepts a TCP connection. One on this node, or without an address, counts as reachable.
+   */
   async #isReachable(record: ServiceInstance): Promise<boolean> {
     const { nodeId, prober } = this.#options;
     const address = record.node_id === nodeId ? undefined : calledAddressOf(record);

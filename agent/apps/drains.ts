@@ -31,7 +31,9 @@ export class Drains implements Part {
     this.#options = options;
   }
 
-  /** Returns an instance with the last count of its connections in its memory. */
+  /**
+   * Returns the instance with `memory.inbound` set to the last count of its open connections; unset if that is unknown.
+   */
   withCount(work: LocalInstance): LocalInstance {
     const inbound = this.#counts.get(work.name);
     if (inbound === work.memory.inbound) return work;
@@ -79,14 +81,15 @@ export class Drains implements Part {
   /** Counts the open connections of each draining instance, and reports when a count reaches or leaves zero. */
   async #count(): Promise<void> {
     const { inSidecar, localCalls, onChange } = this.#options;
-    const inKernel = this.#pass && localCalls.counter(this.#pass.snapshot);
+    const countInKernel = this.#pass && localCalls.counter(this.#pass.snapshot);
     this.#next = undefined;
     this.#isCounting = true;
     const counted = this.#draining().map(async ({ work }) => {
       const { assignment, name } = work;
-      const passing = await inSidecar(assignment);
+      const viaSidecar = await inSidecar(assignment);
       // A look at the kernel starts a process, and matters only for the last connections.
-      const count = passing === 0 ? await inKernel?.(work) : passing;
+      // Calls from this node may bypass the sidecar.
+      const count = viaSidecar === 0 ? await countInKernel?.(work) : viaSidecar;
       if (!this.#counts.has(name)) return;
       if ((count === 0) !== (this.#counts.get(name) === 0)) onChange(name);
       this.#counts.set(name, count);

@@ -53,6 +53,7 @@ export class PostStarts implements Part {
       if (typeof unit === 'string') this.#results.set(name, { unit });
   }
 
+  /** Returns the result of each instance's post-start commands, or why the engine cannot run them at the moment. */
   results(): ReadonlyMap<string, PostStartResult> {
     const failing = [...this.#attempts].flatMap(([name, { failure, unit }]) =>
       failure ? [[name, { unit: unit.id, failure }] as const] : [],
@@ -65,8 +66,8 @@ export class PostStarts implements Part {
     const known = new Map(work.map((instance) => [instance.name, instance]));
     for (const [name, { ended, unit }] of this.#attempts) {
       const instance = known.get(name);
-      const present = instance && joinableUnitOf(instance);
-      if (instance?.unit.known !== false && (!present || runKey(present) !== runKey(unit))) ended.abort();
+      const currentUnit = instance && joinableUnitOf(instance);
+      if (instance?.unit.known !== false && (!currentUnit || runKey(currentUnit) !== runKey(unit))) ended.abort();
     }
     if (snapshot.trustLevel === 'trusted')
       for (const name of this.#results.keys()) if (!known.has(name)) this.#results.delete(name);
@@ -96,7 +97,7 @@ export class PostStarts implements Part {
         const failure = postStartProblem(at, result);
         if (failure) return void this.#results.set(name, { unit: unit.id, failure: { run: runKey(unit), ...failure } });
       }
-      await (this.#saving = this.#saving.then(() => this.#keep(name, unit.id)));
+      await (this.#saving = this.#saving.then(() => this.#saveSuccess(name, unit.id)));
     } finally {
       this.#attempts.delete(name);
       this.#options.onChange(name);
@@ -129,7 +130,7 @@ export class PostStarts implements Part {
   }
 
   /** Notes and saves that the post-start hooks of a unit have succeeded. A failure to save is only logged. */
-  async #keep(name: string, unit: string): Promise<void> {
+  async #saveSuccess(name: string, unit: string): Promise<void> {
     const { files, log, path } = this.#options;
     const others = [...this.#results].flatMap(([other, result]) =>
       result.failure ? [] : [[other, result.unit] as const],

@@ -42,11 +42,9 @@ async function attemptOf(context: BackupContext, run: OrderRun): Promise<Attempt
   if (!work) throw new PhotonError('invalid_record', `an order of the task ${task} needs the field archive`);
   // The sandbox shows it to restic, which may not have run on this node yet.
   await mkdir(cacheOf(context.config), { recursive: true, mode: 0o700 });
-  const session = await Session.open(
-    context,
-    run,
-    task !== 'archive' ? 'read' : work.work === 'wal' && !work.is_retry ? 'append' : 'write',
-  );
+  const isAppendEnough = work.work === 'wal' && !work.is_retry;
+  const writeAccess = isAppendEnough ? 'append' : 'write';
+  const session = await Session.open(context, run, task === 'archive' ? writeAccess : 'read');
   return {
     ...context,
     run,
@@ -56,6 +54,7 @@ async function attemptOf(context: BackupContext, run: OrderRun): Promise<Attempt
   };
 }
 
+/** Runs the work that an order on a PostgreSQL archive (base backups and WAL) names, and returns its result. */
 export async function workOnArchive(context: BackupContext, run: OrderRun): Promise<Progress> {
   const works = { find, base: saveBase, wal: saveWal, prune, verify: replayAside, restore: replayAside };
   const work = (): Promise<Progress> => attemptOf(context, run).then((at) => works[at.work.work](at));
@@ -114,7 +113,10 @@ async function runBeside(
 
 type Beside = Partial<{ after: string | undefined; dump: string; signal: AbortSignal }>;
 
-/** Calls `use` with a directory below the data directory of the running server. */
+/**
+ * Calls `use` with the directory at the path segments `below` in the running server's data directory. Each segment is
+ * opened through its parent's descriptor (`held`), so that no symlink is followed.
+ */
 async function withData<T>(
   { copies, run, volume }: Attempt,
   below: readonly string[],
@@ -132,6 +134,7 @@ async function withData<T>(
   return copies.withDirectory(volume, (copy) => descend(copy, [...server.below.split('/').filter(Boolean), ...below]));
 }
 
+/** Saves one directory as a restic snapshot, and returns the snapshot's id and time. */
 async function save(
   { clock, session }: Attempt,
   shown: Shown,
@@ -165,7 +168,8 @@ async function saveBase(at: Attempt): Promise<Progress> {
 }
 
 /**
- * Fetches the WAL that follows `after`. Without `after`, or if the disk is full even at the retry, it only frees space.
+ * Fetches the WAL that follows `after`, and returns the values that the script printed. Without `after`, it only
+ * discards WAL to free space. It also does so if the disk is full even at the retry, and then adds the value `gap`.
  */
 async function fetchWal(at: Attempt, after: string | undefined): ReturnType<typeof runBeside> {
   const { clock, copies, run, volume, work } = at;
@@ -181,6 +185,7 @@ async function fetchWal(at: Attempt, after: string | undefined): ReturnType<type
 /** Fetches new WAL and saves it as a snapshot. If there is none, returns only the problem that caused a gap, if any. */
 async function saveWal(at: Attempt): Promise<Progress> {
   const { clock, session, work } = at;
+  // Only a retry checks that the snapshots in the order still exist.
   const listed = work.is_retry ? (await session.restic.snapshots()).map(({ id }) => id) : undefined;
   const exists = (id = ''): boolean => listed?.includes(id) ?? true;
   const hasBases = (work.bases ?? []).every(exists);
@@ -231,8 +236,8 @@ async function prune({ session: { restic }, work }: Attempt): Promise<Progress> 
 }
 
 /**
- * Fills the scratch directory `data` with the server as it was at the order's time. Returns the one with the WAL, and
- * with any dump.
+ * Restores a base backup into the scratch directory `data`, and replays its WAL up to the order's time. Returns the
+ * size of both, and as `dump` the scratch directory with the WAL and any dump that the replay wrote.
  */
 async function replay(at: Attempt, data: string): Promise<{ dump: string; bytes: number }> {
   const { clock, run, scratch, session, work } = at;

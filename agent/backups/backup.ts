@@ -60,6 +60,11 @@ interface Addition {
   excluded?: string[];
 }
 
+/**
+ * Runs one step of a backup order. A backup that stops the app has three: `prepare` saves the files while the app runs,
+ * `final` saves them while it is stopped, and `delete` removes old snapshots. Without a step, it saves and then removes
+ * old snapshots.
+ */
 export async function backUp(context: BackupContext, run: OrderRun): Promise<Progress> {
   const { step } = run.order;
   const at = { ...context, run, warnings: [], session: await Session.open(context, run, 'write') };
@@ -125,8 +130,8 @@ async function hook(at: Attempt, name: string, command: string[], signal?: Abort
 }
 
 /**
- * Returns the container for a dump or hook. During a stop, it has no network. `unneeded`: a volume that it does not
- * get.
+ * Returns the container spec for a dump or hook, after waiting up to `startMs` for the app to run. In the step `final`
+ * the app is stopped, so the container has no network. `unneeded`: a volume that the container does not get.
  */
 async function specOf({ clock, run, session, unitOf }: Attempt, work: Work, unneeded?: string): Promise<UnitSpec> {
   const { app } = session;
@@ -142,39 +147,42 @@ async function specOf({ clock, run, session, unitOf }: Attempt, work: Work, unne
   return specBesideApp(spec, work, app, described, unitOf(app));
 }
 
-/** Saves the data of a backup order: its files, or a dump and copies of its databases beside them. */
+/**
+ * Saves the data of a backup order: its files, or a dump and copies of its databases beside them. Returns the size in
+ * bytes.
+ */
 async function saveContent(at: Attempt): Promise<number> {
   const { run, session, usersOf } = at;
   const { content, step, volumes } = run.order;
-  const own = { tags: [orderTag(run)] };
+  const orderTags = { tags: [orderTag(run)] };
   if (content !== 'dump') {
     // Without `dump: []`, the slot has no instance. Another service may share its volumes.
     const isStopped =
       step === 'final' || (!session.app.backup?.dump && volumes.every(({ source }) => usersOf(source)?.length === 0));
-    return saveFiles(at, isStopped ? [...own.tags, tags.stopped] : own.tags);
+    return saveFiles(at, isStopped ? [...orderTags.tags, tags.stopped] : orderTags.tags);
   }
   const { dump, load } = session.app.backup ?? {};
-  if (dump?.length && load) return save(at, [own, await dumpServer(at, [])]);
+  if (dump?.length && load) return save(at, [orderTags, await dumpServer(at, [])]);
   if (dump?.length) {
     const found = await databasesOf(at);
     if (found.areInUse || found.sqlite.length > 0)
       at.warnings.push(
         'a restore does not load its dump, and uses changing files of a database. Set backup.load, or remove backup.dump',
       );
-    return save(at, [own, await dumpServer(at, [])]);
+    return save(at, [orderTags, await dumpServer(at, [])]);
   }
   const { found, tracked } = await trackSqlite(at);
   if (found.doubtful.length > 0) withoutDump(at, sqliteProblems.doubtful(found.doubtful.map(pathInSnapshot)));
   if (found.mongo.length > 0 && kindOfImage(session.app.run) !== 'mongo')
     withoutDump(at, undumpedMongo(found.mongo.map(pathInSnapshot)));
-  return save(at, [own, tracked, await dumpServer(at, found.servers), await copySqlite(at, found.sqlite)]);
+  return save(at, [orderTags, tracked, await dumpServer(at, found.servers), await copySqlite(at, found.sqlite)]);
 }
 
 /** Saves the volumes without a dump. */
-async function saveFiles(at: Attempt, own: string[]): Promise<number> {
+async function saveFiles(at: Attempt, snapshotTags: string[]): Promise<number> {
   // A search would prolong the stop, so the last pass takes the tags of the first one.
   const isTracked = at.run.order.step !== 'final' && !at.session.app.backup?.dump;
-  return save(at, [{ tags: own }, isTracked ? (await trackSqlite(at)).tracked : {}]);
+  return save(at, [{ tags: snapshotTags }, isTracked ? (await trackSqlite(at)).tracked : {}]);
 }
 
 async function databasesOf({ copies, run }: Attempt, wasSqlite?: (file: SqliteFile) => boolean): Promise<Databases> {
@@ -187,8 +195,8 @@ const sqliteTagsOf = ([newest]: readonly Snapshot[]): string[] =>
   newest?.tags.filter((tag) => tag.startsWith(sqliteFilePrefix)) ?? [];
 
 /**
- * Finds the databases, and warns of broken ones. A file of SQLite keeps its tag from backup to backup for as long as it
- * exists.
+ * Finds the databases, warns of broken SQLite files, and returns as `tracked` a snapshot tag for each SQLite file. By
+ * these tags, the next backup notices a file that was a database and no longer is.
  */
 async function trackSqlite(at: Attempt): Promise<{ found: Databases; tracked: Addition }> {
   const known = new Set(sqliteTagsOf(await at.session.restic.snapshots()));
@@ -210,8 +218,8 @@ function shownOf({ copies }: Attempt, volume: OrderVolume): Shown {
 }
 
 /**
- * Adds copies of SQLite files. The snapshot keeps the originals too, for owners and attributes; restic stores most
- * blocks once.
+ * Makes consistent copies of SQLite files in a scratch directory, and returns what to add to the snapshot. A failure
+ * only warns. The snapshot keeps the originals too, for owners and attributes; restic stores most blocks once.
  */
 async function copySqlite(at: Attempt, files: Databases['sqlite']): Promise<Addition> {
   const { clock, run, scratch, session, warnings } = at;
@@ -235,6 +243,7 @@ async function copySqlite(at: Attempt, files: Databases['sqlite']): Promise<Addi
     );
     const [failed] = failures;
     if (failed) withoutDump(at, `SQLite could not copy ${failed.path}: ${failed.error}`);
+    // `whyApart` says why the files could not be copied at the same moment.
     else if (whyApart !== undefined) warnings.push(`${sqliteProblems.apart}: ${whyApart}. Set backup.stop: true`);
     if (whyApart !== undefined) return { shown, tags: [tags.sqliteApart] };
     return { shown, tags: warnings.length === 0 ? [tags.sqlite] : [] };
@@ -243,7 +252,11 @@ async function copySqlite(at: Attempt, files: Databases['sqlite']): Promise<Addi
   }
 }
 
-/** Dumps a database server into a scratch directory, and returns what to add to the backup for it. */
+/**
+ * Dumps a database server into a scratch directory, and returns what to add to the snapshot: the dump, its tags, and
+ * the data files that it replaces. `found`: the data directories in the volumes. An own dump is the app's
+ * `backup.dump`. A failed default dump is tolerated only if the last backup had none and the app may not be a server.
+ */
 async function dumpServer(at: Attempt, found: DatabaseFiles[]): Promise<Addition> {
   const { run, scratch, session } = at;
   const { order_id: id, volumes } = run.order;
@@ -272,9 +285,9 @@ async function dumpServer(at: Attempt, found: DatabaseFiles[]): Promise<Addition
     return {};
   }
   const shown: Shown = { path: dumpPath, open: (use) => scratch.with(spool, use) };
-  const own = isOwnDump ? [tags.ownDump] : (dumped ?? []);
-  if (!loadOf(app, kind, isOwnDump)) return { shown, tags: own };
-  if (!kind) return { shown, tags: [...own, tags.load] };
+  const dumpTags = isOwnDump ? [tags.ownDump] : (dumped ?? []);
+  if (!loadOf(app, kind, isOwnDump)) return { shown, tags: dumpTags };
+  if (!kind) return { shown, tags: [...dumpTags, tags.load] };
   // A new server may have created its files only now. A directory that is not in use is not the one of the dump.
   const { areInUse, servers } = await databasesOf(at);
   const configured = configuredFilesOf(kind, app, (await session.container()).described);
@@ -294,7 +307,7 @@ async function dumpServer(at: Attempt, found: DatabaseFiles[]): Promise<Addition
         next: 'Move the others out of the volumes, or set backup.stop: true',
       },
     );
-  return { shown, tags: [...own, tags.load, tags.database(kind)], excluded: files.flatMap(loadedFilesOf) };
+  return { shown, tags: [...dumpTags, tags.load, tags.database(kind)], excluded: files.flatMap(loadedFilesOf) };
 }
 
 /** Checks whether an app only uses the tools of a database's image: neither its command nor its files show a server. */
@@ -303,12 +316,15 @@ async function isClient(at: Attempt): Promise<boolean> {
   return !runsDatabase(at.session.app.run) && servers.length + mongo.length === 0;
 }
 
-/** Copies of changing files must not take the place of good dumps. */
+/** Checks whether the newest finished snapshot has a loadable dump. Copies of changing files must not replace that. */
 async function hadDump({ restic }: Session): Promise<boolean> {
   return (await restic.snapshots()).find(isFinished)?.tags.includes(tags.load) === true;
 }
 
-/** Writes files, and no pipe: restic would save whatever it has read when a pipe ends. Returns the tags of the dump. */
+/**
+ * Runs the dump into `directory`, and returns its snapshot tags: one if a script dumped only a part, else none. It
+ * writes files, because restic would save whatever it has read when a pipe ends.
+ */
 function writeDump(
   { clock, run, session, warnings }: Attempt,
   spec: UnitSpec,
@@ -321,12 +337,13 @@ function writeDump(
     if ('script' in work) {
       // The image's user is unknown. Only root can reach the directory on the machine.
       await chmod(directory, 0o777);
-      let missing: Hash | undefined;
-      const output = async (names: Buffer): Promise<void> => void (missing ??= createHash('sha256')).update(names);
-      const lack = await session.runOnce(what, spec, { signal, output, tolerated: partialCode });
-      if (lack === undefined) return [];
-      warnings.push(lack);
-      return missing ? [tags.lacks(missing.digest('hex'))] : [];
+      let hashOfMissing: Hash | undefined;
+      const output = async (names: Buffer): Promise<void> =>
+        void (hashOfMissing ??= createHash('sha256')).update(names);
+      const partialWarning = await session.runOnce(what, spec, { signal, output, tolerated: partialCode });
+      if (partialWarning === undefined) return [];
+      warnings.push(partialWarning);
+      return hashOfMissing ? [tags.lacks(hashOfMissing.digest('hex'))] : [];
     }
     await using file = await open(`${directory}/${dumpMount.file}`, 'wx', 0o644);
     const output = (bytes: Buffer): Promise<void> =>
@@ -368,25 +385,27 @@ export async function volumesToSave(
 /** Saves the app's volumes and the additions as one snapshot, and returns its size in bytes. */
 async function save(at: Attempt, additions: Addition[]): Promise<number> {
   const { run, session } = at;
-  const own = additions.flatMap((addition) => addition.tags ?? []);
+  const snapshotTags = additions.flatMap((addition) => addition.tags ?? []);
   const excluded = additions.flatMap((addition) => addition.excluded ?? []);
   const snapshots = await session.restic.snapshots();
-  if (run.order.step === 'final') own.push(...sqliteTagsOf(snapshots));
+  if (run.order.step === 'final') snapshotTags.push(...sqliteTagsOf(snapshots));
   const shown = (await volumesToSave(at, run.order, snapshots)).map((volume) => shownOf(at, volume));
   if (shown.length === 0)
     throw new PhotonError('not_found', `${run.order.node_id} has no volume or directory of ${session.app.service}`);
   // restic skips files with the times of the parent's. A write through mmap changes no time, so that one must be of a
   // stopped app too.
-  const isParent = (its: string[]): boolean => !own.includes(tags.stopped) || its.includes(tags.stopped);
+  const isParent = (candidateTags: string[]): boolean =>
+    !snapshotTags.includes(tags.stopped) || candidateTags.includes(tags.stopped);
   const parent = snapshots.find((snapshot) => isParent(snapshot.tags))?.id;
   const all = [...shown, ...additions.flatMap((addition) => addition.shown ?? [])];
   const paths = all.map(({ path }) => path);
   const saved = await session.showing(all, 'repository', (options) =>
-    session.restic.backup(paths, { ...options, tags: own, parent, excluded }),
+    session.restic.backup(paths, { ...options, tags: snapshotTags, parent, excluded }),
   );
   return saved.bytes;
 }
 
+/** Returns all snapshots, the newest one of this order (`own`), and the progress to report. Throws if it has none. */
 async function resultOf({ run, session }: Attempt) {
   const all = await session.restic.snapshots();
   const [own, earlier] = all.filter((snapshot) => snapshot.tags.includes(orderTag(run)));

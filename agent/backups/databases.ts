@@ -100,7 +100,10 @@ export async function findDatabases(
   return { ...found, servers: used.length > 0 ? used : stopped, areInUse: used.length > 0 };
 }
 
-/** Returns the regular file whose first journal of SQLite has this name; undefined for any other file. */
+/**
+ * Returns the name of the main file if `name` is its SQLite side file (`-wal`, `-shm` or `-journal`); undefined
+ * otherwise. Of several side files only the first counts, so that a database is found once.
+ */
 async function mainFileOf(held: string, name: string): Promise<string | undefined> {
   const { sideFiles } = sqliteFormat;
   const ending = sideFiles.find((candidate) => name.endsWith(candidate));

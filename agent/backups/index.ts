@@ -25,33 +25,33 @@ export function backupHandlers(parts: BackupParts, tools: OrderTools, copies: Co
     await cleanUp(context, isSelected);
     await context.scratch.remove(isSelected);
   };
-  const removeOf = ({ order }: OrderRun): Promise<void> => remove((id) => id === order.order_id);
-  const tidy =
+  const removeLeftoversOf = ({ order }: OrderRun): Promise<void> => remove((id) => id === order.order_id);
+  const withCleanup =
     (work: (context: BackupContext, run: OrderRun) => Promise<Progress>): OrderHandler['run'] =>
     async (run) => {
-      await removeOf(run);
+      await removeLeftoversOf(run);
       try {
         return await reportingDamage(work)(context, run);
       } finally {
-        await removeOf(run);
+        await removeLeftoversOf(run);
       }
     };
   const restore: OrderHandler['run'] = async (run) => {
     const { order_id: own, step } = run.order;
     if (step === 'commit') await commitRestore(context, run);
-    await removeOf(run);
+    await removeLeftoversOf(run);
     if (step !== 'prepare') return undefined;
     const preparing = reportingDamage(run.order.archive ? replay : prepareRestore)(context, run);
-    const result = await preparing.catch((error: unknown) => removeOf(run).then(() => Promise.reject(error)));
+    const result = await preparing.catch((error: unknown) => removeLeftoversOf(run).then(() => Promise.reject(error)));
     await cleanUp(context, (id) => id === own);
     return result;
   };
   // An order may have begun since the list was made.
   const sweep = (ids: ReadonlySet<string>): Promise<void> => remove((id) => !ids.has(id) && !tools.orderOf(id));
-  const archive = { run: tidy(workOnArchive) };
+  const archive = { run: withCleanup(workOnArchive) };
   return {
-    backup: { run: tidy(backUp), sweep },
-    verify: { run: tidy(verifyOrMaintain) },
+    backup: { run: withCleanup(backUp), sweep },
+    verify: { run: withCleanup(verifyOrMaintain) },
     restore: { run: restore },
     archive,
     replay: archive,

@@ -43,13 +43,16 @@ export async function maintainRepository(
   return { damaged: [], snapshots: inherited.slice(0, maxListed).map(toSaved) };
 }
 
-/** Returns work whose last report says whether it has met damage; after a failure, whether that is the cause. */
+/**
+ * Wraps `work` so that damage to the repository is reported once, at the end: a result has `is_damaged` if any progress
+ * report had it, and a failure is reported with it only if damage is the cause.
+ */
 export function reportingDamage(work: Work): Work {
   return async (context, run) => {
     let last: Progress = {};
     let isDamaged = false;
-    const report = ({ is_damaged: hasMet, ...progress }: Progress): void => {
-      if (hasMet) isDamaged = true;
+    const report = ({ is_damaged: reportsDamage, ...progress }: Progress): void => {
+      if (reportsDamage) isDamaged = true;
       else run.report((last = progress));
     };
     try {

@@ -57,13 +57,17 @@ const failsIfTrusted = (database: string): string => `${shownName(database)} doe
 const addedPaths = [sqlitePath, dumpPath];
 
 /**
- * Returns where a snapshot has each volume. `db upgrade` gives a database a new volume, which the load of an earlier
- * dump fills.
+ * Returns a function that gives each volume's path in a snapshot. If a snapshot with a loadable dump has one volume,
+ * and the order too, they match whatever their names are: `db upgrade` gives a database a new volume.
  */
-function pathsIn({ paths, tags: own }: Snapshot, volumes: readonly OrderVolume[]): (volume: OrderVolume) => string {
+function pathsIn(
+  { paths, tags: snapshotTags }: Snapshot,
+  volumes: readonly OrderVolume[],
+): (volume: OrderVolume) => string {
   const saved = paths.filter((path) => !addedPaths.includes(path));
-  const only = own.includes(tags.load) && saved.length === 1 && volumes.length === 1 ? saved[0] : undefined;
-  return ({ from, source }) => only ?? snapshotPathOf(from ?? source);
+  const solePath =
+    snapshotTags.includes(tags.load) && saved.length === 1 && volumes.length === 1 ? saved[0] : undefined;
+  return ({ from, source }) => solePath ?? snapshotPathOf(from ?? source);
 }
 
 /** Failures of the node, which any backup would meet. */
@@ -92,7 +96,10 @@ export async function reportingCause(run: OrderRun, check: () => Promise<Progres
 const isInconclusive = (thrown: unknown): boolean =>
   thrown instanceof ResticUnfinished || nodeErrorCodes.includes(asPhotonError(thrown).code);
 
-/** Verifies a backup: checks the repository, and restores the backup into scratch volumes. */
+/**
+ * Verifies a backup: checks the repository, restores the backup into scratch volumes, and checks its databases. A
+ * database that the load skips as untrusted, because it would run the app's code, is then loaded alone.
+ */
 async function checkBackup(context: BackupContext, run: OrderRun): Promise<Progress> {
   const session = await Session.open(context, run, 'read');
   await session.restic.check().catch((thrown: unknown) => {
@@ -100,7 +107,7 @@ async function checkBackup(context: BackupContext, run: OrderRun): Promise<Progr
     // Only the restore shows whether this backup needs the damaged part.
     run.report({ is_damaged: true });
   });
-  const { snapshot } = await chosen(session, run);
+  const { snapshot } = await findOrderedSnapshot(session, run);
   const pathOf = pathsIn(snapshot, run.order.volumes);
   // Also the volumes that the app no longer has.
   const known = run.order.volumes.filter((volume) => snapshot.paths.includes(pathOf(volume)));
@@ -126,7 +133,11 @@ async function checkBackup(context: BackupContext, run: OrderRun): Promise<Progr
   return checked;
 }
 
-/** Checks the databases among the restored files, and returns the result of the verification. */
+/**
+ * Checks the databases among the restored files, and returns the result of the verification, in which `opened` means
+ * that they are proven to open. Throws if a SQLite file is damaged. `copied`: the SQLite files that were restored from
+ * a consistent copy. `shown`: the restored volumes.
+ */
 async function checkFiles(
   run: OrderRun,
   session: Session,
@@ -175,7 +186,7 @@ async function databasesIn(shown: readonly Shown[], signal: AbortSignal, known =
   };
 }
 
-/** Returns the paths of the databases that have a copy. */
+/** Replaces the restored SQLite files with the consistent copies of the snapshot, and returns their paths. */
 async function restoreSqlite(shown: readonly Shown[], signal: AbortSignal): Promise<Set<string>> {
   const { files } = await databasesIn(
     shown.filter(({ path }) => path === sqlitePath),
@@ -187,32 +198,37 @@ async function restoreSqlite(shown: readonly Shown[], signal: AbortSignal): Prom
   return new Set(originals);
 }
 
-/** Runs the step `prepare`: fills scratch directories from the snapshot. */
+/**
+ * Runs the step `prepare` of a restore: pulls the images, checks that each volume can be replaced, and fills scratch
+ * directories from the snapshot. The result names volumes and databases that the backup lacks, and newer snapshots.
+ */
 export async function prepareRestore(context: BackupContext, run: OrderRun): Promise<Progress> {
   const { copies, marks, pullImage } = context;
   const session = await Session.open(context, run, 'read');
-  const { newer, snapshot } = await chosen(session, run);
+  const { newer, snapshot } = await findOrderedSnapshot(session, run);
   const volumes = await directoriesAmong(run.order.volumes);
   const pathOf = pathsIn(snapshot, volumes);
   const absent = volumes.filter((volume) => !snapshot.paths.includes(pathOf(volume)));
-  const names = absent
+  const absentNames = absent
     .flatMap(({ from, is_excluded: isExcluded, source }) => (isExcluded ? [] : (from ?? source)))
     .join(', ');
   if (absent.length === volumes.length)
-    throw new PhotonError('not_found', `the backup ${snapshot.id} has none of the volumes ${names}`);
+    throw new PhotonError('not_found', `the backup ${snapshot.id} has none of the volumes ${absentNames}`);
   for (const image of run.order.images ?? imagesOfOrder(run.order)) await pullImage(run, image);
   // A current copy stays if the backup does not have its volume.
-  const kept = absent.flatMap(({ source }) => (marks.get(source) ? [] : source));
-  const replaced = volumesOfMove(context, run).flatMap(({ volume }) => (kept.includes(volume.source) ? [] : volume));
-  const filled = [];
-  for (const volume of volumes.filter(({ source }) => !kept.includes(source))) {
+  const untouchedSources = absent.flatMap(({ source }) => (marks.get(source) ? [] : source));
+  const replaced = volumesOfMove(context, run).flatMap(({ volume }) =>
+    untouchedSources.includes(volume.source) ? [] : volume,
+  );
+  const toFill = [];
+  for (const volume of volumes.filter(({ source }) => !untouchedSources.includes(source))) {
     await checkReplaceable(context, volume, run.order.node_id);
     // The commit of an outer directory would take along a scratch directory inside it.
     const beside = replaced.find((candidate) => isInside(volume.source, candidate.source));
     if (beside) await copies.withDirectory(beside, (copy) => checkMovable(beside, copy));
-    filled.push({ volume, path: pathOf(volume), beside });
+    toFill.push({ volume, path: pathOf(volume), beside });
   }
-  const filling = { volumes: filled, trusted: run.order.trusted_databases };
+  const filling = { volumes: toFill, trusted: run.order.trusted_databases };
   const { missing, result } = await fill(context, run, session, snapshot, filling).catch((thrown: unknown) => {
     run.report({ snapshot: toSaved(snapshot), inconclusive: isInconclusive(thrown) });
     throw thrown instanceof ResticDamaged
@@ -220,10 +236,10 @@ export async function prepareRestore(context: BackupContext, run: OrderRun): Pro
       : thrown;
   });
   // The step `commit` must find a way to each inner directory.
-  for (const { volume } of filled) await withInner(context, run, volume, async () => undefined);
+  for (const { volume } of toFill) await withInner(context, run, volume, async () => undefined);
   const problems = [
     result.problem ?? [],
-    names !== '' ? `the backup ${snapshot.id} does not have ${names}` : [],
+    absentNames !== '' ? `the backup ${snapshot.id} does not have ${absentNames}` : [],
   ].flat();
   return {
     ...result,
@@ -233,6 +249,7 @@ export async function prepareRestore(context: BackupContext, run: OrderRun): Pro
   };
 }
 
+/** Returns the error of a damaged backup with advice on how the user can continue. */
 function withOffer(
   { code, message }: ResticDamaged,
   { order }: OrderRun,
@@ -275,7 +292,7 @@ async function checkMovable({ source }: OrderVolume, { held, real }: OpenCopy): 
     throw unusable(source, `a restore renames it, and another file system is mounted at ${point}. Unmount that`);
 }
 
-/** Returns the volumes of all orders of a restore, each before those inside it. */
+/** Returns the volumes of all restore orders that have the same owner as this one, each before those inside it. */
 function volumesOfMove({ ordersOf }: BackupContext, run: OrderRun): { order: string; volume: OrderVolume }[] {
   return ordersOf(run.order.owner)
     .flatMap(({ order_id: order, task, volumes }) =>
@@ -287,8 +304,9 @@ function volumesOfMove({ ordersOf }: BackupContext, run: OrderRun): { order: str
 const outerFirst = (a: OrderVolume, b: OrderVolume): number => a.source.length - b.source.length;
 
 /**
- * Calls `use` for each volume inside `outer`, with its path in the scratch directory of `outer`. Creates the parents of
- * that path.
+ * Calls `use` for each volume of the restore that is nested in `outer`, innermost first. `use` gets the volume's path
+ * in the scratch directory of `outer`, and whether it has a scratch directory of its own. Creates the parents of that
+ * path, and throws if one is a symlink.
  */
 async function withInner(
   context: BackupContext,
@@ -328,7 +346,7 @@ export function chooseSnapshot(all: readonly Snapshot[], id: string | undefined,
 }
 
 /** Returns the snapshot that an order names by id or time, or else the newest. Throws if it is missing or damaged. */
-async function chosen(
+async function findOrderedSnapshot(
   { app, isAppendOnly, restic }: Session,
   { order: { at, node_id: node, snapshot: id } }: OrderRun,
 ) {
@@ -377,8 +395,8 @@ interface Filling {
 
 /**
  * Restores a snapshot into scratch directories, and loads its dump if it has one. In the returned object, `shown` opens
- * the directories of `volumes`, `result.problem` names the databases that failed to load and the skipped files, and
- * `missing` and `untrusted` are those of `LoadFailures`.
+ * the directories of `volumes`, `copied` has the SQLite files that came from a consistent copy, `result.problem` names
+ * the databases that failed to load and the skipped files, and `missing` and `untrusted` are those of `LoadFailures`.
  */
 async function fill(
   context: BackupContext,
@@ -410,7 +428,7 @@ async function fill(
   // The first volume gets the list of skipped files, and a dump that is not loaded.
   const first = places[0]?.name ?? '';
   const skipped = lost.length > 0 ? await scratch.with(first, (to) => listLost(lost, to)) : undefined;
-  if (hasDump && !needsLoad) await withDumpFile(filling, (file) => scratch.with(first, (to) => keep(file, to)));
+  if (hasDump && !needsLoad) await withDumpFile(filling, (file) => scratch.with(first, (to) => copyDumpInto(file, to)));
   if (run.order.task === 'restore') await runProgram('sync', ['-f', ...directories]);
 
   const result: { snapshot: ReturnType<typeof toSaved>; total_bytes: number; problem?: string } = {
@@ -528,7 +546,10 @@ async function loadDump(
   return problem === undefined ? undefined : { problem, output: printed };
 }
 
-/** Returns the error to report for a failed load. `printed`: its output. */
+/**
+ * Returns the error to report for a failed load: without details for the check of a trusted database, and as
+ * `policy_refused` if `printed`, the load's output, names untrusted databases.
+ */
 function loadErrorOf(error: PhotonError, printed: string, { isScratch, trusted }: LoadRights): PhotonError {
   if (error.code !== 'process_failed') return error;
   // Its errors could have the data of other apps.
@@ -539,7 +560,10 @@ function loadErrorOf(error: PhotonError, printed: string, { isScratch, trusted }
 
 const isInDump = ({ path }: LostItem): boolean => isWithin(path, dumpPath);
 
-/** Returns what a restore must leave out. No app may start without a whole volume, or without its database. */
+/**
+ * Returns the damaged paths of a snapshot, which a restore must leave out. Throws if all is damaged. A restore in place
+ * also throws if the dump or a whole volume is, because the app would start without its data.
+ */
 async function lostIn({ restic }: Session, { id, paths }: Snapshot, { order }: OrderRun): Promise<LostItem[]> {
   const lost = await restic.lostIn(id);
   const isLost = (volume: string): boolean => lost.some(({ path }) => isWithin(volume, path));
@@ -561,15 +585,17 @@ async function listLost(lost: readonly LostItem[], { held }: OpenCopy): Promise<
   return `it lacks ${count(lost.length, 'damaged path')}, which ${lostList} in the volume lists, such as ${paths[0]}`;
 }
 
-async function keep(file: string, { held }: OpenCopy): Promise<void> {
+/** Copies a dump that no command loads into a restored volume, for the user to load. */
+async function copyDumpInto(file: string, { held }: OpenCopy): Promise<void> {
   await rm(`${held}/${unloadedDump}`, { force: true });
   await copyFile(file, `${held}/${unloadedDump}`, constants.COPYFILE_EXCL);
   await chmod(`${held}/${unloadedDump}`, 0o600);
 }
 
 /**
- * Runs the step `commit`: moves each scratch directory to the place of its volume. A missing one has been moved
- * already.
+ * Runs the step `commit` of a restore: waits until no app uses the volumes, sets each one's current data aside, and
+ * renames its scratch directory into its place, outer volumes first. Meanwhile a mark keeps apps from starting on it. A
+ * volume without a scratch directory was committed by an earlier attempt.
  */
 export async function commitRestore(context: BackupContext, run: OrderRun): Promise<undefined> {
   const { clock, copies, marks } = context;
@@ -615,8 +641,8 @@ function scratchNameOf({ marks }: BackupContext, order: string, { source }: Orde
 }
 
 /**
- * Calls `use` with the path of a volume's scratch directory, and a function that prepares the volume's own. Undefined
- * if it has none.
+ * Calls `use` with the path of a volume's scratch directory, and with `withOwn`, which prepares the volume's real
+ * location and passes its path to `move`. Returns undefined if the volume has no scratch directory.
  */
 async function withScratch<T>(
   context: BackupContext,

@@ -28,7 +28,7 @@ export interface Shown {
   open<T>(use: (copy: OpenCopy) => Promise<T>): Promise<T | undefined>;
 }
 
-/** Calls `use` while all these directories are open. Throws `process_failed` if one is missing. */
+/** Opens all these directories, and calls `use` while they are open. Throws `process_failed` if one is missing. */
 export async function withOpen<T>(
   shown: readonly Shown[],
   isReadOnly: boolean,
@@ -38,6 +38,7 @@ export async function withOpen<T>(
   if (!first) return use([]);
   const found = await first.open(async (copy) => {
     const own: OpenVolume = { ...copy, path: first.path, isReadOnly };
+    // The array distinguishes a result that is undefined from a missing directory.
     return [await withOpen(rest, isReadOnly, (others) => use([own, ...others]))] as const;
   });
   if (found) return found[0];
@@ -104,7 +105,11 @@ interface Guest {
   written: Readonly<Record<string, string>>;
 }
 
-/** Returns a command that runs `command` in the sandbox. It has no /proc, which would show the keys of a repository. */
+/**
+ * Returns a command that runs `command` in the sandbox, where it sees only `volumes`, the system's programs and the
+ * executable `program`. It has no /proc, which would show the keys of a repository. With `guest`, it has no
+ * capabilities.
+ */
 export function confined(volumes: readonly OpenVolume[], program: string, command: string[], guest?: Guest): string[] {
   const steps = [...machineSteps(program, guest), ...volumeSteps(volumes), ...symlinkSteps()].flat();
 

@@ -40,7 +40,10 @@ export class Scratch {
     this.#named = named;
   }
 
-  /** Returns its name. `beside`: the volume whose pool or parent directory it shares. */
+  /**
+   * Creates the scratch directory of an order for a volume, and returns its name. `beside`: the volume whose pool or
+   * parent directory it shares.
+   */
   async create(orderId: string, volume: OrderVolume, beside = volume): Promise<string> {
     const source = scratchOf(orderId, volume.source, beside.source);
     // This checks the grant.
@@ -56,6 +59,10 @@ export class Scratch {
     return source;
   }
 
+  /**
+   * Calls `use` while a scratch directory is open. `source`: its path, or the name of its volume. Throws if it is
+   * missing.
+   */
   async with<T>(source: string, use: (copy: OpenCopy) => Promise<T>): Promise<T> {
     if (source.startsWith('/')) return withDirectory(source, use);
     const found = await this.#copies.withDirectory({ source, service: '' }, async (copy) => [await use(copy)] as const);
@@ -63,7 +70,7 @@ export class Scratch {
     throw new PhotonError('process_failed', `another program has deleted the volume ${source}`);
   }
 
-  /** Removes those of the selected orders. */
+  /** Removes the scratch directories of the selected orders, and their marks. */
   async remove(isSelected: (orderId: string) => boolean): Promise<void> {
     for (const { order, source } of this.#marks.list()) {
       if (!isScratchName(source) || !isSelected(order)) continue;

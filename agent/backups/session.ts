@@ -83,10 +83,15 @@ export const tags = {
 } as const;
 
 /** Converts a snapshot for the report. Its content is what a restore uses, so a dump without a load does not count. */
-export function toSaved({ atMs, id, tags: own }: Snapshot): SavedSnapshot {
-  const fileContent = [tags.stopped, tags.sqlite].find((tag) => own.includes(tag)) ?? 'files';
-  const lacks = own.find((tag) => /^lacks=[0-9a-f]{16}$/.test(tag))?.slice(lacksPrefix.length);
-  return { id, at: timestamp(atMs), content: own.includes(tags.load) ? 'dump' : fileContent, ...(lacks && { lacks }) };
+export function toSaved({ atMs, id, tags: snapshotTags }: Snapshot): SavedSnapshot {
+  const fileContent = [tags.stopped, tags.sqlite].find((tag) => snapshotTags.includes(tag)) ?? 'files';
+  const lacks = snapshotTags.find((tag) => /^lacks=[0-9a-f]{16}$/.test(tag))?.slice(lacksPrefix.length);
+  return {
+    id,
+    at: timestamp(atMs),
+    content: snapshotTags.includes(tags.load) ? 'dump' : fileContent,
+    ...(lacks && { lacks }),
+  };
 }
 
 /** The limit of a report. */
@@ -119,15 +124,18 @@ export class Session {
   readonly #repository: BackupRepository;
   readonly #keys: OrderKeys;
   readonly #cache: string | undefined;
-  #hidden: string[] = [];
+  #secretTexts: string[] = [];
   #container: Promise<{ spec: UnitSpec; described: Described }> | undefined;
 
-  /** Opens the repository. `append` writes without a check that it opens, which costs more than a small backup. */
+  /**
+   * Creates the session of an order, and opens its repository. With `append` it skips that check, which costs more than
+   * a small backup.
+   */
   static async open(context: BackupContext, run: OrderRun, purpose: 'read' | 'write' | 'append'): Promise<Session> {
     const { app, order_id: id, repository, task } = run.order;
     if (!app || !repository)
       throw new PhotonError('invalid_record', `an order of the task ${task} needs an app and a repository`);
-    // Only a backup has one: a verification must read the repository itself.
+    // Only a backup has a cache: a verification must read the repository itself.
     const cache = purpose === 'read' ? undefined : cacheOf(context.config);
     const server = isRemote(repository) ? context.reachRepository(id, run.signal) : undefined;
     const session = new Session(context, run, { app, repository, keys: await context.askKeys(id), cache, server });
@@ -156,7 +164,8 @@ export class Session {
   }
 
   /**
-   * Calls `use` with the options that show these directories to restic. It writes either to them, or to its repository.
+   * Calls `use` with the options that run restic in a sandbox with only these directories, its repository and its
+   * cache. `writes` says whether the directories or the repository are writable.
    */
   async showing<T>(
     shown: readonly Shown[],
@@ -178,8 +187,8 @@ export class Session {
   }
 
   /**
-   * Calls `use` with the target's directory, if any. Like the path of a service, it must be within the node's policy
-   * and mounted.
+   * Calls `use` with the repository's directory if the backup target is a local one, else with an empty list. Like the
+   * path of a service, it must be within the node's policy and mounted.
    */
   async #withTarget<T>(use: (target: OpenVolume[]) => Promise<T>, isReadOnly: boolean): Promise<T> {
     const { path: below, storage, target } = this.#repository;
@@ -246,7 +255,7 @@ export class Session {
       return found.value;
     };
     const values = uses.map((use) => ({ use, value: get(use) }));
-    this.#hidden = [...values.map(({ value }) => value.toString()), ...Object.values(variablesOf(values))]
+    this.#secretTexts = [...values.map(({ value }) => value.toString()), ...Object.values(variablesOf(values))]
       .flatMap((text) => text.split('\n').map((line) => line.trim()))
       .filter((text) => text.length >= minSecretLength);
     const state = { revision: '', versions: [] };
@@ -275,11 +284,14 @@ export class Session {
   async runOnce(what: string, spec: UnitSpec, { signal, tolerated, ...streams }: RunOnce): Promise<string | undefined> {
     const { code, errors } = await this.#oneShots().run(spec, streams, signal);
     if (code === 0) return undefined;
-    const safe = new Redactor(this.#hidden).redact(errors);
+    const safe = new Redactor(this.#secretTexts).redact(errors);
     const lines = safe.split('\n').map((line) => line.replaceAll(/[\s\p{Cc}]+/gu, ' ').trim());
-    const said = lines.filter(Boolean).slice(-3).join('; ').slice(-500);
-    if (code === tolerated) return said;
-    throw new PhotonError('process_failed', `${what} failed with exit code ${code}${said && `: ${said}`}`);
+    const lastErrorLines = lines.filter(Boolean).slice(-3).join('; ').slice(-500);
+    if (code === tolerated) return lastErrorLines;
+    throw new PhotonError(
+      'process_failed',
+      `${what} failed with exit code ${code}${lastErrorLines && `: ${lastErrorLines}`}`,
+    );
   }
 
   #oneShots(): OneShots {

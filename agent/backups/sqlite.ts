@@ -13,6 +13,7 @@ export interface SqliteCopies {
 export async function copyTogether(paths: readonly string[], sandbox: Sandbox): Promise<SqliteCopies> {
   const output = await runOnPaths(['bash', '-ec', sqlite.copy], paths, sandbox);
 
+  // Each record starts with the index of a path that has failed, or with `apart`.
   const errors = new Map<string | undefined, string>();
   for (const record of output.split('\0')) {
     const [subject, ...words] = record.split(/[\s\p{Cc}]+/u).filter(Boolean);

@@ -61,7 +61,10 @@ export class Certificates {
     this.#place = place;
   }
 
-  /** Returns the newest certificate; undefined if none is complete. */
+  /**
+   * Returns the newest complete certificate, with its files and the time of its renewal; undefined if there is none.
+   * `issuer.turnMs` is how long it waits for its replacement after a change of the CA.
+   */
   current(): CertificateView | undefined {
     if (!this.#current) return undefined;
     const { fingerprint, notBefore, notAfter, issuer } = this.#current;
@@ -130,7 +133,10 @@ export class Certificates {
     await this.place(key, signed);
   }
 
-  /** Stores a certificate beside the previous one. */
+  /**
+   * Stores a certificate beside the previous one, and a backup copy if it is the node's own. Throws
+   * `certificate_invalid` if it is for another key or identity.
+   */
   async place({ privateKey, privateKeyPem }: KeyPair, { certPem, chainPem }: SignedCertificate): Promise<void> {
     const problem = this.#problemOf(certPem, privateKey);
     if (problem !== undefined)
@@ -175,6 +181,10 @@ export class Certificates {
       : `a certificate for ${leaf.subjectAltName ?? 'no identity'}`;
   }
 
+  /**
+   * Reads a certificate with its key, and parses them unless the files are unchanged. Damaged ones are restored from
+   * their copy.
+   */
   async #read(fingerprint: string): Promise<ReadCertificate> {
     const pair = await this.#readPair(fingerprint);
     const digest = sha256Hex(`${pair.cert}\0${pair.key}`);
@@ -190,6 +200,7 @@ export class Certificates {
     return { cert, key: (await files.read(`${directory}/${fingerprint}/key.pem${suffix}`)) ?? '' };
   }
 
+  /** Restores the node's certificate from its backup copy, and returns it; undefined without a valid copy. */
   async #restored(fingerprint: string): Promise<StoredCertificate | undefined> {
     if (this.#place.identity.kind !== 'node') return undefined;
     const copy = await this.#readPair(fingerprint, copySuffix);

@@ -86,6 +86,7 @@ export class KnownControllers {
     await this.#saving;
   }
 
+  /** Remembers and saves the addresses of the running controllers. An empty list changes nothing. */
   #learn(living: readonly string[]): void {
     if (living.length === 0 || JSON.stringify(living) === JSON.stringify(this.#living)) return;
     this.#living = living;

@@ -62,7 +62,7 @@ export function credentialsReader(config: AgentConfig, files: Files, clock: Cloc
   const certificates = nodeCertificates(config, files, clock, bundle);
   const read = async (file = ''): Promise<string> => (await files.read(file)) ?? '';
   return async () => {
-    const { certificate, joinLine } = await look(certificates, bundle, config, files);
+    const { certificate, joinLine } = await readIdentity(certificates, bundle, config, files);
     const problem = identityProblem(config.node.node_id, { certificate, joinLine });
     if (problem) throw new PhotonError('api_denied', problem.message, { next: problem.next });
     if ((await bundle.fingerprints(false)).length === 0)
@@ -79,7 +79,7 @@ export function credentialsReader(config: AgentConfig, files: Files, clock: Cloc
 }
 
 /** Returns the node's current certificate, and the command with which the machine would join again. */
-async function look(
+async function readIdentity(
   certificates: Certificates,
   bundle: TrustBundle,
   config: AgentConfig,
@@ -121,14 +121,15 @@ export class NodeIdentity {
   }
 
   /**
-   * Returns the certificate as of the last read. Reads the disk again if `fresh`, or if the node needs a new
-   * certificate.
+   * Returns the node's certificate with the facts that `check` adds, and the command to join again. Reads the disk if
+   * `fresh`, or if the node needs a new certificate. If controllers would refuse the certificate, it logs that once and
+   * saves it.
    */
   async view(fresh: boolean, check: CertificateCheck): Promise<IdentityView> {
     const { config, files, clock, log } = this.#options;
     if (fresh || this.#lastProblem !== undefined || this.current()?.state !== 'good')
       this.#joinLine = (
-        await look(this.#certificates, new TrustBundle(files, pathsOf(config.data_dir).bundle), config, files)
+        await readIdentity(this.#certificates, new TrustBundle(files, pathsOf(config.data_dir).bundle), config, files)
       ).joinLine;
     const certificate = this.current();
     const view = { certificate: certificate && check(certificate), joinLine: this.#joinLine };

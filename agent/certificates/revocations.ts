@@ -48,13 +48,13 @@ export class Revocations implements Part {
     return this.#authorities;
   }
 
-  /** Adds the certificate's revocation, if there is one. */
+  /** Returns the certificate with `revoked` set if the store lists it as revoked; otherwise unchanged. */
   check(certificate: CertificateView): CertificateView {
     const { fingerprint } = certificate;
     const known = this.#known.get(this.#prefix + fingerprint);
     if (!known) return certificate;
     const { record, seenMs } = known;
-    // Certificates revoked by one command have the same time.
+    // Counts the certificates that the same command has revoked: they have the same time.
     const together = [...(this.#mirror?.entries(this.#prefix) ?? [])].filter(({ value }) =>
       value.includes(`"${record.revoked_at}"`),
     ).length;
@@ -83,6 +83,7 @@ export class Revocations implements Part {
     let changed = false;
     for (const { key, after } of changes) {
       const parsed = after && parseEntry(clusterId, after);
+      // A change without `after` is a deletion.
       if (!parsed) changed = this.#known.delete(key) || changed;
       else if (parsed.ok && parsed.kind === 'revoked-certificate') {
         const { record } = parsed.entry;

@@ -72,6 +72,7 @@ export class TrustBundle {
     });
   }
 
+  /** Reads the roots from the bundle and updates its backup copy. If the bundle has none, restores it from the copy. */
   async #roots(): Promise<Roots> {
     const roots = await this.#rootsAt(this.#path);
     if (roots.size > 0) {

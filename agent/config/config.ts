@@ -72,7 +72,10 @@ export function parseAgentConfig(text: string, file: string): AgentConfig {
   return checked(parseConfig(text, file, validate), file);
 }
 
-/** Checks the settings that depend on each other, and returns the configuration. Throws `invalid_config`. */
+/**
+ * Checks the settings that depend on each other, and returns the configuration with its file's path. With Podman,
+ * `policy.deployers` defaults to none. Throws `invalid_config`.
+ */
 function checked(value: unknown, file: string): AgentConfig {
   const config = value as AgentConfig;
   if (config.mesh.enabled && !config.controller) {

@@ -34,8 +34,8 @@ export type Send = (chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>) =>
 const messageBytes = 500_000;
 
 /**
- * Calls `answer` with the first message of a new channel, and ends the channel with its outcome. The signal fires if
- * the client leaves.
+ * Accepts a websocket, calls `answer` with its first message, and ends it with a message of success or failure. The
+ * signal fires if the client leaves.
  */
 export async function answerChannel(
   upgrade: IncomingMessage,
@@ -48,6 +48,7 @@ export async function answerChannel(
   const send: Send = async (chunks) => {
     for await (const chunk of chunks)
       for (let at = 0; at < chunk.length; at += messageBytes)
+        // The callback gets an error if the message could not be sent.
         if (await new Promise((resolve) => channel.send(chunk.subarray(at, at + messageBytes), resolve)))
           throw new PhotonError('aborted', 'the client has left');
   };

@@ -25,8 +25,9 @@ export class OwnReport<K extends 'calls' | 'order-report' | 'tls-report'> {
   }
 
   /**
-   * Writes what `next` returns, if anything, and returns the stored record, if known. `next` gets no missing or
-   * unreadable record.
+   * Passes the stored record to `next`, undefined if it is missing or unreadable, and writes the result. Writes nothing
+   * if that is undefined, or if the agent has no session. Returns the record that the store now has; undefined after a
+   * conflict.
    */
   async update(
     next: (before: RecordByKind[K] | undefined) => Promise<RecordByKind[K] | undefined>,

@@ -31,11 +31,11 @@ export async function openPolicy(
     rules: () => policy,
     admitImage: async (digest, askLogin) => {
       if (!keys) return;
-      const [, own] = digest.split('@');
+      const [, hash] = digest.split('@');
       const found =
-        own === undefined
+        hash === undefined
           ? 'no_registry'
-          : await checkSignatures(keys, own, registry.signaturesOf(digest, await askLogin?.(registryHostOf(digest))));
+          : await checkSignatures(keys, hash, registry.signaturesOf(digest, await askLogin?.(registryHostOf(digest))));
       if (found !== 'signed') throw refused({ rule: 'signed_by', value: digest, found });
     },
   };

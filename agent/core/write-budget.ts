@@ -13,7 +13,8 @@ import { withTransact } from '#store/overriding.ts';
 const fraction = { atOnce: 1 / 3, perWindow: 1 / 2 };
 
 /**
- * Returns the same store, whose transactions throw `store_full` while a part that they write has used up its budget.
+ * Wraps the store so that a transaction throws `store_full` while the node has used up its write budget for one of the
+ * kinds of records (`part`) that it writes. Deletions and liveness records are free.
  */
 export function withWriteBudget(store: Store, clock: Clock): Store {
   const meters = new Map<SharePart, WriteMeter>();
@@ -26,9 +27,14 @@ export function withWriteBudget(store: Store, clock: Clock): Store {
   };
   return withTransact(store, async (guards, operations) => {
     const costs = operations.flatMap(costOf);
-    const spent = costs.find(({ meter, part }) => meter.bytes(clock.monotonic()) > shareBytes[part] * fraction.atOnce);
-    if (spent)
-      throw new PhotonError('store_full', `this node has written too much to the store (${spent.part}), and waits`);
+    const overBudget = costs.find(
+      ({ meter, part }) => meter.bytes(clock.monotonic()) > shareBytes[part] * fraction.atOnce,
+    );
+    if (overBudget)
+      throw new PhotonError(
+        'store_full',
+        `this node has written too much to the store (${overBudget.part}), and waits`,
+      );
     // Counts before the answer, as many writes may be under way.
     for (const { meter, bytes } of costs) meter.add(bytes, clock.monotonic());
     let isWritten = false;

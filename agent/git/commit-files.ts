@@ -100,7 +100,7 @@ export class CommitFiles {
     return { author, subject };
   }
 
-  /** Returns what exists of these paths. */
+  /** Returns the kind of each of these paths that exists, and the content of files up to the size of a secret. */
   async find(paths: readonly string[]): Promise<Record<string, RepositoryFile>> {
     using blobs = new Blobs(this.#place);
     const found: Record<string, RepositoryFile> = {};
@@ -148,8 +148,9 @@ export class CommitFiles {
   }
 
   /**
-   * Yields a directory as a tar file, with relative names; below `archiveRoot`, also a single file. The same files give
-   * the same bytes in every commit, so that their service is not updated.
+   * Yields a directory of the commit as a tar file, with its names below `root`. If that is `archiveRoot`, `path` may
+   * also be a single file. The same files give the same bytes in every commit, so that their service is not updated.
+   * Throws for submodules and unsafe symlinks.
    */
   async *archive(path: string, root: '.' | typeof archiveRoot = '.'): AsyncGenerator<Buffer> {
     using blobs = new Blobs(this.#place);
@@ -163,7 +164,7 @@ export class CommitFiles {
       checkLink(link.path, await blobs.targetOf(link), root === archiveRoot ? top.path : undefined);
     for (const entry of entries) {
       const { isExecutable, kind, size } = entry;
-      const rest =
+      const pathBelowRoot =
         top.kind === 'file'
           ? `/${singleFile}`
           : `${entry.path.slice(top.path.length)}${kind === 'directory' ? '/' : ''}`;
@@ -171,7 +172,7 @@ export class CommitFiles {
       if (top.kind === 'file')
         yield headerOf({ name: `${root}/`, type: 'directory', mode: 0o755, mtime: timeOf(entry) });
       const mode = kind === 'file' && !isExecutable ? 0o644 : 0o755;
-      yield headerOf({ name: root + rest, type: kind, mode, mtime: timeOf(entry), size, linkname });
+      yield headerOf({ name: root + pathBelowRoot, type: kind, mode, mtime: timeOf(entry), size, linkname });
       if (kind !== 'file') continue;
       yield* blobs.chunks(entry);
       yield Buffer.alloc((block - (size % block)) % block);

@@ -90,7 +90,8 @@ function environmentOf(
 }
 
 /**
- * Starts a script. Its output throws as `gitFailure` at its end. The caller must read it until it ends, or call `stop`.
+ * Starts a git script in a sandbox, without a network unless it has a `server`. If the script fails, `output` throws
+ * the error of `gitFailure` at its end. The caller must read it until it ends, or call `stop`.
  */
 export function startGit({ args = [], directory, script, server, signal }: GitRun) {
   if (signal.aborted) throw new PhotonError('aborted', 'interrupted');
@@ -113,21 +114,21 @@ export function startGit({ args = [], directory, script, server, signal }: GitRu
   const namespaces = [...(isRoot ? [] : ['--map-root-user']), ...(server ? [] : ['--net']), '--ipc'];
   // The first process keeps its user, so that git can't detach it from the agent. Apps outlive git if the machine lacks
   // memory.
-  const first = ['sh', '-c', 'echo 1000 >/proc/self/oom_score_adj; "$@"; exit', 'sh'];
-  const child = spawnIn([], ['setpriv', ...isolated(namespaces, [...first, ...inside])], {
+  const firstProcess = ['sh', '-c', 'echo 1000 >/proc/self/oom_score_adj; "$@"; exit', 'sh'];
+  const child = spawnIn([], ['setpriv', ...isolated(namespaces, [...firstProcess, ...inside])], {
     env,
     stdio: ['pipe', 'pipe', 'pipe'],
   });
   const [input, stdout, stderr] = child.stdio as unknown as [Writable, Readable, Readable];
-  const late = AbortSignal.timeout(gitLimits.ms);
+  const timeout = AbortSignal.timeout(gitLimits.ms);
   const stop = (): void => void child.kill('SIGKILL');
-  let said = '';
-  for (const source of [signal, late]) source.addEventListener('abort', stop);
+  let errorOutput = '';
+  for (const source of [signal, timeout]) source.addEventListener('abort', stop);
   input.on('error', () => undefined);
-  stderr.setEncoding('utf8').on('data', (text: string) => (said = (said + text).slice(-8192)));
-  child.on('error', ({ message }) => (said += message));
+  stderr.setEncoding('utf8').on('data', (text: string) => (errorOutput = (errorOutput + text).slice(-8192)));
+  child.on('error', ({ message }) => (errorOutput += message));
   const ended = new Promise<number | null>((resolve) => child.once('close', resolve)).finally(() => {
-    for (const source of [signal, late]) source.removeEventListener('abort', stop);
+    for (const source of [signal, timeout]) source.removeEventListener('abort', stop);
   });
   async function* output(): AsyncGenerator<Buffer> {
     try {
@@ -135,8 +136,8 @@ export function startGit({ args = [], directory, script, server, signal }: GitRu
       const code = await ended;
       if (code === 0) return;
       if (signal.aborted) throw new PhotonError('aborted', 'interrupted');
-      const text = secrets.reduce((all, secret) => all.replaceAll(secret, '…'), said);
-      throw gitFailure({ code, said: text, isLate: late.aborted }, server);
+      const text = secrets.reduce((all, secret) => all.replaceAll(secret, '…'), errorOutput);
+      throw gitFailure({ code, said: text, isLate: timeout.aborted }, server);
     } finally {
       stop();
     }

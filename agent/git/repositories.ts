@@ -71,7 +71,9 @@ export class Repositories {
   }
 
   /**
-   * Calls `use` with the files of a commit, which it fetches if necessary. Throws as `Repository` of src/ops/stacks.
+   * Calls `use` with the files of a commit, which it fetches unless it is cached. If `use` fails and the cached
+   * repository turns out to be damaged, it drops that and throws `git_unreachable`. Otherwise throws as `Repository` of
+   * src/ops/stacks.
    */
   async withCommit<T>(
     { commit, remote, stack }: { stack: string | undefined; remote: GitRemote; commit: string },
@@ -80,15 +82,15 @@ export class Repositories {
   ): Promise<T> {
     if (!isCommitId(commit)) throw new PhotonError('invalid_argument', 'the id of the commit is invalid');
     const key = sha256Hex(canonicalJson({ commit, remote, stack }));
-    const known = this.#cached.get(key);
+    const cachedBefore = this.#cached.get(key);
     const fetch = async (): Promise<Cached> =>
-      this.#take(key) ?? this.#inTurn(() => this.#fetch(key, remote, commit, signal));
-    const cached = this.#take(key) ?? (await this.#owners.take(stack ?? remote.url, fetch));
+      this.#acquire(key) ?? this.#inTurn(() => this.#fetch(key, remote, commit, signal));
+    const cached = this.#acquire(key) ?? (await this.#owners.take(stack ?? remote.url, fetch));
     const place = { directory: cached.directory, signal };
     try {
       return await use(await CommitFiles.open(place, commit));
     } catch (thrown) {
-      if (!known || (await succeeds(runGit({ ...place, script: verify, args: [commit] }))) || signal.aborted)
+      if (!cachedBefore || (await succeeds(runGit({ ...place, script: verify, args: [commit] }))) || signal.aborted)
         throw thrown;
       await this.#drop(key, cached);
       throw new PhotonError('git_unreachable', "the builder's copy of the commit was damaged", {
@@ -107,7 +109,8 @@ export class Repositories {
     return promise;
   }
 
-  #take(key: string): Cached | undefined {
+  /** Returns a cached commit, counts the caller as one of its users, and makes it the most recently used one. */
+  #acquire(key: string): Cached | undefined {
     const cached = this.#cached.get(key);
     if (!cached) return undefined;
     cached.users++;

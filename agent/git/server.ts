@@ -38,18 +38,21 @@ async function findServer(remote: GitRemote): Promise<Server> {
   );
 }
 
-/** Runs a script whose `$1` is the URL. */
+/**
+ * Runs a git script against a remote, with the URL as `$1`, and returns its output. After a refusal, it tries the URL
+ * with `.git`.
+ */
 async function askServer(remote: GitRemote, run: Omit<GitRun, 'server'>): Promise<string> {
   const server = await findServer(remote);
   if (server.scheme === 'ssh' && !(server.host_key && server.private_key))
     throw new PhotonError('invalid_argument', 'a URL with SSH needs a deploy key and a pinned host key', {
       next: 'Use a URL with https',
     });
-  const at = (url: string): Promise<string> => runGit({ ...run, server, args: [url, ...(run.args ?? [])] });
-  return at(server.url).catch((thrown: unknown) => {
+  const runWithUrl = (url: string): Promise<string> => runGit({ ...run, server, args: [url, ...(run.args ?? [])] });
+  return runWithUrl(server.url).catch((thrown: unknown) => {
     // GitLab redirects the URL of a project's page to this one.
     if (asPhotonError(thrown).code !== 'policy_refused' || server.url.endsWith('.git')) throw thrown;
-    return at(`${server.url.replace(/\/$/, '')}.git`);
+    return runWithUrl(`${server.url.replace(/\/$/, '')}.git`);
   });
 }
 
@@ -69,7 +72,10 @@ export async function scanHostKey(remote: GitRemote, signal: AbortSignal): Promi
   );
 }
 
-/** Returns the commit of a branch or a tag, by default that of the server's HEAD. Throws `not_found`. */
+/**
+ * Returns the commit of a branch or a tag; a branch has precedence. By default it returns the server's HEAD, with the
+ * name of its branch. A commit id is returned as it is, once the server has responded. Throws `not_found`.
+ */
 export async function resolveRef(
   remote: GitRemote,
   signal: AbortSignal,

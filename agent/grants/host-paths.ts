@@ -85,7 +85,11 @@ export async function withHostPath<T>(
   }
 }
 
-/** Opens a path one component at a time, and resolves its symlinks itself. Adds each open handle to `handles`. */
+/**
+ * Opens a path one component at a time, and adds each open handle to `handles`. It follows a symlink only if no app or
+ * other user could have made it, and creates missing directories if `asked.creates`. `held` is a path through an open
+ * descriptor, and `real` the location without symlinks.
+ */
 async function walk(asked: PathUse, ceiling: Ceiling, handles: FileHandle[]): Promise<OpenPath> {
   const step = async (path: string, real: string): Promise<Step> => {
     const flags = withoutContent | constants.O_NOFOLLOW;
@@ -100,36 +104,36 @@ async function walk(asked: PathUse, ceiling: Ceiling, handles: FileHandle[]): Pr
     if (point !== undefined) throw mountMissing(asked, point);
   };
   const root = await step('/', '/');
-  let at = root;
+  let current = root;
   let names = namesOf(asked.path);
   let links = 0;
   let isFixed = true;
   let isClosed = true;
   for (let name = names.shift(); name !== undefined; name = names.shift()) {
-    const directory = directoryOf(at);
+    const directory = directoryOf(current);
     isFixed &&= isSystemDirectory(directory);
     isClosed &&= directory.isClosed;
-    const held = `${at.held}/${name}`;
-    const real = join(at.real, name);
-    const whole = join(real, ...names);
+    const held = `${current.held}/${name}`;
+    const real = join(current.real, name);
+    const wholePath = join(real, ...names);
     const next = await step(held, real).catch(async (error: NodeJS.ErrnoException) => {
-      await checkMount(whole);
-      if (error.code !== 'ENOENT' || !asked.creates || !mayCreate(asked.path, whole)) throw error;
-      await createDirectory(asked, ceiling, held, whole);
+      await checkMount(wholePath);
+      if (error.code !== 'ENOENT' || !asked.creates || !mayCreate(asked.path, wholePath)) throw error;
+      await createDirectory(asked, ceiling, held, wholePath);
       return step(held, real);
     });
     if (next.stats.isSymbolicLink()) {
-      const target = resolve(at.real, await readlink(held));
-      const isHonest = mayFollow(directory, target, asked.kind === 'read') || (await isDeviceLink(next.real, target));
-      if (!isHonest) throw untrustedLink(asked, next.real, join(target, ...names));
+      const target = resolve(current.real, await readlink(held));
+      const isTrusted = mayFollow(directory, target, asked.kind === 'read') || (await isDeviceLink(next.real, target));
+      if (!isTrusted) throw untrustedLink(asked, next.real, join(target, ...names));
       if (++links > maxLinks) throw new Error('too many symbolic links');
-      at = root;
+      current = root;
       names = [...namesOf(target), ...names];
-    } else at = next;
+    } else current = next;
   }
-  await checkMount(at.real);
-  if (!isClosed && !at.stats.isDirectory()) await checkOnlyName(asked, at);
-  return { ...at, isFixed, isClosed };
+  await checkMount(current.real);
+  if (!isClosed && !current.stats.isDirectory()) await checkOnlyName(asked, current);
+  return { ...current, isFixed, isClosed };
 }
 
 /**
@@ -184,8 +188,8 @@ async function checkOnlyName({ field, path }: PathUse, { held, real, stats }: St
 }
 
 /**
- * Throws if the real path is beyond the node's ceiling, which may name it by an honest link too, such as
- * /var/run/docker.sock.
+ * Throws `policy_refused` unless `ceiling`, the node's `policy.host_access`, allows this access to the real path. The
+ * policy may also name it by a trusted symlink, such as /var/run/docker.sock.
  */
 async function checkCeiling({ kind, path }: PathUse, real: string, ceiling: Ceiling): Promise<void> {
   const needed = [`${kind}:${real}`];

@@ -16,7 +16,8 @@ const magicBytes = 6;
 const wrong = (problem: string): PhotonError => new PhotonError('invalid_argument', `the image is invalid: ${problem}`);
 
 /**
- * Yields the archive. Throws `invalid_argument` at the first wrong part. Reads at most the announced sizes, and never
+ * Yields a tar archive for `docker load` from what a client sends: the image's configuration, then its layers. Throws
+ * `invalid_argument` at the first part that does not match its digest. Reads at most the announced sizes, and never
  * closes `sent`.
  */
 export async function* archiveOf(

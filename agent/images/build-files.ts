@@ -64,8 +64,8 @@ export class BuildFiles {
   }
 
   /**
-   * Removes what the stack has built from another repository: an earlier stack with its name may have been that of
-   * other users.
+   * Assigns a stack's build directory to the repository at `url`. It first deletes what was built from another one: an
+   * earlier stack with this name may have been that of other users.
    */
   async claim(stack: string, url: string): Promise<void> {
     const path = join(this.#root, stack, 'repository');
@@ -115,9 +115,9 @@ export class BuildFiles {
   }
 
   /**
-   * Calls `build` with the stack's cache, an empty directory, and a signal that also fires at the limit of the disk.
-   * Calls `take` with the result. Throws `process_failed` if the build's own files have used the room, and `disk_full`
-   * for any other lack of room.
+   * Calls `build` with the stack's cache, an empty work directory, and a signal that also fires at the limit of the
+   * disk. Then returns what `take` does with the built image, and shrinks the caches. Throws `process_failed` if the
+   * build's own files have used the room, and `disk_full` for any other lack of room.
    */
   async use<R>(
     stack: string,
@@ -143,10 +143,11 @@ export class BuildFiles {
         await build(places, AbortSignal.any([stop, full]));
       }).catch(async (thrown: unknown) => {
         const { code, message } = asPhotonError(thrown);
-        const isOwn = code === 'disk_full' && start && hasFilledDisk(start, await measure(places.cache, places.work));
+        const hasBuildFilledDisk =
+          code === 'disk_full' && start && hasFilledDisk(start, await measure(places.cache, places.work));
         // A damaged cache may be why the daemon did not start.
         if (code === 'disk_full' || code === 'engine_failed') await remove(places.cache);
-        throw isOwn ? new PhotonError('process_failed', message) : thrown;
+        throw hasBuildFilledDisk ? new PhotonError('process_failed', message) : thrown;
       });
       return await take(await readBuiltImage(places.work));
     } finally {

@@ -29,8 +29,8 @@ export class BuildQueue {
   }
 
   /**
-   * Calls `build` with the name of the bridge. Throws its error, `process_failed` at the time limit, and
-   * `engine_failed`.
+   * Waits until it is this build's turn, and calls `build` with the name of the builds' bridge. Throws its error,
+   * `process_failed` at the time limit, and `engine_failed`.
    */
   async run<R>(turn: Turn, build: (network: string, signal: AbortSignal) => Promise<R>): Promise<R> {
     await this.#wait(turn);

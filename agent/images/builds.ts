@@ -47,15 +47,23 @@ export class Builds implements OrderHandler {
     });
   }
 
-  /** Returns the id of the image. */
+  /**
+   * Runs the script of `run.build` in a container of the base image, keeps the result as a pushed image, and returns
+   * its id. `show` gets each step and the last line of output.
+   */
   async #build(run: OrderRun, network: string, show: (line: string) => void): Promise<string> {
     const { config, oneShots, pullImage, pushed, saved } = this.#parts;
     const { order, signal } = run;
     if (!order.app) throw new PhotonError('invalid_record', `the order ${order.order_id} names no app`);
     const refusal = policyRefusal(config.policy, order.app);
     if (refusal) throw refused(refusal);
-    const full = pushProblem({ sizes: [], arriving: [], present: pushed.ids()?.length ?? 0, disk: undefined });
-    if (full) throw full;
+    const capacityProblem = pushProblem({
+      sizes: [],
+      arriving: [],
+      present: pushed.ids()?.length ?? 0,
+      disk: undefined,
+    });
+    if (capacityProblem) throw capacityProblem;
     show(`gets ${order.app.run.image}`);
     for (const image of imagesOfOrder(order)) await pullImage(run, image);
     const place = { clusterId: config.cluster.cluster_id, nodeId: order.node_id, network };

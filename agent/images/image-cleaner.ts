@@ -83,7 +83,8 @@ export class ImageCleaner implements Part {
   }
 
   /**
-   * Records an image after each pull and each push. `id`: of the image. `stack`: the pull used the login of this stack.
+   * Records an image after each pull and each push. `stack`: the pull used this stack's login, so the image is private
+   * to the stacks that did. Once it was recorded without a stack, it is open to all, and has no `stacks`.
    */
   async notePulled(name: string, id: string, stack?: string): Promise<void> {
     const { names = [], stacks } = this.#pulled.find((image) => image.id === id) ?? { stacks: [] };
@@ -96,7 +97,10 @@ export class ImageCleaner implements Part {
     await this.#save([...this.#pulled.filter((other) => other.id !== id), image]);
   }
 
-  /** Starts a search if one is due, and returns what the last one has found. Call in each pass. */
+  /**
+   * Starts a search if one is due. Returns the unused image that a recent one has found, and the fuller of the engine's
+   * two disks. Call in each pass.
+   */
   view(isTrusted: boolean): Pick<NodeSnapshot, 'unusedImage' | 'engineDisk'> {
     const nowMs = this.#options.interfaces.clock.monotonic();
     if (isTrusted && nowMs >= this.#searchAtMs) {

@@ -80,11 +80,11 @@ export class PushedImages {
   }
 
   /**
-   * Checks whether the node has the image for a stack, or for all. It then counts as just pushed: a service is about to
-   * name it.
+   * Checks whether the node has this pushed image, and `stack` may run it; without `stack`, whether all may. If so, it
+   * counts as just pushed, which delays its removal: a service is about to name it.
    */
   async keep(id: string, stack?: string): Promise<boolean> {
-    // Only the cleaner knows whose it is.
+    // Throws until the cleaner has loaded its state, because only the cleaner knows whose image it is.
     if (stack !== undefined) this.ownerOf(id);
     if (!(await this.#list()).includes(id) || this.#follower?.cleaner.isOpenTo(stack, id) === false) return false;
     await this.#follower?.cleaner.notePulled(id, id, stack);
@@ -100,8 +100,9 @@ export class PushedImages {
   }
 
   /**
-   * Calls `open` only if the node takes the image, and throws as `pushProblem` otherwise. `load` throws as `archiveOf`,
-   * and engine_*.
+   * Receives an image from a user and loads it into the engine. Throws as `pushProblem` if the node has no room for it.
+   * Otherwise it writes the audit log, and calls `open`, which passes the sender's bytes to `load`. That throws as
+   * `archiveOf`, and engine_*.
    */
   async receive(
     user: string,

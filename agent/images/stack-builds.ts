@@ -117,6 +117,7 @@ class Job {
     });
   }
 
+  /** Returns a text for the log: without the values of long variables and control characters, and shortened. */
   shown(text: string): string {
     this.#redactor ??= new Redactor(
       Object.values(this.request.variables)
@@ -142,6 +143,7 @@ class Job {
     this.#lines.splice(0, dropped);
   }
 
+  /** Returns the log from the line with the number `first` on. A note replaces lines that were dropped. */
   linesFrom(first: number): string[] {
     const at = first - this.count + this.#lines.length;
     return at < 0 ? ['(lines are missing here: the log is too long)', ...this.#lines] : this.#lines.slice(at);
@@ -166,14 +168,15 @@ export class StackBuilds {
   }
 
   /**
-   * Builds the images of a commit. `callerSignal` fires if the caller no longer waits. Throws `process_failed`,
-   * `invalid_argument` or `too_large` if the commit can't be built. Any other error is one of this node.
+   * Builds the images of a commit. Callers with the same request share a build; another request cancels the stack's
+   * running one. `callerSignal` fires if the caller no longer waits. Throws `process_failed`, `invalid_argument` or
+   * `too_large` if the commit can't be built. Any other error is one of this node.
    */
   build(stack: string, request: BuildRequest, callerSignal?: AbortSignal): Promise<BuiltImages> {
-    const before = this.#running.get(stack);
-    const isSame = before && keyOf(before.request) === keyOf(request) && !before.stop.signal.aborted;
-    const job = isSame
-      ? before
+    const runningJob = this.#running.get(stack);
+    const canJoin = runningJob && keyOf(runningJob.request) === keyOf(request) && !runningJob.stop.signal.aborted;
+    const job = canJoin
+      ? runningJob
       : new Job(stack, request, (job) =>
           this.#run(job).finally(() => this.#running.get(stack) === job && this.#running.delete(stack)),
         );
@@ -190,8 +193,8 @@ export class StackBuilds {
   }
 
   /**
-   * Yields the lines of the newest build whose commit begins with `commit`; with `follow`, until it ends. Throws
-   * `not_found`.
+   * Yields the log of the newest build whose commit begins with `commit`; with `follow`, until it ends. With `running`,
+   * saved logs do not count. Throws `not_found` if there is none, or if the build failed because of this machine.
    */
   async *lines(
     stack: string,
@@ -231,21 +234,25 @@ export class StackBuilds {
     await job?.ended.catch(() => undefined);
   }
 
-  /** Builds the images of a commit, unless the same build has succeeded and its images exist. Saves its log. */
+  /**
+   * Builds the images of a commit, unless the same build has succeeded and its images exist. It first cancels the
+   * stack's previous build, and drops the cache if this commit failed before. Saves the log, unless the failure is this
+   * machine's.
+   */
   async #run(job: Job): Promise<BuiltImages> {
     const { request, stack } = job;
     const key = keyOf(job.request);
     // This job is not registered yet.
     await this.#cancel(stack);
     await this.#files.claim(stack, request.remote.url);
-    const kept = await this.#files.read(stack, request.commit);
-    if (kept?.key === key && kept.built) {
+    const lastRecord = await this.#files.read(stack, request.commit);
+    if (lastRecord?.key === key && lastRecord.built) {
       const present = await Promise.all(
-        Object.values(kept.built).map(({ id }) => this.#options.pushed.keep(id, stack)),
+        Object.values(lastRecord.built).map(({ id }) => this.#options.pushed.keep(id, stack)),
       );
-      if (present.every(Boolean)) return kept.built;
+      if (present.every(Boolean)) return lastRecord.built;
     }
-    if (kept?.isFailed) await this.#files.removeCache(stack);
+    if (lastRecord?.isFailed) await this.#files.removeCache(stack);
     const record: Omit<BuildRecord, 'lines'> = { key };
     try {
       const name = `build ${stack} ${request.commit}`;
@@ -313,7 +320,10 @@ export class StackBuilds {
     }
   }
 
-  /** Writes the contexts to `work`, and returns the other inputs. */
+  /**
+   * Writes the build contexts to `work` as numbered tar files. Returns the Dockerfile, its ignore file, the build
+   * secrets, and the logins of the registries that it names.
+   */
   async #collect(
     { request, stack }: Job,
     build: CheckedBuild,
@@ -324,7 +334,8 @@ export class StackBuilds {
     const missing = (what: string, next?: string): never => {
       throw new PhotonError('invalid_argument', `${what} is missing`, { next });
     };
-    for (const [at, path] of [build.context, ...build.contexts.map(([, stack]) => stack)].entries()) {
+    const contextPaths = [build.context, ...build.contexts.map(([, contextPath]) => contextPath)];
+    for (const [at, path] of contextPaths.entries()) {
       await pipeline(files.archive(path), createWriteStream(`${work}/${at}.tar`), { signal });
       await chown(`${work}/${at}.tar`, builderUid, builderUid);
     }
@@ -355,9 +366,12 @@ export class StackBuilds {
   async #load(stack: string, name: string, image: BuiltImage): Promise<BuiltImages[string]> {
     const { config, id, sizes } = image;
     const { arch, pushed } = this.#options;
-    const other = String(parseJsonObject(config)?.['architecture']);
-    if (lacksArchitecture({ ...(arch && { arch }) }, [other]))
-      throw new PhotonError('invalid_argument', `the image is for ${other.slice(0, 20)}, and the builder is ${arch}`);
+    const imageArch = String(parseJsonObject(config)?.['architecture']);
+    if (lacksArchitecture({ ...(arch && { arch }) }, [imageArch]))
+      throw new PhotonError(
+        'invalid_argument',
+        `the image is for ${imageArch.slice(0, 20)}, and the builder is ${arch}`,
+      );
     const tooLarge = pushProblem({ sizes, arriving: [], present: 0, disk: undefined });
     if (tooLarge) throw new PhotonError('too_large', tooLarge.message);
     const volumes = volumesIn(config);

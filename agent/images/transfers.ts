@@ -54,16 +54,22 @@ export class ImageTransfers {
     return running;
   }
 
-  /** Gets an image from another node, and tries the sources in random order. Returns false if none offers it. */
+  /**
+   * Gets an image from another node, and tries the sources in random order. Returns false if none offers it, or the
+   * policy forbids pushes. Throws `image_missing` if all attempts fail.
+   */
   async #fetch(image: string, signal: AbortSignal): Promise<boolean> {
     const { askSources, nodeId, policy, random } = this.#options;
     if (functionRefusal('push', policy()) !== undefined) return false;
     const problems: string[] = [];
-    const note = (thrown: unknown): [] => (problems.push(asPhotonError(thrown).message), []);
-    const sources = await askSources(image, nodeId).catch(note);
+    const noteProblem = (thrown: unknown): [] => {
+      problems.push(asPhotonError(thrown).message);
+      return [];
+    };
+    const sources = await askSources(image, nodeId).catch(noteProblem);
     while (sources.length > 0) {
       const [source] = sources.splice(Math.floor(random.next() * sources.length), 1);
-      if (source && (await this.#receive(image, source, signal).catch(note)) === true) return true;
+      if (source && (await this.#receive(image, source, signal).catch(noteProblem)) === true) return true;
       signal.throwIfAborted();
     }
     if (problems.length === 0) return false;
@@ -101,7 +107,10 @@ export class ImageTransfers {
     }
   }
 
-  /** Answers a request below `peerImagesPath`. Calls `onPeer` once the caller is known. Never rejects. */
+  /**
+   * Sends an image to the node that requests it, if its certificate is that of the named receiver, and a controller
+   * lists this node as a source. Calls `onPeer` once the caller is known. Never rejects.
+   */
   async answer(request: IncomingMessage, response: ServerResponse, onPeer: (nodeId: string) => void): Promise<void> {
     const { askSources, nodeId, pushed, saved } = this.#options;
     const closed = new AbortController();

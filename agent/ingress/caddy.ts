@@ -43,7 +43,7 @@ function send(target: Target, method: string, path: string, body?: string): Prom
 /** Creates a client of Caddy's admin API at `unix:PATH` or `http://host:port`. */
 export function createCaddyAdmin(admin: string): CaddyAdmin {
   const target = targetOf(admin);
-  /** Another Caddy can only answer after a failed request, or with another configuration. */
+  /** Caches the features. Caddy can only have been replaced after a failed request, or with another configuration. */
   let seen: { config: string; features?: ProbedFeature[] } | undefined;
   const ask = async (method: string, path: string, body?: string): Promise<Answer> => {
     try {

@@ -57,7 +57,8 @@ export class Keepalived implements Part {
   }
 
   /**
-   * Returns undefined if the node has neither a floating address nor a keepalived. Until then, a change starts a pass.
+   * Returns the state of keepalived and of the floating address; undefined if the node has neither. While it has one, a
+   * timer watches them and starts a pass after a change.
    */
   async observe(known: Known): Promise<KeepalivedView | undefined> {
     const { clock, config, files } = this.#options;
@@ -68,7 +69,7 @@ export class Keepalived implements Part {
     // An agent that starts after the deletion of its node knows that only from the disk.
     if (known.full || this.#isRefused !== false)
       this.#isRefused = (await hasJoined(config, files, clock)) === 'invalid';
-    this.#last = { known, view: await this.#look(known) };
+    this.#last = { known, view: await this.#readView(known) };
     this.#timer ??= repeat(clock, lookEveryMs, 'keepalived', () => this.#watch());
     return this.#last.view;
   }
@@ -117,7 +118,10 @@ export class Keepalived implements Part {
     this.#loaded = config;
   }
 
-  /** Hands the address over. In a shutdown, the log stays. */
+  /**
+   * Stops keepalived and removes the floating address, so that another node takes it over. In a shutdown, the log
+   * stays.
+   */
   async stop(isForShutdown: boolean): Promise<void> {
     const { files, processes } = this.#options;
     this.#stoppedPid = this.#last?.known.process?.pid;
@@ -142,11 +146,11 @@ export class Keepalived implements Part {
 
   async #watch(): Promise<void> {
     const last = this.#last;
-    if (last && !sameJson(await this.#look(last.known), last.view)) this.#options.onChange();
+    if (last && !sameJson(await this.#readView(last.known), last.view)) this.#options.onChange();
   }
 
   /** Observes keepalived: its state files, the machine's networks, and whether this node has the floating address. */
-  async #look({ floating, hasIdentity, process }: Known): Promise<KeepalivedView> {
+  async #readView({ floating, hasIdentity, process }: Known): Promise<KeepalivedView> {
     const { clock, config, files, floatingNetwork, localNetwork } = this.#options;
     const nowMs = clock.monotonic();
     const peers = floating?.peers ?? [];

@@ -28,7 +28,10 @@ function chainIn(pem: string): X509Certificate[] {
   );
 }
 
-/** Parses and checks a certificate. `pem`: the certificate, its chain and its key. Throws `certificate_invalid`. */
+/**
+ * Parses and checks a certificate, and returns it with its host names and whether a root of `rootsPem` or of the system
+ * trusts it. `pem`: the certificate, its chain and its key. Throws `certificate_invalid`.
+ */
 export function readRouteCertificate(pem: string, rootsPem: string): RouteCertificate {
   if (pem.length > maxBytes) throw refused(`it has more than ${maxBytes} bytes`);
   const key = keyIn(pem);
@@ -39,7 +42,8 @@ export function readRouteCertificate(pem: string, rootsPem: string): RouteCertif
   const isIssuer = (certificate: X509Certificate, issuer: X509Certificate): boolean =>
     issuer.ca && certificate.checkIssued(issuer) && certificate.verify(issuer.publicKey);
   const roots = chainIn([rootsPem, ...getCACertificates()].join(''));
-  const end = chain.findIndex((certificate, at) => !isIssuer(certificate, chain[at + 1] ?? certificate));
+  // A certificate counts for trust only up to the first break in the chain.
+  const lastLinked = chain.findIndex((certificate, at) => !isIssuer(certificate, chain[at + 1] ?? certificate));
   // Caddy also serves a certificate for these other kinds of names. It drops an empty fragment of a URI, and its lower
   // case of İ is i.
   const texts = `${leaf.subjectAltName}\n${leaf.subject}`.replaceAll('İ', 'i');
@@ -49,7 +53,7 @@ export function readRouteCertificate(pem: string, rootsPem: string): RouteCertif
     key: writePrivateKey(key),
     names,
     isTrusted: chain
-      .slice(0, end < 0 ? undefined : end + 1)
+      .slice(0, lastLinked < 0 ? undefined : lastLinked + 1)
       .some((certificate) => roots.some((root) => isIssuer(certificate, root))),
   };
 }

@@ -68,8 +68,9 @@ export class TlsReports implements Part {
   }
 
   /**
-   * Returns the report about Caddy's certificates, with a new check of each host that is due. Undefined if Caddy is not
-   * current.
+   * Returns the report about Caddy's certificates, with a new check of each host that is due. Undefined if Caddy does
+   * not run with the current routes. The result of an ACME order comes from Caddy's log, or else stays as it was
+   * reported.
    */
   async #observe(before: TlsReport | undefined): Promise<TlsReport | undefined> {
     const { clock, nodeId, processes } = this.#options;
@@ -87,14 +88,14 @@ export class TlsReports implements Part {
       if (!this.#snapshot) return undefined;
       const { host, tls } = secured;
       const last = reported.get(host) ?? { host };
-      const isOrdered = tls === 'acme';
-      const problem = isOrdered
+      const usesAcme = tls === 'acme';
+      const problem = usesAcme
         ? orders.has(host)
           ? orders.get(host)
           : last.problem
         : shortProblem(certificateProblem(snapshot, secured));
       const isDue = problem !== last.problem || clock.monotonic() >= (dueAtMs.get(host) ?? 0);
-      const next = isDue ? await this.#check(listen, last, problem, isOrdered) : last;
+      const next = isDue ? await this.#check(listen, last, problem, usesAcme) : last;
       if (isDue) dueAtMs.set(host, clock.monotonic() + checkAgainInMs(next, clock.now()));
       hosts.push(next);
     }
@@ -102,10 +103,10 @@ export class TlsReports implements Part {
   }
 
   /**
-   * Asks Caddy for the certificate of a host, and returns its report. After a failed order, it adds where the host's
-   * DNS leads.
+   * Asks Caddy for the certificate of a host, and returns its report; if Caddy does not respond, the last expiry stays.
+   * After a failed ACME order, it adds where the host's DNS leads, unless that is this node.
    */
-  async #check(listen: string, last: HostReport, failure: string | undefined, isOrdered: boolean): Promise<HostReport> {
+  async #check(listen: string, last: HostReport, failure: string | undefined, usesAcme: boolean): Promise<HostReport> {
     const { host } = last;
     const seen = await this.#options.hosts.certificate(listen, host);
     const [expiresAt, issuer] =
@@ -115,9 +116,9 @@ export class TlsReports implements Part {
           ? []
           : [timestamp(seen.expiresAtMs), seen.issuer];
     // The line about the success may have left the end of the log.
-    const isRenewed = isOrdered && failure === last.problem && (expiresAt ?? '') > (last.expires_at ?? '');
+    const isRenewed = usesAcme && failure === last.problem && (expiresAt ?? '') > (last.expires_at ?? '');
     const problem = isRenewed ? undefined : failure;
-    const addresses = isOrdered && problem !== undefined ? await this.#otherAddresses(host) : undefined;
+    const addresses = usesAcme && problem !== undefined ? await this.#otherAddresses(host) : undefined;
     return {
       host,
       ...(expiresAt && { expires_at: expiresAt }),
@@ -127,6 +128,10 @@ export class TlsReports implements Part {
     };
   }
 
+  /**
+   * Returns up to eight addresses of a host name; undefined if it leads to this machine or the floating address, or DNS
+   * fails.
+   */
   async #otherAddresses(host: string): Promise<string[] | undefined> {
     const { addresses, hosts } = this.#options;
     const found = await hosts.addresses(host);

@@ -67,7 +67,7 @@ export class TaskOutputs implements Part {
       if (!unit.known) desired.add(name);
       else if (unit.value && unit.value.state !== 'created') {
         desired.add(name);
-        this.#see(name, assignment, unit.value.id, unit.value.state === 'exited');
+        this.#track(name, assignment, unit.value.id, unit.value.state === 'exited');
       }
     }
     for (const [name, followed] of this.#followed) if (!desired.has(name)) this.#drop(name, followed);
@@ -83,12 +83,12 @@ export class TaskOutputs implements Part {
   }
 
   /** Starts to follow the output of a job's instance, or updates it. When the job ends, its output is read at once. */
-  #see(name: string, assignment: Assignment, unit: string, ended: boolean): void {
+  #track(name: string, assignment: Assignment, unit: string, ended: boolean): void {
     const known = this.#followed.get(name);
     if (known) {
       const justEnded = ended && !known.ended;
       Object.assign(known, { assignment, ended });
-      if (justEnded) this.#again(known, 0);
+      if (justEnded) this.#schedule(known, 0);
       return;
     }
     const common = {
@@ -101,18 +101,18 @@ export class TaskOutputs implements Part {
     };
     const followed: Followed = { ...common, name, assignment, unit, ended };
     this.#followed.set(name, followed);
-    this.#again(followed, ended ? 0 : everyMs);
+    this.#schedule(followed, ended ? 0 : everyMs);
   }
 
-  #again(followed: Followed, delayMs: number): void {
+  #schedule(followed: Followed, delayMs: number): void {
     followed.timer?.cancel();
     const later = (): void => {
       followed.busy = false;
-      this.#again(followed, retryMs);
+      this.#schedule(followed, retryMs);
     };
     followed.timer = this.#options.clock.after(
       delayMs,
-      contain('job_output', { destroy: later }, () => this.#turn(followed)),
+      contain('job_output', { destroy: later }, () => this.#saveAndReschedule(followed)),
     );
   }
 
@@ -120,22 +120,22 @@ export class TaskOutputs implements Part {
    * Saves the output of a task once, and schedules the next time. After the task has ended, it retries only for
    * `giveUpMs`.
    */
-  async #turn(followed: Followed): Promise<void> {
+  async #saveAndReschedule(followed: Followed): Promise<void> {
     if (followed.busy || followed.kept) return;
     followed.busy = true;
-    const last = followed.ended;
-    const problem = await this.#keep(followed);
+    const isFinalSave = followed.ended;
+    const problem = await this.#saveNewOutput(followed);
     followed.busy = false;
     if (this.#followed.get(followed.name) !== followed) return;
     const { clock, log, onKept } = this.#options;
-    if (!last) {
+    if (!isFinalSave) {
       const pauseMs = (this.#followed.size * Buffer.byteLength(followed.text ?? '')) / runningBytesPerMs;
-      this.#again(followed, followed.ended ? 0 : Math.max(everyMs, pauseMs));
+      this.#schedule(followed, followed.ended ? 0 : Math.max(everyMs, pauseMs));
       return;
     }
     followed.triedSinceMs ??= clock.monotonic();
     const over = problem === undefined || clock.monotonic() - followed.triedSinceMs >= giveUpMs;
-    if (!over) return this.#again(followed, retryMs);
+    if (!over) return this.#schedule(followed, retryMs);
     if (problem !== undefined)
       log.warn({ instance: followed.name, problem }, 'could not save the output of a task; the task ends without it');
     followed.kept = true;
@@ -143,7 +143,7 @@ export class TaskOutputs implements Part {
   }
 
   /** Writes new output. Returns why that failed, or undefined. */
-  async #keep(followed: Followed): Promise<string | undefined> {
+  async #saveNewOutput(followed: Followed): Promise<string | undefined> {
     const driver = driverOf(followed.assignment);
     const engine = driver && this.#options.engines[driver];
     if (!engine) return 'its driver is disabled on this node';

@@ -5,7 +5,10 @@ import type { AgentConfig } from '#agent/config/config.ts';
 import { exchange } from '#platform/net/http-request.ts';
 import { infoLine } from '#agent/core/metrics.ts';
 
-/** Compares cluster and node in the answer, because another agent or program may use this port. */
+/**
+ * Checks whether the agent of this configuration runs, by asking its metrics port. It compares cluster and node in the
+ * answer, because another agent or program may use this port.
+ */
 export async function runsAlready({
   health,
   cluster,

@@ -70,7 +70,11 @@ const askMs = 5000;
 /** Short at first, as the controller may just be starting; longer later, as many machines may ask at once. */
 const retryRule: BackoffRule = { firstMs: 250, capMs: 10_000, factor: 1.5, forgetAfterMs: 0 };
 
-/** Returns the configuration for the agent. Rejects with `aborted` if the signal fires. */
+/**
+ * Joins this machine to a cluster: verifies the root CA, asks for admission, and saves the node's certificate, its
+ * WireGuard state and, if it has none, a configuration. A machine with an accepted certificate stays as it is. Returns
+ * the configuration for the agent. Rejects with `aborted` if the signal fires.
+ */
 export async function joinCluster(
   interfaces: JoinInterfaces,
   options: JoinOptions,
@@ -87,29 +91,30 @@ export async function joinCluster(
     if (options.token !== undefined) say('the token was not used: the node keeps its roles and labels');
     return config;
   }
-  const root = await insist(interfaces, apis, signal, (api) => findRoot(api, [options.fingerprint]));
+  const root = await untilControllerResponds(interfaces, apis, signal, (api) => findRoot(api, [options.fingerprint]));
   const dataDir = config?.data_dir ?? options.dataDir ?? defaultDataDir;
   const nodeId = await requestedNodeId(interfaces, options, { config, dataDir, clusterId: root.clusterId ?? '' });
   const key = await joiningKey(files, dataDir);
   const meshKey = await meshKeyOf(files, dataDir);
-  const joined = await ask(interfaces, options, { key, root, nodeId, meshKey }, signal);
+  const joined = await requestAdmission(interfaces, options, { key, root, nodeId, meshKey }, signal);
   await saveMesh(files, dataDir, joined, meshKey);
-  const made = config ?? (await makeConfig(interfaces, options, { dataDir, joined }));
-  await new TrustBundle(files, pathsOf(made.data_dir).bundle).replace(joined.certificate.bundlePem);
-  const certificates = nodeCertificates(made, files, clock);
+  const finalConfig = config ?? (await makeConfig(interfaces, options, { dataDir, joined }));
+  await new TrustBundle(files, pathsOf(finalConfig.data_dir).bundle).replace(joined.certificate.bundlePem);
+  const certificates = nodeCertificates(finalConfig, files, clock);
   // The previous certificates are no longer accepted. After an interruption here, the same command continues with the
   // saved key.
   await certificates.clear();
   await certificates.place(key, joined.certificate);
   await files.remove(joiningKeyFile(dataDir));
-  say(`this machine has joined, as ${nameOf(made)}`);
+  say(`this machine has joined, as ${nameOf(finalConfig)}`);
   // A node that replaces another one keeps its record.
-  const kept = options.ip === undefined || joined.wireguard ? undefined : await recordedIp(made, interfaces, apis);
-  if (kept !== undefined && normalizedIp(kept) !== normalizedIp(options.ip ?? ''))
+  const ipInRecord =
+    options.ip === undefined || joined.wireguard ? undefined : await recordedIp(finalConfig, interfaces, apis);
+  if (ipInRecord !== undefined && normalizedIp(ipInRecord) !== normalizedIp(options.ip ?? ''))
     say(
-      `--ip had no effect: the record of the node has the address ${kept}. To change it: ${commandLine('readForEdit', { kind: 'node', id: joined.nodeId })}`,
+      `--ip had no effect: the record of the node has the address ${ipInRecord}. To change it: ${commandLine('readForEdit', { kind: 'node', id: joined.nodeId })}`,
     );
-  return made;
+  return finalConfig;
 }
 
 /**
@@ -297,8 +302,11 @@ interface Candidate {
   meshKey: string;
 }
 
-/** Asks a controller to admit this machine, and repeats that while it waits for an operator. */
-async function ask(
+/**
+ * Asks a controller to admit this machine, and repeats that while it waits for an operator. If the cluster has a
+ * WireGuard mesh, it checks that the machine can join that, and asks again with its public key.
+ */
+async function requestAdmission(
   interfaces: JoinInterfaces,
   options: JoinOptions,
   { key, root, nodeId, meshKey }: Candidate,
@@ -320,7 +328,7 @@ async function ask(
   let meshFields: { wireguard_key?: string } = {};
   for (;;) {
     // After a lost answer, the same request with the same key is accepted again.
-    const outcome = await insist(interfaces, options.apis, signal, (api) =>
+    const outcome = await untilControllerResponds(interfaces, options.apis, signal, (api) =>
       askToJoin(
         api,
         { ...applicant, ...meshFields, csr_pem: createCsr(key.privateKey) },
@@ -348,15 +356,18 @@ function waitingText(machineId: string, keySha256: string): string {
   key         sha256:${keySha256}  (${commandLine('listPendingMachines')} must show the same)`;
 }
 
-/** Asks the controllers in order until one answers, and prints why the others did not. */
-async function insist<T>(
+/**
+ * Calls `attempt` for each controller in order, and returns the first result. While all are unreachable, it prints why
+ * and retries for `patienceMs`. Any other error is thrown at once.
+ */
+async function untilControllerResponds<T>(
   { clock, random, say }: JoinInterfaces,
   apis: readonly string[],
   signal: AbortSignal,
   attempt: (api: string) => Promise<T>,
 ): Promise<T> {
   const sinceMs = clock.monotonic();
-  let said = '';
+  let lastPrinted = '';
   for (let failures = 1; ; failures++) {
     const problems: PhotonError[] = [];
     for (const api of apis) {
@@ -371,8 +382,8 @@ async function insist<T>(
     const [problem] = problems;
     if (problem && clock.monotonic() - sinceMs >= patienceMs) throw problem;
     const text = problems.map((problem) => problem.explain()).join('\n');
-    if (text !== said) say(`${text}\nretrying`);
-    said = text;
+    if (text !== lastPrinted) say(`${text}\nretrying`);
+    lastPrinted = text;
     await clock.sleep(pauseMs(retryRule, failures, random.next()), signal);
   }
 }

@@ -186,7 +186,7 @@ class Forwarder {
       present.add(source);
       if (!unit.known) continue;
       const { startedAt, state = 'removed' } = unit.value ?? {};
-      this.#note(source, state === 'running' || state === 'removed' ? state : `${state} ${startedAt}`);
+      this.#updateState(source, state === 'running' || state === 'removed' ? state : `${state} ${startedAt}`);
     }
     this.#noteGone(present, false);
   }
@@ -226,15 +226,16 @@ class Forwarder {
     const programs = (await this.#options.logs.gone(ownPrograms)).map(({ instance_id: id, service }) =>
       this.#sourceOf({ service, id }),
     );
-    for (const source of programs) this.#note(source, 'running');
+    for (const source of programs) this.#updateState(source, 'running');
     this.#noteGone(new Set(programs), true);
   }
 
+  /** Marks the sources that are not `present` as gone: among the node's own programs, or else among the instances. */
   #noteGone(present: ReadonlySet<Source>, isOwnPrograms: boolean): void {
     for (const source of this.#sources.values()) {
       if ((source.service === ownPrograms) !== isOwnPrograms) continue;
       source.isGone = !present.has(source);
-      if (source.isGone) this.#note(source, 'removed');
+      if (source.isGone) this.#updateState(source, 'removed');
     }
   }
 
@@ -244,7 +245,11 @@ class Forwarder {
     return this.#sources.get(name) ?? fresh;
   }
 
-  #note(source: Source, state: string): void {
+  /**
+   * Updates the state of a source's container or process, and starts a read if that has changed, or if it runs and has
+   * no reader.
+   */
+  #updateState(source: Source, state: string): void {
     if (source.state === state && (source.reader || state !== 'running')) return;
     // Following a stopped container would keep Docker busy. A removal ends a follower by itself.
     if (state !== 'removed') source.reader?.abort();
@@ -254,8 +259,8 @@ class Forwarder {
   }
 
   /**
-   * Reads the output of a source as long as it may have more, and retries after failures. Waits while the buffer is
-   * full. Never rejects.
+   * Reads the output of a source as long as it may have more, and retries after failures. Waits while the batch is
+   * full. Reports a loss if a source with unread lines was deleted, or keeps failing. Never rejects.
    */
   async #readWhileDue(source: Source): Promise<void> {
     const { clock, log, random } = this.#options;
@@ -272,21 +277,24 @@ class Forwarder {
       try {
         const isFound = await (source.state === 'running' ? read() : this.#endedReads.add(read));
         if (!isFound && isBehind && source.state === 'removed')
-          this.#lose(`the output of ${source.id} was deleted before it was sent`);
+          this.#noteLoss(`the output of ${source.id} was deleted before it was sent`);
         failures = 0;
       } catch (thrown) {
         if (failures === 0 && !signal.aborted)
           log.warn({ err: thrown, instance: source.id }, 'could not read output to forward it; retrying');
         source.isBehind = true;
         source.isDue = ++failures < maxFailedReads || source.state === 'running';
-        if (failures >= maxFailedReads) this.#lose(`the agent could not read the output of ${source.id}`);
+        if (failures >= maxFailedReads) this.#noteLoss(`the agent could not read the output of ${source.id}`);
         await clock.sleep(pauseMs(actionBackoff, failures, random.next()), signal).catch(() => undefined);
       }
     }
     source.reader = undefined;
   }
 
-  /** Adds lines to the batch, and returns whether the node has any output of the source. */
+  /**
+   * Adds the new lines of a source to the batch, and follows it if it runs. Waits whenever the batch is full; after a
+   * long wait it ends, and marks the source for another read. Returns whether the node has any output of the source.
+   */
   async #read(source: Source): Promise<boolean> {
     const { clock, logs } = this.#options;
     const reader = (source.reader = new AbortController());
@@ -302,7 +310,7 @@ class Forwarder {
           while (this.#isFull()) await this.#taken.promise;
           source.waitsSinceMs = undefined;
           if ('text' in item) this.#add(source, item);
-          else if ('dropped' in item) this.#lose(`lines of ${source.id} were deleted before they were sent`);
+          else if ('dropped' in item) this.#noteLoss(`lines of ${source.id} were deleted before they were sent`);
         }
         if (query.follow && clock.monotonic() - beganMs > patienceMs) {
           source.isDue = source.isBehind = true;
@@ -348,7 +356,8 @@ class Forwarder {
   }
 
   /**
-   * Repeats a batch until the receiver has each line or refuses it for good. Returns false if forwarding stops before.
+   * Sends a batch until the receiver has each line, or refuses it permanently. A refused batch may be split in halves,
+   * so that only the bad lines are discarded. Returns false if forwarding stops before.
    */
   async #deliver(streams: readonly LogStream[]): Promise<boolean> {
     const { clock, log, random } = this.#options;
@@ -363,7 +372,7 @@ class Forwarder {
         const [first, second] = halvesOf(streams);
         return (await this.#deliver(first)) && this.#deliver(second);
       }
-      if (step === 'discard') this.#lose(`${problem}, as for lines that are too old or too long`);
+      if (step === 'discard') this.#noteLoss(`${problem}, as for lines that are too old or too long`);
       if (step !== 'retry') {
         this.#failure = undefined;
         return true;
@@ -383,7 +392,10 @@ class Forwarder {
     return this.#discards.counts;
   }
 
-  /** Sends a batch. If the receiver refuses its lines, sends a test line and the batch again. Never rejects. */
+  /**
+   * Sends a batch, and returns the result with the next step. If the receiver refuses its lines, a test line shows
+   * whether it refuses everything; if not, the batch is sent again. Never rejects.
+   */
   async #attempt(
     streams: readonly LogStream[],
     discards: number,
@@ -405,8 +417,8 @@ class Forwarder {
     }
   }
 
-  /** Keeps the first cause of an hour: each other text would be a write to the store. */
-  #lose(problem: string): void {
+  /** Notes that lines were lost. It keeps the first cause of an hour: each other text would be a write to the store. */
+  #noteLoss(problem: string): void {
     this.#loss = { problem: this.#recentLoss() ?? problem, atMs: this.#options.clock.now() };
   }
 

@@ -160,7 +160,8 @@ export class LogArchive {
   }
 
   /**
-   * Yields the archived lines that a query selects. For a position or a tail, it reads the files twice: first to count.
+   * Yields the archived lines that a query selects. For a position or a tail, it reads the files twice: first to count
+   * the lines to skip. If the archive begins after the position, it first reports dropped lines.
    */
   async *#items(
     files: readonly ArchivedFile[],
@@ -168,26 +169,27 @@ export class LogArchive {
     signal: AbortSignal,
   ): AsyncGenerator<LogItem[]> {
     const matches = (item: LogItem): boolean => !('time' in item) || (parseTimestamp(item.time) ?? 0) >= sinceMs;
-    let first = 0;
+    let toSkip = 0;
     if (after !== undefined || tail !== undefined) {
       let count = 0;
-      let earlier = 0;
-      let known: number | undefined;
+      let countBefore = 0;
+      let countAtPosition: number | undefined;
       for await (const items of this.#read(files, signal))
         for (const item of items) {
           if (matches(item)) count++;
           if (after === undefined || !('at' in item)) continue;
-          if (item.at === after) known = count;
-          else if (isBefore(item.at, after)) earlier = count;
+          if (item.at === after) countAtPosition = count;
+          else if (isBefore(item.at, after)) countBefore = count;
         }
-      if (after !== undefined && known === undefined && earlier === 0 && count > 0) yield [{ dropped: true }];
+      if (after !== undefined && countAtPosition === undefined && countBefore === 0 && count > 0)
+        yield [{ dropped: true }];
       // A container's line can have another position if the reader began in the middle of the output.
-      first = Math.max(known ?? earlier, tail === undefined ? 0 : count - tail);
+      toSkip = Math.max(countAtPosition ?? countBefore, tail === undefined ? 0 : count - tail);
     }
     for await (const items of this.#read(files, signal)) {
       const selected = items.filter(matches);
-      const shown = selected.slice(first);
-      first = Math.max(0, first - selected.length);
+      const shown = selected.slice(toSkip);
+      toSkip = Math.max(0, toSkip - selected.length);
       if (shown.length > 0) yield shown;
     }
   }

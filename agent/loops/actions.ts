@@ -21,7 +21,9 @@ interface ActionsOptions {
 
 const concurrency = 16;
 
-/** Freezes the creation of a unit with a large spec, if that was in progress at repeated kills. */
+/**
+ * Wraps `create_unit` so that a large spec is refused if the agent was repeatedly killed while it created that unit.
+ */
 function withKillsCounted(handlers: Handlers<NodeAction>, kills: Kills): Handlers<NodeAction> {
   return {
     ...handlers,

@@ -48,7 +48,7 @@ export class Agent {
    * Their marks change nothing on the machine. A new mark in the store's history reaches all agents of the cluster at
    * once.
    */
-  readonly #quietKeys: ReadonlySet<string>;
+  readonly #keysWithoutPlanning: ReadonlySet<string>;
   #startedAtMs = 0;
   #shutdown: PromiseWithResolvers<void> | undefined;
 
@@ -56,7 +56,7 @@ export class Agent {
     this.#interfaces = interfaces;
     const kills = interfaces.kills ?? new Kills(interfaces);
     this.#guarded = new GuardedPasses({ ...interfaces, kills }, config.cluster.cluster_id);
-    this.#quietKeys = new Set([heartbeatKey, keyOf(config.cluster.cluster_id, 'history')]);
+    this.#keysWithoutPlanning = new Set([heartbeatKey, keyOf(config.cluster.cluster_id, 'history')]);
     this.#metrics =
       registry && createAgentMetrics(registry, { cluster: config.cluster.cluster_id, node: config.node.node_id });
     const wiring: Wiring = {
@@ -122,16 +122,19 @@ export class Agent {
     return this.unhealthy() ?? whyNotTrusted(this.#lastPass?.reading);
   }
 
-  /** Runs one pass of the agent. If only quiet keys are dirty, such as the heartbeat, it reuses the last plan. */
+  /**
+   * Runs one pass of the agent, and returns when the next is due. If only the heartbeat or the store's history has
+   * changed and no time limit of the last plan has passed, it skips observing and planning.
+   */
   async #pass({ dirty, full }: Pass): Promise<{ againInMs?: number }> {
     const { records, reports, saved, session } = this.#parts;
     const { clock } = this.#interfaces;
     const reading = session.confirm(saved.desired.read(records.mirror));
     const storeOutage = saved.outage.measure(reading.trustLevel === 'trusted', records.mirror);
     const last = this.#lastPass;
-    const isQuiet =
-      !full && dirty.size > 0 && dirty.isSubsetOf(this.#quietKeys) && clock.monotonic() < this.#planAgainAtMs;
-    if (isQuiet && last?.reading.trustLevel === 'trusted' && reading.trustLevel === 'trusted') {
+    const canReusePlan =
+      !full && dirty.size > 0 && dirty.isSubsetOf(this.#keysWithoutPlanning) && clock.monotonic() < this.#planAgainAtMs;
+    if (canReusePlan && last?.reading.trustLevel === 'trusted' && reading.trustLevel === 'trusted') {
       const pass = {
         ...last,
         reading: this.#guarded.withoutFrozen(reading),
@@ -143,7 +146,10 @@ export class Agent {
     return this.#planAgainAtMs === Infinity ? {} : { againInMs: Math.max(10, this.#planAgainAtMs - clock.monotonic()) };
   }
 
-  /** Observes the machine, plans, and lets all parts follow. */
+  /**
+   * Observes the machine, plans, and gives the result to each part; one of them starts the actions. Then notes when
+   * time alone requires a new plan.
+   */
   async #reconcile(
     { instancesOf, plan, reading }: GuardedPass,
     { storeOutage, full }: Pick<SnapshotRequest, 'full' | 'storeOutage'>,

@@ -100,7 +100,10 @@ export function createHandlers(context: ApplyContext): Handlers<NodeAction> {
   };
 }
 
-/** Returns the digest of the image. */
+/**
+ * Returns the digest of an image, after it has pulled it if necessary, or fetched it from another node if it is named
+ * by id. Records a pull for the cleaner, and checks the signature if the node's policy requires one.
+ */
 async function ensureImage(
   { cleaner, interfaces }: ApplyContext,
   store: ImageStore,
@@ -109,15 +112,16 @@ async function ensureImage(
   mayUse: MayUseImage,
   onProgress?: (progress: PullProgress) => void,
 ): Promise<string> {
-  let used: ClusterLogin = {};
-  const askLogin: AskLogin = async (registry) => (used = (await interfaces.askLogin?.({ ...user, registry })) ?? {});
+  let usedLogin: ClusterLogin = {};
+  const askLogin: AskLogin = async (registry) =>
+    (usedLogin = (await interfaces.askLogin?.({ ...user, registry })) ?? {});
   const ensure = () => store.ensure(image, signal, askLogin, mayUse, onProgress);
   const { digest, pulled } = await ensure().catch(async (thrown: unknown) => {
     const isElsewhere = isImageId(image) && asPhotonError(thrown).code === 'image_missing';
     if (isElsewhere && (await interfaces.transfers?.fetch(image, signal))) return ensure();
     throw thrown;
   });
-  if (pulled !== undefined) await cleaner.notePulled(image, pulled, used.login && used.stack);
+  if (pulled !== undefined) await cleaner.notePulled(image, pulled, usedLogin.login && usedLogin.stack);
   await interfaces.policy.admitImage(digest, askLogin);
   return digest;
 }
@@ -300,7 +304,7 @@ function networkHandlers(context: ApplyContext) {
   const sidecarOf = (service: string) => interfaces.sidecar(adminSocket(config, paths, service));
   // Asks for a reload without waiting for it: a stopped sidecar reads its files when it starts. If the request is lost,
   // the planner notices, because the sidecar reports what it serves.
-  const tell = (service: string): void =>
+  const requestReload = (service: string): void =>
     void sidecarOf(service)
       .reload()
       .catch(() => undefined);
@@ -317,17 +321,17 @@ function networkHandlers(context: ApplyContext) {
     trust_roots: async ({ roots }) => {
       await bundle.trust(roots, signerOf(interfaces));
       const services = [...(await mesh.view(false)).files.keys()];
-      for (const service of config.mesh.isolation === 'node' ? services.slice(0, 1) : services) tell(service);
+      for (const service of config.mesh.isolation === 'node' ? services.slice(0, 1) : services) requestReload(service);
     },
     renew_identity: () => identity.renew(signerOf(interfaces)),
     issue_certificate: ({ service }) => mesh.issue(service, signerOf(interfaces)),
     write_mesh_config: async ({ service, config }) => {
       await mesh.writeConfig(service, config);
-      tell(service);
+      requestReload(service);
     },
     remove_mesh_config: async ({ service, keeps }) => {
       await mesh.removeService(service, keeps);
-      if (config.mesh.isolation === 'node') tell(service);
+      if (config.mesh.isolation === 'node') requestReload(service);
     },
     reload_sidecar: ({ service }) => {
       mesh.expectReload();

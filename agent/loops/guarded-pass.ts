@@ -86,6 +86,10 @@ export class GuardedPasses {
     );
   }
 
+  /**
+   * Returns the assignments that the guard has excluded from planning (frozen), by instance: each with the reason, and
+   * with the last other version that was planned, if any.
+   */
   #frozenOf(inputs: readonly AssignmentInput[]): Map<string, FrozenAssignment> {
     const frozen = new Map<string, FrozenAssignment>();
     for (const input of inputs) {

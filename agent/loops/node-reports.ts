@@ -157,8 +157,9 @@ export class NodeReports implements Part {
   }
 
   /**
-   * Lists volumes, also those of assignments: the controller must see one while an instance explains it, and a job may
-   * end in a pass.
+   * Returns the names of this node's volumes for its report, with those that assignments are about to create: a job may
+   * end within one pass. Leaves out incoming and outdated copies. The list is cached until its inputs change or
+   * `volumesEveryMs` has passed; if the engine is slow or fails, the last one stays.
    */
   async #listVolumes(work: PassResult['work'], epoch: number): Promise<Listed> {
     const {
@@ -166,8 +167,8 @@ export class NodeReports implements Part {
       marks,
     } = this.#options.context;
     const store = storeOf(engines, 'volumes');
-    const current = epoch > 0 ? { volumes_epoch: epoch } : {};
-    if (!store) return current;
+    const epochField = epoch > 0 ? { volumes_epoch: epoch } : {};
+    if (!store) return epochField;
     const assigned = work.flatMap(({ assignment, unit }) => [
       ...namedVolumesOf(assignment),
       ...((unit.known && unit.value?.imageVolumes) || []),
@@ -177,11 +178,11 @@ export class NodeReports implements Part {
     const expected = work.flatMap(({ assignment, unit }) =>
       unit.known && unit.value ? [] : Object.keys(assignment.copies ?? {}),
     );
-    const coming = assigned.filter((name) => !expected.includes(name));
+    const assignedVolumes = assigned.filter((name) => !expected.includes(name));
     // A service must not wait for such a copy, nor be advised to start on it.
     const stale = marks.list().flatMap(({ source, state }) => (state === 'leaving' ? [] : [source]));
     const last = this.#volumes;
-    const basis = [epoch, [...new Set(coming)].sort(), stale];
+    const basis = [epoch, [...new Set(assignedVolumes)].sort(), stale];
     if (last && sameJson(last.basis, basis) && clock.monotonic() - last.atMs < volumesEveryMs) return last.listed;
     const listed = await new Promise<Listed>((resolve) => {
       const keepLast = (): void => resolve(last?.listed ?? {});
@@ -189,10 +190,12 @@ export class NodeReports implements Part {
       const names = store
         .list(new Set())
         .then((own) =>
-          reportableVolumes([...own.map(({ name }) => name), ...coming].filter((name) => !stale.includes(name))),
+          reportableVolumes(
+            [...own.map(({ name }) => name), ...assignedVolumes].filter((name) => !stale.includes(name)),
+          ),
         );
       void names
-        .then((volumes) => resolve(volumes ? { volumes, ...current } : {}), keepLast)
+        .then((volumes) => resolve(volumes ? { volumes, ...epochField } : {}), keepLast)
         .finally(() => late.cancel());
     });
     this.#volumes = { listed, basis, atMs: clock.monotonic() };

@@ -59,7 +59,10 @@ class SingleRequest<T> {
     this.#options = options;
   }
 
-  /** Asks for an observation, and waits only for a limited time. While one request hangs, it sends no other. */
+  /**
+   * Asks the program, and returns an unknown observation if it does not respond in time. While one request is open, it
+   * sends no other. With `onLate`, it waits only briefly, and the next call returns the late answer.
+   */
   async answer(): Promise<Observed<T>> {
     const { clock, what, onBack, onLate, needs } = this.#options;
     const silence: Observed<T> = { known: false, reason: `${what} does not respond` };
@@ -108,6 +111,10 @@ class LatestAnswer<T> {
     this.#options = options;
   }
 
+  /**
+   * Starts a request unless one is open, and returns the last answer; without one, it waits briefly. The result is
+   * unknown while a request hangs.
+   */
   async answer(): Promise<Observed<T>> {
     const { clock, what } = this.#options;
     const silence: Observed<T> = { known: false, reason: `${what} does not respond` };
@@ -193,7 +200,10 @@ export class Observer {
     this.#caddy = new SingleRequest({ clock, what: "Caddy's admin API", ask, onLate });
   }
 
-  /** Observes once. `caddy`: whether to ask Caddy too. */
+  /**
+   * Observes the engines, networks and processes once; with `caddy`, Caddy too. For an engine that does not respond,
+   * `alive` has the containers that still have a process.
+   */
   async observe(options: { caddy: boolean }): Promise<Machine> {
     const unasked: Observed<unknown> = { known: false, reason: 'Caddy was not asked' };
     const [engines, networks, processes, caddy] = await Promise.all([

@@ -69,7 +69,7 @@ export class SnapshotMaker {
   readonly #ended = new Map<string, Backoff & { seen: string }>();
   #meshPendingSinceMs: number | undefined;
   /** Ports of sidecars that other processes use. */
-  #taken: readonly number[] = [];
+  #sidecarPortsInUse: readonly number[] = [];
   /** Results of the last `#portsInUse`, by key and address. */
   #freePorts: ReadonlyMap<string, boolean> = new Map();
   /** The cached addresses of this machine. Each full pass reads them again. */
@@ -144,7 +144,7 @@ export class SnapshotMaker {
 
     const rootsPem = desired.table?.dashboard && (await bundle.read());
     const mesh = await this.#mesh(machine, desired.assignments, full, trust.bundle, check);
-    this.#taken = [...mesh.served.values()].flatMap(({ taken }) => taken).map(portOf);
+    this.#sidecarPortsInUse = [...mesh.served.values()].flatMap(({ taken }) => taken).map(portOf);
 
     return withoutUndefined<NodeSnapshot>({
       nowMs: clock.now(),
@@ -258,7 +258,7 @@ export class SnapshotMaker {
     const { isolation } = config.mesh;
     const services = isolation === 'node' ? [''] : [...(await mesh.view(false)).files.keys()];
     // A previous sidecar may keep its port for a moment.
-    const lasts = clock.monotonic() - (this.#meshPendingSinceMs ?? clock.monotonic()) >= takenAfterMs;
+    const hasWaitedLongEnough = clock.monotonic() - (this.#meshPendingSinceMs ?? clock.monotonic()) >= takenAfterMs;
     const sidecars = services.map((service) => {
       const process = meshProcessOf(isolation, service);
       const found = processes.known
@@ -266,7 +266,12 @@ export class SnapshotMaker {
         : undefined;
       const running = found && namesFlagsOf(found.spec)?.port;
       const isActive = !processes.known || found !== undefined || busy.has(`process/${process}`);
-      return { process, running, isTaken: lasts && running !== undefined && this.#taken.includes(running), isActive };
+      return {
+        process,
+        running,
+        isTaken: hasWaitedLongEnough && running !== undefined && this.#sidecarPortsInUse.includes(running),
+        isActive,
+      };
     });
     const assignments = [...desired.assignments, ...desired.leaving];
     const users = assignments.flatMap((assignment) => processUserOf(processUsers, assignment) ?? []);
@@ -301,7 +306,10 @@ export class SnapshotMaker {
       }
   }
 
-  /** Observes the mesh on this node: the files and certificates of services, the sidecars, and what they serve. */
+  /**
+   * Observes the mesh on this node: the files and certificates of services, the sidecars, and what they serve.
+   * `pendingSinceMs` says since when the running sidecars have lagged behind their files.
+   */
   async #mesh(
     machine: Machine,
     assignments: readonly Assignment[],
@@ -314,10 +322,11 @@ export class SnapshotMaker {
     const processes = this.#sidecarProcesses(machine, [...files.keys()]);
 
     const socketOf = new Map([...files.keys()].map((service) => [service, adminSocket(config, paths, service)]));
-    const running = processes.known && [...processes.value.values()].some((view) => view.state === 'running');
-    const { served, asked } = await this.#observer.served(new Set(running ? socketOf.values() : []));
+    const isAnySidecarRunning =
+      processes.known && [...processes.value.values()].some((view) => view.state === 'running');
+    const { served, asked } = await this.#observer.served(new Set(isAnySidecarRunning ? socketOf.values() : []));
 
-    const pending = running && isMeshPending({ files, served }, assignments, bundle);
+    const pending = isAnySidecarRunning && isMeshPending({ files, served }, assignments, bundle);
     // After a new request to reload, the sidecar gets its full time again.
     const sinceMs = Math.max(this.#meshPendingSinceMs ?? interfaces.clock.monotonic(), mesh.reloadExpectedAtMs ?? 0);
     this.#meshPendingSinceMs = pending ? sinceMs : undefined;
@@ -436,23 +445,23 @@ export class SnapshotMaker {
   #processView(process: ObservedProcess): ProcessView {
     const { clock, random, log } = this.#context.interfaces;
     const now = clock.monotonic();
-    let ended = this.#ended.get(process.name);
+    let lastExit = this.#ended.get(process.name);
     if (process.state === 'running') {
-      if (ended && now - ended.failedAt >= processBackoff.forgetAfterMs) this.#ended.delete(process.name);
+      if (lastExit && now - lastExit.failedAt >= processBackoff.forgetAfterMs) this.#ended.delete(process.name);
       return { state: 'running', pid: process.pid, failures: this.#ended.get(process.name)?.failures ?? 0 };
     }
     // It has not crashed.
     if (process.isOfLastBoot || this.#isShuttingDown) return { state: 'absent' };
     const seen = `${process.pid}:${process.startTime}`;
-    if (ended?.seen !== seen) {
-      ended = { ...afterFailure(processBackoff, ended, now, random.next()), seen };
-      this.#ended.set(process.name, ended);
+    if (lastExit?.seen !== seen) {
+      lastExit = { ...afterFailure(processBackoff, lastExit, now, random.next()), seen };
+      this.#ended.set(process.name, lastExit);
       log.warn(
-        { process: process.name, exit_code: process.exitCode, failures: ended.failures },
+        { process: process.name, exit_code: process.exitCode, failures: lastExit.failures },
         'a process of the agent exited; its log file shows why',
       );
     }
-    return { state: 'exited', retryAtMs: ended.retryAt, failures: ended.failures };
+    return { state: 'exited', retryAtMs: lastExit.retryAt, failures: lastExit.failures };
   }
 }
 

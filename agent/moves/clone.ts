@@ -9,7 +9,11 @@ import type { OrderHandler } from '#agent/volumes/orders/handler.ts';
 import type { Marks } from '#agent/volumes/orders/marks.ts';
 import { measure } from './send.ts';
 
-/** Returns the handler of orders that copy an outdated or diverged volume into a new one. */
+/**
+ * Returns the handler of orders that copy an outdated or diverged volume (`from`) into a new one. `prepare` copies it
+ * and marks the new volume as incoming, and `commit` removes that mark. Any step but `commit` first deletes what an
+ * earlier attempt has left.
+ */
 export function cloneHandler(copies: Copies, marks: Marks): OrderHandler {
   return {
     run: async ({ order: { order_id: order, step, volumes }, signal }) => {

@@ -8,7 +8,11 @@ import type { Marks } from '#agent/volumes/orders/marks.ts';
 import type { FindCopy } from '#agent/core/interfaces.ts';
 import { isSameCopy } from '#plan/volumes/copy-ids.ts';
 
-/** Returns the handler of orders that mark this node's copies as outdated, and that delete them later. */
+/**
+ * Returns the handler of orders for this node's copies of volumes that are no longer current. The step `mark` marks
+ * them as outdated, and as diverged if they may have writes that no other copy has. `commit` sets their files aside
+ * once no app uses them, and removes the volumes. Any other step deletes the named volumes that the order has marked.
+ */
 export function outdateHandler(copies: Copies, marks: Marks, findCopy: FindCopy): OrderHandler {
   return {
     run: async (run) => {

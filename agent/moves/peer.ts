@@ -83,6 +83,10 @@ export class Peer {
     return this.#node.node_id;
   }
 
+  /**
+   * Returns the receiver's boot id, free space and the identities of its copies. With POST, it first writes the copies
+   * to its disk.
+   */
   async state(signal: AbortSignal, method: 'GET' | 'POST' = 'GET'): Promise<PeerState> {
     const { response } = await this.#request(method, '', signal);
     const bounds = { timeoutMs: method === 'GET' ? answerMs : syncMs, maxAnswerBytes };
@@ -141,8 +145,8 @@ export class Peer {
     throw refusal === undefined ? this.#refusal(status, parseLine(text)[0]?.['message']) : this.#unreachable(refusal);
   }
 
-  #refusal(status: number, said: unknown): PhotonError {
-    const reason = typeof said === 'string' ? plainText(said.slice(0, 500)) : 'it gave no reason';
+  #refusal(status: number, message: unknown): PhotonError {
+    const reason = typeof message === 'string' ? plainText(message.slice(0, 500)) : 'it gave no reason';
     return status === 409
       ? new PhotonError('conflict', `${this.name} takes no data: ${reason}`)
       : this.#unreachable(reason);

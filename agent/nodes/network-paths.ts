@@ -16,7 +16,7 @@ export type Echo = 'answered' | 'too_large' | 'lost';
 
 /** Tries the ports of a node, and measures the MTU of the path. Never rejects. */
 export async function tryPath({ ip, node_id, ports }: NodeAddress): Promise<PathFacts> {
-  const mtu = measure(ip).catch(() => 'no_tools' as const);
+  const mtu = measureMtu(ip).catch(() => 'no_tools' as const);
   return {
     node_id,
     ports: await Promise.all(ports.map(async (port) => ({ port, state: await tryPort(ip, port) }))),
@@ -38,18 +38,18 @@ async function tryPort(host: string, port: number): Promise<PathFacts['ports'][n
   }
 }
 
-/** Uses ping, as Node.js can neither send an echo nor forbid fragments. */
-async function measure(ip: string): Promise<PathFacts['mtu']> {
-  const ask = async (...args: string[]): Promise<{ dev?: string; mtu?: number }> =>
+/** Measures the MTU of the path to an address. Uses ping, as Node.js can neither send an echo nor forbid fragments. */
+async function measureMtu(ip: string): Promise<PathFacts['mtu']> {
+  const queryIp = async (...args: string[]): Promise<{ dev?: string; mtu?: number }> =>
     JSON.parse((await runTool('ip', ['-json', ...args])).out || '[]')[0] ?? {};
-  const { dev } = await ask('route', 'get', ip);
-  const { mtu } = dev === undefined ? {} : await ask('link', 'show', 'dev', dev);
+  const { dev } = await queryIp('route', 'get', ip);
+  const { mtu } = dev === undefined ? {} : await queryIp('link', 'show', 'dev', dev);
   if (mtu === undefined) return 'no_echo';
-  const headers = isIP(ip) === 6 ? 48 : 28;
+  const headerBytes = isIP(ip) === 6 ? 48 : 28;
   return searchMtu(Math.min(mtu, largest), async (size, seconds) => {
     // With a deadline, it repeats the request until one is answered.
     const { error, out, status } = await runTool('ping', [
-      ...`-n -M do -c 1 -i 0.2 -w ${seconds} -s ${size - headers}`.split(' '),
+      ...`-n -M do -c 1 -i 0.2 -w ${seconds} -s ${size - headerBytes}`.split(' '),
       ip,
     ]);
     return status === 0 ? 'answered' : /too long|too big|frag needed/i.test(out + error) ? 'too_large' : 'lost';
@@ -57,17 +57,19 @@ async function measure(ip: string): Promise<PathFacts['mtu']> {
 }
 
 /**
- * Finds the MTU of a path by bisection. `own`: that of the interface. `echo` sends packets of one size for at most so
- * many seconds.
+ * Finds the MTU of a path by bisection. `echo` sends packets of one size for at most so many seconds. Returns `no_echo`
+ * if even the smallest packet is lost, and `unsteady` if a second try contradicts the result. `is_silent` means that
+ * larger packets are dropped without an ICMP error.
  */
 export async function searchMtu(
-  own: number,
+  interfaceMtu: number,
   echo: (size: number, seconds: number) => Promise<Echo>,
 ): Promise<PathFacts['mtu']> {
-  if ((await echo(own, 2)) === 'answered') return { interface: own, path: own, is_silent: false };
+  if ((await echo(interfaceMtu, 2)) === 'answered')
+    return { interface: interfaceMtu, path: interfaceMtu, is_silent: false };
   if ((await echo(smallest, 2)) !== 'answered') return 'no_echo';
   let fits = smallest;
-  let fails = own;
+  let fails = interfaceMtu;
   while (fails - fits > 1) {
     const size = (fits + fails) >> 1;
     if ((await echo(size, 1)) === 'answered') fits = size;
@@ -76,5 +78,5 @@ export async function searchMtu(
   // Random losses must not look like a limit.
   const beyond = await echo(fails, 3);
   if (beyond === 'answered' || (await echo(fits, 3)) !== 'answered') return 'unsteady';
-  return { interface: own, path: fits, is_silent: beyond === 'lost' };
+  return { interface: interfaceMtu, path: fits, is_silent: beyond === 'lost' };
 }

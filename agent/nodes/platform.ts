@@ -32,6 +32,7 @@ export async function readPlatform(root = '/'): Promise<Platform> {
   };
 }
 
+/** Lists the paths of the machine's devices that match `deviceNames`, sorted. */
 async function listDevices(root: string): Promise<string[]> {
   const found = Object.entries(deviceNames).map(async ([directory, pattern]) => {
     const names = await unlessMissing(readdir(join(root, directory)), []);

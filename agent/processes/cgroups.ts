@@ -63,27 +63,30 @@ function withoutInherited(stdio: readonly Descriptor[]): Descriptor[] {
   return Array.from({ length }, (_, at) => stdio[at] ?? (descriptors.includes(at) ? nothing : 'ignore'));
 }
 
-/** Starts a program that enters groups before its first instruction. `groups`: `cgroup.procs` files. */
+/**
+ * Starts a program that is in the cgroups from its first instruction. `groups`: their `cgroup.procs` files. A shell
+ * waits on a pipe until its pid is in all groups, then executes the program. If that move fails, it exits with 126.
+ */
 export function spawnIn(
   groups: readonly string[],
   [file, ...args]: readonly [string, ...string[]],
   { stdio, ...options }: Omit<SpawnOptions, 'stdio'> & { stdio: readonly Descriptor[] },
 ): ChildProcess {
   if (groups.length === 0) return spawn(file, args, { ...options, stdio: withoutInherited(stdio) });
-  const gate = stdio.length;
-  const wait = `read -r _ <&${gate} || exit 126; exec "$@" ${gate}<&-`;
-  const child = spawn('/bin/sh', ['-c', wait, 'sh', file, ...args], {
+  const gateFd = stdio.length;
+  const waitThenExec = `read -r _ <&${gateFd} || exit 126; exec "$@" ${gateFd}<&-`;
+  const child = spawn('/bin/sh', ['-c', waitThenExec, 'sh', file, ...args], {
     ...options,
     stdio: withoutInherited([...stdio, 'pipe']),
   });
   if (child.pid === undefined) return child;
-  const opened = child.stdio[gate] as Writable;
-  opened.on('error', () => undefined);
+  const gatePipe = child.stdio[gateFd] as Writable;
+  gatePipe.on('error', () => undefined);
   try {
     for (const group of groups) writeFileSync(group, String(child.pid));
-    opened.end('\n', () => opened.destroy());
+    gatePipe.end('\n', () => gatePipe.destroy());
   } catch {
-    opened.destroy();
+    gatePipe.destroy();
   }
   return child;
 }
@@ -105,7 +108,9 @@ export class Cgroups {
   prepare(name: string, limits: Limits): string[] {
     this.requireControllers(name, limits);
     // The order matters: in each hierarchy, the last group that a process enters is its own.
-    return [...this.#outsideUnit(), ...this.#limited(name, limits)].map((group) => join(group, 'cgroup.procs'));
+    return [...this.#groupsOutsideUnit(), ...this.#createLimitedGroups(name, limits)].map((group) =>
+      join(group, 'cgroup.procs'),
+    );
   }
 
   /** Throws `process_failed` if this machine lacks the controller for one of the limits. */
@@ -128,10 +133,11 @@ export class Cgroups {
   }
 
   /**
-   * Returns a shared group in each hierarchy where the agent is in a service of systemd, whose limits and end must not
-   * affect apps. Skips a frozen group, in which the successor of a hung proxy would hang too.
+   * Creates and returns a shared cgroup in each hierarchy where the agent is in its systemd service. Apps go there, so
+   * that the limits and the end of that service do not affect them. Skips a group that is not writable, and a frozen
+   * one, in which the successor of a hung proxy would hang too.
    */
-  #outsideUnit(): string[] {
+  #groupsOutsideUnit(): string[] {
     return readOrEmpty('/proc/self/cgroup')
       .split('\n')
       .flatMap((line) => {
@@ -150,9 +156,9 @@ export class Cgroups {
   }
 
   /** Creates the cgroups that enforce the limits of a process, and returns their paths. Returns none without limits. */
-  #limited(name: string, limits: Limits): string[] {
+  #createLimitedGroups(name: string, limits: Limits): string[] {
     if (limits.cpuMillicores === undefined && limits.memoryBytes === undefined) return [];
-    const parents = this.#parents(limits);
+    const parents = this.#createParents(limits);
     if (typeof parents === 'string') {
       throw new PhotonError('process_failed', `could not set the resource limits of ${name}: ${parents}`, {
         next: 'Give the agent write access to the cgroup controllers cpu and memory, or remove resources from the service',
@@ -163,7 +169,7 @@ export class Cgroups {
       for (const [controller, directory] of Object.entries(parents)) {
         const group = join(directory, name);
         mkdirSync(group, { recursive: true });
-        this.#limit(group, controller, limits);
+        this.#writeLimit(group, controller, limits);
         groups.add(group);
       }
       return [...groups];
@@ -179,7 +185,7 @@ export class Cgroups {
   }
 
   /** Writes the CPU or the memory limit of a cgroup, for cgroup v1 or v2. A memory limit allows no swap. */
-  #limit(group: string, controller: string, limits: Limits): void {
+  #writeLimit(group: string, controller: string, limits: Limits): void {
     const { cpuMillicores, memoryBytes } = limits;
     const v2 = this.#layout?.version === 2;
     if (controller === 'cpu' && cpuMillicores !== undefined) {
@@ -202,8 +208,10 @@ export class Cgroups {
     }
   }
 
-  /** Returns the parent directory of groups for each required controller, or why there is none. */
-  #parents(limits: Limits): Record<string, string> | string {
+  /**
+   * Creates the parent directory of groups for each required controller. Returns them by controller, or an error text.
+   */
+  #createParents(limits: Limits): Record<string, string> | string {
     const isV2 = this.#layout?.version === 2;
     const found: Record<string, string> = {};
     for (const controller of controllersOf(limits)) {
@@ -211,7 +219,7 @@ export class Cgroups {
       const directory = join(root, parent);
       try {
         mkdirSync(directory, { recursive: true });
-        if (isV2) for (const place of [root, directory]) enable(place, controller);
+        if (isV2) for (const place of [root, directory]) enableController(place, controller);
       } catch (error) {
         return `${directory}: ${(error as Error).message}`;
       }
@@ -220,7 +228,7 @@ export class Cgroups {
     return found;
   }
 
-  #groups(name: string): string[] {
+  #existingGroups(name: string): string[] {
     const layout = this.#layout;
     const roots = layout?.version === 1 ? [layout.cpu, layout.memory] : [layout?.root];
     return roots
@@ -230,22 +238,22 @@ export class Cgroups {
 
   /** Returns the `cgroup.procs` files of an existing group, for more processes. */
   entrances(name: string): string[] {
-    return this.#groups(name).map((group) => join(group, 'cgroup.procs'));
+    return this.#existingGroups(name).map((group) => join(group, 'cgroup.procs'));
   }
 
   /** Returns the pids in the group. */
   members(name: string): number[] {
-    return membersOf(this.#groups(name));
+    return membersOf(this.#existingGroups(name));
   }
 
   /** Counts the processes of the group that the kernel has killed because memory was exhausted. */
   oomKills(name: string): number {
-    return oomKillsIn(this.#groups(name));
+    return oomKillsIn(this.#existingGroups(name));
   }
 
   /** Removes the group, unless it still has processes. */
   remove(name: string): void {
-    for (const group of this.#groups(name)) {
+    for (const group of this.#existingGroups(name)) {
       try {
         rmdirSync(group);
       } catch {
@@ -268,7 +276,7 @@ export function oomKillsIn(groups: readonly string[]): number {
   return Math.max(0, ...files.map((file) => Number(/^oom_kill (\d+)$/m.exec(readOrEmpty(file))?.[1] ?? 0)));
 }
 
-function enable(directory: string, controller: string): void {
+function enableController(directory: string, controller: string): void {
   const control = join(directory, 'cgroup.subtree_control');
   if (!readFileSync(control, 'utf8').split(/\s+/).includes(controller)) writeFileSync(control, `+${controller}`);
 }

@@ -47,7 +47,9 @@ export async function syncJournal(namespace: string): Promise<void> {
   await runTool('journalctl', [`--namespace=${namespace}`, '--sync']).catch(() => undefined);
 }
 
-/** Returns the end of the output. Throws `engine_failed`. */
+/**
+ * Returns about the last `outputBytes` of a unit's output, by reading its journal backwards. Throws `engine_failed`.
+ */
 export async function outputOfJournal(source: JournalSource): Promise<Output> {
   const parts: Buffer[] = [];
   let size = 0;
@@ -61,20 +63,24 @@ export async function outputOfJournal(source: JournalSource): Promise<Output> {
   return outputOf(Buffer.concat(parts.reverse()), false);
 }
 
-/** Ends after the current output, or with `follow` after the removal. Throws `engine_failed`. */
+/**
+ * Yields the lines of a unit's journal that a query selects, in batches. With `follow`, it then yields a `live` marker
+ * and new lines, until the source is removed. Throws `engine_failed`.
+ */
 export async function* readJournal(
   source: JournalSource,
   query: LogQuery,
   clock: Clock,
   signal: AbortSignal,
 ): AsyncGenerator<LogItem[]> {
+  // `query.after` is the `at` of the last line that the reader has: microseconds, then the sequence number.
   const [, afterUs = 0, afterSequence = 0] = (/^(\d{1,16})-(\d+)$/.exec(query.after ?? '') ?? []).map(Number);
   const sinceUs = Math.max(afterUs, 1000 * (query.sinceMs ?? 0), 1000 * (source.sinceMs ?? 0));
   const tail = afterUs > 0 ? undefined : query.tail;
   const splitter = new LineSplitter(0, false);
   let cursor: string | undefined;
   const since = `--since=@${Math.floor(sinceUs / 1e6)}`;
-  const onward = (): string[] => ['--no-tail', cursor === undefined ? since : `--after-cursor=${cursor}`];
+  const resumeFlags = (): string[] => ['--no-tail', cursor === undefined ? since : `--after-cursor=${cursor}`];
   const read = async function* (flags: readonly string[], until: AbortSignal): AsyncGenerator<LogItem[]> {
     for await (const entries of entriesOf(source, flags, until)) {
       cursor = entries.at(-1)?.cursor;
@@ -91,20 +97,21 @@ export async function* readJournal(
     }
   };
   // Even without lines to show, the last entry says where to follow.
-  for await (const items of read(tail === undefined ? onward() : [`--lines=${Math.max(1, tail)}`], signal))
+  for await (const items of read(tail === undefined ? resumeFlags() : [`--lines=${Math.max(1, tail)}`], signal))
     if (tail !== 0) yield items;
   if (!query.follow) return;
   yield [{ live: true }];
   const removed = new AbortController();
   const until = AbortSignal.any([signal, removed.signal]);
-  const watch = async (): Promise<void> => {
+  const abortOnRemoval = async (): Promise<void> => {
     while (!source.isRemoved()) await clock.sleep(lookEveryMs, until);
     removed.abort();
   };
-  watch().catch(() => undefined);
+  abortOnRemoval().catch(() => undefined);
   try {
-    yield* read(['--follow', ...onward()], until);
-    if (!signal.aborted) yield* read(onward(), signal);
+    yield* read(['--follow', ...resumeFlags()], until);
+    // The removal has stopped journalctl, perhaps before the last lines.
+    if (!signal.aborted) yield* read(resumeFlags(), signal);
   } finally {
     removed.abort();
   }

@@ -42,27 +42,36 @@ export function launchOf(spec: ProcessSpec, { env, marks }: Variables): Launch {
     env: variables,
     ...(spec.cwd !== undefined && { cwd: spec.cwd }),
   });
-  const waiter = spec.keepExit ? exitKeeper : [];
+  const exitRecorder = spec.keepExit ? exitKeeper : [];
   if (!spec.isApp) {
-    const user = spec.uid === undefined ? [] : [helper('setpriv'), ...asUser(spec)];
-    const relay = spec.hasLogRelay ? [helper('bash'), ...withLogRelay] : [];
-    return launch([...user, ...relay, ...waiter, ...program], { ...env, ...marks });
+    const user = spec.uid === undefined ? [] : [findHelper('setpriv'), ...asUser(spec)];
+    const relay = spec.hasLogRelay ? [findHelper('bash'), ...withLogRelay] : [];
+    return launch([...user, ...relay, ...exitRecorder, ...program], { ...env, ...marks });
   }
-  const packed = Object.fromEntries(
+  // An app's variables pass the helpers under other names, so that one such as LD_PRELOAD can't affect them. `env -S`
+  // restores the real names just before the program.
+  const disguisedEnv = Object.fromEntries(
     Object.entries({ ...env, ...marks }).map((pair, at) => [`PHOTONCLOUD_ENV_${at}`, pair.join('=')]),
   );
-  const unpack = [helper('env'), '-S', ['-i', '--', ...Object.keys(packed).map((name) => `\${${name}}`)].join(' ')];
-  // `env` would read a path with this sign as a variable.
+  const restoreEnv = [
+    findHelper('env'),
+    '-S',
+    ['-i', '--', ...Object.keys(disguisedEnv).map((name) => `\${${name}}`)].join(' '),
+  ];
+  // `env` would read a path with "=" as a variable, so setpriv executes such a program instead.
   const exec = program[0]?.includes('=') ? withoutPrivileges([]) : [];
-  return launch([...killedFirst, ...withoutPrivileges(userFlags(spec)), ...waiter, ...unpack, ...exec, ...program], {
-    PATH: defaultPath,
-    ...packed,
-    ...marks,
-  });
+  return launch(
+    [...killedFirst, ...withoutPrivileges(userFlags(spec)), ...exitRecorder, ...restoreEnv, ...exec, ...program],
+    {
+      PATH: defaultPath,
+      ...disguisedEnv,
+      ...marks,
+    },
+  );
 }
 
 function withoutPrivileges(flags: readonly string[]): string[] {
-  return [helper('setpriv'), ...flags, '--no-new-privs', '--'];
+  return [findHelper('setpriv'), ...flags, '--no-new-privs', '--'];
 }
 
 /** Returns the flags that set the user and the groups, which only root can change. */
@@ -76,8 +85,8 @@ function userFlags({ name, uid, gid }: ProcessSpec): string[] {
   });
 }
 
-function helper(name: string): string {
-  const found = placesOf(name, defaultPath).find(isExecutable);
+function findHelper(name: string): string {
+  const found = candidatePaths(name, defaultPath).find(isExecutable);
   if (found !== undefined) return found;
   throw new PhotonError('process_failed', `the node has no program ${name}, which the agent needs to start processes`, {
     next: 'Install the packages util-linux, coreutils and bash there',
@@ -86,7 +95,7 @@ function helper(name: string): string {
 
 /** Returns the absolute path of an executable program. */
 function executable(command: string, path: string): string {
-  const found = placesOf(command, path).find(isExecutable);
+  const found = candidatePaths(command, path).find(isExecutable);
   if (found !== undefined) return found;
   throw new PhotonError('process_failed', `no executable program ${command} on this node`, {
     facts: { command },
@@ -97,7 +106,7 @@ function executable(command: string, path: string): string {
   });
 }
 
-function placesOf(command: string, path: string): string[] {
+function candidatePaths(command: string, path: string): string[] {
   if (isAbsolute(command)) return [command];
   return command.includes('/') ? [] : path.split(delimiter).map((directory) => join(directory, command));
 }

@@ -53,7 +53,7 @@ interface Chunk {
 export class LogFiles {
   readonly #dir: string;
   readonly #clock: Clock;
-  readonly #turns = new KeyedMutex();
+  readonly #mutex = new KeyedMutex();
   readonly #extents = new Map<string, Extent>();
 
   constructor(dir: string, clock: Clock) {
@@ -61,9 +61,12 @@ export class LogFiles {
     this.#clock = clock;
   }
 
-  /** Notes when the last output was written, and shortens a file that is too long. */
+  /**
+   * Appends the log's current end and modification time to its file of times, if they have changed. Rotates a log that
+   * is too long, or else drops every second entry from a file of times that is too long.
+   */
   look(name: string): Promise<void> {
-    return this.#turns.take(name, async () => {
+    return this.#mutex.take(name, async () => {
       const found = statSync(this.#path(name, 'log'), { throwIfNoEntry: false });
       if (!found) return;
       const extent = await this.#extent(name);
@@ -74,12 +77,12 @@ export class LogFiles {
       if (extent.timesBytes === 0) await this.#writeTimes(name, extent, []);
       await appendFile(this.#path(name, 'times'), mark);
       extent.timesBytes += mark.length;
-      if (found.size > maxBytes) await this.#shorten(name, extent);
+      if (found.size > maxBytes) await this.#rotate(name, extent);
       else if (extent.timesBytes > maxTimesBytes)
         await this.#writeTimes(
           name,
           extent,
-          (await this.#marks(name)).filter((_, at) => at % 2 === 1),
+          (await this.#readMarks(name)).filter((_, at) => at % 2 === 1),
         );
     });
   }
@@ -99,26 +102,28 @@ export class LogFiles {
   async read(name: string, query: LogQuery, signal: AbortSignal): Promise<AsyncGenerator<LogItem[]> | undefined> {
     const file = await unlessMissing(open(this.#path(name, 'log'), 'r'), undefined);
     return (
-      file && this.#items({ name, file, extent: await this.#turns.take(name, () => this.#extent(name)) }, query, signal)
+      file && this.#items({ name, file, extent: await this.#mutex.take(name, () => this.#extent(name)) }, query, signal)
     );
   }
 
   /**
-   * Yields the lines of a process's log file that a query selects, with their times. With `follow`, it polls for more.
+   * Yields the lines of a process's log file that a query selects, with their times, and a `dropped` marker where
+   * rotation has removed lines. With `follow`, it yields a `live` marker at the end, and polls for more.
    */
   async *#items(source: Source, query: LogQuery, signal: AbortSignal): AsyncGenerator<LogItem[]> {
     const { file, name } = source;
     try {
       const { ino, size } = await file.stat();
-      const now = source.extent.from + size;
+      const currentEnd = source.extent.from + size;
       // A process may write faster than its output is read.
-      const last = query.follow ? Number.POSITIVE_INFINITY : now;
-      const marks = await this.#turns.take(name, () => this.#marks(name));
-      const start = await this.#begin(source, marks, query, { ino: `${ino}`, now });
+      const readLimit = query.follow ? Number.POSITIVE_INFINITY : currentEnd;
+      const marks = await this.#mutex.take(name, () => this.#readMarks(name));
+      const start = await this.#findStart(source, marks, query, { ino: `${ino}`, now: currentEnd });
       let { at } = start;
       let splitter = new LineSplitter(at, start.skips);
       const itemsOf = (lines: readonly SplitLine[], writtenMs: number): LogItem[] =>
         lines.flatMap(({ end, ...line }) => {
+          // A line gets the time of the first mark at or after its end.
           while (marks[0] && marks[0][0] < end) marks.shift();
           const ms = marks[0]?.[1] ?? writtenMs;
           return ms < (query.sinceMs ?? 0) ? [] : [{ time: timestamp(ms), ...line, at: `${ino}-${end}` }];
@@ -131,7 +136,7 @@ export class LogFiles {
           yield [{ dropped: true }];
           splitter = new LineSplitter(chunk.at, true);
         }
-        const bytes = chunk.bytes.subarray(0, Math.max(0, last - chunk.at));
+        const bytes = chunk.bytes.subarray(0, Math.max(0, readLimit - chunk.at));
         at = chunk.at + bytes.length;
         const isEnd = bytes.length === 0 && (!query.follow || isRemoved);
         const items = itemsOf(isEnd ? splitter.end() : splitter.push(bytes), Math.round((await file.stat()).mtimeMs));
@@ -147,21 +152,26 @@ export class LogFiles {
     }
   }
 
-  /** Begins one byte before the first line: if that is a newline, the line is whole. */
-  async #begin(
+  /**
+   * Returns the position at which a query begins: after its cursor, or else as `sinceMs` and `tail` select. `now` is
+   * the position of the log's end. With `skips`, the reader drops all bytes up to the first newline, so the position is
+   * one byte before the first line.
+   */
+  async #findStart(
     source: Source,
     marks: readonly Mark[],
     { after, sinceMs, tail }: LogQuery,
     { ino, now }: { ino: string; now: number },
   ): Promise<Start> {
     const { extent } = source;
-    const [known, position] = (after ?? '').split('-');
-    if (known === ino && Number(position) > 0) return { at: Number(position) - 1, skips: true };
-    const before = marks.findLast(([end, ms]) => ms < (sinceMs ?? 0) && end > extent.previousSize);
-    const first = before
-      ? { at: before[0] - 1, skips: true }
+    const [cursorIno, position] = (after ?? '').split('-');
+    if (cursorIno === ino && Number(position) > 0) return { at: Number(position) - 1, skips: true };
+    const lastOlderMark = marks.findLast(([end, ms]) => ms < (sinceMs ?? 0) && end > extent.previousSize);
+    const first = lastOlderMark
+      ? { at: lastOlderMark[0] - 1, skips: true }
       : { at: extent.previousSize, skips: extent.previousSize > 0 };
     if (tail === undefined) return first;
+    // Count newlines backwards from the end, chunk by chunk. No chunk spans the rotated and the current file.
     let remainingLines = tail + 1;
     for (let at = now; at > first.at; ) {
       const start = Math.max(first.at, at - chunkBytes, at > extent.from ? extent.from : 0);
@@ -179,7 +189,7 @@ export class LogFiles {
 
   /** Returns the next bytes from a position on, or from the first later one that still exists. */
   #chunk({ extent, file, name }: Source, position: number): Promise<Chunk> {
-    return this.#turns.take(name, async () => {
+    return this.#mutex.take(name, async () => {
       const { previousSize, from } = extent;
       const read = async (file: FileHandle, start: number, at: number, maxLength = chunkBytes): Promise<Chunk> => {
         const { buffer, bytesRead } = await file.read({
@@ -202,7 +212,7 @@ export class LogFiles {
   }
 
   /** Rotates a log by copying and emptying it: the process keeps the file open, so it can't be renamed. */
-  async #shorten(name: string, extent: Extent): Promise<void> {
+  async #rotate(name: string, extent: Extent): Promise<void> {
     const path = this.#path(name, 'log');
     const previous = this.#path(name, 'log.1');
     let size: number;
@@ -220,29 +230,35 @@ export class LogFiles {
       extent.previousSize = extent.from + size;
     }
     extent.from += size;
-    await this.#writeTimes(name, extent, await this.#marks(name));
+    await this.#writeTimes(name, extent, await this.#readMarks(name));
   }
 
-  /** Returns the position at which a process's current log file begins, from the cache or from its file of times. */
+  /**
+   * Returns the positions at which a process's rotated log (`previousSize`) and its current log (`from`) begin in its
+   * whole output. Uses the cache, or else the first line of the file of times.
+   */
   async #extent(name: string): Promise<Extent> {
-    const known = this.#extents.get(name);
-    if (known) return known;
+    const cached = this.#extents.get(name);
+    if (cached) return cached;
     const text = await this.#readTimes(name);
     const [previousSize, from] = (text.split('\n', 1)[0] ?? '').split(' ').map(Number);
-    const isKnown = text !== '' && Number.isSafeInteger(previousSize) && Number.isSafeInteger(from);
+    const hasValidHeader = text !== '' && Number.isSafeInteger(previousSize) && Number.isSafeInteger(from);
     // The file of times may be lost or damaged.
-    const first = isKnown ? 0 : (statSync(this.#path(name, 'log.1'), { throwIfNoEntry: false })?.size ?? 0);
+    const rotatedSize = hasValidHeader
+      ? 0
+      : (statSync(this.#path(name, 'log.1'), { throwIfNoEntry: false })?.size ?? 0);
     const extent = {
-      previousSize: isKnown ? (previousSize ?? 0) : 0,
-      from: isKnown ? (from ?? 0) : first,
-      timesBytes: isKnown ? text.length : 0,
+      previousSize: hasValidHeader ? (previousSize ?? 0) : 0,
+      from: hasValidHeader ? (from ?? 0) : rotatedSize,
+      timesBytes: hasValidHeader ? text.length : 0,
       seen: '',
     };
     this.#extents.set(name, extent);
     return extent;
   }
 
-  async #marks(name: string): Promise<Mark[]> {
+  /** Reads the file of times: each line after the header says up to which position the log was written by when. */
+  async #readMarks(name: string): Promise<Mark[]> {
     const [, ...lines] = (await this.#readTimes(name)).split('\n');
     return lines.flatMap((line) => {
       const [end, ms] = line.split(' ').map(Number);

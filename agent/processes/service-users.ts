@@ -18,7 +18,7 @@ export interface ServiceUsersOptions {
 export class ServiceUsers {
   readonly #options: ServiceUsersOptions;
   #uids: ReadonlyMap<string, number> | undefined;
-  #saved = 0;
+  #savedCount = 0;
 
   constructor(options: ServiceUsersOptions) {
     this.#options = options;
@@ -34,7 +34,7 @@ export class ServiceUsers {
     const { uid_range: range, user } = config.process;
     if (user !== undefined) return new Map(services.map((service) => [service, user]));
     this.#uids = uidsAfter(this.#uids ?? (await this.#load()), services, config.node.node_id, range);
-    if (this.#uids.size !== this.#saved) await this.#save(this.#uids);
+    if (this.#uids.size !== this.#savedCount) await this.#save(this.#uids);
     return new Map([...this.#uids].map(([service, own]) => [service, `${own}:${own}`]));
   }
 
@@ -43,14 +43,14 @@ export class ServiceUsers {
     const uids = new Map(
       Object.entries(value).filter((entry): entry is [string, number] => Number.isInteger(entry[1])),
     );
-    this.#saved = uids.size;
+    this.#savedCount = uids.size;
     return uids;
   }
 
   async #save(uids: ReadonlyMap<string, number>): Promise<void> {
     const { files, path } = this.#options;
     await files.write(path, `${JSON.stringify(Object.fromEntries(uids))}\n`, 0o600).then(
-      () => (this.#saved = uids.size),
+      () => (this.#savedCount = uids.size),
       () => undefined,
     );
   }

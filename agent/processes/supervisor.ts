@@ -134,14 +134,14 @@ export class LocalStarter implements ProcessStarter {
   readonly #units: TransientUnits;
   readonly #startsUnits: boolean;
   /** One operation at a time per name. */
-  readonly #turns = new KeyedMutex();
+  readonly #mutex = new KeyedMutex();
   /** Tokens of this agent's own children until their exit event: the exit code arrives shortly after the exit. */
-  readonly #living = new Set<string>();
+  readonly #runningChildTokens = new Set<string>();
   /** The last exit of this agent's own children, by name. It is known here before it is on disk. */
   readonly #ends = new Map<string, { token: string; exitCode: number; endedAt: number; oomKills: number }>();
   readonly #subscribers = new Set<(name: string) => void>();
   /** Processes that were running at the last check and did not ask for a replacement. */
-  #seen = new Map<string, { pid: number; startTime: string }>();
+  #lastRunning = new Map<string, { pid: number; startTime: string }>();
   #watch: Timer | undefined;
 
   constructor(options: ProcessStarterOptions) {
@@ -159,13 +159,13 @@ export class LocalStarter implements ProcessStarter {
    * keep their ports. Returns their names.
    */
   async endForgotten(): Promise<string[]> {
-    const forgotten = this.#forgotten();
+    const forgotten = this.#findForgotten();
     const tokens = new Map(forgotten.map(({ name, token }) => [token, name]));
     const seen = forgotten.map(({ process: found }) => found);
     for (const { pid } of seen) kill(pid, 'SIGTERM');
     const until = this.#clock.monotonic() + forgottenGraceMs;
-    while (this.#forgotten().length > 0 && this.#clock.monotonic() < until) await this.#clock.sleep(pollMs);
-    for (const [token, name] of tokens) await this.#endFamily({ name, token, boot: bootId() }, seen);
+    while (this.#findForgotten().length > 0 && this.#clock.monotonic() < until) await this.#clock.sleep(pollMs);
+    for (const [token, name] of tokens) await this.#killFamily({ name, token, boot: bootId() }, seen);
     return [...tokens.values()].sort();
   }
 
@@ -178,14 +178,14 @@ export class LocalStarter implements ProcessStarter {
       // Only once, at the exit or before it: later, the id may belong to another process group.
       if (group !== undefined) tryKill(-group);
       group = undefined;
-      await this.#endFamily(prepared.intent);
-      this.#cgroups.remove(this.#group(spec.name));
+      await this.#killFamily(prepared.intent);
+      this.#cgroups.remove(this.#cgroupName(spec.name));
     };
     const exited = new Promise<number>((resolve) =>
       child.once('exit', (code, signal) => resolve(exitCodeOf(code, signal))),
     );
     try {
-      await born(child, spec.command);
+      await waitForPid(child, spec.command);
     } catch (error) {
       await end();
       throw error;
@@ -195,14 +195,15 @@ export class LocalStarter implements ProcessStarter {
     return { child, exited, end };
   }
 
-  #forgotten(): { process: KernelProcess; token: string; name: string }[] {
+  /** Finds the processes whose token names a state file of this directory that does not exist. */
+  #findForgotten(): { process: KernelProcess; token: string; name: string }[] {
     const dataDir = dirname(this.#dir);
     return processesNaming(tokenVariable).flatMap(({ process: found, value: token }) => {
       const file = token.slice(0, token.lastIndexOf('#'));
       if (dirname(file) !== this.#dir || lstatSync(file, { throwIfNoEntry: false })) return [];
       // In another container, the same path is a different directory.
-      const same = placeOf(`/proc/${found.pid}/root${dataDir}`) === placeOf(dataDir);
-      return same ? [{ process: found, token, name: basename(file, '.json') }] : [];
+      const isSameDirectory = directoryId(`/proc/${found.pid}/root${dataDir}`) === directoryId(dataDir);
+      return isSameDirectory ? [{ process: found, token, name: basename(file, '.json') }] : [];
     });
   }
 
@@ -222,7 +223,7 @@ export class LocalStarter implements ProcessStarter {
       if (state && observed?.state === 'running' && !this.#running(state))
         for (const pid of this.#units.members(state.spec, state.pid)) tryKill(pid);
     }
-    this.#seen = new Map(
+    this.#lastRunning = new Map(
       found
         .filter(({ state, isLeaving }) => state === 'running' && !isLeaving)
         .map((observed) => [observed.name, observed]),
@@ -237,13 +238,13 @@ export class LocalStarter implements ProcessStarter {
         expected: 'letters, digits, "-", "_" and "."',
       });
     }
-    return this.#turns.take(spec.name, async () => {
+    return this.#mutex.take(spec.name, async () => {
       const previous = await this.#read(spec.name);
       if (previous) {
         const observed = this.#observed(previous);
         if (observed?.state === 'running') return previous.isRebuilt ? this.#adopt(previous, spec) : observed;
         // Processes left by the crash could still use the port.
-        await this.#endFamily(previous);
+        await this.#killFamily(previous);
       }
       return this.#launch(spec, secretEnv);
     });
@@ -251,7 +252,7 @@ export class LocalStarter implements ProcessStarter {
 
   /** Replaces a running process with a successor that `handOver` launches. After a failure, the previous one stays. */
   async replace(spec: ProcessSpec, handOver: (launch: Launch) => Promise<void>): Promise<ObservedProcess> {
-    return this.#turns.take(spec.name, async () => {
+    return this.#mutex.take(spec.name, async () => {
       const previous = await this.#read(spec.name);
       if (!previous || !this.#running(previous))
         throw new PhotonError('process_failed', `could not replace process ${spec.name}: it is not running`);
@@ -264,7 +265,7 @@ export class LocalStarter implements ProcessStarter {
       try {
         await handOver(prepared.launch);
       } catch (thrown) {
-        await this.#endFamily(intent);
+        await this.#killFamily(intent);
         await this.#write(previous);
         throw asPhotonError(thrown);
       }
@@ -272,10 +273,12 @@ export class LocalStarter implements ProcessStarter {
     });
   }
 
+  /** Returns the state without the process that it has replaced, unless that process or a descendant still runs. */
   #withoutEnded({ previous, ...state }: StateFile): StateFile {
     return previous && processesWith(tokenVariable, previous.token).length > 0 ? { ...state, previous } : state;
   }
 
+  /** Saves the spec of a running process whose state file had to be rebuilt without one. */
   async #adopt({ isRebuilt: _, ...previous }: StateFile, spec: ProcessSpec): Promise<ObservedProcess> {
     const state = { ...previous, spec };
     await this.#write(state);
@@ -283,7 +286,7 @@ export class LocalStarter implements ProcessStarter {
   }
 
   async signal(name: string, signal: string): Promise<void> {
-    await this.#turns.take(name, async () => {
+    await this.#mutex.take(name, async () => {
       const state = await this.#read(name);
       if (state?.pid === undefined || !this.#running(state))
         throw new PhotonError('process_failed', `could not signal process ${name}: it is not running`);
@@ -310,12 +313,12 @@ export class LocalStarter implements ProcessStarter {
     const launch = (mark: Variables['marks']): Launch =>
       launchOf({ ...spec, command, args }, { env, marks: { ...marks, ...mark } });
     const unitProcs = this.#units.groups(spec).map((group) => join(group, 'cgroup.procs'));
-    return runCheck(launch, [...this.#cgroups.entrances(this.#group(spec.name)), ...unitProcs], timeoutMs);
+    return runCheck(launch, [...this.#cgroups.entrances(this.#cgroupName(spec.name)), ...unitProcs], timeoutMs);
   }
 
   /** Sends a process the signal, waits up to `timeoutS`, and then kills it with all its descendants. */
   async stop(name: string, signal: string, timeoutS: number): Promise<void> {
-    await this.#turns.take(name, async () => {
+    await this.#mutex.take(name, async () => {
       const state = await this.#read(name);
       if (!state) return;
       if (state.pid !== undefined && this.#running(state) && timeoutS > 0) {
@@ -325,30 +328,30 @@ export class LocalStarter implements ProcessStarter {
         // A process of a previous agent has no exit event, and its children may have dropped the token.
         tryKill(-state.pid);
       }
-      await this.#endFamily(state);
+      await this.#killFamily(state);
     });
-    this.#tell(name);
+    this.#notify(name);
   }
 
   /** Removes the state, cgroup and output of a process that has ended. Throws if it is running. */
   async remove(name: string): Promise<void> {
-    await this.#turns.take(name, async () => {
+    await this.#mutex.take(name, async () => {
       const state = await this.#read(name);
       if (!state) return;
       if (this.#running(state))
         throw new PhotonError('process_failed', `could not remove process ${name}: it is running`, {
           next: 'Stop it first',
         });
-      await this.#endFamily(state);
-      this.#cgroups.remove(this.#group(name));
+      await this.#killFamily(state);
+      this.#cgroups.remove(this.#cgroupName(name));
       await this.#files.remove(this.#file(name, 'json'));
       this.#ends.delete(name);
       if (existsSync(this.#file(name, 'unit'))) this.#units.forget(name);
-      await this.#makeWay(name);
+      await this.#setAsideBadOutputs(name);
       for (const ending of outputs) rmSync(this.#file(name, ending), { force: true });
       this.#logs.forget(name);
     });
-    this.#tell(name);
+    this.#notify(name);
   }
 
   async output(name: string): Promise<Output> {
@@ -377,7 +380,7 @@ export class LocalStarter implements ProcessStarter {
   /** Calls `onChange` when a process changes. The processes are polled only while there is a subscriber. */
   subscribe(onChange: (name: string) => void): { cancel(): void } {
     this.#subscribers.add(onChange);
-    this.#watch ??= this.#clock.after(watchMs, () => void this.#look());
+    this.#watch ??= this.#clock.after(watchMs, () => void this.#pollProcesses());
     const ends = this.#startsUnits ? this.#units.subscribe(onChange) : undefined;
     return {
       cancel: () => {
@@ -391,8 +394,8 @@ export class LocalStarter implements ProcessStarter {
   }
 
   /** Checks regularly whether processes have exited: the kernel reports that only to the parent. */
-  async #look(): Promise<void> {
-    const before = this.#seen;
+  async #pollProcesses(): Promise<void> {
+    const before = this.#lastRunning;
     try {
       // The state files cost much more to read than /proc.
       if (
@@ -400,16 +403,16 @@ export class LocalStarter implements ProcessStarter {
         ![...before.values()].every(({ pid, startTime }) => isAlive(pid, startTime) && !asksForReplacement(pid))
       )
         await this.list();
-      for (const name of before.keys()) if (!this.#seen.has(name)) this.#tell(name);
-      for (const name of this.#seen.keys()) await this.#logs.look(name);
+      for (const name of before.keys()) if (!this.#lastRunning.has(name)) this.#notify(name);
+      for (const name of this.#lastRunning.keys()) await this.#logs.look(name);
     } catch {
       // The disk is unreadable. The agent's next pass reports that.
     }
-    if (this.#subscribers.size > 0) this.#watch = this.#clock.after(watchMs, () => void this.#look());
+    if (this.#subscribers.size > 0) this.#watch = this.#clock.after(watchMs, () => void this.#pollProcesses());
   }
 
   /** Sets aside a directory or an unreadable file in the place of an output file, which would prevent the start. */
-  async #makeWay(name: string): Promise<void> {
+  async #setAsideBadOutputs(name: string): Promise<void> {
     for (const path of outputs.map((ending) => this.#file(name, ending))) {
       try {
         if (statSync(path, { throwIfNoEntry: false })?.isDirectory())
@@ -420,7 +423,7 @@ export class LocalStarter implements ProcessStarter {
     }
   }
 
-  #tell(name: string): void {
+  #notify(name: string): void {
     for (const tell of this.#subscribers) tell(name);
   }
 
@@ -432,7 +435,7 @@ export class LocalStarter implements ProcessStarter {
    * Returns the name of a process's cgroup. It has a hash of the state directory, as cgroups belong to the whole
    * machine.
    */
-  #group(name: string): string {
+  #cgroupName(name: string): string {
     return `${sha256Hex(this.#dir).slice(0, 12)}-${name}`;
   }
 
@@ -445,14 +448,15 @@ export class LocalStarter implements ProcessStarter {
    * returns the previous process.
    */
   async #peek(name: string): Promise<StateFile | undefined> {
-    if (!this.#turns.isTaken(name)) return this.#turns.take(name, () => this.#read(name));
+    if (!this.#mutex.isTaken(name)) return this.#mutex.take(name, () => this.#read(name));
     const state = await this.#stored(name);
     return state?.pid === undefined ? state?.previous : state;
   }
 
   /**
-   * Reads the state and resolves an intent: either the token finds its process, or the process was never started and
-   * the previous one counts.
+   * Reads a process's state. A state without a pid is an intent, saved before an interrupted start: if a session leader
+   * has its token, the state is completed and saved. Otherwise the replaced process's state is restored, or the file is
+   * removed.
    */
   async #read(name: string): Promise<StateFile | undefined> {
     const state = await this.#stored(name);
@@ -472,6 +476,7 @@ export class LocalStarter implements ProcessStarter {
     return found;
   }
 
+  /** Reads a process's state file. A damaged one is rebuilt from the running process, and saved. */
   async #stored(name: string): Promise<StateFile | undefined> {
     return this.#files.readAs(this.#file(name, 'json'), parseState, async () => {
       const state = this.#rebuilt(name);
@@ -498,24 +503,25 @@ export class LocalStarter implements ProcessStarter {
 
   #running({ token, pid, startTime, boot }: Omit<StateFile, 'spec'>): boolean {
     if (pid === undefined || startTime === undefined) return false;
-    return this.#living.has(token) || (boot === bootId() && isAlive(pid, startTime));
+    return this.#runningChildTokens.has(token) || (boot === bootId() && isAlive(pid, startTime));
   }
 
   /** Combines a state file with what the kernel and systemd know of its process; undefined if it was never started. */
   #observed(state: StateFile): ObservedProcess | undefined {
-    const lives = this.#running(state);
+    const isMainAlive = this.#running(state);
     // First the cgroup: systemd removes it after the end is saved.
-    const hasUnit = !lives && state.boot === bootId() && this.#units.groups(state.spec).length > 0;
-    const unitEnd = lives ? undefined : this.#units.endOf(state.name, state.token);
-    const running = lives || (hasUnit && !unitEnd);
-    const end = this.#ends.get(state.name);
-    const seen = {
+    const hasUnit = !isMainAlive && state.boot === bootId() && this.#units.groups(state.spec).length > 0;
+    const unitEnd = isMainAlive ? undefined : this.#units.endOf(state.name, state.token);
+    // A unit counts as running until its end is saved, even after its main process has exited.
+    const running = isMainAlive || (hasUnit && !unitEnd);
+    const childEnd = this.#ends.get(state.name);
+    const merged = {
       ...state,
       ...unitEnd,
       ...(running ? {} : this.#writtenEnd(state)),
-      ...(end?.token === state.token ? end : {}),
+      ...(childEnd?.token === state.token ? childEnd : {}),
     };
-    const { name, pid, startTime, startedAt, endedAt, exitCode, oomKills, spec } = seen;
+    const { name, pid, startTime, startedAt, endedAt, exitCode, oomKills, spec } = merged;
     if (pid === undefined || startTime === undefined) return undefined;
     return {
       name,
@@ -533,7 +539,7 @@ export class LocalStarter implements ProcessStarter {
   }
 
   #oomKills(spec: ProcessSpec): number {
-    return this.#cgroups.oomKills(this.#group(spec.name)) || this.#units.oomKills(spec);
+    return this.#cgroups.oomKills(this.#cgroupName(spec.name)) || this.#units.oomKills(spec);
   }
 
   #observedNow(state: StateFile): ObservedProcess {
@@ -553,7 +559,10 @@ export class LocalStarter implements ProcessStarter {
       : undefined;
   }
 
-  /** Prepares everything for a start, including limits. */
+  /**
+   * Prepares a start: creates the token that identifies the process, its command line, and its cgroups unless systemd
+   * runs it. Returns them with the state to save before the fork (`intent`).
+   */
   async #prepared(spec: ProcessSpec, secretEnv: Record<string, string>, isUnit = false): Promise<Prepared> {
     const { name } = spec;
     // The path in the token identifies the state directory to other programs.
@@ -562,9 +571,9 @@ export class LocalStarter implements ProcessStarter {
     if (spec.cwd !== undefined && !existsSync(spec.cwd)) {
       throw new PhotonError('process_failed', `the working directory of ${name} is missing`, { where: spec.cwd });
     }
-    await this.#makeWay(name);
+    await this.#setAsideBadOutputs(name);
     await this.#logs.look(name);
-    const groups = isUnit ? [] : this.#cgroups.prepare(this.#group(name), spec);
+    const groups = isUnit ? [] : this.#cgroups.prepare(this.#cgroupName(name), spec);
     return { intent: { name, token, spec, boot: bootId() }, launch, groups };
   }
 
@@ -572,7 +581,7 @@ export class LocalStarter implements ProcessStarter {
   async #launch(spec: ProcessSpec, secretEnv: Record<string, string>): Promise<ObservedProcess> {
     const { name } = spec;
     // A group left by a crash has an old count of killed processes.
-    this.#cgroups.remove(this.#group(name));
+    this.#cgroups.remove(this.#cgroupName(name));
     const isUnit = this.#startsUnits && spec.isApp === true && !existsSync(this.#file(name, 'log'));
     const prepared = await this.#prepared(spec, secretEnv, isUnit);
     const { intent } = prepared;
@@ -580,10 +589,10 @@ export class LocalStarter implements ProcessStarter {
     try {
       const state = await (isUnit ? this.#startUnit(prepared) : this.#startDetached(prepared));
       await this.#write(state);
-      this.#seen.set(name, state);
+      this.#lastRunning.set(name, state);
       return this.#observedNow(state);
     } catch (error) {
-      await this.#endFamily(intent);
+      await this.#killFamily(intent);
       await this.#files.remove(this.#file(name, 'json'));
       throw asPhotonError(error);
     }
@@ -592,7 +601,7 @@ export class LocalStarter implements ProcessStarter {
   async #startDetached(prepared: Prepared): Promise<Started> {
     const { intent } = prepared;
     const child = this.#fork(prepared);
-    const state = started(intent, await born(child, intent.spec.command), this.#clock.now());
+    const state = started(intent, await waitForPid(child, intent.spec.command), this.#clock.now());
     this.#onExit(child, state);
     return state;
   }
@@ -635,44 +644,47 @@ export class LocalStarter implements ProcessStarter {
       const end = {
         exitCode: exitCodeOf(code, signal),
         endedAt: this.#clock.now(),
-        oomKills: this.#cgroups.oomKills(this.#group(name)),
+        oomKills: this.#cgroups.oomKills(this.#cgroupName(name)),
       };
       this.#ends.set(name, { token, ...end });
-      this.#living.delete(token);
-      const record = this.#turns.take(name, async () => {
+      this.#runningChildTokens.delete(token);
+      const record = this.#mutex.take(name, async () => {
         const current = await this.#read(name);
         if (current?.token === token) await this.#write({ ...current, ...end });
       });
-      void succeeds(record).then(() => this.#tell(name));
+      void succeeds(record).then(() => this.#notify(name));
     };
-    this.#living.add(state.token);
+    this.#runningChildTokens.add(state.token);
     // Otherwise the process would count as running forever, and never start again.
-    const forget = (): void => void this.#living.delete(state.token);
+    const forget = (): void => void this.#runningChildTokens.delete(state.token);
     child.once('exit', contain('process', { destroy: forget }, ended));
   }
 
-  /** Sends SIGKILL to the process, its group, its cgroup and all processes with its token until none is left. */
-  async #endFamily(
+  /**
+   * Sends SIGKILL to the process, its group, its cgroup and all processes with its token until none is left, then does
+   * the same for the process that it replaced. `tracked`: processes already found by the token. Throws after a timeout.
+   */
+  async #killFamily(
     state: Omit<StateFile, 'spec'> & Partial<StateFile>,
-    seen: readonly KernelProcess[] = [],
+    tracked: readonly KernelProcess[] = [],
   ): Promise<void> {
     if (state.boot !== bootId()) return;
     const until = this.#clock.monotonic() + killTimeoutMs;
     for (;;) {
       if (state.pid !== undefined && this.#running(state)) kill(-state.pid, 'SIGKILL');
       // A process that exits loses its token with its memory, and its ports only after that.
-      const exiting = seen.filter(({ pid, startTime }) => isAlive(pid, startTime));
-      seen = [
+      const exiting = tracked.filter(({ pid, startTime }) => isAlive(pid, startTime));
+      tracked = [
         ...new Map(
           [...exiting, ...processesWith(tokenVariable, state.token)].map((found) => [found.pid, found]),
         ).values(),
       ];
       const unit = state.spec ?? state;
-      const members = [...this.#cgroups.members(this.#group(state.name)), ...this.#units.members(unit, state.pid)];
-      const survivors = [...seen.map(({ pid }) => pid), ...members];
+      const members = [...this.#cgroups.members(this.#cgroupName(state.name)), ...this.#units.members(unit, state.pid)];
+      const survivors = [...tracked.map(({ pid }) => pid), ...members];
       for (const pid of survivors) if (kernelProcess(pid)?.state !== 'Z') kill(pid, 'SIGKILL');
       const hasEnded = survivors.length === 0 && !this.#running(state) && this.#units.groups(unit).length === 0;
-      if (hasEnded) return state.previous && this.#endFamily(state.previous);
+      if (hasEnded) return state.previous && this.#killFamily(state.previous);
       if (this.#clock.monotonic() >= until)
         throw new PhotonError(
           'process_failed',
@@ -698,7 +710,7 @@ function fork(
 }
 
 /** Resolves with the pid, or rejects if the start failed. */
-function born(child: ChildProcess, command: string): Promise<number> {
+function waitForPid(child: ChildProcess, command: string): Promise<number> {
   return new Promise((resolve, reject) => {
     child.once('error', (error) =>
       reject(new PhotonError('process_failed', `could not start ${command}: ${error.message}`, { cause: error })),
@@ -708,7 +720,7 @@ function born(child: ChildProcess, command: string): Promise<number> {
 }
 
 /** Identifies a directory independently of its path; undefined if it does not exist. */
-function placeOf(path: string): string | undefined {
+function directoryId(path: string): string | undefined {
   const found = unlessThrown(() => statSync(path));
   return found && `${found.dev}:${found.ino}`;
 }

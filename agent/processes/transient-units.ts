@@ -96,16 +96,16 @@ interface UnitRun {
 
 /** The units of one state directory, by the names of their processes. */
 export class TransientUnits {
-  readonly #ending: string;
+  readonly #unitSuffix: string;
   readonly #clock: Clock;
 
   constructor(stateDirectory: string, clock: Clock) {
-    this.#ending = `-${sha256Hex(stateDirectory).slice(0, 8)}.service`;
+    this.#unitSuffix = `-${sha256Hex(stateDirectory).slice(0, 8)}.service`;
     this.#clock = clock;
   }
 
   unitOf(name: string): string {
-    return `photoncloud-${name}${this.#ending}`;
+    return `photoncloud-${name}${this.#unitSuffix}`;
   }
 
   /** Returns the directories of the unit's cgroup; empty once the unit has ended, and for a detached process. */
@@ -132,8 +132,9 @@ export class TransientUnits {
   /** Returns how the run with this token ended; undefined unless it has ended in this boot. */
   endOf(name: string, token: string): UnitEnd | undefined {
     const path = this.#file(name, 'end');
-    const [, run, status = '', kills = '0'] = /^(\w+) (\w*) (\d*)\n$/.exec(readOrEmpty(path)) ?? [];
-    const saved = run === sha256Hex(token) ? statSync(path, { throwIfNoEntry: false }) : undefined;
+    // The stop script writes the token's digest, the exit code or signal name, and the number of OOM kills.
+    const [, tokenDigest, status = '', kills = '0'] = /^(\w+) (\w*) (\d*)\n$/.exec(readOrEmpty(path)) ?? [];
+    const saved = tokenDigest === sha256Hex(token) ? statSync(path, { throwIfNoEntry: false }) : undefined;
     if (!saved) return undefined;
     const signal = (constants.signals as Partial<Record<string, number>>)[`SIG${status}`];
     const exitCode = signal === undefined ? Number.parseInt(status, 10) : signalled + signal;
@@ -179,7 +180,7 @@ export class TransientUnits {
     } finally {
       rmSync(this.#file(name, 'start'), { force: true });
     }
-    return this.#started(run);
+    return this.#waitForSetup(run);
   }
 
   /** Removes the files of a unit that has ended. */
@@ -192,7 +193,7 @@ export class TransientUnits {
   subscribe(onEnd: (name: string) => void): { cancel(): void } {
     try {
       mkdirSync(directory, { recursive: true, mode: 0o700 });
-      const ending = `${this.#ending}.end`;
+      const ending = `${this.#unitSuffix}.end`;
       const watcher = watch(directory, { persistent: false }, (_, file) => {
         if (file?.endsWith(ending)) onEnd(file.slice('photoncloud-'.length, -ending.length));
       });
@@ -278,7 +279,7 @@ export class TransientUnits {
    * Waits until the process of a unit has finished its setup, and returns its pid. Throws `process_failed` if it exits
    * or times out.
    */
-  async #started({ spec, token }: UnitRun): Promise<number> {
+  async #waitForSetup({ spec, token }: UnitRun): Promise<number> {
     const { name } = spec;
     for (const until = this.#clock.monotonic() + setupTimeoutMs; ; await this.#clock.sleep(pollMs)) {
       const hasEnded = this.endOf(name, token) !== undefined || this.groups(spec).length === 0;

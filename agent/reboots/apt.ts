@@ -85,18 +85,18 @@ export async function checkApt(options: AptOptions): Promise<StepResult> {
 
 /** Installs the updates, and finishes those of an interrupted run. */
 export async function installApt(options: AptOptions): Promise<StepResult> {
-  const before = await unfinishedPackages();
+  const unfinishedBefore = await unfinishedPackages();
   // apt refuses to run after an interruption. A package that still fails here may have a fixed version.
   await run('dpkg', ['--configure', '--pending', ...keepChangedFiles], options).catch(() => undefined);
-  const output = await run('apt-get', upgrade, options).catch(asPhotonError);
+  const outputOrError = await run('apt-get', upgrade, options).catch(asPhotonError);
   const unfinished = await unfinishedPackages();
   const problems = [
     ...(unfinished.length > 0 ? [`not fully installed: ${unfinished.join(', ')} (see /var/log/apt/term.log)`] : []),
-    ...(typeof output === 'string' ? [] : [output.message]),
+    ...(typeof outputOrError === 'string' ? [] : [outputOrError.message]),
   ];
-  if (typeof output !== 'string' || unfinished.length > 0) throw new Error(problems.join('; '));
-  const { keptBack, packages } = summaryOf(output);
-  const message = `installed ${count(Math.max(packages, before.length), 'package')}${keptBack}`;
+  if (typeof outputOrError !== 'string' || unfinished.length > 0) throw new Error(problems.join('; '));
+  const { keptBack, packages } = summaryOf(outputOrError);
+  const message = `installed ${count(Math.max(packages, unfinishedBefore.length), 'package')}${keptBack}`;
   return (await needsReboot())
     ? { state: 'needs_reboot', message }
     : { state: 'installed', message: `${message}; no reboot needed` };

@@ -98,7 +98,10 @@ export class OsUpdates implements Part {
     }
   }
 
-  /** Reads the result of the updater, and takes the next step of an update of the operating system, if there is one. */
+  /**
+   * Reads the state that the updater has saved, and takes the next step of an update of the operating system, if there
+   * is one. No step is taken while the updater runs.
+   */
   async #advance(): Promise<void> {
     const { clock, facts, files, paths, policy, updater } = this.#options;
     const { bootId } = facts;
@@ -126,10 +129,12 @@ export class OsUpdates implements Part {
     if (action) await this.#apply(action);
   }
 
+  /** Restarts the measurement of how long the node has been active, if it is. */
   #restartActiveTime(): void {
     if (this.#activeSinceMs !== undefined) this.#activeSinceMs = this.#options.clock.monotonic();
   }
 
+  /** Finds out from which A/B slot the machine has booted, if that is still unknown. After a failure, it pauses. */
   async #readSlot(): Promise<void> {
     const { clock, log, updater } = this.#options;
     if (this.#slot !== 'unknown' || clock.monotonic() < this.#slotDueAtMs) return;

@@ -57,7 +57,10 @@ export const raucSlots: NonNullable<OsUpdater['slots']> = {
   },
 };
 
-/** Verifies the bundle, and returns how messages name it. */
+/**
+ * Verifies a RAUC bundle. Returns its title for messages, the booted A/B slot, and whether that slot has this bundle
+ * already. Throws unless the booted slot is marked as good and a broken image would fall back to it.
+ */
 async function inspect(
   bundle: string,
   signal: AbortSignal,

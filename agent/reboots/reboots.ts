@@ -43,9 +43,10 @@ export class Reboots implements Part {
     const { mode, table } = snapshot.caddy;
     const lacksRoutes = node.reboot && mode !== 'off' && table && appliedRevision(snapshot) === undefined;
     if (this.#routes !== 'served') this.#routes = lacksRoutes ? 'missing' : 'served';
-    const at = orderFor(node, facts.bootId)?.requested_at;
-    if (at === this.#order?.at) return;
-    const order: { at: string; problem?: string } | undefined = at === undefined ? undefined : { at };
+    const requestedAt = orderFor(node, facts.bootId)?.requested_at;
+    if (requestedAt === this.#order?.at) return;
+    const order: { at: string; problem?: string } | undefined =
+      requestedAt === undefined ? undefined : { at: requestedAt };
     this.#order = order;
     if (!order) return;
     this.#reboot().catch((err: unknown) => {

@@ -117,12 +117,12 @@ export class Reporter {
   #timer: Timer | undefined;
   #heartbeatAtMs = 0;
   #nodeWrittenAtMs = Number.NEGATIVE_INFINITY;
-  #conditionsHeld = false;
+  #areConditionsDelayed = false;
   #seen: ReadonlyMap<string, Seen> = new Map();
   /** When the next condition has lasted long enough to be reported. */
   #steadyAtMs = Number.POSITIVE_INFINITY;
   /** When the first delayed report of an instance may be written. */
-  #heldUntilMs = Number.POSITIVE_INFINITY;
+  #delayedUntilMs = Number.POSITIVE_INFINITY;
   #closed = false;
 
   constructor(options: ReporterOptions) {
@@ -175,7 +175,7 @@ export class Reporter {
         log.warn({ err: thrown }, 'could not write the report; the agent retries');
         // The write may have succeeded without an answer.
         this.#node = undefined;
-        this.#again(view, retryMs);
+        this.#offerAgainAfter(view, retryMs);
         return;
       }
       // Lets callers offer a newer view. Does not wait for the clock, which may not advance in tests.
@@ -183,40 +183,43 @@ export class Reporter {
     }
   }
 
-  #again(view: ReportView, delayMs: number): void {
+  #offerAgainAfter(view: ReportView, delayMs: number): void {
     this.#timer?.cancel();
     this.#timer = this.#options.clock.after(delayMs, () => this.offer(this.#view ?? view));
   }
 
+  /**
+   * Writes the reports of the instances, then that of the node, and schedules the next. Does nothing without a session.
+   */
   async #report(view: ReportView): Promise<void> {
     // The same session for both writes, as the second one confirms the first one.
     const fence = view.session.guard();
     if (!fence) return;
     await this.#readMissing(view);
     const isComplete = await this.#write(view, fence, this.#instanceWrites(view));
-    if (isComplete && (await this.#write(view, fence, await this.#nodeWrite(view)))) this.#awaitDue();
+    if (isComplete && (await this.#write(view, fence, await this.#nodeWrite(view)))) this.#scheduleNextReport();
   }
 
   /**
    * Sets the timer for the next report. Call at the end of a report: the pass that offered the view may have ended long
    * before.
    */
-  #awaitDue(): void {
+  #scheduleNextReport(): void {
     const { clock, onDue } = this.#options;
     const dueMs = Math.min(
-      this.#conditionsHeld ? this.#conditionsAtMs() : this.#heartbeatAtMs,
+      this.#areConditionsDelayed ? this.#conditionsAtMs() : this.#heartbeatAtMs,
       this.#steadyAtMs,
-      this.#heldUntilMs,
+      this.#delayedUntilMs,
     );
     this.#timer?.cancel();
     this.#timer = clock.after(Math.max(10, dueMs - clock.monotonic()), () => onDue(dueMs === this.#heartbeatAtMs));
   }
 
-  /** Returns whether everything was written. */
+  /** Commits the writes, each only if `fence` (the session's guard) holds. Returns whether all were written. */
   async #write(view: ReportView, fence: Guard, pending: readonly Pending[]): Promise<boolean> {
     if (pending.length === 0) return true;
     const groups = pending.map(({ write }) => ({ writes: [write] }));
-    return this.#settle(view, pending, await commit(this.#options.store, groups, { fence: [fence] }));
+    return this.#applyOutcomes(view, pending, await commit(this.#options.store, groups, { fence: [fence] }));
   }
 
   /** Reads records that are not cached yet, a few at a time. */
@@ -259,14 +262,18 @@ export class Reporter {
   }
 
   #instanceWrites(view: ReportView): Pending[] {
-    this.#heldUntilMs = Number.POSITIVE_INFINITY;
+    this.#delayedUntilMs = Number.POSITIVE_INFINITY;
     return view.work.flatMap((instance) => {
       const known = instance.origin === 'leaving' ? undefined : this.#instances.get(instance.name);
       return known?.instance ? this.#instanceWrite(view, instance, known, known.instance) : [];
     });
   }
 
-  /** Returns the write of an instance's report, or none if there is nothing to report now. */
+  /**
+   * Returns the write of an instance's report, or none if nothing has changed or the report is delayed. A change of
+   * only the reason or the subset is rate-limited, and a plain "starting" waits in case the instance is ready soon. The
+   * write's `done` runs after success, and `learn` gets the stored value after a conflict.
+   */
   #instanceWrite(view: ReportView, local: LocalInstance, known: Known, before: ServiceInstance): Pending[] {
     const { assignment, name } = local;
     const { snapshot } = view;
@@ -278,31 +285,31 @@ export class Reporter {
       unit,
       this.#factsOf(view, local, before),
     );
-    const isAsked = assignment.restored_at !== undefined;
-    const report = instanceReport({ before, after, last: known.last.record, isAsked }, snapshot.nowMs);
+    const wasRestored = assignment.restored_at !== undefined;
+    const report = instanceReport({ before, after, last: known.last.record, isAsked: wasRestored }, snapshot.nowMs);
     if (!report) {
       known.instance = after;
       return [];
     }
-    const isReason = onlyReasonChanged(known.last.record, report) || onlySubsetChanged(known.last.record, report);
+    const isMinorChange = onlyReasonChanged(known.last.record, report) || onlySubsetChanged(known.last.record, report);
     // Other nodes refuse the container's calls until they know its address.
-    const isAwaited =
+    const isAddressNeeded =
       snapshot.firewall?.ranges?.hasWireguard && report.container_address !== known.last.record?.container_address;
-    const isStart =
-      report.state === 'starting' && report.reason === undefined && !assignment.job && !isAsked && !isAwaited;
-    let heldUntilMs = nowMs;
-    if (isReason) heldUntilMs = (known.reasonAtMs ?? Number.NEGATIVE_INFINITY) + reasonsEveryMs;
-    else if (isStart) heldUntilMs = known.readAtMs + startsAfterMs;
-    if (heldUntilMs > nowMs) {
-      this.#heldUntilMs = Math.min(this.#heldUntilMs, heldUntilMs);
+    const isPlainStart =
+      report.state === 'starting' && report.reason === undefined && !assignment.job && !wasRestored && !isAddressNeeded;
+    let delayedUntilMs = nowMs;
+    if (isMinorChange) delayedUntilMs = (known.reasonAtMs ?? Number.NEGATIVE_INFINITY) + reasonsEveryMs;
+    else if (isPlainStart) delayedUntilMs = known.readAtMs + startsAfterMs;
+    if (delayedUntilMs > nowMs) {
+      this.#delayedUntilMs = Math.min(this.#delayedUntilMs, delayedUntilMs);
       return [];
     }
     const key = this.#keyOf(assignment.service, assignment.instance_id);
     const value = encodeRecord(report);
     const done = (revision: number): void => {
       const readAtMs = this.#options.clock.monotonic();
-      const last = { record: report, kv: written(key, value, revision) };
-      this.#instances.set(name, { instance: after, last, readAtMs, ...(isReason && { reasonAtMs: readAtMs }) });
+      const last = { record: report, kv: writtenKeyValue(key, value, revision) };
+      this.#instances.set(name, { instance: after, last, readAtMs, ...(isMinorChange && { reasonAtMs: readAtMs }) });
       this.#options.onInstance?.(before, after);
       if (after.state !== before.state) {
         const { instance_id: instance, reason, service, state: to } = after;
@@ -317,12 +324,12 @@ export class Reporter {
   #factsOf(view: ReportView, work: LocalInstance, record: ServiceInstance): InstanceFacts {
     const { assignment, memory, name, unit } = work;
     const { images, restarts } = this.#options;
-    const before = this.#restartsBefore.get(name) ?? record.restarts ?? 0;
-    this.#restartsBefore.set(name, before);
+    const earlierRestarts = this.#restartsBefore.get(name) ?? record.restarts ?? 0;
+    this.#restartsBefore.set(name, earlierRestarts);
     const image = images.get(imageKey(assignment.image_digest ?? assignment.run?.image ?? '', assignment.stack));
     const isCallable = hasMeshPorts(view.snapshot.mesh.served, assignment) && !isClosed(work);
     return {
-      restarts: before + (restarts.get(name) ?? 0),
+      restarts: earlierRestarts + (restarts.get(name) ?? 0),
       // Callers use these ports also before the instance is ready.
       ...(memory.listening && isCallable && { listening: memory.listening }),
       hasImageVolumes:
@@ -339,7 +346,10 @@ export class Reporter {
     };
   }
 
-  /** Returns the write of the node's report, or none if it is unchanged and no heartbeat is due. */
+  /**
+   * Returns the write of the node's report. Unless a heartbeat is due, there is none if the report is unchanged, or if
+   * only its conditions have changed shortly after the last write.
+   */
   async #nodeWrite(view: ReportView): Promise<Pending[]> {
     const { clock, clusterId, nodeId, random } = this.#options;
     const key = keyOf(clusterId, 'node-report', nodeId);
@@ -350,18 +360,18 @@ export class Reporter {
       this.#sent.done(expect);
     const before: Partial<NodeReport> = last.record ?? {};
     const nowMs = clock.monotonic();
-    // `heartbeat_s` may have been lowered.
+    // `heartbeat_s` may have been lowered. The limit is one interval in ms, plus 10% for jitter.
     this.#heartbeatAtMs = Math.min(this.#heartbeatAtMs, nowMs + 1100 * view.heartbeatS);
     const due = nowMs >= this.#heartbeatAtMs;
     const conditions = this.#steadyConditions(view, before.conditions ?? [], nowMs);
     const next = nodeReport(view.snapshot, before, { ...view.facts, conditions }, due);
-    this.#conditionsHeld =
+    this.#areConditionsDelayed =
       next !== undefined && !due && nowMs < this.#conditionsAtMs() && onlyConditionsChanged(before, next);
-    if (!next || this.#conditionsHeld) return [];
+    if (!next || this.#areConditionsDelayed) return [];
     const value = encodeRecord(next);
     const done = (revision: number): void => {
       this.#sent = undefined;
-      this.#node = { record: next, kv: written(key, value, revision) };
+      this.#node = { record: next, kv: writtenKeyValue(key, value, revision) };
       this.#nodeWrittenAtMs = clock.monotonic();
       this.#options.onNode?.(before, next);
       this.#heartbeatAtMs = clock.monotonic() + jittered(random, view.heartbeatS * 1000, 0.1);
@@ -377,14 +387,14 @@ export class Reporter {
     reported: readonly Condition[],
     nowMs: number,
   ): NodeFacts['conditions'] {
-    const now = [...nodeConditionsOf(snapshot, plan), ...facts.conditions];
+    const current = [...nodeConditionsOf(snapshot, plan), ...facts.conditions];
     const options = { nowMs, afterMs: steadyAfterMs };
-    const { steady, seen } = steadyConditions(now, reported, this.#seen, options);
+    const { steady, seen } = steadyConditions(current, reported, this.#seen, options);
     this.#seen = seen;
-    const pending = [...seen.values()].flatMap(({ firstMs, goneMs }) =>
+    const steadyTimesMs = [...seen.values()].flatMap(({ firstMs, goneMs }) =>
       goneMs === undefined ? firstMs + steadyAfterMs : [],
     );
-    this.#steadyAtMs = Math.min(...pending.filter((atMs) => atMs > nowMs));
+    this.#steadyAtMs = Math.min(...steadyTimesMs.filter((atMs) => atMs > nowMs));
     return steady;
   }
 
@@ -393,8 +403,11 @@ export class Reporter {
     return this.#nodeWrittenAtMs + conditionsEveryMs;
   }
 
-  /** Returns whether everything was written. */
-  #settle(view: ReportView, pending: readonly Pending[], outcomes: readonly Outcome[]): boolean {
+  /**
+   * Passes the outcome of each write to its callbacks, and returns whether all were written. After a conflict, the view
+   * is reported again. If the session's guard has failed (`fenced`), the session is checked. Throws other errors.
+   */
+  #applyOutcomes(view: ReportView, pending: readonly Pending[], outcomes: readonly Outcome[]): boolean {
     let again = false;
     for (const [at, outcome] of outcomes.entries()) {
       const { write, done, learn } = pending[at] as Pending;
@@ -413,12 +426,12 @@ export class Reporter {
         return false;
       } else throw outcome.error;
     }
-    if (again) this.#again(view, 0);
+    if (again) this.#offerAgainAfter(view, 0);
     return !again;
   }
 }
 
-function written(key: string, value: string, modRevision: number): KeyValue {
+function writtenKeyValue(key: string, value: string, modRevision: number): KeyValue {
   return { key, value, modRevision, createRevision: modRevision, version: 1, lease: '0' };
 }
 

@@ -72,6 +72,10 @@ export class SecretCache implements Part {
     this.#values.set(fileOf(id), { id, value });
   }
 
+  /**
+   * After a pass, drops the cached versions that the node no longer needs, and saves the rest. A failure is only
+   * logged.
+   */
   async follow({ snapshot, work }: PassResult): Promise<void> {
     const kept = new Set(keptSecrets(snapshot, work));
     for (const id of snapshot.secrets.cached) if (!kept.has(id)) this.#values.delete(fileOf(id));
@@ -84,7 +88,10 @@ export class SecretCache implements Part {
     return this.#options.policy.rules().keep_secrets !== false;
   }
 
-  /** Writes before it removes, so that a power cut leaves a version of each secret. */
+  /**
+   * Makes the encrypted files match the cache, or removes them all if the node's policy forbids keeping secrets. The
+   * key is removed with the last file. Writes before it removes, so that a power cut leaves a version of each secret.
+   */
   async #save(): Promise<void> {
     const { clusterId, files, paths } = this.#options;
     const desired = new Map(this.#mayKeep() ? this.#values : []);

@@ -29,14 +29,17 @@ export class InstanceFiles {
   async view(full: boolean): Promise<ReadonlyMap<string, WrittenSecrets>> {
     if (this.#known && !full) return this.#known;
     const found = new Map<string, WrittenSecrets>();
-    const changes = this.#changes;
+    const changesBefore = this.#changes;
     for (const name of (await this.#memory.list()).map((entry) => entry.replace('_', '/')))
       found.set(name, await this.#read(name));
-    if (changes === this.#changes) this.#known = found;
+    if (changesBefore === this.#changes) this.#known = found;
     return found;
   }
 
-  /** Writes the secrets of an instance. Throws `process_failed`. */
+  /**
+   * Writes the secrets of an instance to its directory in memory, as files and as environment variables. The state file
+   * has `during` while it writes and `after` at the end, so that an interruption shows. Throws `process_failed`.
+   */
   async write(action: Write): Promise<void> {
     const { after, during, files, instance, isContainer, isNew, scope, service, user, uses } = action;
     const name = `${service}/${instance}`;

@@ -77,17 +77,17 @@ export class DesiredStateReader {
   readonly #options: DesiredStateOptions;
   readonly #parsed = new Map<string, Read>();
   readonly #callRules: CallRulesReader;
-  #store: StoreMemory | undefined;
+  #knownStore: StoreMemory | undefined;
   /** The last valid version of the cluster's record. */
   #meta: ClusterMeta | undefined;
-  #brokenMeta = 0;
+  #loggedBrokenRevision = 0;
   #desired: DesiredState | undefined;
   /** Whether the agent may act on `#desired`. */
   #isInEffect = false;
   #loadedAtMs = 0;
   #tableSeenAtMs = Number.NEGATIVE_INFINITY;
-  #keptText = '';
-  #keptStore: { memory: StoreMemory; format: number | undefined; atMs: number } | undefined;
+  #savedText = '';
+  #savedStore: { memory: StoreMemory; format: number | undefined; atMs: number } | undefined;
   #refusal: StoreRefusal['code'] | undefined;
   #nodeGoneAtMs: number | undefined;
   #wasRefused = false;
@@ -101,7 +101,7 @@ export class DesiredStateReader {
   async load(): Promise<void> {
     const { files, paths, bootId } = this.#options;
     const known = await readKnownStore(files, paths);
-    this.#store = known?.memory;
+    this.#knownStore = known?.memory;
     this.#meta = known?.meta;
     const kept = await readDesiredState(files, paths, bootId);
     this.#desired = kept && (kept.sameBoot ? kept.desired : afterBoot(kept.desired));
@@ -110,27 +110,33 @@ export class DesiredStateReader {
   }
 
   /**
-   * Reads the desired state from the mirror of the store, with how far the agent trusts it. An untrusted store changes
-   * nothing.
+   * Reads the desired state from the mirror of the store, with how far the agent trusts it. If the store is unreachable
+   * or untrusted, it returns the last desired state: as `frozen` if the agent may act on it, else as `waiting`.
    */
   read(mirror: Mirror): StoreReading {
     const { clusterId, nodeId, environment } = this.#options;
     const live = mirror.state() === 'live';
-    const meta = this.#record(mirror, keyOf(clusterId, 'cluster'));
-    const node = this.#record(mirror, keyOf(clusterId, 'node', nodeId));
-    const refusal = live ? this.#check(mirror, node) : undefined;
-    const reason = live ? refusal && sentenceOf(refusal) : 'it does not respond';
-    const record = this.#cluster(meta, reason === undefined && live);
-    const timings = timingsOf(record);
+    const clusterEntry = this.#readEntry(mirror, keyOf(clusterId, 'cluster'));
+    const nodeEntry = this.#readEntry(mirror, keyOf(clusterId, 'node', nodeId));
+    const refusal = live ? this.#findRefusal(mirror, nodeEntry) : undefined;
+    const distrustReason = live ? refusal && sentenceOf(refusal) : 'it does not respond';
+    const cluster = this.#cluster(clusterEntry, distrustReason === undefined && live);
+    const timings = timingsOf(cluster);
     const nodeDeleted = live ? this.#nodeDeleted : false;
     const common = {
       leaseS: timings.lease_s,
       heartbeatS: timings.heartbeat_s,
       eventsTtlS: timings.events_ttl_s,
-      serviceRange: (record ?? this.#meta)?.service_range ?? defaultServiceRange,
+      serviceRange: (cluster ?? this.#meta)?.service_range ?? defaultServiceRange,
       nodeDeleted,
     };
-    if (reason !== undefined || !meta || !record || !node?.parsed?.ok || node.parsed.kind !== 'node') {
+    if (
+      distrustReason !== undefined ||
+      !clusterEntry ||
+      !cluster ||
+      !nodeEntry?.parsed?.ok ||
+      nodeEntry.parsed.kind !== 'node'
+    ) {
       const trustLevel = this.#isInEffect ? 'frozen' : 'waiting';
       const desired = this.#desired ?? {
         environment: environment ?? '',
@@ -139,27 +145,30 @@ export class DesiredStateReader {
         broken: [],
         leaving: [],
       };
-      return { ...common, trustLevel, reason, refusal, desired, conditions: [] };
+      return { ...common, trustLevel, reason: distrustReason, refusal, desired, conditions: [] };
     }
     const conditions: ConditionView[] = [];
-    const view = this.#view(mirror, record, node.parsed.entry.record, conditions);
+    const view = this.#readDesiredRecords(mirror, cluster, nodeEntry.parsed.entry.record, conditions);
     this.#desired = desiredStateAfter(this.#desired, view, this.#options.drivers);
     this.#isInEffect = true;
-    if (environment !== undefined && environment !== record.environment) {
-      const details = { agent: environment, cluster: record.environment };
+    if (environment !== undefined && environment !== cluster.environment) {
+      const details = { agent: environment, cluster: cluster.environment };
       conditions.push({ type: 'environment_mismatch', ...explain('environment_mismatch', details) });
     }
     const records = {
-      node: node.parsed.entry.record,
-      meta: { key: meta.kv.key, modRevision: meta.kv.modRevision, record },
-      restore: record.restore,
-      callRules: this.#callRules.read(mirror, record),
+      node: nodeEntry.parsed.entry.record,
+      meta: { key: clusterEntry.kv.key, modRevision: clusterEntry.kv.modRevision, record: cluster },
+      restore: cluster.restore,
+      callRules: this.#callRules.read(mirror, cluster),
       addresses: this.#callRules.addresses,
     };
     return { ...common, trustLevel: 'trusted', reason: undefined, desired: this.#desired, ...records, conditions };
   }
 
-  /** Removes instances of which nothing is left, and saves the rest on disk. */
+  /**
+   * Updates the desired state with what a pass has found, such as instances of which nothing is left, and saves it if
+   * it has changed. Also saves what identifies the trusted store; a change of only its revision is saved less often.
+   */
   async settle(work: readonly LocalInstance[], snapshot: NodeSnapshot): Promise<void> {
     const { isShuttingDown, monotonicMs } = snapshot;
     const { files, paths, bootId } = this.#options;
@@ -168,19 +177,19 @@ export class DesiredStateReader {
     const remaining = withInterrupted(withoutGone(this.#desired, work, snapshot), work, monotonicMs);
     this.#desired = withResting(withEnded(withBegun(remaining, work), work), work, isShuttingDown);
     const text = desiredStateText(bootId, this.#desired);
-    if (text !== this.#keptText) {
+    if (text !== this.#savedText) {
       await files.write(paths.desired, text, 0o600);
-      this.#keptText = text;
+      this.#savedText = text;
     }
-    const memory = this.#store;
-    const kept = this.#keptStore;
-    if (!memory || (kept && sameJson(kept.memory, memory))) return;
+    const memory = this.#knownStore;
+    const saved = this.#savedStore;
+    if (!memory || (saved && sameJson(saved.memory, memory))) return;
     // An upgrade of this machine reads the format there.
-    const isSame =
-      kept && kept.format === this.#meta?.format && sameJson({ ...kept.memory, revision: memory.revision }, memory);
-    if (isSame && monotonicMs - kept.atMs < keepRevisionEveryMs) return;
+    const onlyRevisionChanged =
+      saved && saved.format === this.#meta?.format && sameJson({ ...saved.memory, revision: memory.revision }, memory);
+    if (onlyRevisionChanged && monotonicMs - saved.atMs < keepRevisionEveryMs) return;
     await writeKnownStore(files, paths, { memory, ...(this.#meta && { meta: this.#meta }) });
-    this.#keptStore = { memory, format: this.#meta?.format, atMs: monotonicMs };
+    this.#savedStore = { memory, format: this.#meta?.format, atMs: monotonicMs };
   }
 
   /** Checks whether the saved state may be used without the store. Not on a deleted node: its apps run elsewhere. */
@@ -193,7 +202,7 @@ export class DesiredStateReader {
     return !this.#wasRefused;
   }
 
-  #record(mirror: Mirror, key: string): Read | undefined {
+  #readEntry(mirror: Mirror, key: string): Read | undefined {
     const kv = mirror.get(key);
     return kv && { kv, parsed: this.#parse(kv) };
   }
@@ -216,8 +225,13 @@ export class DesiredStateReader {
       return parsed.entry.record;
     }
     // A record of another format is not damaged: the refusal of the store reports it.
-    if (parsed && !parsed.ok && parsed.invalid.unsupportedFormat === undefined && kv.modRevision !== this.#brokenMeta) {
-      this.#brokenMeta = kv.modRevision;
+    if (
+      parsed &&
+      !parsed.ok &&
+      parsed.invalid.unsupportedFormat === undefined &&
+      kv.modRevision !== this.#loggedBrokenRevision
+    ) {
+      this.#loggedBrokenRevision = kv.modRevision;
       const [problem] = parsed.invalid.problems;
       this.#options.log.error(
         { key: kv.key, path: problem?.path, problem: problem?.message },
@@ -227,15 +241,18 @@ export class DesiredStateReader {
     return this.#meta;
   }
 
-  /** Returns why the store is not trusted, or undefined if it is. */
-  #check(mirror: Mirror, node: Read | undefined): StoreRefusal | undefined {
+  /**
+   * Returns why the store is not trusted, or undefined if it is, and logs each change. Also updates what the agent
+   * remembers of the store, and whether its node is deleted.
+   */
+  #findRefusal(mirror: Mirror, node: Read | undefined): StoreRefusal | undefined {
     const { clusterId, log } = this.#options;
-    const view = viewOfStore(clusterId, mirror.revision, (key) => this.#record(mirror, key)?.parsed);
-    const trust = trustStore(this.#store, {
+    const view = viewOfStore(clusterId, mirror.revision, (key) => this.#readEntry(mirror, key)?.parsed);
+    const trust = trustStore(this.#knownStore, {
       ...view,
       node: node ? (node.parsed?.ok ? 'present' : 'invalid') : 'absent',
     });
-    this.#store = trust.memory;
+    this.#knownStore = trust.memory;
     const isUnreadable = view.meta === 'invalid' && !this.#meta;
     const refusal = trust.trusted ? (isUnreadable ? reasonOf('invalid_meta') : undefined) : trust.refusal;
     this.#nodeDeleted = this.#isNodeDeleted(refusal?.code === 'no_node_record');
@@ -248,8 +265,8 @@ export class DesiredStateReader {
   }
 
   /**
-   * Checks whether the node is deleted, which a revoked certificate confirms. If its record is missing by mistake, that
-   * is still valid.
+   * Checks whether the node is deleted: its record is missing (`isGone`), and its certificate is revoked. Returns
+   * undefined while the revocation may still arrive. After that time, the record counts as missing by mistake.
    */
   #isNodeDeleted(isGone: boolean): boolean | undefined {
     const { clock, isBarred } = this.#options;
@@ -260,7 +277,7 @@ export class DesiredStateReader {
   }
 
   /** Reads this node's assignments, grants, routes and address ranges. Adds a condition for each invalid assignment. */
-  #view(mirror: Mirror, meta: ClusterMeta, node: Node, conditions: ConditionView[]): DesiredRecords {
+  #readDesiredRecords(mirror: Mirror, meta: ClusterMeta, node: Node, conditions: ConditionView[]): DesiredRecords {
     const { clusterId, nodeId } = this.#options;
     const assignments: Assignment[] = [];
     const broken: string[] = [];
@@ -269,7 +286,7 @@ export class DesiredStateReader {
     for (const kv of mirror.entries(prefix)) {
       keys.add(kv.key);
       const stored = this.#parse(kv);
-      const parsed = stored && withRunSpec(clusterId, stored, (key) => this.#record(mirror, key)?.parsed);
+      const parsed = stored && withRunSpec(clusterId, stored, (key) => this.#readEntry(mirror, key)?.parsed);
       if (parsed?.ok && parsed.kind === 'assignment') assignments.push(parsed.entry.record);
       else if (parsed && !parsed.ok && parsed.invalid.kind === 'assignment') {
         broken.push(kv.key.slice(prefix.length));
@@ -277,11 +294,14 @@ export class DesiredStateReader {
       }
     }
     for (const key of this.#parsed.keys()) if (key.startsWith(prefix) && !keys.has(key)) this.#parsed.delete(key);
-    const routed = assignments
+    const routesWithHostAccess = assignments
       .flatMap(({ mesh }) => mesh.streams ?? [])
       .filter((route) => streamAccessOf(route).length > 0);
-    const placed = [...keys].map((key) => key.slice(prefix.length).split('/', 1)[0] ?? '');
-    const grants = this.#grants(mirror, new Set([...placed, ...routed.map(({ service }) => service)]));
+    const assignedServices = [...keys].map((key) => key.slice(prefix.length).split('/', 1)[0] ?? '');
+    const grants = this.#grants(
+      mirror,
+      new Set([...assignedServices, ...routesWithHostAccess.map(({ service }) => service)]),
+    );
     const table = this.#table(mirror, conditions);
     const ranges = this.#ranges(mirror);
     return { environment: meta.environment, appAddr: appAddrOf(node), assignments, broken, grants, table, ranges };
@@ -309,15 +329,19 @@ export class DesiredStateReader {
       if (key.startsWith(prefix) && !services.has(key.slice(prefix.length))) this.#parsed.delete(key);
     const grants = new Map<string, Grant | 'broken'>();
     for (const service of services) {
-      const parsed = this.#record(mirror, keyOf(clusterId, 'grant', service))?.parsed;
+      const parsed = this.#readEntry(mirror, keyOf(clusterId, 'grant', service))?.parsed;
       if (parsed) grants.set(service, parsed.ok && parsed.kind === 'grant' ? parsed.entry.record : 'broken');
     }
     return grants;
   }
 
+  /**
+   * Returns the node's ingress table, or undefined if it has none. Returns `broken` if the record is invalid, which
+   * adds a condition, or if it has disappeared only just now: the whole store may have been emptied.
+   */
   #table(mirror: Mirror, conditions: ConditionView[]): IngressTable | undefined | 'broken' {
     const { clusterId, nodeId, clock } = this.#options;
-    const found = this.#record(mirror, keyOf(clusterId, 'ingress', nodeId));
+    const found = this.#readEntry(mirror, keyOf(clusterId, 'ingress', nodeId));
     const now = clock.monotonic();
     if (!found) return now - this.#tableSeenAtMs < tableGoneAfterMs ? 'broken' : undefined;
     this.#tableSeenAtMs = now;

@@ -41,7 +41,10 @@ export class NodeSession implements Part {
     return this.#session;
   }
 
-  /** Begins or ends the session, and returns the reading that the agent may act on. Call in each pass. */
+  /**
+   * Opens the session once the store is trusted, and ends it if the node is deleted. Returns the reading, downgraded to
+   * `frozen` or `waiting` while the agent holds no session. Call in each pass.
+   */
   confirm(reading: StoreReading): StoreReading {
     this.#meta = reading.meta;
     if (reading.nodeDeleted) this.#leave();

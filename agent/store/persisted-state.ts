@@ -107,7 +107,10 @@ export function writeKnownStore(files: Files, paths: AgentPaths, { memory, meta 
   return files.write(paths.store, `${JSON.stringify({ ...memory, meta })}\n`, 0o600);
 }
 
-/** Returns the last desired state, and whether it is from this boot. */
+/**
+ * Returns the saved desired state, and whether it is from this boot; undefined if it is missing or damaged. The file
+ * has each run spec once, so this puts them back into the assignments.
+ */
 export async function readDesiredState(
   files: StateFiles,
   paths: AgentPaths,
@@ -130,7 +133,7 @@ export async function readDesiredState(
     )
   )
     return undefined;
-  const joined = withEach(desired as DesiredState, (assignment) => {
+  const joined = mapAssignments(desired as DesiredState, (assignment) => {
     const run = runOf(assignment);
     return run ? { ...assignment, run } : assignment;
   });
@@ -140,7 +143,7 @@ export async function readDesiredState(
 /** Returns the content of the file. Like the store, it has each run spec once. */
 export function desiredStateText(bootId: string, whole: DesiredState): string {
   const runs: Record<string, Run> = {};
-  const desired = withEach(whole, (assignment) => {
+  const desired = mapAssignments(whole, (assignment) => {
     const { run, ...stored } = assignment;
     if (!run || assignment.spec_id === undefined) return assignment;
     runs[assignment.spec_id] = run;
@@ -149,6 +152,6 @@ export function desiredStateText(bootId: string, whole: DesiredState): string {
   return `${JSON.stringify({ boot_id: bootId, desired, runs } satisfies KeptDesiredState)}\n`;
 }
 
-function withEach(desired: DesiredState, change: (assignment: Assignment) => Assignment): DesiredState {
+function mapAssignments(desired: DesiredState, change: (assignment: Assignment) => Assignment): DesiredState {
   return { ...desired, assignments: desired.assignments.map(change), leaving: desired.leaving.map(change) };
 }

@@ -105,21 +105,21 @@ export class Session {
   }
 
   #begin(): void {
-    this.#working ??= this.#insist().finally(() => {
+    this.#working ??= this.#retryUntilStarted().finally(() => {
       this.#working = undefined;
     });
   }
 
   /** Tries to start the node's session until that succeeds, the lease is lost, or another machine has this identity. */
-  async #insist(): Promise<void> {
+  async #retryUntilStarted(): Promise<void> {
     const { clock, log, onChange, onRefused } = this.#options;
     while (!this.#closed.signal.aborted && this.#modRevision === undefined) {
       const lease = this.#holder.current();
       // After a lost lease, the next one starts this again.
-      const ours = this.#options.ofOurStore();
-      if (lease === undefined || ours === undefined) return;
+      const trustedStoreGuard = this.#options.ofOurStore();
+      if (lease === undefined || trustedStoreGuard === undefined) return;
       try {
-        this.#modRevision = await this.#establish(lease, ours);
+        this.#modRevision = await this.#establish(lease, trustedStoreGuard);
         if (this.#modRevision !== undefined) {
           this.#waitsFor = undefined;
           log.info({ session: this.#session }, 'started the session');
@@ -141,25 +141,29 @@ export class Session {
     }
   }
 
-  /** Writes the own liveness record, and returns its mod_revision; undefined if it can't be written now. */
-  async #establish(lease: string, ours: Guard): Promise<number | undefined> {
+  /**
+   * Writes this agent's liveness record, and returns its mod_revision; undefined if it can't be written now. Throws
+   * `identity_taken` if another agent holds it. A record of an earlier run is first claimed: it is marked with
+   * `claims`, and taken over after `claimMs` unless that run, still alive, has overwritten the mark.
+   */
+  async #establish(lease: string, trustedStoreGuard: Guard): Promise<number | undefined> {
     const { store, clock, key, nodeKey, identity, log, ttlS, onCopy } = this.#options;
     const [{ kv }, { kv: node }] = await Promise.all([store.get(key), store.get(nodeKey)]);
     // The node was deleted. After a lost connection, the agent may get a lease before it learns of that.
     if (!node) return undefined;
     const holder = kv && readHolder(kv);
     const self: Claimant = { session: this.#session, ...identity, lease, leaseMs: ttlS * 1000, wrote: this.#wrote };
-    const claim = claimLiveness(self, kv && { ...kv, holder, seenForMs: this.#seenForMs(kv) });
-    if (claim.action === 'refuse' && holder) throw this.#refusal(holder, key);
-    if (kv && claim.action === 'wait') {
-      this.#wait(kv, claim.leftMs, holder?.claims);
+    const decision = claimLiveness(self, kv && { ...kv, holder, seenForMs: this.#seenForMs(kv) });
+    if (decision.action === 'refuse' && holder) throw this.#refusal(holder, key);
+    if (kv && decision.action === 'wait') {
+      this.#reportWaiting(kv, decision.leftMs, holder?.claims);
       return undefined;
     }
-    if (kv && claim.action === 'hold') {
+    if (kv && decision.action === 'hold') {
       this.#wrote = kv;
       return kv.modRevision;
     }
-    const guards = [ours, { key: nodeKey, createRevision: node.createRevision }];
+    const guards = [trustedStoreGuard, { key: nodeKey, createRevision: node.createRevision }];
     const put = async (before: Written | undefined, claims: boolean): Promise<Written | undefined> => {
       const value = JSON.stringify({
         session: this.#session,
@@ -182,17 +186,18 @@ export class Session {
     };
     // After a lost answer, the claim may already be there.
     const isClaimed = holder?.claims && holder.session === this.#session && kv?.lease === lease;
-    const written = isClaimed ? (this.#wrote = kv) : await put(kv, claim.action === 'claim');
+    const written = isClaimed ? (this.#wrote = kv) : await put(kv, decision.action === 'claim');
     if (!written) return undefined;
-    if (holder?.claims && claim.action === 'take')
+    if (holder?.claims && decision.action === 'take')
       onCopy(`refused a copy of this node's agent: ${nameOf(holder)}; the original is ${nameOf(identity)}`);
     if (kv && holder?.agent_uid !== identity.agent_uid)
       log.warn({ key, found: show(kv.value), lease: kv.lease }, 'replaced an invalid liveness record');
-    if (claim.action !== 'claim') return written.modRevision;
+    if (decision.action !== 'claim') return written.modRevision;
     await clock.sleep(claimMs, this.#closed.signal).catch(() => undefined);
     return this.#closed.signal.aborted ? undefined : (await put(written, false))?.modRevision;
   }
 
+  /** Returns how long this agent has seen the liveness record unchanged. */
   #seenForMs({ modRevision }: KeyValue): number {
     const nowMs = this.#options.clock.monotonic();
     if (this.#found?.modRevision !== modRevision) this.#found = { modRevision, atMs: nowMs };
@@ -200,7 +205,7 @@ export class Session {
   }
 
   /** Logs why the session must wait, once per reason. */
-  #wait({ key, value, lease, modRevision }: KeyValue, leftMs: number | undefined, claimed = false): void {
+  #reportWaiting({ key, value, lease, modRevision }: KeyValue, leftMs: number | undefined, claimed = false): void {
     // The record belongs to an agent that starts at the same time with the same data directory or a copy.
     if (claimed) return;
     const until =

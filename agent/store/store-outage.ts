@@ -29,13 +29,16 @@ export class OutageTimer {
   /** Last contact with a trusted store, monotonic ms; before the start of this run if a previous one had it. */
   #contactMs = 0;
   #trusted = false;
-  #keptAtMs = Number.NEGATIVE_INFINITY;
-  #keptTrusted: boolean | undefined;
+  #savedAtMs = Number.NEGATIVE_INFINITY;
+  #savedAsTrusted: boolean | undefined;
 
   constructor(options: OutageTimerOptions) {
     this.#options = options;
   }
 
+  /**
+   * Continues the outage that a previous run of the agent has saved in this boot, including the time between the runs.
+   */
   async load(): Promise<void> {
     const { clock, files, path, bootId } = this.#options;
     const kept = (await files.readAs(path, asJson)) as Partial<Kept> | null | undefined;
@@ -45,6 +48,10 @@ export class OutageTimer {
     this.#contactMs -= Math.max(0, kept.for_ms) + Math.max(0, clock.now() - kept.at);
   }
 
+  /**
+   * Notes whether a trusted store is reachable now, and returns the length of the outage: `forMs` since the last
+   * contact, and `triedForMs` for the part of it in this run of the agent.
+   */
   measure(trusted: boolean, mirror: Pick<Mirror, 'state' | 'lastContactAt'>): NodeSnapshot['storeOutage'] {
     const now = this.#options.clock.monotonic();
     if (trusted) this.#contactMs = now;
@@ -57,11 +64,11 @@ export class OutageTimer {
     return { forMs: now - this.#contactMs, triedForMs: now - Math.max(this.#contactMs, this.#startedMs) };
   }
 
-  /** Saves the time for the next run if `isNeeded`. */
+  /** Saves the outage's length for the next run if `isNeeded`: at intervals, and at once if the trust has changed. */
   async keep(isNeeded: boolean): Promise<void> {
     const { clock, files, path, bootId } = this.#options;
     const now = clock.monotonic();
-    if (!isNeeded || (this.#keptTrusted === this.#trusted && now - this.#keptAtMs < keepEveryMs)) return;
+    if (!isNeeded || (this.#savedAsTrusted === this.#trusted && now - this.#savedAtMs < keepEveryMs)) return;
     const trusted = this.#trusted;
     const kept: Kept = {
       boot_id: bootId,
@@ -69,7 +76,7 @@ export class OutageTimer {
       for_ms: trusted ? 0 : Math.round(now - this.#contactMs),
     };
     await files.write(path, `${JSON.stringify(kept)}\n`, 0o600);
-    this.#keptAtMs = now;
-    this.#keptTrusted = trusted;
+    this.#savedAtMs = now;
+    this.#savedAsTrusted = trusted;
   }
 }

@@ -33,8 +33,8 @@ export class Archives {
   }
 
   /**
-   * Reads `bytes` from `chunks`. Throws `invalid_argument` if they are not this archive, and `conflict` if too many
-   * others are arriving.
+   * Stores an uploaded archive, after it has deleted old ones to make room. Throws `invalid_argument` if `chunks` do
+   * not have its size and hash, and `conflict` if too many others are arriving.
    */
   async add(archive: VolumeArchive, chunks: AsyncIterable<Buffer>): Promise<void> {
     const reserved = [...this.#arriving.values()].reduce((sum, bytes) => sum + bytes, archive.bytes);
@@ -58,8 +58,10 @@ export class Archives {
     return join(this.#directory, `${sha256Hex(`${volume} ${sha256}`)}.tar`);
   }
 
-  /** Removes the oldest files. Each is only a copy. */
-  async #makeRoom(allowed: number): Promise<void> {
+  /**
+   * Removes the oldest archives until the rest fit in `allowedBytes` and `maxArchives`. A client can send them again.
+   */
+  async #makeRoom(allowedBytes: number): Promise<void> {
     const paths = (await readdir(this.#directory))
       .filter((name) => !this.#arriving.has(name))
       .map((name) => join(this.#directory, name));
@@ -71,7 +73,7 @@ export class Archives {
     );
     let bytes = 0;
     for (const [at, { path, size }] of files.sort((a, b) => b.mtimeMs - a.mtimeMs).entries())
-      if ((bytes += size) > allowed || at >= maxArchives) await rm(path, { force: true });
+      if ((bytes += size) > allowedBytes || at >= maxArchives) await rm(path, { force: true });
   }
 }
 

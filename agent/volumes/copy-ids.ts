@@ -20,7 +20,10 @@ import { harmlessFiles } from '#plan/grants/host-access.ts';
 import { volumesWithData } from '#plan/volumes/unrecorded.ts';
 import type { Log } from '#platform/ports.ts';
 
-/** Throws `copy_missing` unless the node has all these copies, and the errors of `find`. */
+/**
+ * Throws `copy_missing` unless this node has the expected data of each volume. `copies` maps a volume to the id of the
+ * copy (its directory on one node) that the app last used. `next` is the error's advice. Throws the errors of `find`.
+ */
 export async function requireCopies(
   find: FindCopy | undefined,
   node: string,
@@ -56,7 +59,10 @@ export class StartedCopies {
     this.#options = options;
   }
 
-  /** Returns the copies of each instance whose app has started, by its name. */
+  /**
+   * Returns, for each instance whose app has started, the id of this node's copy of each of its data volumes. The ids
+   * are read in the background, and again with doubling pauses for the first minutes, as the app may create a database.
+   */
   follow(work: readonly LocalInstance[], monotonicMs: number): Map<string, CopyIds> {
     const before = this.#read;
     const copies = new Map<string, CopyIds>();
@@ -86,7 +92,9 @@ export class StartedCopies {
   }
 
   /**
-   * Updates the known id of one volume's copy: from the assignment, or else by reading the volume in the background.
+   * Updates the id of one volume's copy in `copyIds`. The id from the assignment counts, unless the known one is a more
+   * exact form of it. An unknown id is read in the background. If `isDue`, a copy without a database is checked for
+   * one.
    */
   #followCopy(
     copyIds: Map<string, string>,
@@ -101,6 +109,7 @@ export class StartedCopies {
       void this.#findDatabase(copyIds, source, id);
   }
 
+  /** Appends `databaseSuffix` to the id of a volume's copy if the volume now has the files of a database. */
   async #findDatabase(copyIds: Map<string, string>, source: string, id: string): Promise<void> {
     const found = await this.#options.find(source, true).catch(() => undefined);
     if (!found?.id.endsWith(databaseSuffix)) return;

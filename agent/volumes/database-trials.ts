@@ -49,8 +49,9 @@ export class DatabaseTrials {
   }
 
   /**
-   * Runs a trial if the app needs one, while `isDesired`. Returns a view that holds the app, or else `notStarted`;
-   * undefined if the trial is no longer desired.
+   * Runs a trial if a stopped app needs one: a start that no caller can reach, to see which database the app opens.
+   * Returns `notStarted` if the app may start. Otherwise the view says why it must stay stopped: it opened a new
+   * database, or a required trial failed. Returns undefined if `isDesired` has become false.
    */
   async run(
     engine: Engine,
@@ -61,6 +62,7 @@ export class DatabaseTrials {
     const { clock, log } = this.#options;
     const { assignment, name } = work;
     const { unit } = trial;
+    // How callers could reach the app before the agent has checked its database. If they can't, it needs no trial.
     const exposure = trial.exposure ?? ((await engine.sharesVolumes?.(unit.id)) ? 'mount' : undefined);
     if (exposure === undefined) return notStarted;
 
@@ -73,9 +75,9 @@ export class DatabaseTrials {
     if (!isRequired && this.#timedOut.get(name) === unit.id) return notStarted;
 
     const beganMs = clock.monotonic();
-    const result = await this.#try(engine, trial, async (running) => {
+    const result = await this.#runContainer(engine, trial, async (running) => {
       const endMs = clock.monotonic() + trialLimitMs(assignment, isRequired);
-      return this.#read(withView(work, { ...notStarted, older }), running, endMs, isDesired);
+      return this.#watchTrial(withView(work, { ...notStarted, older }), running, endMs, isDesired);
     });
     if (!isDesired()) return undefined;
     if ('passed' in result) return notStarted;
@@ -109,7 +111,11 @@ export class DatabaseTrials {
   }
 
   /** Runs a trial container and returns what `read` finds. A failure becomes a result. */
-  async #try(engine: Engine, { spec, unit }: Trial, read: (running: RunningTrial) => Promise<Result>): Promise<Result> {
+  async #runContainer(
+    engine: Engine,
+    { spec, unit }: Trial,
+    read: (running: RunningTrial) => Promise<Result>,
+  ): Promise<Result> {
     let result: Result | undefined;
     try {
       await engine.runTrial?.(unit.id, spec, async (running) => {
@@ -123,7 +129,12 @@ export class DatabaseTrials {
   }
 
   /** Watches a trial until it has opened a database, has exited, or `endMs` has come. */
-  async #read(work: LocalInstance, running: RunningTrial, endMs: number, isDesired: () => boolean): Promise<Result> {
+  async #watchTrial(
+    work: LocalInstance,
+    running: RunningTrial,
+    endMs: number,
+    isDesired: () => boolean,
+  ): Promise<Result> {
     const { clock, findDatabases } = this.#options;
     const limitS = Math.round((endMs - clock.monotonic()) / 1000);
     const older = work.memory.databases?.older ?? [];

@@ -46,8 +46,8 @@ interface DatabaseWatchOptions extends TrialOptions {
 }
 
 /**
- * Returns the view of an app that does not run. It keeps a new database for as long as that holds the app, and a
- * failed trial until the next one has ended.
+ * Returns what is known of the databases of an app that does not run. The previous view stays for as long as it keeps
+ * the app from starting. After a failed trial, `tried` is cleared when the retry is due, which allows the next trial.
  */
 function stoppedViewOf(work: LocalInstance, unit: Unit | undefined, before: DatabaseView | undefined, nowMs: number) {
   if (!unit || !before) return notStarted;
@@ -73,14 +73,14 @@ export class DatabaseWatch implements Part {
   async observe(work: LocalInstance[]): Promise<LocalInstance[]> {
     if (!this.#options.findDatabases) return work;
     const watched = new Map(work.filter(({ assignment }) => mayUseDatabase(assignment)).map((app) => [app.name, app]));
-    for (const name of this.#watched.keys()) if (!watched.has(name)) this.#drop(name);
+    for (const name of this.#watched.keys()) if (!watched.has(name)) this.#unwatch(name);
     this.#trials.keepOnly(watched);
 
     const firstReads = [...watched.values()].flatMap((app) => this.#follow(app) ?? []);
     if (firstReads.length > 0) {
-      const late = Promise.withResolvers<void>();
-      const timer = this.#options.clock.after(firstReadMs, late.resolve);
-      await Promise.race([late.promise, Promise.all(firstReads)]);
+      const timedOut = Promise.withResolvers<void>();
+      const timer = this.#options.clock.after(firstReadMs, timedOut.resolve);
+      await Promise.race([timedOut.promise, Promise.all(firstReads)]);
       timer.cancel();
     }
     return work.map((app) => withView(app, this.#watched.get(app.name)?.view));
@@ -102,17 +102,20 @@ export class DatabaseWatch implements Part {
   }
 
   close(): void {
-    for (const name of this.#watched.keys()) this.#drop(name);
+    for (const name of this.#watched.keys()) this.#unwatch(name);
   }
 
-  /** Returns the first read of an app that the agent finds running. */
+  /**
+   * Updates the watch of an app: notes that it has stopped, or begins to read the databases of a new run. Returns the
+   * promise of the first read only for an app that already ran when this agent first saw it, so that the pass can wait.
+   */
   #follow(work: LocalInstance): Promise<void> | undefined {
     const { name, unit } = work;
     const before = this.#watched.get(name);
     if (before) before.work = work;
     if (!unit.known) return undefined;
     if (unit.value?.state !== 'running') {
-      this.#drop(name);
+      this.#unwatch(name);
       this.#watched.set(name, {
         work,
         view: stoppedViewOf(work, unit.value, before?.view, this.#options.clock.monotonic()),
@@ -122,16 +125,20 @@ export class DatabaseWatch implements Part {
 
     const run = runKey(unit.value);
     if (before?.run === run) return undefined;
-    this.#drop(name);
+    this.#unwatch(name);
     // A database that ran before this agent keeps its calls.
     const watched: Watched = { work, run, view: before && notStarted };
     this.#watched.set(name, watched);
-    const reading = this.#read(watched, unit.value);
+    const reading = this.#readDatabases(watched, unit.value);
     return before ? undefined : reading;
   }
 
-  /** Finds out which databases an app uses, and schedules the next reading until the app has run long enough. */
-  async #read(watched: Watched, unit: Unit): Promise<void> {
+  /**
+   * Finds out which databases a running app uses, blocks or allows its calls accordingly, and saves the result as its
+   * `view`. Repeats with growing pauses, until the app has started and run for `watchMs`, or must stop for its
+   * database.
+   */
+  async #readDatabases(watched: Watched, unit: Unit): Promise<void> {
     const { clock, findDatabases, log, onChange } = this.#options;
     const { assignment, name } = watched.work;
     const { address, pid, startedAt = 0 } = unit;
@@ -165,7 +172,7 @@ export class DatabaseWatch implements Part {
 
     const maxMs = isClosed(work) ? pause.maxClosedMs : pause.maxMs;
     const pauseMs = Math.min(maxMs, Math.max(pause.minMs, ageMs * pause.share));
-    watched.timer = clock.after(pauseMs, () => void this.#read(watched, unit));
+    watched.timer = clock.after(pauseMs, () => void this.#readDatabases(watched, unit));
   }
 
   /** Closes or opens the addresses of an app that the node's firewall does not see. Returns whether that has succeeded. */
@@ -183,7 +190,7 @@ export class DatabaseWatch implements Part {
     }
   }
 
-  #drop(name: string): void {
+  #unwatch(name: string): void {
     this.#watched.get(name)?.timer?.cancel();
     this.#watched.delete(name);
   }

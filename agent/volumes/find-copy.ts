@@ -33,14 +33,15 @@ const sqliteFiles = ['*.db', '*.sqlite', '*.sqlite3'];
 const isAbsent = (error: unknown): boolean => (error as NodeJS.ErrnoException | undefined)?.code === 'ENOENT';
 
 /**
- * Returns a function that identifies this node's copy of a volume or a host path, or returns undefined if there is
- * none.
+ * Returns a function that finds this node's copy of a named volume or a host path, and resolves with its id, or with
+ * undefined if there is none. The id `anyCopy` means that it can't be identified. With `identifies`, a named volume
+ * without an id gets one.
  */
 export function copyFinder(named: VolumeStore | undefined, machineId: string): FindCopy {
   return async (source, identifies) => {
     if (source.startsWith('/'))
       return withHostPath({ kind: 'read', path: source, field: 'volumes' }, undefined, (found) =>
-        describe(found, machineId, identifies),
+        identifyHostPath(found, machineId, identifies),
       ).catch((error: PhotonError) => {
         if (error.code === 'mount_missing') throw error;
         // The driver explains a path that can't be opened, and may have more rights than the agent.
@@ -55,7 +56,7 @@ export function copyFinder(named: VolumeStore | undefined, machineId: string): F
 }
 
 /** Identifies the copy at a host path by its machine, its file system and its creation. */
-async function describe({ held, stats }: OpenPath, machineId: string, identifies: boolean): Promise<FoundCopy> {
+async function identifyHostPath({ held, stats }: OpenPath, machineId: string, identifies: boolean): Promise<FoundCopy> {
   const { type } = await statfs(held);
   if (type === tmpfs) return { id: uncheckedCopy };
   // Editors replace a file.
@@ -69,6 +70,10 @@ async function describe({ held, stats }: OpenPath, machineId: string, identifies
   );
 }
 
+/**
+ * Adds facts about a directory's content to the id of its copy. With `identifies`, the id gets a suffix if there are
+ * database files. Otherwise `hasFiles` says whether there is a visible file that is not empty; true if that is unknown.
+ */
 async function withContent(id: string, directory: string, identifies: boolean): Promise<FoundCopy> {
   if (identifies)
     return { id: (await hasFileNamed(directory, [...serverFiles, ...sqliteFiles])) ? id + databaseSuffix : id };
@@ -92,6 +97,7 @@ function hasFileNamed(directory: string, patterns: readonly string[]): Promise<b
   return hasMatch(directory, ['-mindepth', '1', '-maxdepth', '3', ...ignored, ...names]);
 }
 
+/** Checks whether `find` prints anything for these arguments; undefined if it fails. */
 async function hasMatch(path: string, search: readonly string[]): Promise<boolean | undefined> {
   const found = await runTool('find', ['-H', path, ...search]).catch(() => undefined);
   if (found?.out) return true;
@@ -116,7 +122,10 @@ function identityFile(directory: string): string {
   return join(directory, '../photoncloud-copy');
 }
 
-/** Returns the identity of the named volume with this directory, as `VolumeStore.identityOf` does. */
+/**
+ * Reads the id of a named volume's copy from the file beside its directory; with `identifies`, it creates a missing id.
+ * Returns undefined if the directory is missing, `new` if it has no id yet, and `anyCopy` if the id can't be read.
+ */
 export async function identityBeside(directory: string, identifies: boolean): Promise<string | undefined> {
   const failure = await stat(directory).then(
     () => undefined,

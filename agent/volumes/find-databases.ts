@@ -55,14 +55,18 @@ const identityFiles: IdentityFile[] = [
 ];
 
 /** Calls `use` with a directory below `root`. Returns undefined if it is missing, too deep, or behind a symlink. */
-async function below<T>(root: string, path: string, use: (held: string) => Promise<T>): Promise<T | undefined> {
+async function withDirectoryBelow<T>(
+  root: string,
+  path: string,
+  use: (held: string) => Promise<T>,
+): Promise<T | undefined> {
   const [name, ...rest] = path.split('/').filter((part) => part !== '' && part !== '..');
   if (name === undefined) return use(root);
   if (rest.length >= limits.pathDepth) return undefined;
   await using handle = await open(`${root}/${name}`, constants.O_DIRECTORY | constants.O_NOFOLLOW).catch(
     () => undefined,
   );
-  return handle && (await below(`/proc/self/fd/${handle.fd}`, rest.join('/'), use));
+  return handle && (await withDirectoryBelow(`/proc/self/fd/${handle.fd}`, rest.join('/'), use));
 }
 
 type Identified = FoundDatabase & { createdMs: number };
@@ -86,17 +90,17 @@ async function postgresVersionIn(held: string): Promise<number | undefined> {
 /** Returns the database in the open directory `held`, which the app has at `path`. */
 async function databaseIn(held: string, path: string): Promise<Identified | undefined> {
   for (const { directory, identityIn, kind, name } of identityFiles) {
-    const file = await below(held, directory, (parent) => readBeginning(`${parent}/${name}`));
+    const file = await withDirectoryBelow(held, directory, (parent) => readBeginning(`${parent}/${name}`));
     const identity = file && identityIn(file.bytes, file.stats.mtimeMs);
     if (!file || identity === undefined) continue;
 
     const version = kind === 'postgres' ? await postgresVersionIn(held) : undefined;
-    const signs = await Promise.all(standbyFiles.map((file) => lstat(`${held}/${file}`).catch(() => undefined)));
+    const standbyStats = await Promise.all(standbyFiles.map((file) => lstat(`${held}/${file}`).catch(() => undefined)));
     return {
       id: `${kind}.${sha256Hex(identity).slice(0, 16)}`,
       path,
       ...(version !== undefined && { version }),
-      isStandby: signs.some((stats) => stats !== undefined),
+      isStandby: standbyStats.some((stats) => stats !== undefined),
       isInMemory: (await statfs(held)).type === tmpfs,
       createdMs: file.stats.birthtimeMs,
     };
@@ -121,13 +125,13 @@ function dataDirectoryOf({ pid, title }: KernelProcess): string | undefined {
     ?.slice(0, -lock.length);
 }
 
-/** Returns the directories of the Unix sockets of a server, as `FoundDatabase` has them. */
+/** Returns the directory of each Unix socket of a server; `unknown` for one that is missing or behind a symlink. */
 function socketDirectoriesOf({ pid }: KernelProcess, workingDirectory: string): Promise<string[]> {
   const sockets = unixListenersOf(pid).slice(0, limits.sockets);
   return Promise.all(
     sockets.map(async (socket) => {
       const directory = withoutVarRun(dirname(socket.startsWith('/') ? socket : join(workingDirectory, socket)));
-      return (await below(`/proc/${pid}/root`, directory, () => Promise.resolve(directory))) ?? 'unknown';
+      return (await withDirectoryBelow(`/proc/${pid}/root`, directory, () => Promise.resolve(directory))) ?? 'unknown';
     }),
   );
 }
@@ -137,7 +141,7 @@ async function databasesBelow(root: string, directories: readonly string[]): Pro
   const found: Identified[] = [];
   const queue = directories.map((path) => ({ path, level: 0 }));
   for (const { level, path } of queue)
-    await below(root, path, async (held) => {
+    await withDirectoryBelow(root, path, async (held) => {
       const database = await databaseIn(held, path);
       if (database) found.push({ ...database, isOpen: isInUse(await namesAmong(held, serverFiles)) });
       if (level === limits.levels) return;
@@ -175,8 +179,8 @@ function listensForCallers(pid: number, address: string | undefined): boolean {
 }
 
 /**
- * Finds the databases that an app's servers use, and older ones below `searched`. Undefined if the process is
- * unreadable.
+ * Finds the databases that an app's servers use. If this run has created all of them, it also searches the directories
+ * `searched` for older, unused ones, which the app may have missed. Returns undefined if the process is unreadable.
  */
 export const findDatabases: FindDatabases = async ({ address, pid, searched }) => {
   const main = kernelProcess(pid);
@@ -189,7 +193,7 @@ export const findDatabases: FindDatabases = async ({ address, pid, searched }) =
   for (const server of serversOf(pid)) {
     const path = dataDirectoryOf(server);
     if (path === undefined || byPath.has(path)) continue;
-    const database = await below(`/proc/${server.pid}/root`, path, (held) => databaseIn(held, path));
+    const database = await withDirectoryBelow(`/proc/${server.pid}/root`, path, (held) => databaseIn(held, path));
     if (database) byPath.set(path, { ...database, socketDirectories: await socketDirectoriesOf(server, path) });
     isMainProcess ||= database !== undefined && server.pid === pid;
   }

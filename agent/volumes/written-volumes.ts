@@ -25,7 +25,11 @@ export class WrittenVolumes {
     this.#options = options;
   }
 
-  /** Returns the instances that may be reported now. */
+  /**
+   * Starts a background check for data in the volumes that images declare, if an instance has changed or a check is
+   * due. Returns the instances that may be reported now: all but those whose container was removed since their last
+   * check.
+   */
   follow(work: readonly LocalInstance[]): LocalInstance[] {
     const watched = work.filter(isWatched);
     for (const name of this.found.keys()) if (!work.some((instance) => instance.name === name)) this.found.delete(name);

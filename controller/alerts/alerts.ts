@@ -71,7 +71,9 @@ export class Alerts {
 
   constructor(options: AlertsOptions) {
     this.#options = options;
-    this.#timer = repeat(options.clock, alertCheckEveryMs, 'alerts', () => this.#begin('', () => this.#round()));
+    this.#timer = repeat(options.clock, alertCheckEveryMs, 'alerts', () =>
+      this.#startUnlessRunning('', () => this.#round()),
+    );
   }
 
   /** Waits until running attempts are recorded. */
@@ -80,7 +82,7 @@ export class Alerts {
     while (this.#running.size > 0) await Promise.all(this.#running.values());
   }
 
-  #begin(name: string, work: () => Promise<void>): void {
+  #startUnlessRunning(name: string, work: () => Promise<void>): void {
     if (this.#running.has(name)) return;
     const running = work()
       .catch((err: unknown) => this.#options.log.warn({ err, channel: name }, 'could not check for alerts; retrying'))
@@ -96,13 +98,13 @@ export class Alerts {
     const { clock, clusterId, store } = this.#options;
     const lead = this.#options.lead();
     if (!lead) return;
-    const names = (kind: 'alert-channel' | 'alert-state'): Map<string, KeyValue> =>
+    const entriesByName = (kind: 'alert-channel' | 'alert-state'): Map<string, KeyValue> =>
       new Map(
         [...lead.entries(prefixOf(clusterId, kind))].map((kv) => [kv.key.slice(prefixOf(clusterId, kind).length), kv]),
       );
-    const channels = names('alert-channel');
+    const channels = entriesByName('alert-channel');
     for (const name of this.#progress.keys()) if (!channels.has(name)) this.#progress.delete(name);
-    for (const [name, { key, modRevision }] of names('alert-state'))
+    for (const [name, { key, modRevision }] of entriesByName('alert-state'))
       if (!channels.has(name) && lead.fence)
         await commitOne(store, { writes: [{ key, expect: modRevision }] }, lead.fence);
     if (channels.size === 0) return;
@@ -111,7 +113,7 @@ export class Alerts {
     const facts = factsOf(clusterId, lead, { leader: 'this', nowMs: clock.now(), access: this.#access });
     const problems = (this.#options.findProblems ?? findProblems)(facts);
     for (const channel of validRecordsOf(facts.all, 'alert-channel'))
-      this.#begin(channel.name, async () => {
+      this.#startUnlessRunning(channel.name, async () => {
         const known = this.#progress.get(channel.name);
         const progress = known?.term === lead.term ? known : await this.#load(lead.term, channel.name);
         if (channel.format === 'heartbeat') await this.#sendHeartbeat(progress, channel);
@@ -148,8 +150,8 @@ export class Alerts {
     );
     if (!alert) return;
     let problem = await this.#send(channel, alert);
-    const bare = problem !== undefined && withoutTexts(alert, progress.failures);
-    if (bare) problem = await this.#send(channel, bare);
+    const alertWithoutTexts = problem !== undefined && withoutTexts(alert, progress.failures);
+    if (alertWithoutTexts) problem = await this.#send(channel, alertWithoutTexts);
     if (problem === undefined) log.info({ channel: channel.name, id: alert.id }, 'sent an alert');
     else log.warn({ channel: channel.name, id: alert.id }, `could not send an alert: ${problem}`);
     progress.state = afterAttempt(progress.state, alert, problem, clock.now());
@@ -180,7 +182,10 @@ export class Alerts {
     return progress;
   }
 
-  /** Saves the state, and returns whether this controller may send its alerts. */
+  /**
+   * Saves a channel's state, and returns whether this controller may send its alerts: not after it has lost the lead or
+   * the write was refused. While the store is untrusted (no `fence`) or full, nothing is saved, and it may still send.
+   */
   async #save(progress: Progress): Promise<boolean> {
     const { clusterId, store } = this.#options;
     const { saved, state, term } = progress;
@@ -202,6 +207,7 @@ export class Alerts {
     return outcome.status === 'done';
   }
 
+  /** Sends an alert to the channel's URL from the vault. Returns why that failed, or undefined. */
   async #send(channel: AlertChannel, alert: Alert): Promise<string | undefined> {
     const { clusterId, vault } = this.#options;
     if (!vault) return 'the leading controller has no CA directory, so it cannot read the URL';

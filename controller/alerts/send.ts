@@ -44,7 +44,10 @@ export async function sendAlert(delivery: Delivery): Promise<string | undefined>
   }
 }
 
-/** Opens the connection itself: nodemailer would keep it after the deadline, and queue any number of lines. */
+/**
+ * Sends an alert by SMTP. Returns a problem only if a test mail had refused recipients; other failures throw. Opens the
+ * connection itself: nodemailer would keep it after the deadline, and queue any number of lines.
+ */
 async function mail(url: URL, delivery: Delivery): Promise<string | undefined> {
   const { createTransport } = await import('nodemailer');
   const host = urlToHttpOptions(url).hostname ?? '';

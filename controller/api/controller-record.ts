@@ -41,7 +41,7 @@ export function announce(options: PresenceOptions): Presence {
   const { store, clock, log, leaseThread, random, clusterId } = options;
   const id = `c-${random.hex(6)}`;
   const key = keyOf(clusterId, 'controller', id);
-  let written = '';
+  let lastWritten = '';
   let writing = Promise.resolve();
   let closed = false;
   let backup: Controller['backup'];
@@ -69,33 +69,36 @@ export function announce(options: PresenceOptions): Presence {
       version,
     };
     const value = encodeRecord(record);
-    if (closed || lease === undefined || value + lease === written) return;
-    const ours = options.ofOurStore();
+    if (closed || lease === undefined || value + lease === lastWritten) return;
+    const trustedStoreGuard = options.ofOurStore();
     try {
-      if (ours && (await store.transact([ours], [{ type: 'put', key, value, lease }])).succeeded)
-        written = value + lease;
+      if (
+        trustedStoreGuard &&
+        (await store.transact([trustedStoreGuard], [{ type: 'put', key, value, lease }])).succeeded
+      )
+        lastWritten = value + lease;
     } catch (thrown) {
       log.warn({ err: thrown }, 'could not write the record of this controller yet; retrying');
     }
-    if (value + lease !== written) clock.after(retryMs, tell);
+    if (value + lease !== lastWritten) clock.after(retryMs, queueWrite);
   };
-  const tell = (): void => {
+  const queueWrite = (): void => {
     writing = writing.then(write).catch((thrown: unknown) => {
       noteException('presence', thrown);
-      if (!closed) clock.after(retryMs, tell);
+      if (!closed) clock.after(retryMs, queueWrite);
     });
   };
-  const holder = new LeaseHolder(store, { ttlS, clock, random, log, leaseThread, onHeld: tell });
+  const holder = new LeaseHolder(store, { ttlS, clock, random, log, leaseThread, onHeld: queueWrite });
   return {
-    tell,
+    tell: queueWrite,
     noteBackup: (status) => {
       backup = status;
-      tell();
+      queueWrite();
     },
     noteFrozen: (records) => {
       if (sameJson(frozen, records)) return;
       frozen = records;
-      tell();
+      queueWrite();
     },
     close: async () => {
       closed = true;

@@ -122,7 +122,9 @@ export class MachineCallers {
     return this.#options.log.child({ request_id: request.id, remote: remoteOf(request) });
   }
 
-  /** Converts the error of a machine's request into a response, and logs and counts it. */
+  /**
+   * Converts the error of a machine's request into a response, and logs and counts it. A refusal (4xx) is also audited.
+   */
   refusal(thrown: unknown, request: FastifyRequest): Answer {
     const requestId = request.id;
     const remote = remoteOf(request);

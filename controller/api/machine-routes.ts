@@ -74,19 +74,20 @@ interface RoutesOptions extends MachineOptions, MachineCallersOptions {
 
 type NodeHandler = (caller: NodeCaller, body: unknown, log: Log) => Answer | Promise<Answer>;
 
+/** The routes for machines. Its rate limits count each request with `fail`, even a successful one. */
 export class MachineRoutes {
   readonly callers: MachineCallers;
   readonly #options: RoutesOptions;
   /** By node: requests with a stolen key could fill the store, and push other acts out of the audit log. */
-  readonly #asked: FailureLimit;
+  readonly #requestLimit: FailureLimit;
   /** By node: requests for secrets and addresses, which write nothing. */
-  readonly #fetched: FailureLimit;
+  readonly #readLimit: FailureLimit;
   /**
    * By sender and receiver of an image: a receiver makes its sender ask, and must use up no other limit of that node.
    */
-  readonly #sought: FailureLimit;
+  readonly #imageSourceLimit: FailureLimit;
   /** By node: each change of its address changes the firewall of all nodes. */
-  readonly #moved: FailureLimit;
+  readonly #addressChangeLimit: FailureLimit;
   readonly #certificates = new PQueue({ concurrency: atOnce });
   /** Separate, as anyone may ask to join: nodes must not wait behind them. */
   readonly #joins = new PQueue({ concurrency: atOnce });
@@ -96,10 +97,15 @@ export class MachineRoutes {
   constructor(options: RoutesOptions) {
     this.#options = options;
     this.callers = new MachineCallers(options);
-    this.#asked = new FailureLimit({ clock: options.clock, burst: 1000, refillMs: 10_000, maxAddresses: 4096 });
-    this.#sought = new FailureLimit({ clock: options.clock, burst: 100, refillMs: 1000, maxAddresses: 4096 });
-    this.#moved = new FailureLimit({ clock: options.clock, burst: 10, refillMs: 60_000, maxAddresses: 4096 });
-    this.#fetched = new FailureLimit({ clock: options.clock, burst: 1000, refillMs: 200, maxAddresses: 4096 });
+    this.#requestLimit = new FailureLimit({ clock: options.clock, burst: 1000, refillMs: 10_000, maxAddresses: 4096 });
+    this.#imageSourceLimit = new FailureLimit({ clock: options.clock, burst: 100, refillMs: 1000, maxAddresses: 4096 });
+    this.#addressChangeLimit = new FailureLimit({
+      clock: options.clock,
+      burst: 10,
+      refillMs: 60_000,
+      maxAddresses: 4096,
+    });
+    this.#readLimit = new FailureLimit({ clock: options.clock, burst: 1000, refillMs: 200, maxAddresses: 4096 });
   }
 
   /** Registers the routes for machines. As a Fastify plugin, they have their own error handler and body parser. */
@@ -156,10 +162,10 @@ export class MachineRoutes {
       this.#repository(admitted.get(request) as NodeCaller, request, reply),
     );
     forNodes(paths.certificates, (caller, body, log) => this.#certificate(caller, body, log));
-    forNodes(paths.refusals, (caller, body) => this.#refused(caller, body));
-    forNodes(paths.debug, (caller, body) => this.#debugged(caller, body));
-    forNodes(paths.pushes, (caller, body) => this.#pushed(caller, body));
-    forNodes(paths.volumes, (caller, body) => this.#volumeDeleted(caller, body));
+    forNodes(paths.refusals, (caller, body) => this.#auditRefusedHandshakes(caller, body));
+    forNodes(paths.debug, (caller, body) => this.#auditDebug(caller, body));
+    forNodes(paths.pushes, (caller, body) => this.#auditPush(caller, body));
+    forNodes(paths.volumes, (caller, body) => this.#auditVolumeDeletion(caller, body));
     forNodes(paths.logBatches, (caller, body) => this.#logs(caller, body), { bodyLimit: 4 * batchBytes });
     forNodes(paths.addresses, (caller, body) => this.#addresses(caller, body));
     forNodes(paths.images, (caller, body) => this.#images(caller, body), { bodyLimit: bodies.imagesBytes });
@@ -177,7 +183,10 @@ export class MachineRoutes {
     await Promise.all([this.#certificates.onIdle(), this.#joins.onIdle()]);
   }
 
-  /** Handles the request of a machine to join, and responds with its certificate and the facts of the cluster. */
+  /**
+   * Handles the request of a machine to join, and responds with its certificate and the facts of the cluster. Responds
+   * 202 while the machine waits for approval, and 428 if it must first send a WireGuard key.
+   */
   async #join(request: FastifyRequest): Promise<Answer> {
     const { joining, authorities, endpoints, listen, names = [], onOutcome } = this.#options;
     const asked = bodies.readJoinRequest(request.body);
@@ -221,7 +230,7 @@ export class MachineRoutes {
     const { known, store } = this.#options;
     const node = known.node(nodeId);
     const record = node && withSource(node.record, remoteOf(request));
-    if (!record || this.#moved.fail(nodeId) === 'limited') return;
+    if (!record || this.#addressChangeLimit.fail(nodeId) === 'limited') return;
     writeSource(store, node, record).catch((err: unknown) =>
       this.callers
         .logOf(request)
@@ -229,10 +238,13 @@ export class MachineRoutes {
     );
   }
 
-  /** Signs a node's request for its own certificate or for that of a service, within a rate limit. */
+  /**
+   * Signs a node's request for its own certificate or for that of a service. `fail` counts every request towards the
+   * node's rate limit. A node with a revoked certificate may only replace its own.
+   */
   async #certificate(caller: NodeCaller, body: unknown, log: Log): Promise<Answer> {
     const { service, csr_pem: csrPem, in_use_sha256: inUse } = bodies.readCertificateRequest(body);
-    const counted = this.#asked.fail(caller.nodeId);
+    const counted = this.#requestLimit.fail(caller.nodeId);
     if (counted === 'last')
       log.warn({ node_id: caller.nodeId }, 'this node requests too many certificates; it gets only a few from now on');
     if (counted === 'limited') {
@@ -267,7 +279,7 @@ export class MachineRoutes {
     give: (node: string, asked: R) => Promise<object>,
   ): Promise<Answer> {
     const { refusals } = this.#options;
-    if (this.#fetched.fail(nodeId) === 'limited') return limited;
+    if (this.#readLimit.fail(nodeId) === 'limited') return limited;
     try {
       return { status: 200, body: await queued(this.#certificates, () => give(nodeId, asked)) };
     } catch (thrown) {
@@ -303,13 +315,13 @@ export class MachineRoutes {
   }
 
   /** Audits a debug session. The node is the actor: it states who the user is, and could state anything. */
-  async #debugged({ nodeId, spiffeId: actor }: NodeCaller, body: unknown): Promise<Answer> {
+  async #auditDebug({ nodeId, spiffeId: actor }: NodeCaller, body: unknown): Promise<Answer> {
     const { clusterId, store } = this.#options;
     const { command, instance_id: instance, service, user } = bodies.readDebugReport(body);
-    if (this.#asked.fail(nodeId) === 'limited') return limited;
+    if (this.#requestLimit.fail(nodeId) === 'limited') return limited;
     const { kv } = await store.get(keyOf(clusterId, 'assignment', nodeId, service, instance));
     if (!kv) throw denied(`the instance ${service}/${instance} is not assigned to the node ${nodeId}`);
-    return this.#record({
+    return this.#writeAudit({
       actor,
       action: 'debug_requested',
       subject: `instance/${service}/${instance}`,
@@ -318,10 +330,10 @@ export class MachineRoutes {
   }
 
   /** Audits the deletion of a volume, with the node as the actor. */
-  async #volumeDeleted({ nodeId, spiffeId: actor }: NodeCaller, body: unknown): Promise<Answer> {
+  async #auditVolumeDeletion({ nodeId, spiffeId: actor }: NodeCaller, body: unknown): Promise<Answer> {
     const { user, volume } = bodies.readVolumeReport(body);
-    if (this.#asked.fail(nodeId) === 'limited') return limited;
-    return this.#record({
+    if (this.#requestLimit.fail(nodeId) === 'limited') return limited;
+    return this.#writeAudit({
       actor,
       action: 'volume_delete_requested',
       subject: `volume ${volume} on ${nodeId}`,
@@ -330,14 +342,14 @@ export class MachineRoutes {
   }
 
   /** Audits the push of an image, with the node as the actor. */
-  async #pushed({ nodeId, spiffeId: actor }: NodeCaller, body: unknown): Promise<Answer> {
+  async #auditPush({ nodeId, spiffeId: actor }: NodeCaller, body: unknown): Promise<Answer> {
     const { image, name, user } = bodies.readPushReport(body);
-    if (this.#asked.fail(nodeId) === 'limited') return limited;
+    if (this.#requestLimit.fail(nodeId) === 'limited') return limited;
     const reason = `${user}: ${name}`.slice(0, 512);
-    return this.#record({ actor, action: 'image_push_requested', subject: `image ${image} on ${nodeId}`, reason });
+    return this.#writeAudit({ actor, action: 'image_push_requested', subject: `image ${image} on ${nodeId}`, reason });
   }
 
-  async #record(act: Omit<Act, 'result'>): Promise<Answer> {
+  async #writeAudit(act: Omit<Act, 'result'>): Promise<Answer> {
     if (!isDone(await this.#options.audit.commit({ writes: [] }, [{ ...act, result: 'done' }])))
       throw new PhotonError('conflict', 'the audit log has changed');
     return { status: 204 };
@@ -350,20 +362,22 @@ export class MachineRoutes {
 
   async #addresses({ nodeId }: NodeCaller, body: unknown): Promise<Answer> {
     const { peers } = bodies.readAddressesRequest(body);
-    if (this.#fetched.fail(nodeId) === 'limited') return limited;
+    if (this.#readLimit.fail(nodeId) === 'limited') return limited;
     return { status: 200, body: { addresses: await readAddresses(this.#options, peers) } };
   }
 
   #images({ nodeId }: NodeCaller, body: unknown): Answer {
     const images = bodies.readImages(body);
-    if (this.#asked.fail(nodeId) === 'limited') return limited;
+    if (this.#requestLimit.fail(nodeId) === 'limited') return limited;
     const needed = this.#options.neededImages?.(images);
     return { status: 200, body: { ...(needed && { needed }) } satisfies ImagesAnswer };
   }
 
   #imageSources({ nodeId }: NodeCaller, body: unknown): Answer {
     const { image, receiver } = bodies.readImageSourcesRequest(body);
-    if (this.#sought.fail(this.#options.known.node(receiver) ? `${nodeId} ${receiver}` : nodeId) === 'limited')
+    if (
+      this.#imageSourceLimit.fail(this.#options.known.node(receiver) ? `${nodeId} ${receiver}` : nodeId) === 'limited'
+    )
       return limited;
     const sources = this.#options.imageSources?.(image, receiver);
     if (!sources)
@@ -372,7 +386,7 @@ export class MachineRoutes {
   }
 
   /** Adds the handshakes that a node's sidecars have refused to the audit log. */
-  #refused(caller: NodeCaller, body: unknown): Answer {
+  #auditRefusedHandshakes(caller: NodeCaller, body: unknown): Answer {
     const { clusterId, refusals } = this.#options;
     for (const { service, peer, reason, count } of bodies.readRefusals(body)) {
       const subject = spiffeId({ clusterId, kind: 'service', name: service });

@@ -68,15 +68,15 @@ export interface Api extends Pick<UserApi, 'contextOf'> {
 /** Starts the API, even if the store is unreachable. Rejects with `port_taken` if it cannot listen. */
 export async function createApi(options: ApiOptions): Promise<Api> {
   const { authorities, clock, clusterId, names = [] } = options;
-  const known = followCluster(options);
-  let refusal: StoreRefusal | undefined;
+  const clusterCache = followCluster(options);
+  let storeRefusal: StoreRefusal | undefined;
   const refusals = new Refusals(options);
-  const signing = new Signing({ ...options, known });
+  const signing = new Signing({ ...options, known: clusterCache });
   const know: Listener['know'] = (socket, client) => listener.know(socket, client);
   const relay = new AgentRelay(options);
-  const keyring = new Keyring({ ...options, known, isTrusted: () => !refusal });
+  const keyring = new Keyring({ ...options, known: clusterCache, isTrusted: () => !storeRefusal });
   await keyring.open();
-  const keys = new KeyApi({ ...options, known, isTrusted: () => !refusal, keyring, refusals });
+  const keys = new KeyApi({ ...options, known: clusterCache, isTrusted: () => !storeRefusal, keyring, refusals });
   const vault = new Vault({ ...options, keys: keyring });
   const secrets: SecretsApi = new SecretsApi({
     ...options,
@@ -84,12 +84,12 @@ export async function createApi(options: ApiOptions): Promise<Api> {
     vault,
     testTarget: (...tried) => repositories.test(...tried),
   });
-  const joining = new Joining({ ...options, known }, signing);
+  const joining = new Joining({ ...options, known: clusterCache }, signing);
   const repositories = new Repositories({ clock, secrets, vault });
   const logs = new LogRelay({ ...options, vault });
   const machines = new MachineRoutes({
     ...options,
-    known,
+    known: clusterCache,
     refusals,
     signing,
     secrets,
@@ -112,14 +112,14 @@ export async function createApi(options: ApiOptions): Promise<Api> {
   const listener: Listener = await openListener({
     ...options,
     names,
-    floating: known.floating,
+    floating: clusterCache.floating,
     requestTimeoutMs: options.requestTimeoutMs ?? 10_000,
     onRequest: async (request, response) => userApi.handle(request, response),
     nodeOf: (socket) => machines.callers.nodeOf(socket),
     onDropped: (remote, reason) => machines.callers.dropped(remote, reason),
   }).catch(async (error: unknown) => {
     userApi.close();
-    await relay.close().finally(() => known.close());
+    await relay.close().finally(() => clusterCache.close());
     throw error;
   });
   const endpoints = options.members ?? options.endpoints;
@@ -127,18 +127,18 @@ export async function createApi(options: ApiOptions): Promise<Api> {
   const memberWatch = watchMembers(options, () => presence.tell());
   const presence = announce({
     ...options,
-    ofOurStore: () => (isOlderFormat(refusal) ? undefined : known.ofOurStore()),
-    api: () => advertised(options.listen, names, listener.address.port, known.floating.current()),
-    nodeAddresses: () => known.nodeAddresses(),
+    ofOurStore: () => (isOlderFormat(storeRefusal) ? undefined : clusterCache.ofOurStore()),
+    api: () => advertised(options.listen, names, listener.address.port, clusterCache.floating.current()),
+    nodeAddresses: () => clusterCache.nodeAddresses(),
     caIds: () => authorities.caIds(),
     masterKeyIds: () => keyring.reported(),
     storeTrust: () => etcdTlsCheck.current(),
     downMembers: memberWatch.down,
-    distrust: () => refusal && explainDistrust(refusal),
+    distrust: () => storeRefusal && explainDistrust(storeRefusal),
     missingPrograms,
   });
   keyring.start(() => presence.tell());
-  known.onAddressesChange(() => presence.tell());
+  clusterCache.onAddressesChange(() => presence.tell());
   const tasks = [authorities.onChange(() => presence.tell()), startSweeping(options), memberWatch];
   return {
     address: listener.address,
@@ -148,7 +148,7 @@ export async function createApi(options: ApiOptions): Promise<Api> {
     routes: userApi.routes,
     contextOf: userApi.contextOf,
     noteTrust: (latest) => {
-      refusal = latest;
+      storeRefusal = latest;
       presence.tell();
     },
     noteBackup: (status) => presence.noteBackup(status),
@@ -159,7 +159,7 @@ export async function createApi(options: ApiOptions): Promise<Api> {
       await machines.idle();
       await signing.close();
       await refusals.flush();
-      known.close();
+      clusterCache.close();
     },
   };
 }

@@ -53,7 +53,7 @@ class Rclone {
   readonly #ended = new AbortController();
   #requests = 0;
   #idle: Timer | undefined;
-  #said = '';
+  #recentOutput = '';
 
   constructor(
     { access, keys, storage }: { storage: BackupStorage; keys: TargetKeys; access: Access },
@@ -97,7 +97,8 @@ class Rclone {
     this.#address = new Promise((resolve, reject) => {
       createInterface(child.stderr).on('line', (line) => {
         const [, port] = /Serving restic REST API on \[?http:\/\/127\.0\.0\.1:(\d+)/.exec(line) ?? [];
-        this.#said = port === undefined ? withoutKeys(`${this.#said} ${line.trim()}`, keys).slice(-400) : '';
+        this.#recentOutput =
+          port === undefined ? withoutKeys(`${this.#recentOutput} ${line.trim()}`, keys).slice(-400) : '';
         if (port === undefined) return;
         late.cancel();
         resolve({ agent, host: '127.0.0.1', port, auth: `controller:${password}` });
@@ -132,10 +133,14 @@ class Rclone {
   }
 
   #failure(what: string): PhotonError {
-    const next = advice.find(([pattern]) => pattern.test(this.#said))?.[1];
-    return new PhotonError('process_failed', `the controller's rclone ${what}:${this.#said || ' it gave no reason'}`, {
-      next,
-    });
+    const next = advice.find(([pattern]) => pattern.test(this.#recentOutput))?.[1];
+    return new PhotonError(
+      'process_failed',
+      `the controller's rclone ${what}:${this.#recentOutput || ' it gave no reason'}`,
+      {
+        next,
+      },
+    );
   }
 }
 

@@ -160,7 +160,7 @@ export class Repositories {
     );
   }
 
-  /** Returns false if too many requests wait. */
+  /** Queues a request behind the others of its order. Returns false, and drops it, if too many wait. */
   #enqueue(order: string, serve: () => Promise<void>): boolean {
     const queue = this.#requests.get(order) ?? new PQueue({ concurrency: requestLimits.running });
     if (queue.size >= requestLimits.waiting) return false;

@@ -96,8 +96,9 @@ export class Repository {
   }
 
   /**
-   * Uploads a file once it has arrived completely, and its name is its SHA-256. rclone alone would let a slow upload
-   * overwrite a file that was created meanwhile, and any file whose existence it cannot check.
+   * Receives a node's file into a temporary one, and uploads it if its name is its SHA-256. An existing file of the
+   * same size stays, and only a shorter one is replaced. rclone alone would let a slow upload overwrite a file that was
+   * created meanwhile, and any file whose existence it cannot check.
    */
   async #add({ body, path }: RestRequest): Promise<RestResponse> {
     // /tmp may be in memory.
@@ -136,7 +137,11 @@ export class Repository {
       throw denied('another snapshot has this short id');
   }
 
-  /** Deletes the named snapshots, the unfinished ones, and data that no other one needs. */
+  /**
+   * Deletes the snapshots in `forget` (for a WAL archive, those that `keep` does not need), the unfinished and the
+   * postdated ones, and their data. Deletes nothing unless the snapshot `saved` is finished and readable. Keeps the
+   * data if another cluster writes here too. Returns the snapshots that stay.
+   */
   async prune(work: Pick<Prune, 'forget' | 'saved'> & Partial<Prune>): Promise<Pruned> {
     const { forget, keep, recorded, saved, since = '' } = work;
     // An upload may still be under way, even at another controller. restic must prune by the index files that it has
@@ -145,22 +150,22 @@ export class Repository {
     const restic = this.#restic({
       server: async (request) => (request.path === '/index/' ? indexes : this.#full(request)),
     });
-    const all = await restic.snapshots();
-    const finished = all.filter(({ tags }) => !tags.includes(unfinishedTag)).map(({ id }) => id);
-    if (!finished.includes(saved) || all.some(({ id, isUnreadable }) => id === saved && isUnreadable))
+    const snapshots = await restic.snapshots();
+    const finished = snapshots.filter(({ tags }) => !tags.includes(unfinishedTag)).map(({ id }) => id);
+    if (!finished.includes(saved) || snapshots.some(({ id, isUnreadable }) => id === saved && isUnreadable))
       return { staying: finished };
 
     const { hasSecondWriter, surplus } = keep
-      ? surplusOfArchive(all, { ...work, keep, since })
+      ? surplusOfArchive(snapshots, { ...work, keep, since })
       : { surplus: forget, hasSecondWriter: work.second_writer_at === since };
-    const postdated = await this.#postdated(all, keep ?? recorded, since);
+    const postdated = await this.#postdated(snapshots, keep ?? recorded, since);
     const staying = finished.filter((id) => !surplus.includes(id) && !postdated.includes(id));
-    if (staying.length === all.length) return { staying, hasSecondWriter };
+    if (staying.length === snapshots.length) return { staying, hasSecondWriter };
 
     await restic.unlock();
     // restic keeps any one copy of a blob, unread. A forged index could offer garbage as the second copy.
     if (await restic.hasDuplicates()) await restic.check('content');
-    const deleted = all.map(({ id }) => id).filter((id) => !staying.includes(id));
+    const deleted = snapshots.map(({ id }) => id).filter((id) => !staying.includes(id));
     // Nodes take no locks, so restic would delete the data of the other cluster's running backup.
     await restic.forget(deleted, { keepsData: hasSecondWriter });
     return { staying, hasSecondWriter };

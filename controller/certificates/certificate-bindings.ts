@@ -51,18 +51,19 @@ export class LatestBindings {
       const outcomes = await commit(store, groups);
       for (const [at, outcome] of outcomes.entries())
         if (outcome.status === 'failed') throw outcome.error;
-        else if (outcome.status === 'conflict') this.#again([batch[at]]);
+        else if (outcome.status === 'conflict') this.#requeue([batch[at]]);
     } catch (thrown) {
       log.warn({ err: thrown }, 'could not write the latest certificates of services yet');
-      this.#again(batch);
+      this.#requeue(batch);
     }
   }
 
-  #again(batch: readonly ([string, CertificateBinding] | undefined)[]): void {
+  #requeue(batch: readonly ([string, CertificateBinding] | undefined)[]): void {
     for (const entry of batch) if (entry && !this.#latest.has(entry[0])) this.#latest.set(entry[0], entry[1]);
     this.#arm();
   }
 
+  /** Returns the write of a service's latest certificate, or no write if the store has a newer one. */
   async #groupOf(service: string, binding: CertificateBinding): Promise<WriteGroup> {
     const { store, clusterId } = this.#options;
     const key = keyOf(clusterId, 'service-certificate', service);

@@ -36,7 +36,7 @@ export class Refusals {
   readonly #allAtOnce: FailureLimit;
   #timer: Timer | undefined;
   /** When the records written so far would end if they were written every half hour; monotonic. */
-  #lastsMs = 0;
+  #budgetUsedUntilMs = 0;
 
   constructor({ audit, clock, log }: { audit: AuditChain; clock: Clock; log: Log }) {
     this.#audit = audit;
@@ -70,12 +70,13 @@ export class Refusals {
   /** Counts a refusal, and schedules the write of the counts to the audit log. */
   note(refused: Refused): void {
     // A sender that varies its data must not fill the memory: further refusals are counted by action and reason only.
-    const known = this.#counted.size < maxKinds || this.#counted.has(keyOf(refused));
-    const refusal = known ? refused : { ...refused, actor: 'anonymous', subject: 'others' };
+    const hasRoom = this.#counted.size < maxKinds || this.#counted.has(keyOf(refused));
+    const refusal = hasRoom ? refused : { ...refused, actor: 'anonymous', subject: 'others' };
     const key = keyOf(refusal);
     const count = (this.#counted.get(key)?.count ?? 0) + (refused.count ?? 1);
     this.#counted.set(key, { ...refusal, count });
-    const aheadMs = this.#lastsMs - this.#clock.monotonic();
+    // Each write uses `everyMs` of a budget. Once more than `maxBurst` writes are ahead of time, the next one waits.
+    const aheadMs = this.#budgetUsedUntilMs - this.#clock.monotonic();
     this.#timer ??= this.#clock.after(
       Math.max(waitMs, aheadMs - maxBurst * everyMs),
       contain('refusals', undefined, () => this.flush()),
@@ -88,7 +89,7 @@ export class Refusals {
     const all = [...this.#counted.values()];
     this.#counted.clear();
     if (all.length > 0 && (await this.#write(all)))
-      this.#lastsMs = Math.max(this.#lastsMs, this.#clock.monotonic()) + everyMs;
+      this.#budgetUsedUntilMs = Math.max(this.#budgetUsedUntilMs, this.#clock.monotonic()) + everyMs;
   }
 
   /** Returns whether the refusals were written. If not, they are counted again. */

@@ -105,14 +105,14 @@ export class Signing {
         ? keyOf(clusterId, 'node-certificate', nodeId)
         : keyOf(clusterId, 'issued-certificate', service, nodeId);
     for (let attempt = 0; attempt < maxAttempts; attempt++) {
-      const [current, node] = await Promise.all([store.get(key), this.#authorize(ask)]);
+      const [current, nodeExistsGuard] = await Promise.all([store.get(key), this.#authorize(ask)]);
       const revocations = await this.#checkRevocations(ask, current.kv, attempt > 0);
       const writes = [...this.recordsOf(identity, ask, leaf, current.kv), ...revocations.writes];
       const action = current.kv ? 'certificate_renewed' : 'certificate_issued';
       const actor = spiffeId({ clusterId, kind: 'node', name: nodeId });
       if (
         isDone(
-          await audit.commit({ writes, guards: [node, ...revocations.guards] }, [
+          await audit.commit({ writes, guards: [nodeExistsGuard, ...revocations.guards] }, [
             { actor, action, subject, result: 'done' },
           ]),
         )
@@ -147,7 +147,10 @@ export class Signing {
     }
   }
 
-  /** Writes for a certificate: its updated record, and revocations if its holder has too many. */
+  /**
+   * Returns the writes for a new certificate: its holder's record, which also lists the previous certificates, and the
+   * revocations of those beyond the limit. `inUse`: the fingerprint of the one that the holder still uses.
+   */
   recordsOf(
     identity: SpiffeIdentity,
     { nodeId, inUse }: { nodeId: string; inUse?: string },
@@ -187,8 +190,9 @@ export class Signing {
   }
 
   /**
-   * Refuses a caller that was revoked during its request, whether by the certificate that it presented or by the latest
-   * one on record. `fresh`: reads the store instead of the cached records.
+   * Checks the certificate that the caller has presented (`shown`) and the latest one on record, and throws
+   * `api_denied` if a revocation forbids a new one. Returns guards against a revocation meanwhile, and the write that
+   * uses up a revoked certificate's one replacement. `fresh`: reads the store instead of the cache.
    */
   async #checkRevocations(
     { shown, service }: SigningRequest,

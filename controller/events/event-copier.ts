@@ -49,7 +49,7 @@ export class EventCopier {
   readonly #options: CopierOptions;
   readonly #heads: Mirror;
   readonly #timers: Timer[];
-  readonly #turns = new KeyedMutex();
+  readonly #mutex = new KeyedMutex();
   /** By key: what has changed since it was copied. */
   readonly #pending = new Map<string, KeyValue>();
   #gathering: Timer | undefined;
@@ -64,9 +64,9 @@ export class EventCopier {
     const { clock, clusterId, mirror, store } = options;
     this.#options = options;
     this.#heads = openMirror(store, [prefixOf(clusterId, 'audit-head')], options);
-    for (const kv of mirror.entries(clusterPrefix(clusterId))) this.#note(kv.key, kv);
+    for (const kv of mirror.entries(clusterPrefix(clusterId))) this.#queueChange(kv.key, kv);
     this.#timers = [
-      mirror.onChange(({ changes }) => changes.forEach(({ after, key }) => this.#note(key, after))),
+      mirror.onChange(({ changes }) => changes.forEach(({ after, key }) => this.#queueChange(key, after))),
       repeat(
         clock,
         roundMs,
@@ -84,7 +84,7 @@ export class EventCopier {
     await this.#attempt(() => this.#copyEvents());
   }
 
-  #note(key: string, kv: KeyValue | undefined): void {
+  #queueChange(key: string, kv: KeyValue | undefined): void {
     const kind = parseKey(this.#options.clusterId, key)?.kind;
     if (kv && (kind === 'event' || kind === 'deployment-status')) this.#pending.set(key, kv);
     else return void this.#pending.delete(key);
@@ -98,7 +98,7 @@ export class EventCopier {
   /** Runs one piece of work at a time, and logs the first of several failures. */
   async #attempt(work: () => Promise<void>): Promise<void> {
     try {
-      await this.#turns.take('log', work);
+      await this.#mutex.take('log', work);
       this.#isFailing = false;
     } catch (err) {
       if (!this.#isFailing) this.#options.log.warn({ err }, 'could not save past events and problems; retrying');
@@ -106,7 +106,11 @@ export class EventCopier {
     }
   }
 
-  /** Asks the store outside a turn: neither new events nor `close` wait for a slow one. */
+  /**
+   * Copies new events and audit records to the event log, updates the open problems, and now and then deletes old
+   * entries. From the second round without the store, it only records the outage. It reads the store outside the mutex,
+   * so that neither new events nor `close` wait for a slow one.
+   */
   async #runRound(): Promise<void> {
     const { clock, clusterId, eventLog, inspect, log, mirror } = this.#options;
     const wasLive = this.#wasLive;
@@ -117,6 +121,7 @@ export class EventCopier {
     const acts = await this.#readActs().catch((err: unknown) =>
       log.debug({ err }, 'could not read the audit log; retrying'),
     );
+    // The copier was closed meanwhile.
     if (this.#timers.length === 0) return;
     await this.#attempt(async () => {
       await this.#copyEvents();
@@ -130,7 +135,7 @@ export class EventCopier {
     });
   }
 
-  #record<K extends Kind>(kind: K, kv: KeyValue | undefined): RecordByKind[K] | undefined {
+  #parse<K extends Kind>(kind: K, kv: KeyValue | undefined): RecordByKind[K] | undefined {
     const parsed = kv && parseOnce(this.#options.clusterId, kv);
     return parsed && validRecordsOf([parsed], kind)[0];
   }
@@ -138,26 +143,26 @@ export class EventCopier {
   /**
    * Returns the service that had a name when `source` was written, and its stack. A deleted one stays with its stack.
    */
-  #find(name: string, source: KeyValue) {
+  #findService(name: string, source: KeyValue) {
     const { clusterId, eventLog, mirror } = this.#options;
     const kv = mirror.get(keyOf(clusterId, 'service', name));
     // An earlier service of this name may have been in another stack.
     if (kv && kv.createRevision > source.modRevision) return {};
-    const service = this.#record('service', kv);
+    const service = this.#parse('service', kv);
     return { service, stack: service ? service.stack : eventLog.lastStackOf(name) };
   }
 
   #withStack(event: ListedEvent, source: KeyValue): ListedEvent {
     const name = event.kind === 'service' ? event.id : event.service;
-    const stack = name === undefined ? undefined : this.#find(name, source).stack;
+    const stack = name === undefined ? undefined : this.#findService(name, source).stack;
     return stack === undefined ? event : { ...event, stack };
   }
 
   /** Returns the events in a key of the store: a node's event, or the state of a deployment. */
   #eventsOf(kv: KeyValue): SourcedEvent[] {
     const { clusterId, mirror } = this.#options;
-    const event = this.#record('event', kv);
-    const status = this.#record('deployment-status', kv);
+    const event = this.#parse('event', kv);
+    const status = this.#parse('deployment-status', kv);
     const history = status ? mirroredHistory(clusterId, mirror, status.stack) : [];
     const deployment = history.find(({ number }) => number === status?.number);
     if (deployment) {
@@ -167,7 +172,7 @@ export class EventCopier {
 
     const node = parseKey(this.#options.clusterId, kv.key)?.ids['node_id'];
     if (!event) return [];
-    const { service } = event.service === undefined ? {} : this.#find(event.service, kv);
+    const { service } = event.service === undefined ? {} : this.#findService(event.service, kv);
     return [{ key: kv.key, node, event: this.#withStack(markEvent(event, node, service), kv) }];
   }
 
@@ -177,24 +182,27 @@ export class EventCopier {
     for (const kv of taken) if (this.#pending.get(kv.key) === kv) this.#pending.delete(kv.key);
   }
 
-  /** Reads the new audit records of each chain. */
+  /**
+   * Reads the audit records that are not copied yet, at most `maxActs` of each writer's chain. Returns them as events,
+   * with the new position of each chain.
+   */
   async #readActs(): Promise<{ events: SourcedEvent[]; positions: Record<string, number> }> {
     const { clusterId, eventLog, mirror, store } = this.#options;
     const events: SourcedEvent[] = [];
     const positions: Record<string, number> = {};
     const heads = [...this.#heads.entries(prefixOf(clusterId, 'audit-head'))].flatMap(
-      (kv) => this.#record('audit-head', kv) ?? [],
+      (kv) => this.#parse('audit-head', kv) ?? [],
     );
-    for (const { seq: newest, writer } of heads) {
+    for (const { seq: headSeq, writer } of heads) {
       const copiedPosition = eventLog.position(writer) ?? 0;
       // A restored store has an earlier end.
-      if (copiedPosition !== Number(newest)) positions[writer] = Number(newest);
-      for (let seq = Math.max(copiedPosition, Number(newest) - maxActs) + 1; seq <= Number(newest); seq++) {
+      if (copiedPosition !== Number(headSeq)) positions[writer] = Number(headSeq);
+      for (let seq = Math.max(copiedPosition, Number(headSeq) - maxActs) + 1; seq <= Number(headSeq); seq++) {
         const { kv } = await store.get(keyOf(clusterId, 'audit-record', writer, String(seq).padStart(10, '0')));
-        const act = this.#record('audit-record', kv);
+        const act = this.#parse('audit-record', kv);
         if (!kv || !act) continue;
         const { service, stack = '' } = act.subject.startsWith('service/')
-          ? this.#find(act.subject.slice('service/'.length), kv)
+          ? this.#findService(act.subject.slice('service/'.length), kv)
           : {};
         const event = eventOfAct(act, service, stack === '' ? [] : mirroredHistory(clusterId, mirror, stack));
         if (event) events.push({ key: `audit/${writer}/${seq}`, event: this.#withStack(event, kv) });
@@ -209,7 +217,7 @@ export class EventCopier {
     const nowMs = clock.now();
     const aliveMs = eventLog.position('alive');
     if (aliveMs !== undefined && Math.abs(nowMs - aliveMs) < aliveEveryMs) return;
-    const meta = this.#record('cluster', mirror.get(keyOf(clusterId, 'cluster')));
+    const meta = this.#parse('cluster', mirror.get(keyOf(clusterId, 'cluster')));
     const fromMs = aliveMs ?? parseTimestamp(meta?.created_at ?? '') ?? nowMs;
     const isGap = nowMs - fromMs > 2 * aliveEveryMs;
     await eventLog.add(isGap ? [{ key: `gap/${fromMs}`, event: gapEvent(clusterId, fromMs, nowMs) }] : [], {

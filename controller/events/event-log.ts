@@ -93,7 +93,10 @@ export class EventLog {
     }));
   }
 
-  /** Returns the newest entries of the log that match a query, either problems or events. */
+  /**
+   * Returns the newest events (`isProblem` 0) or problems (1) that match a query, oldest first. With `grouped`, the
+   * entries of one topic become its latest one, with their total count. `notable` leaves out the less important ranks.
+   */
   #select(isProblem: number, { grouped, limit, notable, sinceMs, stacks, subject, untilMs }: PastQuery): Found[] {
     const matches = `FROM entries
       WHERE is_problem = :isProblem AND last_ms >= :sinceMs AND first_ms <= :untilMs AND rank >= :rank AND (kind = 'gap' OR

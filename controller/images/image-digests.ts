@@ -33,7 +33,7 @@ export class ImageDigests {
   readonly #queue = new PQueue({ concurrency: maxAtOnce });
   /** A deployer chooses any number of registries that respond slowly. */
   readonly #queuesOfStacks = new Map<string, PQueue>();
-  readonly #silent = new Map<string, { problem: string; untilMs: number }>();
+  readonly #timedOutRegistries = new Map<string, { problem: string; untilMs: number }>();
   /** By digest. Docker Hub counts each question as a pull, and `update.follow` asks on a schedule. */
   readonly #architectures = new Map<string, string[]>();
 
@@ -41,7 +41,10 @@ export class ImageDigests {
     this.#options = options;
   }
 
-  /** Asks for new images, and forgets all that are not listed. */
+  /**
+   * Starts a registry lookup for each image that is new or due for a retry, and forgets all that are not listed. The
+   * results appear in `answers`.
+   */
   ask(images: ReadonlyMap<string, ImageQuestion>): void {
     for (const key of this.#questions.keys()) {
       if (images.has(key)) continue;
@@ -88,16 +91,21 @@ export class ImageDigests {
     return found;
   }
 
-  /** Asks the registry. After a fault it keeps the previous answer: a fault must not release a refused revision. */
-  async #answerFor({ image, ...chosen }: ImageQuestion, previous: ImageAnswer | undefined): Promise<ImageAnswer> {
+  /**
+   * Asks the registry for an image's digest and architectures. Returns a `refusal` if the login is unreadable or
+   * denied, and a `problem` if the image is missing. After any other fault, and for a while after a timeout of that
+   * registry, it keeps the previous answer: a fault must not release a refused revision.
+   */
+  async #answerFor({ image, ...loginChoice }: ImageQuestion, previous: ImageAnswer | undefined): Promise<ImageAnswer> {
     const { clock, registries, vault } = this.#options;
     const host = registryHostOf(image);
-    for (const [other, { untilMs }] of this.#silent) if (untilMs <= clock.monotonic()) this.#silent.delete(other);
-    const silent = this.#silent.get(host);
-    if (silent) return previous ?? { problem: silent.problem };
+    for (const [other, { untilMs }] of this.#timedOutRegistries)
+      if (untilMs <= clock.monotonic()) this.#timedOutRegistries.delete(other);
+    const recentTimeout = this.#timedOutRegistries.get(host);
+    if (recentTimeout) return previous ?? { problem: recentTimeout.problem };
     let login: ClusterLogin | undefined;
     try {
-      login = await openLogin(vault, chosen);
+      login = await openLogin(vault, loginChoice);
       const digest = await registries.digestOf(image, login);
       const architectures = await this.#architecturesOf(digest, login);
       return { digest, ...(architectures && { architectures }) };
@@ -105,7 +113,7 @@ export class ImageDigests {
       const { code, facts, message: problem, next: advice } = asPhotonError(thrown);
       if (!login) return { refusal: `could not read the login for ${host}: ${problem}`, advice };
       if (facts.registry !== undefined) return { refusal: problem, advice };
-      if (code === 'timeout') this.#silent.set(host, { problem, untilMs: clock.monotonic() + silenceMs });
+      if (code === 'timeout') this.#timedOutRegistries.set(host, { problem, untilMs: clock.monotonic() + silenceMs });
       return code === 'not_found' ? { problem, isAbsent: true } : (previous ?? { problem });
     }
   }

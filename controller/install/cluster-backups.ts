@@ -93,7 +93,9 @@ export function startBackups(options: BackupOptions): { close(): void } {
 }
 
 /**
- * Writes and copies a backup of the cluster if one is due, and returns the status. Undefined without a recovery key.
+ * Writes a backup of the cluster if one is due, deletes surplus ones, and copies the newest to the target and by the
+ * copy command. `facts`: what a backup must cover; undefined without a trusted store. Returns the status, with the step
+ * that failed, or undefined without a recovery key.
  */
 async function check(
   options: BackupOptions,
@@ -103,10 +105,10 @@ async function check(
 ): Promise<Status | undefined> {
   const { clock, clusterId, copy, dir, files, log } = options;
   const list = async (): Promise<Backup[]> => backupsIn(await files.list(dir), clusterId, clock.now());
-  const run = async (step: BackupSteps['write'], name: string): Promise<void> => {
-    const late = new AbortController();
-    const timer = clock.after(maxStepMs, () => late.abort());
-    await step(join(dir, name), AbortSignal.any([closed, late.signal])).finally(() => timer.cancel());
+  const runWithTimeout = async (step: BackupSteps['write'], name: string): Promise<void> => {
+    const timeout = new AbortController();
+    const timer = clock.after(maxStepMs, () => timeout.abort());
+    await step(join(dir, name), AbortSignal.any([closed, timeout.signal])).finally(() => timer.cancel());
   };
   const status: Status = {};
   let step: Status['failed'] = 'write';
@@ -118,7 +120,7 @@ async function check(
     const basis = facts?.nodeIds.length ? { ...facts, recipient } : undefined;
     if (basis && isBackupDue(await list(), basis, clock.now())) {
       const name = backupName(clusterId, clock.now(), basis);
-      await run((file, signal) => options.write(file, signal), name);
+      await runWithTimeout((file, signal) => options.write(file, signal), name);
       log.info({ file: join(dir, name) }, 'wrote a backup');
     }
     const backups = await list();
@@ -127,12 +129,13 @@ async function check(
     if (!newest) return status;
     status.at = timestamp(newest.atMs);
     step = 'copy';
-    const copyOnce = async (note: string, text: string, act: BackupSteps['write']): Promise<void> => {
-      if ((await files.read(join(dir, note))) === text) return;
+    // A marker file says which backup was copied last, so that each is copied only once.
+    const copyOnce = async (markerFile: string, markerText: string, act: BackupSteps['write']): Promise<void> => {
+      if ((await files.read(join(dir, markerFile))) === markerText) return;
       // Without the store, the checks are too frequent to repeat a command.
       if (!facts) return void (status.failed = 'copy');
-      await run(act, newest.name);
-      await files.write(join(dir, note), text, 0o600);
+      await runWithTimeout(act, newest.name);
+      await files.write(join(dir, markerFile), markerText, 0o600);
     };
     const copies = [
       ...(target

@@ -25,7 +25,10 @@ export class LogRelay {
     this.#batches = new FailureLimit({ clock: options.clock, burst: 100, refillMs: 100, maxAddresses: 4096 });
   }
 
-  /** Returns undefined over a limit. The caller must authenticate the node. Throws as `Vault.value`. */
+  /**
+   * Forwards a node's batch of logs to the receiver, labelled with the cluster and the node. Returns undefined if the
+   * node exceeds a limit. The caller must authenticate the node. Throws as `Vault.value`.
+   */
   async pass(nodeId: string, streams: readonly LogStream[]): Promise<Delivery | undefined> {
     const { clusterId, store, vault } = this.#options;
     if (this.#sending.has(nodeId) || this.#sending.size >= atOnce || this.#batches.fail(nodeId) === 'limited')

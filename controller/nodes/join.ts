@@ -206,7 +206,10 @@ export class Joining {
     };
   }
 
-  /** Saves the record of a machine that waits for approval. Returns false if the write did not succeed. */
+  /**
+   * Saves the record of a machine that waits for approval, and audits it unless it `isKnown`. Returns false after a
+   * conflict. If its address has announced too many machines, nothing is saved, and the result is true.
+   */
   async #putWaiting(
     { request, keySha256, ip, remote }: JoinFacts,
     kv: KeyValue | undefined,
@@ -228,7 +231,7 @@ export class Joining {
     });
     const writes: Write[] = [
       { key, value, expect: kv?.modRevision ?? 0 },
-      ...(kv ? [] : await this.#replacedBy(remote)),
+      ...(kv ? [] : await this.#evictionsFor(remote)),
     ];
     const act = {
       actor: 'anonymous',
@@ -246,8 +249,8 @@ export class Joining {
     return counted !== 'limited';
   }
 
-  /** Removes another machine from a full list. */
-  async #replacedBy(remote: string): Promise<Write[]> {
+  /** Returns the deletion that makes room in a full list of waiting machines for one from this address, or none. */
+  async #evictionsFor(remote: string): Promise<Write[]> {
     const { clusterId, store, log } = this.#options;
     const listed = (await store.list(prefixOf(clusterId, 'waiting-machine'))).kvs.flatMap((kv) => {
       const parsed = parseEntry(clusterId, kv);
@@ -267,7 +270,11 @@ export class Joining {
     });
   }
 
-  /** Admits the machine; undefined if a record has changed meanwhile, and the caller must decide again. */
+  /**
+   * Admits a machine: issues its certificate, and writes in one transaction the use of its token or approval, the
+   * node's records, and the revocation of a previous machine's certificates. Returns undefined if a record has changed
+   * meanwhile, and the caller must decide again. Throws if the machine may not join under this node id.
+   */
   async #admit(record: AdmissionRecord, facts: JoinFacts): Promise<Joined | undefined> {
     const { clusterId, clock, store, audit } = this.#options;
     const { request, csr, keySha256, requestSha256 } = facts;
@@ -305,10 +312,11 @@ export class Joining {
         throw new SpentToken('api_denied', verdict.reason);
       throw joinError(verdict.reason, nodeId);
     }
-    const place = await this.#place(nodeId, facts);
+    const meshPlace = await this.#place(nodeId, facts);
     const signed = this.#signing.issue(identity, csr.publicKey);
-    const revoked =
-      verdict.used.length > record.admission.used.length ? this.#replaced(certificate.kv, record.actor) : [];
+    // A repeated request adds no use of the token or approval, and revokes nothing.
+    const revocationWrites =
+      verdict.used.length > record.admission.used.length ? this.#revokePrevious(certificate.kv, record.actor) : [];
     const act = { actor: record.actor, subject, result: 'done' as const };
     const guards: Guard[] = existing.alive ? [] : [{ key: keys.liveness, modRevision: 0 }];
     const writes = [
@@ -317,24 +325,24 @@ export class Joining {
         clusterId,
         node.kv,
         nodeOfMachine(nodeId, { ...request, ip: facts.ip, remote_ip: facts.remote }, record.admission, 'provisioning'),
-        place,
+        meshPlace,
         facts.remote,
       ),
       ...this.#signing.recordsOf(identity, { nodeId }, signed.leaf, certificate.kv),
-      ...revoked,
+      ...revocationWrites,
     ];
     const group = { writes: [...new Map(writes.map((write) => [write.key, write])).values()], guards };
     const outcome = await audit.commit(group, [
-      ...(revoked.length > 0
-        ? [{ ...act, action: 'certificate_revoked', reason: 'replaced', count: revoked.length }]
+      ...(revocationWrites.length > 0
+        ? [{ ...act, action: 'certificate_revoked', reason: 'replaced', count: revocationWrites.length }]
         : []),
       { ...act, action: 'node_joined' },
     ]);
-    return isDone(outcome) ? { ...signed, nodeId, ...(place && { wireguard: place.answer }) } : undefined;
+    return isDone(outcome) ? { ...signed, nodeId, ...(meshPlace && { wireguard: meshPlace.answer }) } : undefined;
   }
 
-  /** Revokes the certificates of the machine that had the node id before. */
-  #replaced(kv: KeyValue | undefined, by: string): Write[] {
+  /** Returns the writes that revoke the certificates of the machine that had the node id before. */
+  #revokePrevious(kv: KeyValue | undefined, by: string): Write[] {
     const { clusterId, clock } = this.#options;
     const nodes = parseRecords(clusterId, 'node-certificate', kv ? [kv] : []);
     return revocationsOf({ nodes, issued: [] }, { reason: 'replaced', by, atMs: clock.now(), reissue: false }).map(
@@ -359,8 +367,9 @@ function waitingRefusal(reason: 'other_key_waits' | 'rejected', machineId: strin
 }
 
 /**
- * Keeps the record of a node that an operator has declared, and only changes its state to `provisioning`, and its
- * address in a mesh.
+ * Returns the writes of a joining node's record, and of its peer record in a WireGuard mesh (`place`). An existing
+ * record stays, except that a pending node becomes `provisioning`, and that it gets its mesh address or the address
+ * `remote` from which it connects. An invalid record is not touched.
  */
 function nodeWrites(
   clusterId: string,

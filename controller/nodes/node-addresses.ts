@@ -13,6 +13,7 @@ export async function readAddresses(cluster: ClusterStore, peers: readonly strin
   const addresses: NodeAddress[] = [];
   for (const [id = '', ...ids] of peers.map((peer) => peer.split('/'))) {
     const node = await getRecord(cluster, 'node', id);
+    // A node with `joined_from` has no verified address yet.
     if (!node || node.joined_from !== undefined) continue;
     const instance = ids.length > 0 ? await getRecord(cluster, 'instance', ...ids) : undefined;
     const { api_port: apiPort, ip } = node;
@@ -22,7 +23,10 @@ export async function readAddresses(cluster: ClusterStore, peers: readonly strin
   return addresses;
 }
 
-/** Returns the node's record after a request from this address; undefined if it stays as it is. */
+/**
+ * Returns the node's record with `source_ip` set to the address from which it has connected, or without the field if
+ * that is its own `ip` or not unicast. Returns undefined if nothing changes.
+ */
 export function withSource({ source_ip: before, ...node }: Node, remote: string): Node | undefined {
   const ip = normalizedIp(remote);
   const source = addressKindOf(remote) === 'unicast' && ip !== normalizedIp(node.ip) ? ip : undefined;

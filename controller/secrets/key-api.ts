@@ -100,7 +100,10 @@ export class KeyApi {
     }
   }
 
-  /** Forgets the key: it returns only by its shares, which proves them. */
+  /**
+   * Creates a master key, and returns it only as shares. The controller does not keep it: a later `rotate` must rebuild
+   * it from the shares, which proves that they work.
+   */
   async #split(actor: string, request: KeyRequest): Promise<KeyAnswer> {
     this.#checkRotation((await readMasterKeys(this.#options))?.record, request);
     const { id: keyId, key } = masterKeyOf();
@@ -113,7 +116,10 @@ export class KeyApi {
     };
   }
 
-  /** Returns the lost keys. */
+  /**
+   * Throws unless a rotation may begin: the store is trusted, and `is_lost` is set exactly if a needed key is lost.
+   * Returns the ids of the lost keys.
+   */
   #checkRotation(record: MasterKeys | undefined, { is_lost: isLost = false }: Pick<KeyRequest, 'is_lost'>): string[] {
     const { isTrusted, keyring, known } = this.#options;
     if (!isTrusted())
@@ -131,7 +137,10 @@ export class KeyApi {
     return lost;
   }
 
-  /** Begins the rotation to a new master key. Repeating the same request changes nothing. */
+  /**
+   * Begins the rotation to a new master key. A key that was given as shares is sealed: it is never saved on disk.
+   * Repeating the same request changes nothing.
+   */
   async #rotate(actor: string, request: KeyRequest, key: MasterKey): Promise<KeyAnswer> {
     const { authorities, clusterId, keyring } = this.#options;
     const { modRevision: expect = 0, record } = (await readMasterKeys(this.#options)) ?? {};
@@ -149,16 +158,19 @@ export class KeyApi {
         next: advise`For a new key with new shares: ${commandFor('seal')}. To keep it on disk from now on, add --to-disk`,
       });
     const next = startRotation(record, { id: key.id, isSealed: seals }, lost);
-    const own = request.is_lost ? await ownKeyDeletions(this.#options, keysInUse(next)) : [];
+    const ownKeyDeletionWrites = request.is_lost ? await ownKeyDeletions(this.#options, keysInUse(next)) : [];
     // First, so that the rotation continues after a restart.
     if (!seals) await authorities.masterKeys.save(key);
     keyring.add(key);
-    await this.#commit([{ key: keyOf(clusterId, 'master-keys'), expect, value: encodeRecord(next) }, ...own], {
-      actor,
-      action: seals ? 'master_key_sealed' : 'master_key_created',
-      subject: keyTitle(key.id),
-      ...(request.is_lost && { reason: 'the previous key is lost' }),
-    });
+    await this.#commit(
+      [{ key: keyOf(clusterId, 'master-keys'), expect, value: encodeRecord(next) }, ...ownKeyDeletionWrites],
+      {
+        actor,
+        action: seals ? 'master_key_sealed' : 'master_key_created',
+        subject: keyTitle(key.id),
+        ...(request.is_lost && { reason: 'the previous key is lost' }),
+      },
+    );
     return { key_id: key.id };
   }
 
@@ -199,6 +211,7 @@ export class KeyApi {
       const { data, keyId } = share;
       if (keyring.get(keyId)) continue;
       await this.#commit([], { actor, action: 'master_key_share_given', subject: keyTitle(keyId) });
+      // The last byte of a share is its number, so the same share counts only once.
       const collected = (this.#shares.get(keyId) ?? new Map<string, Share>()).set(data.slice(-2), share);
       this.#shares.set(keyId, collected);
       if (collected.size < sharesNeeded) continue;

@@ -148,6 +148,9 @@ export class Keyring implements VaultKeys {
     });
   }
 
+  /**
+   * Runs a step, and adds its failure to `errors` instead of throwing. Logs it unless the last pass had the same one.
+   */
   async #try(verb: string, errors: Set<string>, act: () => Promise<void>): Promise<void> {
     try {
       await act();

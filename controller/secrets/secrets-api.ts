@@ -80,13 +80,18 @@ type SentContent = Parameters<typeof decryptContent>[1];
 export class SecretsApi {
   readonly #options: SecretsApiOptions;
   /** No node may push other acts out of the audit log, whose length is limited. */
-  readonly #issued: FailureLimit;
-  readonly #written: FailureLimit;
+  readonly #certificateLimit: FailureLimit;
+  readonly #deployerLimit: FailureLimit;
 
   constructor(options: SecretsApiOptions) {
     this.#options = options;
-    this.#issued = new FailureLimit({ clock: options.clock, burst: 1000, refillMs: 10_000, maxAddresses: 4096 });
-    this.#written = new FailureLimit({ clock: options.clock, ...deployerRate, maxAddresses: 1 });
+    this.#certificateLimit = new FailureLimit({
+      clock: options.clock,
+      burst: 1000,
+      refillMs: 10_000,
+      maxAddresses: 4096,
+    });
+    this.#deployerLimit = new FailureLimit({ clock: options.clock, ...deployerRate, maxAddresses: 1 });
   }
 
   /**
@@ -163,14 +168,14 @@ export class SecretsApi {
       keyOf(clusterId, 'service', service),
     ];
     const found = await Promise.all(keys.map((key) => store.get(key)));
-    const [node, order, owner] = found.map(({ kv }) => kv && parseEntry(clusterId, kv));
+    const [node, order, serviceEntry] = found.map(({ kv }) => kv && parseEntry(clusterId, kv));
     const ordered = node && order?.ok && order.kind === 'volume-order' ? order.entry.record : undefined;
     const images = ordered ? imagesOfOrder(ordered) : [];
     const { image, image_digest: digest } = images.find((image) => image.service === service) ?? {};
-    const stored = owner?.ok && owner.kind === 'service' ? owner.entry.record : undefined;
+    const serviceRecord = serviceEntry?.ok && serviceEntry.kind === 'service' ? serviceEntry.entry.record : undefined;
     // A deployment pulls before it creates the service, and must not get the login of a stack that has its name.
-    const stack = ordered?.app?.stack ?? stored?.stack;
-    if (image === undefined || (!stored && stack === undefined))
+    const stack = ordered?.app?.stack ?? serviceRecord?.stack;
+    if (image === undefined || (!serviceRecord && stack === undefined))
       throw denied(`the node ${nodeId} has no order ${id} with an image of ${service}`);
     return {
       service,
@@ -192,7 +197,9 @@ export class SecretsApi {
   }
 
   /**
-   * Returns the secret of a route. The caller must authenticate the node. Throws `api_denied`, and as `Vault.value`.
+   * Gives an ingress node what one of its routes needs, in base64: a secret, or for a request with `host`, a new TLS
+   * certificate. An external CA signs that if it may, unless the host is one of the cluster's own; otherwise the
+   * internal CA does. The caller must authenticate the node. Throws `api_denied`, and as `Vault.value`.
    */
   async ofRoute(nodeId: string, asked: RouteSecretRequest): Promise<RouteSecretAnswer> {
     const { audit, clock, clusterId, store, vault } = this.#options;
@@ -211,10 +218,11 @@ export class SecretsApi {
         ),
       };
     const { csr_pem: csr, host } = asked;
-    if (this.#issued.fail(nodeId) === 'limited') throw denied(`the node ${nodeId} has asked for too many certificates`);
-    const own = await this.#internalCa();
+    if (this.#certificateLimit.fail(nodeId) === 'limited')
+      throw denied(`the node ${nodeId} has asked for too many certificates`);
+    const internal = await this.#internalCa();
     const external = await this.#externalCa();
-    const issuer = external && mayCertify(external, host) && !(await this.#isOwnHost(host)) ? external : own;
+    const issuer = external && mayCertify(external, host) && !(await this.#isOwnHost(host)) ? external : internal;
     const certificate = issueForRoute(issuer, { host, publicKey: readCsr(csr).publicKey, now: clock.now() });
     const actor = spiffeId({ clusterId, kind: 'node', name: nodeId });
     const outcome = await audit.commit({ writes: [] }, [
@@ -261,9 +269,10 @@ export class SecretsApi {
     return ['localhost', ...announced, meta?.dashboard_host ?? []].flat().some((own) => matchesHost(host, own));
   }
 
+  /** Counts a request of this size against the rate limit that all deployers share. Throws `too_many_requests`. */
   #charge(bytes: number): void {
     for (let block = blocksOf(bytes); block > 0; block--)
-      if (this.#written.fail('deployer') === 'limited')
+      if (this.#deployerLimit.fail('deployer') === 'limited')
         throw new PhotonError('too_many_requests', 'deployers have written or read too many secrets in a short time', {
           next: advise`Try again in a minute. See also: ${commandFor('listAudit')}`,
         });
@@ -368,21 +377,23 @@ export class SecretsApi {
   }
 
   /**
-   * Checks a registry login as `checkLogin`. Throws `conflict` if an unchecked one would replace another, which no user
-   * can read back.
+   * If the secret is a registry login, tries it at its registry. Returns why it could not be checked, or undefined.
+   * Throws if it is refused, and `conflict` if an unchecked one would replace another, which no user can read back.
    */
   async #checkLogin(content: SecretContent, isOperator: boolean): Promise<string | undefined> {
     const { vault } = this.#options;
     const login = loginIn(content);
-    const unchecked = login && (await checkLogin(isOperator, login.registry, content.value));
-    const current = unchecked === undefined ? undefined : await vault.current(content);
-    if (!login || current === undefined || current === (await vault.versionsOf([content]))[0]) return unchecked;
+    const whyUnchecked = login && (await checkLogin(isOperator, login.registry, content.value));
+    const storedVersion = whyUnchecked === undefined ? undefined : await vault.current(content);
+    if (!login || storedVersion === undefined || storedVersion === (await vault.versionsOf([content]))[0])
+      return whyUnchecked;
     const logout = commandFor('logoutRegistry', { registry: login.registry, stack: login.stack });
-    throw new PhotonError('conflict', `could not check the new login, so the previous one stays: ${unchecked}`, {
+    throw new PhotonError('conflict', `could not check the new login, so the previous one stays: ${whyUnchecked}`, {
       next: advise`Try again later. To replace it without a check, first remove it: ${logout}`,
     });
   }
 
+  /** Tests the stored login of a registry or a backup target. Throws `not_found` for any other secret. */
   async #test(id: SecretId, isOperator: boolean): Promise<LoginTest> {
     const { testTarget, vault } = this.#options;
     const login = loginIn(id);

@@ -21,7 +21,10 @@ interface Ports extends ClusterStore {
 
 const registries = new RegistryClient();
 
-/** Returns an answer for each tag. Throws `api_denied`. */
+/**
+ * Looks up the digest of each image tag at its registry, with the stack's login. A failed lookup gives a `problem`, or
+ * a `refusal` if there is advice. Throws `api_denied` unless the user may deploy the stack.
+ */
 export function digestsFor(
   ports: Ports,
   principal: Principal,

@@ -25,8 +25,9 @@ export interface TrialOptions extends ClusterPorts {
 }
 
 /**
- * Runs the `Trial` that the value has in JSON. Throws `invalid_argument` unless it is valid, and belongs to that
- * secret.
+ * Tests unsaved settings, which `content.value` has as JSON: sends a test alert to a channel, or tests a backup target.
+ * Without new keys, the target must keep its location. Throws `invalid_argument` if the settings are invalid, or belong
+ * to another secret than `content` names.
  */
 export async function runTrial(options: TrialOptions, content: SecretContent): Promise<LoginTest> {
   const { clock, clusterId, random, testTarget } = options;

@@ -45,12 +45,12 @@ export async function attemptUnlessFrozen(kills: Kills, work: Work, git: GitSour
   const why = kills.whyFrozen(name);
   if (why === undefined) return kills.during([name], () => attemptCommit(work, git, commit));
 
-  const trouble = { code: 'too_large', message: `commit ${shortCommit(commit)} ${why}` } as const;
+  const failure = { code: 'too_large', message: `commit ${shortCommit(commit)} ${why}` } as const;
   await save((status) => {
     const begun = afterStep(status, { commit, request: git.request, state: 'fetching' }, context.clock.now());
-    return afterRetry(begun, commit, trouble, context.clock.now());
+    return afterRetry(begun, commit, failure, context.clock.now());
   });
-  throw new PhotonError(trouble.code, trouble.message);
+  throw new PhotonError(failure.code, failure.message);
 }
 
 /**
@@ -62,10 +62,10 @@ async function attemptCommit({ context, followed, save }: Work, git: GitSource, 
   const { stack } = record;
   const errors: string[] = [];
   const notes: string[] = [];
-  const step = (next: Omit<AttemptStep, 'commit' | 'request'>) =>
+  const saveStep = (next: Omit<AttemptStep, 'commit' | 'request'>) =>
     save((status) => afterStep(status, { commit, request: git.request, ...next }, context.clock.now()));
-  /** The outcome must be saved even if the secret can't be. */
-  const keptNotes = async (): Promise<Pick<CommitAttempt, 'notes_version'>> => {
+  /** Saves the errors and notes as a secret, as they may quote a variable. A failure must not block the outcome. */
+  const saveNotes = async (): Promise<Pick<CommitAttempt, 'notes_version'>> => {
     const lines = [
       ...errors,
       ...(errors.length > 0 && notes.length > 0 ? ['These notes are no errors:'] : []),
@@ -76,13 +76,13 @@ async function attemptCommit({ context, followed, save }: Work, git: GitSource, 
   };
   const history = await readHistory(context, record);
   const approval = approvalOf(followed, history);
-  if (approval?.origin.commit === commit) return step({ state: 'deploying', deployment: approval.number });
+  if (approval?.origin.commit === commit) return saveStep({ state: 'deploying', deployment: approval.number });
 
-  await step({ state: 'fetching' });
+  await saveStep({ state: 'fetching' });
   try {
     const remote = await remoteOf(context, stack, git);
     const variables = await readVariables(context, record);
-    const onBuild = () => step({ state: 'building', has_build_log: true });
+    const onBuild = () => saveStep({ state: 'building', has_build_log: true });
     await follow(deployCommit(context, { record, git, remote, commit, variables, onBuild }), (event) => {
       if (event.type === 'finding') (event.effect === 'refused' ? errors : notes).push(describeFinding(event));
       if (event.type === 'warning' || event.type === 'note') notes.push(event.message);
@@ -97,28 +97,28 @@ async function attemptCommit({ context, followed, save }: Work, git: GitSource, 
         ),
       );
       // The operator's approval deploys it.
-      return step({
+      return saveStep({
         state: 'needs_grant',
         message: 'it needs host access',
         stack_revision: revision,
         ...(history[0] && { deployment: history[0].number }),
-        ...(await keptNotes()),
+        ...(await saveNotes()),
       });
     }
     errors.unshift(error.explain());
-    const kept = await keptNotes();
+    const kept = await saveNotes();
     const problem = error.code === 'process_failed' ? 'its build has failed' : 'it is refused';
-    if (isFaultOfCommit(error.code)) return step({ state: 'failed', message: problem, ...kept });
+    if (isFaultOfCommit(error.code)) return saveStep({ state: 'failed', message: problem, ...kept });
     const message =
       error.code === 'image_missing'
         ? 'could not get an image from its registry'
         : `could not deploy the commit (${error.code})`;
-    const trouble = { code: error.code, message };
-    await save((status) => afterRetry(status, commit, trouble, context.clock.now(), kept));
+    const failure = { code: error.code, message };
+    await save((status) => afterRetry(status, commit, failure, context.clock.now(), kept));
     throw error;
   }
   // If the commit has changed nothing, that is an earlier deployment of it.
   const stored = await readHistory(context, record);
   const deployment = stored.find((kept) => originOfFiles(stored, kept).commit === commit)?.number;
-  await step({ state: 'deploying', ...(deployment !== undefined && { deployment }), ...(await keptNotes()) });
+  await saveStep({ state: 'deploying', ...(deployment !== undefined && { deployment }), ...(await saveNotes()) });
 }

@@ -53,7 +53,7 @@ export class Deployments {
   /** By stack. */
   readonly #tasks = new Map<string, Task>();
   /** By stack: when `statusBytesPerMs` covers all that was written for it. */
-  readonly #paidAt = new Map<string, number>();
+  readonly #budgetUsedUntilMs = new Map<string, number>();
   #term: object | undefined;
   #isClosed = false;
 
@@ -82,7 +82,8 @@ export class Deployments {
   /** Advances the stacks that have a task. After a change of the lead, it advances all stored ones. */
   #round(): void {
     const { clock, clusterId, mirror } = this.#options;
-    for (const [stack, paidAt] of this.#paidAt) if (paidAt <= clock.monotonic()) this.#paidAt.delete(stack);
+    for (const [stack, paidAt] of this.#budgetUsedUntilMs)
+      if (paidAt <= clock.monotonic()) this.#budgetUsedUntilMs.delete(stack);
 
     const lead = this.#options.lead();
     const term = lead?.fence && lead.term;
@@ -99,7 +100,10 @@ export class Deployments {
     for (const stack of stacks) this.#advance(stack);
   }
 
-  /** Starts the work that is due for a stack, after its previous work has ended. */
+  /**
+   * Starts the work that is due for a stack, with a backoff after failures. A work's `subject` identifies the records
+   * that it was decided on: running work with another subject is aborted, and the new one starts after its end.
+   */
   #advance(stack: string): void {
     const { clock, log, random } = this.#options;
     const fence = this.#isClosed ? undefined : this.#options.lead()?.fence;
@@ -124,7 +128,7 @@ export class Deployments {
       task.failures = afterFailure(stepBackoff, isSame ? before.failures : undefined, clock.monotonic(), random.next());
     };
     this.#tasks.set(stack, task);
-    task.running = this.#runInTurn(stack, work, task.stop.signal)
+    task.running = this.#runWithinBudget(stack, work, task.stop.signal)
       .catch(retry)
       .finally(() => {
         task.stop.abort();
@@ -133,9 +137,10 @@ export class Deployments {
       });
   }
 
-  async #runInTurn(stack: string, work: Work, signal: AbortSignal): Promise<void> {
+  /** Runs a stack's work, after a pause if the stack has written more than its rate limit allows. */
+  async #runWithinBudget(stack: string, work: Work, signal: AbortSignal): Promise<void> {
     const { clock } = this.#options;
-    const waitMs = (this.#paidAt.get(stack) ?? -Infinity) - clock.monotonic() - maxDebtMs;
+    const waitMs = (this.#budgetUsedUntilMs.get(stack) ?? -Infinity) - clock.monotonic() - maxDebtMs;
     if (waitMs > 0) await clock.sleep(waitMs, signal);
     signal.throwIfAborted();
     await work.run(signal);
@@ -145,7 +150,7 @@ export class Deployments {
   #dueWork(stack: string, fence: Guard): Work | undefined {
     const { clusterId, mirror } = this.#options;
     const stored = mirroredEntry(clusterId, mirror, 'stack', stack);
-    // Unknown is not absent.
+    // The stack's record is invalid, which must not count as deleted.
     if (!stored && mirror.get(keyOf(clusterId, 'stack', stack))) return undefined;
 
     const history = mirroredHistory(clusterId, mirror, stack);
@@ -208,10 +213,14 @@ export class Deployments {
     return orphans.slice(0, 40).map(({ key, modRevision }) => ({ key, expect: modRevision }));
   }
 
+  /** Writes in one transaction, and counts the bytes against the stack's rate limit. Throws unless it is written. */
   async #commit(stack: string, writes: readonly Write[], fence: Guard): Promise<void> {
     const nowMs = this.#options.clock.monotonic();
     const bytes = writes.reduce((sum, { value = '' }) => sum + Buffer.byteLength(value), 0);
-    this.#paidAt.set(stack, Math.max(nowMs, this.#paidAt.get(stack) ?? nowMs) + bytes / statusBytesPerMs);
+    this.#budgetUsedUntilMs.set(
+      stack,
+      Math.max(nowMs, this.#budgetUsedUntilMs.get(stack) ?? nowMs) + bytes / statusBytesPerMs,
+    );
 
     const outcome = await commitOne(this.#options.store, { writes }, fence);
     if (outcome.status === 'failed') throw outcome.error;

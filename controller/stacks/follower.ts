@@ -92,6 +92,7 @@ export class Follower {
       const statusEntry = statuses.get(stack);
       const git = record?.source?.git;
       // An invalid record may have a source.
+      // The statuses that remain in this map are deleted below.
       if (git || !record) statuses.delete(stack);
       if (!git) continue;
       const following =
@@ -147,7 +148,10 @@ class Following {
     await Promise.all([...this.#tasks.values()].flatMap(({ ended }) => ended ?? []));
   }
 
-  /** Starts the work that is due, and ends the work that the records no longer ask for. */
+  /**
+   * Starts the tasks that are due: polling the repository, deploying a new commit, and copying the outcome of its
+   * deployment to the stack's status. A running task for another commit is aborted.
+   */
   advance(followed: Followed, history: readonly KeptDeployment[]): void {
     if (this.isStopped) return;
     const { clock } = this.#options;
@@ -159,9 +163,9 @@ class Following {
     const commit = dueCommit(followed, this.#head);
     if (commit !== undefined)
       this.#run('attempt', commit, async (work) => {
-        const now = await this.#read(work);
-        if (dueCommit(now, commit) === commit)
-          await attemptUnlessFrozen(this.#options.kills, { ...work, followed: now }, this.git, commit);
+        const latest = await this.#read(work);
+        if (dueCommit(latest, commit) === commit)
+          await attemptUnlessFrozen(this.#options.kills, { ...work, followed: latest }, this.git, commit);
       });
 
     const { status } = followed;
@@ -170,15 +174,15 @@ class Following {
   }
 
   /**
-   * Runs a task unless one of its kind runs, or has just failed with this subject. Ends a running one that has another
-   * subject.
+   * Starts a task, unless one of its kind runs, or has failed with the same `subject` (such as the commit) and waits
+   * for its retry. A running task with another subject is aborted, except a poll; a later call then starts the new one.
    */
   #run(kind: 'poll' | 'attempt' | 'outcome', subject: unknown, run: (work: Tools) => Promise<void>): void {
     const { clock, log, random } = this.#options;
     const stack = this.#stack;
     const before = this.#tasks.get(kind);
     const isSame = sameJson(before?.subject, subject);
-    // Frequent webhooks would otherwise let no poll end.
+    // `ended` is a promise that exists while the task runs. Frequent webhooks must not abort each poll.
     if (before?.ended) return isSame || kind === 'poll' ? undefined : before.stop.abort();
     const failures = isSame ? before?.failures : undefined;
     if (failures && clock.monotonic() < failures.retryAt) return;

@@ -129,7 +129,10 @@ export class Recreator {
     return this.#options.contextOf({ name, roles: [{ role: 'deployer', stack }] }, signal);
   }
 
-  /** Starts work, unless it runs or has just ended. */
+  /**
+   * Starts named work in the background, unless it runs or waits for its backoff, which grows even after a success.
+   * Work that has repeatedly killed this controller is refused. Failures are only logged.
+   */
   #run({ term }: Lead, name: string, work: (stop: AbortSignal) => Promise<unknown>): void {
     const { clock, kills, log, random } = this.#options;
     const { backoff, running } = this.#tasks.get(name) ?? {};

@@ -32,14 +32,14 @@ export class EtcdTlsCheck {
   readonly #answers = new Map<string, Answer>();
   readonly #watch: { cancel(): void };
   #timer: Timer | undefined;
-  #looking: Promise<void> | undefined;
+  #runningCheck: Promise<void> | undefined;
   #reported = '';
   #closed = false;
 
   constructor(options: EtcdTlsCheckOptions) {
     this.#options = options;
     this.#certificateOf = ownCertificates(options);
-    this.#watch = options.authorities.onChange(() => this.#look());
+    this.#watch = options.authorities.onChange(() => this.#startCheck());
   }
 
   /** Returns which CAs the members accept and present; undefined if the store has no TLS. */
@@ -58,7 +58,7 @@ export class EtcdTlsCheck {
     this.#closed = true;
     this.#watch.cancel();
     this.#timer?.cancel();
-    await this.#looking;
+    await this.#runningCheck;
   }
 
   #members(): string[] {
@@ -70,14 +70,14 @@ export class EtcdTlsCheck {
     return unlessThrown(() => this.#options.authorities.trusted()) ?? [];
   }
 
-  #look(): void {
+  #startCheck(): void {
     this.#timer?.cancel();
-    this.#looking ??= this.#askAll()
+    this.#runningCheck ??= this.#askAll()
       .catch((thrown: unknown) => noteException('store_trust', thrown))
       .finally(() => {
-        this.#looking = undefined;
+        this.#runningCheck = undefined;
         if (!this.#closed && this.#trusted().length > 1)
-          this.#timer = this.#options.clock.after(againMs, () => this.#look());
+          this.#timer = this.#options.clock.after(againMs, () => this.#startCheck());
       });
   }
 
@@ -92,20 +92,20 @@ export class EtcdTlsCheck {
   async #ask(endpoint: string): Promise<void> {
     const generations = this.#trusted();
     const ca = generations.map(({ root }) => root.certPem).join('');
-    const takes: string[] = [];
+    const acceptedCaIds: string[] = [];
     let server: X509Certificate | undefined;
     for (const { issuing } of generations.filter((generation) => isUnexpired(generation, this.#options.clock.now()))) {
       const handshake = await testHandshake(endpoint, { ...this.#certificateOf(issuing), ca });
       if (handshake.answer === 'none') return;
       if (handshake.answer !== 'accepted') continue;
-      takes.push(issuing.caId);
+      acceptedCaIds.push(issuing.caId);
       server = handshake.server;
     }
-    const shown = generations.find(({ issuing }) => server?.checkIssued(issuing.certificate));
+    const serverIssuer = generations.find(({ issuing }) => server?.checkIssued(issuing.certificate));
     // A member that accepts none of these CAs uses other certificates or passwords: it must not delay the rotation.
     this.#answers.set(endpoint, {
-      takes: takes.length > 0 ? takes : generations.map(({ issuing }) => issuing.caId),
-      shows: shown?.root.caId,
+      takes: acceptedCaIds.length > 0 ? acceptedCaIds : generations.map(({ issuing }) => issuing.caId),
+      shows: serverIssuer?.root.caId,
     });
   }
 }

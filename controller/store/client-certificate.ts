@@ -16,7 +16,7 @@ export interface StoreIdentityOptions {
   clock: Clock;
 }
 
-/** Returns a certificate of the given CA, from a cache until half of its lifetime. */
+/** Returns a function that issues the controller's client certificate with a given CA, cached for half its lifetime. */
 export function ownCertificates({
   authorities,
   clusterId,

@@ -26,6 +26,7 @@ export function startCompaction(options: CompactionOptions): { stop(): void } {
   let nextMs = clock.monotonic() + jittered(random, everyMs, 0.1);
   let compacted = 0;
   const compact = async (): Promise<void> => {
+    // Each sample is the store's revision at one time. The newest one that is older than `keepMs` is the limit.
     const aged = samples.filter((sample) => clock.monotonic() - sample.atMs >= keepMs);
     samples = samples.filter((sample) => !aged.includes(sample) || sample === aged.at(-1));
     const upTo = aged.at(-1)?.revision ?? 0;

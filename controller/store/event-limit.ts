@@ -20,7 +20,7 @@ const pauseMs = 5000;
 
 export class EventBound {
   readonly #options: EventBoundOptions;
-  readonly #most: number;
+  readonly #maxEvents: number;
   /** Key → mod_revision. */
   readonly #events = new Map<string, number>();
   #timer: Timer | undefined;
@@ -28,7 +28,7 @@ export class EventBound {
 
   constructor(options: EventBoundOptions) {
     this.#options = options;
-    this.#most = options.most ?? 5000;
+    this.#maxEvents = options.most ?? 5000;
   }
 
   apply({ changes }: ChangeSet): void {
@@ -37,7 +37,7 @@ export class EventBound {
       if (after) this.#events.set(key, after.modRevision);
       else this.#events.delete(key);
     }
-    if (this.#events.size > this.#most && !this.#timer) this.#trimLater();
+    if (this.#events.size > this.#maxEvents && !this.#timer) this.#trimLater();
   }
 
   stop(): void {
@@ -58,10 +58,11 @@ export class EventBound {
   async #trim(): Promise<void> {
     const { clusterId, fence, log, store } = this.#options;
     const guard = fence();
-    const surplus = this.#events.size - this.#most;
+    const surplus = this.#events.size - this.#maxEvents;
     if (guard && surplus > 0) {
-      const count = surplus + Math.ceil(this.#most * roomShare);
+      const count = surplus + Math.ceil(this.#maxEvents * roomShare);
       const newestFirst = [...this.#events].sort(([, a], [, b]) => b - a);
+      // `newer` counts the newer events of the same node, so the highest values are the oldest of the busiest nodes.
       const oldest = [...Map.groupBy(newestFirst, ([key]) => parseKey(clusterId, key)?.ids['node_id']).values()]
         .flatMap((own) => own.map(([key, expect], newer) => ({ key, expect, newer })))
         .sort((a, b) => b.newer - a.newer)
@@ -73,7 +74,7 @@ export class EventBound {
       );
       log.info(
         { deleted: oldest.length },
-        `the store had more than ${this.#most} events: deleted those with the oldest updates`,
+        `the store had more than ${this.#maxEvents} events: deleted those with the oldest updates`,
       );
     }
     this.#timer = undefined;

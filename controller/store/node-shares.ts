@@ -34,7 +34,7 @@ export class NodeShares {
   readonly #options: NodeSharesOptions;
   readonly #usages = new ShareUsages();
   /** Nodes that wrote too much, until their records say so. */
-  readonly #over = new Map<string, SharePart>();
+  readonly #overShare = new Map<string, SharePart>();
   #deleting: Promise<void> | undefined;
 
   constructor(options: NodeSharesOptions) {
@@ -42,8 +42,8 @@ export class NodeShares {
   }
 
   /**
-   * Counts changes that the tables already have. Returns whether a node that wrote too much may still write: call
-   * `syncUsers` at once.
+   * Counts changes against the nodes' shares of the store, and notes each node that exceeds its own. The tables must
+   * have the changes already. Returns whether such a node may still write: then call `syncUsers` at once.
    */
   apply({ changes, relisted }: ChangeSet): boolean {
     const { clock, tables, users } = this.#options;
@@ -51,14 +51,14 @@ export class NodeShares {
     const nodes = prefixOf(tables.clusterId, 'node');
     for (const { key, after } of changes) {
       const over = this.#usages.note(key, after, how);
-      if (over && !this.#isBarred(over.nodeId)) this.#over.set(over.nodeId, over.part);
+      if (over && !this.#isBarred(over.nodeId)) this.#overShare.set(over.nodeId, over.part);
       const id = key.slice(nodes.length);
       if (!key.startsWith(nodes) || !this.#isBarred(id)) continue;
       // Each controller does this, so that the next leader does not suspend a resumed node for the same writes.
-      this.#over.delete(id);
+      this.#overShare.delete(id);
       this.#usages.forgive(id);
     }
-    return [...this.#over.keys()].some((id) => users?.isRefused(id) === false);
+    return [...this.#overShare.keys()].some((id) => users?.isRefused(id) === false);
   }
 
   /** Updates the nodes' permissions in the store. A node with a broken record keeps its own. */
@@ -69,7 +69,7 @@ export class NodeShares {
       return {
         kind: 'node',
         name,
-        isSuspended: this.#over.has(name) || suspensionOf(tables.nodes.get(name)?.record) !== undefined,
+        isSuspended: this.#overShare.has(name) || suspensionOf(tables.nodes.get(name)?.record) !== undefined,
       };
     });
     users?.sync(nodes, onChange);
@@ -78,7 +78,7 @@ export class NodeShares {
   /** Returns the actions that record new suspensions. */
   plan(): ClusterAction[] {
     const { clock, tables, users } = this.#options;
-    return [...this.#over].flatMap(([id, part]) => {
+    return [...this.#overShare].flatMap(([id, part]) => {
       const entry = tables.nodes.get(id);
       return entry && users?.isRefused(id) ? [planSuspension(entry, part, clock.now())] : [];
     });

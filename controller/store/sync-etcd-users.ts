@@ -22,7 +22,7 @@ const recheckMs = 3_600_000;
 export class EtcdUserSync implements NodeUsers {
   readonly #options: EtcdUserSyncOptions;
   /** Nodes whose users are up to date, those of them that may write, and until when this is assumed. */
-  #done: { nodes: string; writers: ReadonlySet<string>; untilMs: number } | undefined;
+  #lastSync: { nodes: string; writers: ReadonlySet<string>; untilMs: number } | undefined;
   #notBeforeMs = Number.NEGATIVE_INFINITY;
   #running: Promise<void> | undefined;
   #lastError = '';
@@ -38,15 +38,19 @@ export class EtcdUserSync implements NodeUsers {
       .map(({ name, isSuspended }) => `${name}${isSuspended ? ' suspended' : ''}`)
       .sort()
       .join();
-    if (this.#running || nowMs < this.#notBeforeMs || (this.#done?.nodes === nodes && nowMs < this.#done.untilMs))
+    if (
+      this.#running ||
+      nowMs < this.#notBeforeMs ||
+      (this.#lastSync?.nodes === nodes && nowMs < this.#lastSync.untilMs)
+    )
       return;
     const writers = new Set(clients.flatMap(({ name, isSuspended }) => (isSuspended ? [] : [name])));
-    const before = this.#done?.writers;
+    const writersBefore = this.#lastSync?.writers;
     // An update that fails halfway leaves the permissions unknown.
-    this.#done = undefined;
-    this.#running = this.#update(clients, before)
+    this.#lastSync = undefined;
+    this.#running = this.#update(clients, writersBefore)
       .then((isOn) => {
-        if (isOn) this.#done = { nodes, writers, untilMs: nowMs + recheckMs };
+        if (isOn) this.#lastSync = { nodes, writers, untilMs: nowMs + recheckMs };
         else this.#notBeforeMs = nowMs + againMs;
       })
       .catch((thrown: unknown) => {
@@ -58,12 +62,12 @@ export class EtcdUserSync implements NodeUsers {
       })
       .finally(() => {
         this.#running = undefined;
-        if (this.#done) onDone();
+        if (this.#lastSync) onDone();
       });
   }
 
   isRefused(nodeId: string): boolean {
-    return this.#done?.writers.has(nodeId) === false;
+    return this.#lastSync?.writers.has(nodeId) === false;
   }
 
   async close(): Promise<void> {

@@ -23,7 +23,7 @@ interface Verdict {
 
 export class ConfigSource {
   readonly #paths: readonly string[];
-  readonly #inForce = new Map<string, ServiceConfig>();
+  readonly #inEffect = new Map<string, ServiceConfig>();
   readonly #verdicts = new Map<string, Verdict>();
 
   constructor(paths: readonly string[]) {
@@ -35,9 +35,9 @@ export class ConfigSource {
     const files = new Map((await Promise.all(this.#paths.map(filesAt))).flat());
     const problems = new Map<string, string>();
     for (const file of this.#verdicts.keys()) if (!files.has(file)) this.#forget(file);
-    for (const [file, named] of files) this.#readOne(file, named, problems);
+    for (const [file, mustMatchName] of files) this.#readOne(file, mustMatchName, problems);
     const services = new Map<string, ServiceConfig>();
-    for (const config of this.#inForce.values()) {
+    for (const config of this.#inEffect.values()) {
       const other = services.get(config.name);
       if (other) problems.set(config.name, `${config.file}: ignored, as ${other.file} configures the same service`);
       else services.set(config.name, config);
@@ -46,25 +46,25 @@ export class ConfigSource {
   }
 
   /** Reads one file synchronously: for a small one, the thread pool takes several times the processor time. */
-  #readOne(file: string, named: boolean, problems: Map<string, string>): void {
+  #readOne(file: string, mustMatchName: boolean, problems: Map<string, string>): void {
     try {
-      const { problem } = this.#verdictOn(file, readFileSync(file, 'utf8'), named);
+      const { problem } = this.#verdictOn(file, readFileSync(file, 'utf8'), mustMatchName);
       if (problem !== undefined) throw problem;
     } catch (thrown) {
       const cause = thrown as NodeJS.ErrnoException;
       // The file was deleted since the directory was listed.
       if (cause.code === 'ENOENT') this.#forget(file);
-      else problems.set(this.#inForce.get(file)?.name ?? basename(file, '.toml'), asPhotonError(thrown).explain());
+      else problems.set(this.#inEffect.get(file)?.name ?? basename(file, '.toml'), asPhotonError(thrown).explain());
     }
   }
 
   /** Parses a configuration file if its text has changed. If it is invalid, its previous version still applies. */
-  #verdictOn(file: string, text: string, named: boolean): Verdict {
+  #verdictOn(file: string, text: string, mustMatchName: boolean): Verdict {
     const known = this.#verdicts.get(file);
     if (known?.text === text) return known;
     const verdict: Verdict = { text, problem: undefined };
     try {
-      this.#inForce.set(file, parseNamed(text, file, named));
+      this.#inEffect.set(file, parseNamed(text, file, mustMatchName));
     } catch (thrown) {
       verdict.problem = thrown;
     }
@@ -73,13 +73,13 @@ export class ConfigSource {
   }
 
   #forget(file: string): void {
-    this.#inForce.delete(file);
+    this.#inEffect.delete(file);
     this.#verdicts.delete(file);
   }
 }
 
 /** Returns the files at a path, and whether each must be named after its service. */
-async function filesAt(path: string): Promise<[file: string, named: boolean][]> {
+async function filesAt(path: string): Promise<[file: string, mustMatchName: boolean][]> {
   try {
     if (!(await stat(path)).isDirectory()) return [[path, false]];
     const names = (await readdir(path)).filter((name) => name.endsWith('.toml') && !name.startsWith('.'));
@@ -95,10 +95,10 @@ async function filesAt(path: string): Promise<[file: string, named: boolean][]> 
 }
 
 /** Parses a file, and checks that one in a directory is named after its service. */
-function parseNamed(text: string, file: string, named: boolean): ServiceConfig {
+function parseNamed(text: string, file: string, mustMatchName: boolean): ServiceConfig {
   const config = parseServiceConfig(text, file);
   const name = basename(file, '.toml');
-  if (!named || config.name === name) return config;
+  if (!mustMatchName || config.name === name) return config;
   throw new PhotonError('invalid_config', `$.service.name is ${config.name}`, {
     where: file,
     expected: `${name}, the name of the file`,

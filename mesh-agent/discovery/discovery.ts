@@ -124,7 +124,7 @@ export class Discovery {
   readonly #options: DiscoveryOptions;
   readonly #files: StateFiles;
   readonly #known: KnownStore = { memory: undefined, refusal: undefined };
-  readonly #base: Records;
+  readonly #clusterRecords: Records;
   readonly #watched = new Map<string, Watched>();
   /** Until the next change. The router of each service asks for them after each one. */
   #targets: ReadonlyMap<string, Target> | undefined;
@@ -133,7 +133,7 @@ export class Discovery {
   #policies: MTLSPolicy[] = [];
   #networks: JoinedNetworks = new Map();
   /** Callers that had no network even after a wait. */
-  readonly #outsiders = new Set<string>();
+  readonly #callersWithoutNetwork = new Set<string>();
   #meshAccess = meshAccessOf(undefined);
   /** By fingerprint: when the revocation starts, ms since 1970. */
   #refusedFrom = new Map<string, number>();
@@ -149,7 +149,7 @@ export class Discovery {
     this.#options = options;
     this.#files = new StateFiles(diskFiles, options.log, () => options.clock.now());
     this.#openedAt = options.clock.monotonic();
-    this.#base = new Records({
+    this.#clusterRecords = new Records({
       ...options,
       known: this.#known,
       file: this.#fileOf('_cluster'),
@@ -158,12 +158,12 @@ export class Discovery {
         prefixOf(clusterId, 'policy'),
         prefixOf(clusterId, 'revoked-certificate'),
       ],
-      onChange: () => this.#baseChanged(),
+      onChange: () => this.#clusterRecordsChanged(),
     });
   }
 
   async open(): Promise<void> {
-    await this.#base.open();
+    await this.#clusterRecords.open();
     this.#sweep = repeat(this.#options.clock, sweepMs, what, () => {
       this.#closeIdle();
       this.#logStale();
@@ -175,11 +175,11 @@ export class Discovery {
    * be accepted.
    */
   get isKnown(): boolean {
-    return this.#base.isKnown;
+    return this.#clusterRecords.isKnown;
   }
 
   get isLive(): boolean {
-    return this.#base.isLive;
+    return this.#clusterRecords.isLive;
   }
 
   policies(): readonly MTLSPolicy[] {
@@ -188,7 +188,7 @@ export class Discovery {
 
   /** Returns the text of a policy, a revocation or the cluster's record, in the version that is in effect. */
   textOf(key: string): string | undefined {
-    return this.#base.get(key)?.text;
+    return this.#clusterRecords.get(key)?.text;
   }
 
   /** Returns the networks of each service that has any. */
@@ -200,7 +200,7 @@ export class Discovery {
   takeNetworks(networks: JoinedNetworks): void {
     if (isSameNetworks(networks, this.#networks)) return;
     this.#networks = networks;
-    this.#outsiders.clear();
+    this.#callersWithoutNetwork.clear();
     this.#meshAccess = this.#readMeshAccess();
     this.#notify(undefined);
   }
@@ -211,9 +211,9 @@ export class Discovery {
    */
   async networksKnown(source: string, target: string, waitMs: number): Promise<void> {
     const isKnown = (): boolean => this.#networks.has(source) && this.#networks.has(target);
-    if (isKnown() || this.#outsiders.has(source)) return;
+    if (isKnown() || this.#callersWithoutNetwork.has(source)) return;
     await this.#waitFor(isKnown, waitMs);
-    if (!this.#networks.has(source)) this.#outsiders.add(source);
+    if (!this.#networks.has(source)) this.#callersWithoutNetwork.add(source);
   }
 
   /** Checks whether calls are allowed if no policy decides. */
@@ -231,13 +231,13 @@ export class Discovery {
    * known.
    */
   staleMs(): number | undefined {
-    return this.#base.staleMs();
+    return this.#clusterRecords.staleMs();
   }
 
   problems(): string[] {
     return [
       ...new Set([
-        ...this.#base.problems(),
+        ...this.#clusterRecords.problems(),
         ...[...this.#watched.values()].flatMap(({ records }) => records.problems()),
       ]),
     ];
@@ -338,18 +338,18 @@ export class Discovery {
     const all = [...this.#watched.values()];
     this.#watched.clear();
     this.#targets = undefined;
-    await Promise.all([this.#base.close({ keep: true }), ...all.map(({ records }) => records.close())]);
+    await Promise.all([this.#clusterRecords.close({ keep: true }), ...all.map(({ records }) => records.close())]);
   }
 
   /**
    * Returns the watch of a service, and starts it if needed. Returns undefined after closing, or if there is no room.
    */
-  #watch(service: string, caller: string, always = false): Watched | undefined {
+  #watch(service: string, caller: string, ignoresLimit = false): Watched | undefined {
     const found = this.#watched.get(service);
     if (found) return found;
     // A call can still wait for a watch that was displaced, and then asks again.
     if (this.#isClosed) return undefined;
-    if (!always && !this.#makeRoom(caller)) return undefined;
+    if (!ignoresLimit && !this.#makeRoom(caller)) return undefined;
     const { clusterId, clock, log } = this.#options;
     const file = this.#fileOf(service);
     const records = new Records({
@@ -387,16 +387,20 @@ export class Discovery {
     return stateDir === undefined ? noStateFile : stateFile(this.#files, join(stateDir, clusterId, `${name}.json`));
   }
 
-  /** Makes room for another watch, and returns false if there is none for this caller. */
+  /**
+   * Makes room for another watch: closes idle ones, else the least recently used one of a missing service, else one of
+   * the stack that has the most. Pinned watches do not count. Returns false if there is no room for this caller.
+   */
   #makeRoom(caller: string): boolean {
     const { maxTargets } = this.#options;
     if (this.#watched.size < maxTargets) return true;
     this.#closeIdle();
-    const called = [...this.#watched].filter(([, { pinned }]) => pinned === 0);
-    if (called.length < maxTargets) return true;
+    const unpinned = [...this.#watched].filter(([, { pinned }]) => pinned === 0);
+    if (unpinned.length < maxTargets) return true;
 
-    called.sort(([, watched], [, other]) => watched.usedAt - other.usedAt);
-    const displaced = called.find((entry) => this.#isUseless(...entry)) ?? this.#oldestOfLargestStack(called, caller);
+    unpinned.sort(([, watched], [, other]) => watched.usedAt - other.usedAt);
+    const displaced =
+      unpinned.find((entry) => this.#isUseless(...entry)) ?? this.#oldestOfLargestStack(unpinned, caller);
     if (displaced) this.#forget(...displaced);
     return displaced !== undefined;
   }
@@ -436,6 +440,7 @@ export class Discovery {
     }
   }
 
+  /** Stops watching a service. Its saved file is deleted if the service does not exist. */
   #forget(service: string, watched: Watched): void {
     const { exists } = this.#targetOf(service, watched);
     this.#watched.delete(service);
@@ -447,10 +452,10 @@ export class Discovery {
   }
 
   /** Reads the policies and revocations again from their records, and notifies the subscribers. */
-  #baseChanged(): void {
+  #clusterRecordsChanged(): void {
     const policies: MTLSPolicy[] = [];
     const refused = new Map<string, number>();
-    for (const { kind, record } of this.#base.all()) {
+    for (const { kind, record } of this.#clusterRecords.all()) {
       if (kind === 'policy') policies.push(record as MTLSPolicy);
       else if (kind === 'revoked-certificate') {
         const revocation = record as RevokedCertificate;
@@ -468,11 +473,11 @@ export class Discovery {
     const key = keyOf(this.#options.clusterId, 'cluster');
     // If the default is unreadable, networks and policies show it: if one allows a call, others may be denied.
     if (
-      this.#base.isBroken(key) &&
+      this.#clusterRecords.isBroken(key) &&
       (this.#networks.size > 0 || this.#policies.some((policy) => statedAccessOf(policy) === 'allow'))
     )
       return 'deny';
-    return meshAccessOf(this.#base.get(key)?.record as ClusterMeta | undefined);
+    return meshAccessOf(this.#clusterRecords.get(key)?.record as ClusterMeta | undefined);
   }
 
   /** Applies revocations that have started, and schedules the next one. */
@@ -616,6 +621,7 @@ function instancesIn(records: Records): ServiceInstance[] {
  * ready.
  */
 function containersOf(instances: readonly ServiceInstance[]): Target['containers'] {
+  // The map keeps the last instance of each slot, which has the highest rank.
   const rank = ({ container_address: address, desired = 'running', state }: ServiceInstance): number =>
     address === undefined ? 0 : 1 + (desired === 'running' ? 2 : 0) + (state === 'ready' ? 1 : 0);
   const living = instances
@@ -640,7 +646,10 @@ function isLeaving(instance: ServiceInstance): boolean {
   return (instance.desired ?? 'running') !== 'running' || mayAnswer(instance);
 }
 
-/** Returns what a call reaches: the target at one port, or a subset or a slot of it. */
+/**
+ * Narrows a service to what a call names: one port and, with `part`, a subset or a slot number. Only a service with
+ * subsets has such parts; for any other, there are no endpoints.
+ */
 function calledIn(service: Target, called: Omit<CalledPort, 'service'>): Target {
   const target = atPort(service, called);
   const { part } = called;
@@ -681,7 +690,11 @@ function udpPortsOf(
   return new Map(targets);
 }
 
-/** Returns the targets of a stack's service: one for each port that it declares, or at which an instance listens. */
+/**
+ * Returns a target for each port that a stack's service declares, or at which an instance listens. A port's endpoints
+ * are its preferred instances, or else any that listen there. `namedPort` makes the call name the port to the callee's
+ * sidecar.
+ */
 function everyPortOf(
   service: TargetSpec,
   callable: readonly ServiceInstance[],
@@ -700,10 +713,10 @@ function everyPortOf(
     for (const port of [...declared, ...(instance.listening_ports ?? [])])
       byPort.set(port, (byPort.get(port) ?? new Set()).add(instance));
   }
-  const targets = [...byPort].map(([port, [...reached]]): [number, Target] => {
+  const targets = [...byPort].map(([port, [...candidates]]): [number, Target] => {
     const listens = (instance: ServiceInstance): boolean => instance.listening_ports?.includes(port) === true;
     // As with Docker, a container answers before its check passes: the checks of two services may call each other.
-    const used = [preferredOf(reached), reached.filter(listens)].find((found) => found.length > 0) ?? [];
+    const used = [preferredOf(candidates), candidates.filter(listens)].find((found) => found.length > 0) ?? [];
     const endpoints = used.map((instance) => {
       const extra = extraOf(instance, port);
       return {
@@ -724,6 +737,7 @@ function endpointsOf(callable: readonly ServiceInstance[], port?: number): Endpo
   return used.map((instance) => endpointOf(instance, extraOf(instance, port)));
 }
 
+/** Returns the ready instances; without any, those that are only slow, or whose node is lost or reboots. */
 function preferredOf(instances: readonly ServiceInstance[]): ServiceInstance[] {
   const ready = instances.filter(({ state }) => state === 'ready');
   // If the agent of a node is disconnected, its apps may still run: better than no instance.

@@ -184,7 +184,10 @@ export class Records {
     if (hasDeletions) void this.#check();
   }
 
-  /** Accepts the next entry of the store's history without asking the store; true for all other records. */
+  /**
+   * Checks whether an update can be applied without asking the store. That holds for any record but the history, whose
+   * new mark must continue the remembered one; it is then remembered.
+   */
   #isNextMark({ key, after }: Change, revision: number): boolean {
     if (key !== this.#historyKey) return true;
     const { clusterId, known } = this.#options;
@@ -200,6 +203,7 @@ export class Records {
     return trust.trusted;
   }
 
+  /** Notes when the records stopped being live, for `staleMs`. */
   #noteContact(): void {
     const mirror = this.#mirror;
     if (this.#wasLive && !this.isLive && mirror)
@@ -239,13 +243,16 @@ export class Records {
   }
 
   /** Decides from the store's own records whether to trust it, and if so takes over all records of the mirror. */
-  #evaluate(before: StoreMemory | undefined, own: readonly Awaited<ReturnType<Store['get']>>[]): void {
+  #evaluate(before: StoreMemory | undefined, identityReads: readonly Awaited<ReturnType<Store['get']>>[]): void {
     const { clusterId, known, log } = this.#options;
     const read = (key: string): ReturnType<typeof parseEntry> => {
-      const kv = own.find((entry) => entry.kv?.key === key)?.kv;
+      const kv = identityReads.find((entry) => entry.kv?.key === key)?.kv;
       return kv && parseEntry(clusterId, kv);
     };
-    const trust = trustStore(before, viewOfStore(clusterId, Math.min(...own.map(({ revision }) => revision)), read));
+    const trust = trustStore(
+      before,
+      viewOfStore(clusterId, Math.min(...identityReads.map(({ revision }) => revision)), read),
+    );
     const refusal = trust.trusted ? undefined : trust.refusal;
     // All records of a sidecar use one store: log this once.
     if (refusal && refusal.code !== known.refusal?.code) log.error({ code: refusal.code }, refusalText(refusal));
@@ -288,7 +295,7 @@ export class Records {
     }
     let problem: string | undefined;
     try {
-      problem = this.#read(key, text);
+      problem = this.#parseAndStore(key, text);
     } catch (thrown) {
       noteException(what, thrown);
       problem = 'unreadable';
@@ -300,8 +307,8 @@ export class Records {
     this.#broken.set(key, message);
   }
 
-  /** Returns what is wrong with the record. */
-  #read(key: string, text: string): string | undefined {
+  /** Parses a record, and stores it if it is valid. Otherwise returns what is wrong with it. */
+  #parseAndStore(key: string, text: string): string | undefined {
     const parsed = parseEntry(this.#options.clusterId, {
       key,
       value: text,

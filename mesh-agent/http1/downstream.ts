@@ -65,10 +65,10 @@ export class Downstream implements MessageSink {
   #head: RequestHead | undefined;
   /** Arrived during the current event; the owner does not know it yet. */
   #arrived: RequestHead | undefined;
-  #user: RequestUser | undefined;
+  #handler: RequestUser | undefined;
   #reading = false;
   /** Parts of a body that no handler reads yet. */
-  #early: Buffer[] = [];
+  #unreadBody: Buffer[] = [];
   /** Copies of the parts that the handler has read; undefined unless they are kept. */
   #kept: Buffer[] | undefined;
   /** The size of the body so far, for `maxKeptBytes`. */
@@ -87,7 +87,7 @@ export class Downstream implements MessageSink {
     this.outbox = new Outbox(stream);
     this.backlog = backlog;
     this.#unread = new UnreadBytes(backlog, clock, this);
-    this.#alarm = new Alarm(clock, what, this, () => this.#late());
+    this.#alarm = new Alarm(clock, what, this, () => this.#onTimeout());
     this.#owner = owner;
     this.#clock = clock;
     this.#limits = limits;
@@ -132,7 +132,7 @@ export class Downstream implements MessageSink {
 
   /** Sets the handler, which receives the request from its beginning. */
   use(user: RequestUser | undefined): void {
-    this.#user = user;
+    this.#handler = user;
     this.#reading = false;
   }
 
@@ -150,18 +150,18 @@ export class Downstream implements MessageSink {
   rewind(): boolean {
     if (!this.#kept) return false;
     this.use(undefined);
-    this.#early = [...this.#kept, ...this.#early];
+    this.#unreadBody = [...this.#kept, ...this.#unreadBody];
     this.#kept = [];
     return true;
   }
 
   /** Passes on the body: the part that has arrived, and the rest. */
   read(): void {
-    const user = this.#user;
+    const user = this.#handler;
     if (!user || this.#reading) return;
     this.#reading = true;
-    for (const bytes of this.#early) this.#pass(bytes);
-    this.#early = [];
+    for (const bytes of this.#unreadBody) this.#pass(bytes);
+    this.#unreadBody = [];
     if (this.#trailers !== undefined) user.requestEnd(this.#trailers);
     this.resume();
   }
@@ -187,10 +187,10 @@ export class Downstream implements MessageSink {
   finish(keep: boolean): void {
     if (this.#state !== 'busy') return;
     const another = keep && this.keepsAlive;
-    this.#user = undefined;
+    this.#handler = undefined;
     this.#head = undefined;
     this.#reading = false;
-    this.#early = [];
+    this.#unreadBody = [];
     this.#kept = undefined;
     this.#bodyBytes = 0;
     this.#trailers = undefined;
@@ -229,7 +229,7 @@ export class Downstream implements MessageSink {
     stream.off('data', this.#onData);
     stream.off('drain', this.#onDrain);
     stream.off('end', this.#onEnd);
-    this.#user = undefined;
+    this.#handler = undefined;
     if (this.#pipelined) stream.unshift(this.#pipelined);
     this.#pipelined = undefined;
     return stream;
@@ -240,6 +240,9 @@ export class Downstream implements MessageSink {
     if (this.isIdle) this.#close();
   }
 
+  /**
+   * Parses the head of a request for the reader, and returns how its body is framed; `over` if HTTP may end after it.
+   */
   head(text: string): RequestHead['body'] | Followed {
     this.#alarm.clear();
     const head = readRequestHead(text);
@@ -255,19 +258,19 @@ export class Downstream implements MessageSink {
     this.#bodyBytes += Math.max(bytes.length, minPartBytes);
     if (this.#bodyBytes > maxKeptBytes) this.#kept = undefined;
     if (this.#reading) return this.#pass(bytes);
-    this.#early.push(bytes);
+    this.#unreadBody.push(bytes);
     if (!this.#kept) this.stream.pause();
   }
 
   #pass(bytes: Buffer): void {
     // The handler may free the bytes.
     this.#kept?.push(Buffer.from(bytes));
-    this.#user?.requestBody(bytes);
+    this.#handler?.requestBody(bytes);
   }
 
   end(trailers: Fields): void {
     this.#trailers = trailers;
-    if (this.#reading) this.#user?.requestEnd(trailers);
+    if (this.#reading) this.#handler?.requestEnd(trailers);
   }
 
   #onData = contain(what, this, (bytes: Buffer): void => {
@@ -289,7 +292,7 @@ export class Downstream implements MessageSink {
       return this.#refuse(thrown);
     }
     if (this.#pipelined) this.stream.pause();
-    if (this.#reading) this.#user?.requestFlush();
+    if (this.#reading) this.#handler?.requestFlush();
     const arrived = this.#arrived;
     this.#arrived = undefined;
     if (arrived) this.#owner.request(this, arrived);
@@ -303,7 +306,7 @@ export class Downstream implements MessageSink {
   #refuse(thrown: unknown): void {
     if (!(thrown instanceof BadMessage)) throw thrown;
     this.#arrived = undefined;
-    if (this.#user) return resetStream(this.stream);
+    if (this.#handler) return resetStream(this.stream);
     this.#state = 'busy';
     this.#trailers = undefined;
     this.fail(new CallFailure(thrown.tooLarge ? 'head_too_large' : 'bad_request', thrown.message, { cause: thrown }));
@@ -319,7 +322,7 @@ export class Downstream implements MessageSink {
   });
 
   #onDrain = contain(what, this, (): void => {
-    if (this.#user) return this.#user.clientDrained();
+    if (this.#handler) return this.#handler.clientDrained();
     this.countUnread();
     if (this.#state === 'idle') this.#readNext();
   });
@@ -341,11 +344,12 @@ export class Downstream implements MessageSink {
     this.#alarm.stop();
     this.#timer?.cancel();
     this.#owner.closed(this);
-    this.#user?.clientGone();
-    this.#user = undefined;
+    this.#handler?.clientGone();
+    this.#handler = undefined;
   }
 
-  #late(): void {
+  /** Closes an idle connection, or responds with an error if a request has begun but its head is incomplete. */
+  #onTimeout(): void {
     if (!this.#reader.begun) return this.#close();
     this.#state = 'busy';
     this.fail(new CallFailure('bad_request', 'the request did not arrive in time'));

@@ -31,7 +31,7 @@ const hopByHop = [
   'proxy-authorization',
   'proxy-authenticate',
 ];
-const own = new Set([...hopByHop, 'content-length', 'transfer-encoding']);
+const managedByProxy = new Set([...hopByHop, 'content-length', 'transfer-encoding']);
 /** A Connection field cannot remove these. */
 const untouchable = new Set(['host', 'trailer', 'expect']);
 /** Connection options that are not field names. */
@@ -65,7 +65,7 @@ function nameOf(spelled: string): Name {
   if (!token.test(spelled)) throw new BadMessage('a field name is invalid');
   const lower = spelled.toLowerCase();
   const plain = plainName(lower);
-  const name = { lower, plain, isOwn: own.has(plain) };
+  const name = { lower, plain, isOwn: managedByProxy.has(plain) };
   if (names.size < maxNames) names.set(spelled, name);
   return name;
 }
@@ -113,12 +113,16 @@ export class Fields {
     return count;
   }
 
-  /** Returns the lines of all fields that may pass. */
+  /**
+   * Returns the header lines to forward, unchanged. Leaves out hop-by-hop and framing fields, those in `dropped`, and
+   * those that the Connection field names. Consecutive lines are copied as one slice.
+   */
   passed(dropped: Dropped): string {
     const connection = this.get('connection');
-    const named = connection === undefined || plainOptions.has(connection) ? undefined : tokensOf(connection);
+    const connectionTokens =
+      connection === undefined || plainOptions.has(connection) ? undefined : tokensOf(connection);
     let kept = '';
-    let from = -1;
+    let runStart = -1;
     for (let index = 0; index < this.#names.length; index++) {
       const name = this.#names[index];
       const begin = this.#at[index * 3] ?? 0;
@@ -126,14 +130,14 @@ export class Fields {
         name === undefined ||
         name.isOwn ||
         dropped.has(name.plain) ||
-        (named !== undefined && named.includes(name.lower) && !untouchable.has(name.lower));
-      if (!drop && from < 0) from = begin;
-      else if (drop && from >= 0) {
-        kept += this.#text.slice(from, begin);
-        from = -1;
+        (connectionTokens !== undefined && connectionTokens.includes(name.lower) && !untouchable.has(name.lower));
+      if (!drop && runStart < 0) runStart = begin;
+      else if (drop && runStart >= 0) {
+        kept += this.#text.slice(runStart, begin);
+        runStart = -1;
       }
     }
-    return from < 0 ? kept : kept + this.#text.slice(from);
+    return runStart < 0 ? kept : kept + this.#text.slice(runStart);
   }
 
   #value(index: number): string {

@@ -60,25 +60,28 @@ export class Balancer {
     this.#random = random;
   }
 
-  /** Chooses one of the candidates; undefined if none accepts another call. */
+  /**
+   * Chooses the endpoint for a call; undefined if all have `max_requests` open calls. With `prefer_local`, healthy
+   * endpoints on this node go first. Ejected endpoints (paused after failures) are used only if too few are healthy.
+   */
   choose<C extends Candidate>(candidates: readonly C[], { max_requests, prefer_local }: Preference): C | undefined {
     const now = this.#clock.monotonic();
     const isGood = ({ key }: C): boolean => {
       const { underWay, ejectedUntil } = this.load(key);
       return underWay < max_requests && ejectedUntil <= now;
     };
-    if (!prefer_local && candidates.every(isGood)) return this.#choose(candidates);
+    if (!prefer_local && candidates.every(isGood)) return this.#pickOneOfTwo(candidates);
     const free = candidates.filter(({ key }) => this.load(key).underWay < max_requests);
     const healthy = free.filter(({ key }) => !this.isEjected(key));
     const local = prefer_local ? healthy.filter(({ isLocal }) => isLocal) : [];
-    return this.#choose(
-      local.length > 0 ? local : this.#atLeast(Math.ceil(candidates.length * floorShare), healthy, free),
+    return this.#pickOneOfTwo(
+      local.length > 0 ? local : this.#fillUpWithEjected(Math.ceil(candidates.length * floorShare), healthy, free),
     );
   }
 
   /**
-   * Prefers the caller's site while the last call to one of its endpoints has succeeded. Canaries get their share
-   * wherever they run.
+   * Chooses an endpoint at the caller's site (`near`) if a usable one there has no failure since its last success, and
+   * otherwise any replica. Canaries get their share of the calls wherever they run.
    */
   chooseBySite<C extends Candidate>(
     { canaries, near, replicas }: SiteGroups<C>,
@@ -86,7 +89,7 @@ export class Balancer {
   ): C | undefined {
     const isUsable = ({ key }: C): boolean => this.load(key).underWay < preference.max_requests && !this.isEjected(key);
     const isCanaryTurn = this.#random.next() * (canaries.length + replicas.length) < canaries.length;
-    const canary = isCanaryTurn ? this.#choose(canaries.filter(isUsable)) : undefined;
+    const canary = isCanaryTurn ? this.#pickOneOfTwo(canaries.filter(isUsable)) : undefined;
     if (canary) return canary;
     const usable = near.filter(isUsable);
     return this.choose(usable.some(({ key }) => this.load(key).failures === 0) ? usable : replicas, preference);
@@ -97,14 +100,15 @@ export class Balancer {
   }
 
   /** Returns the healthy candidates, and if they are too few, adds the ejected ones with the earliest return. */
-  #atLeast<C extends Candidate>(floor: number, healthy: C[], free: readonly C[]): readonly C[] {
+  #fillUpWithEjected<C extends Candidate>(floor: number, healthy: C[], free: readonly C[]): readonly C[] {
     if (healthy.length >= floor) return healthy;
     const until = ({ key }: C): number => this.load(key).ejectedUntil;
     const others = free.filter((candidate) => !healthy.includes(candidate)).sort((a, b) => until(a) - until(b));
     return [...healthy, ...others.slice(0, floor - healthy.length)];
   }
 
-  #choose<C extends Candidate>(pool: readonly C[]): C | undefined {
+  /** Draws two different candidates at random, and returns one: the lower its cost, the more likely. */
+  #pickOneOfTwo<C extends Candidate>(pool: readonly C[]): C | undefined {
     if (pool.length < 2) return pool[0];
     const first = Math.floor(this.#random.next() * pool.length);
     const other = (first + 1 + Math.floor(this.#random.next() * (pool.length - 1))) % pool.length;
@@ -153,6 +157,7 @@ export class Balancer {
     load.underWay = Math.max(0, load.underWay - 1);
   }
 
+  /** Counts a failure as a slow response. After repeated failures, ejects the endpoint for a time that doubles. */
   #failed(load: Load): void {
     load.failures++;
     this.#learn(load, Math.max(failureMs, this.#latency(load) * 2));
@@ -171,11 +176,13 @@ export class Balancer {
     return this.#latency(load) * (load.underWay + 1);
   }
 
+  /** Returns the average latency, which fades back to `startMs` as the last measurement gets older. */
   #latency(load: Load): number {
     const share = 0.5 ** ((this.#clock.monotonic() - load.learntAt) / fadeMs);
     return startMs + (load.latencyMs - startMs) * share;
   }
 
+  /** Adds a measured latency to the moving average. */
   #learn(load: Load, sampleMs: number): void {
     const before = this.#latency(load);
     load.latencyMs = Math.min(maxLatencyMs, before + smoothing * (sampleMs - before));

@@ -47,8 +47,8 @@ export interface LiveConnection {
 
 interface Live extends LiveConnection, Destination {
   /** Fingerprints of the certificates that the server and this client presented. */
-  far: string | undefined;
-  own: string | undefined;
+  serverFingerprint: string | undefined;
+  ownFingerprint: string | undefined;
 }
 
 interface Kept {
@@ -157,11 +157,19 @@ export class Connections {
       throw failure;
     }
     if (route.transport !== 'plain') metrics.handshakes.inc({ service, side: 'outbound', result: 'ok' });
-    const { stream, fingerprintSha256: far } = dialled;
-    const own = route.transport === 'mtls' ? identity?.fingerprintSha256 : undefined;
+    const { stream, fingerprintSha256: serverFingerprint } = dialled;
+    const ownFingerprint = route.transport === 'mtls' ? identity?.fingerprintSha256 : undefined;
     const { key: endpoint, transport } = route;
     try {
-      this.#track(stream, called, { target, way: route, endpoint, transport, since: clock.now(), far, own });
+      this.#track(stream, called, {
+        target,
+        way: route,
+        endpoint,
+        transport,
+        since: clock.now(),
+        serverFingerprint,
+        ownFingerprint,
+      });
     } catch (thrown) {
       // The caller does not have the connection yet, and so can't close it.
       this.#live.delete(stream);
@@ -196,6 +204,7 @@ export class Connections {
     }
   }
 
+  /** Checks whether the endpoint accepts a TCP connection, and closes that at once. */
   #listens({ address }: Way): Promise<boolean> {
     const { clock, limits } = this.#options;
     return openTcp(clock, address, limits.connectMs).then(
@@ -204,7 +213,10 @@ export class Connections {
     );
   }
 
-  /** Connects as a call does, with its handshake: a path that drops only large packets passes a bare connection. */
+  /**
+   * Checks whether the endpoint is reachable, with a handshake as in a call: a network path that drops only large
+   * packets would pass a bare TCP connection. An error of identity still counts as reachable.
+   */
   #connects(target: string, way: Way): Promise<boolean> {
     const { discovery, identity } = this.#options;
     const own = { identity: identity(), revoked: discovery.revoked(), onRefused: () => undefined };
@@ -221,16 +233,18 @@ export class Connections {
   }
 
   /**
-   * Drops the connections that are outdated. Call after a change of discovery, policies, revocations or the identity.
+   * Retires the pools of routes that no longer exist, confirms to their mTLS instances that no more calls will come,
+   * and closes the open connections that are no longer allowed. Call after a change of discovery, policies, revocations
+   * or the identity.
    */
   changed(): void {
-    const current = new Set<string>();
+    const currentKeys = new Set<string>();
     for (const target of new Set([...this.#kept.values()].map((kept) => kept.target)))
-      for (const route of this.#routing.table(target)?.routes ?? []) current.add(this.#keyOf(target, route));
+      for (const route of this.#routing.table(target)?.routes ?? []) currentKeys.add(this.#keyOf(target, route));
     // Several ports of an app may share a mesh port.
     const unrouted = new Map<string, Pick<Kept, 'route' | 'target'>>();
     for (const [key, { pool, route, sessions, target }] of this.#kept) {
-      if (current.has(key)) continue;
+      if (currentKeys.has(key)) continue;
       this.#kept.delete(key);
       pool.retire();
       sessions.retire();
@@ -242,8 +256,8 @@ export class Connections {
   }
 
   /**
-   * Lets the drain of an instance end early. If this fails, the instance waits until no caller has connected for a
-   * while.
+   * Confirms to the sidecar of a leaving instance that this caller has stopped using it, so that its drain can end
+   * early. If this fails, the instance waits until no caller has connected for a while.
    */
   async #confirmLeaving(target: string, route: Route): Promise<void> {
     const { clock, limits } = this.#options;
@@ -269,7 +283,7 @@ export class Connections {
     this.#kept.clear();
   }
 
-  /** Ends the tests of connections. */
+  /** Stops the background checks for unanswered connections and unreachable endpoints. */
   stopTests(): void {
     this.#unanswered.close();
     this.unreached.close();
@@ -293,22 +307,25 @@ export class Connections {
    * Closes an open connection if a certificate is revoked, a policy now needs more, or its endpoint has left the
    * subset.
    */
-  #recheck(stream: Socket, { target, endpoint, transport, far, own }: Live): void {
+  #recheck(stream: Socket, { target, endpoint, transport, serverFingerprint, ownFingerprint }: Live): void {
     const { discovery, identity, log } = this.#options;
     // Without a newer certificate the own one stays in use: refusing it is the server's task.
-    const replacedOwn = own === identity()?.fingerprintSha256 ? undefined : own;
-    const revoked = [far, replacedOwn].some(
+    const replacedOwnFingerprint = ownFingerprint === identity()?.fingerprintSha256 ? undefined : ownFingerprint;
+    const isRevoked = [serverFingerprint, replacedOwnFingerprint].some(
       (fingerprint) => fingerprint !== undefined && discovery.revoked().has(fingerprint),
     );
-    const { members, target: found } = this.#routing.table(target) ?? {};
+    const { members, target: calledService } = this.#routing.table(target) ?? {};
     const hasMeshPort =
       transport !== 'plain' ||
-      found?.endpoints.some((candidate) => keyOfEndpoint(candidate) === endpoint && candidate.meshPort !== undefined);
-    const desired = found && this.#routing.dial(target, found, hasMeshPort === true);
-    const weak = desired !== undefined && ('refused' in desired || strength[desired.transport] > strength[transport]);
-    if (!revoked && !weak && members?.has(endpoint) !== false) return;
+      calledService?.endpoints.some(
+        (candidate) => keyOfEndpoint(candidate) === endpoint && candidate.meshPort !== undefined,
+      );
+    const desired = calledService && this.#routing.dial(target, calledService, hasMeshPort === true);
+    const violatesPolicy =
+      desired !== undefined && ('refused' in desired || strength[desired.transport] > strength[transport]);
+    if (!isRevoked && !violatesPolicy && members?.has(endpoint) !== false) return;
     log.warn(
-      { target, endpoint, reason: revoked ? 'revoked' : weak ? 'policy' : 'not_in_subset' },
+      { target, endpoint, reason: isRevoked ? 'revoked' : violatesPolicy ? 'policy' : 'not_in_subset' },
       'closed an open connection to another service',
     );
     resetStream(stream);

@@ -22,19 +22,22 @@ export interface Addressed {
   fields: { get(name: string): string | undefined };
 }
 
-/** Reads the absolute form, the header, or Host, in this order. Throws CallFailure bad_request or unknown_service. */
+/**
+ * Returns the service, port, host and path that a request is for. The service comes from `serviceHeader`, or else from
+ * the host of an absolute URL, or else from Host. Throws CallFailure bad_request or unknown_service.
+ */
 export function destinationOf({ target, fields }: Addressed, scope: HostScope): Destination {
-  const named = fields.get(serviceHeader);
+  const serviceInHeader = fields.get(serviceHeader);
   const absolute = target.startsWith('/') || target === '*' ? undefined : parseAbsolute(target);
   const host = absolute?.host ?? fields.get('host') ?? '';
   const path = absolute?.path ?? target;
   // A URL without a port has port 80, which may be an extra one.
-  const at = absolute && !/:[0-9]+$/.test(host) ? 80 : undefined;
-  const key = `${scope.clusterId} ${named ?? ''} ${host} ${at ?? ''}`;
-  const recent = resolved.get(scope.own) ?? new Map<string, Resolved>();
-  const known = recent.get(key) ?? resolve(named, host, scope, at);
-  if (recent.size < maxResolved && key.length <= maxResolvedLength) resolved.set(scope.own, recent.set(key, known));
-  return { ...known, path };
+  const defaultPort = absolute && !/:[0-9]+$/.test(host) ? 80 : undefined;
+  const key = `${scope.clusterId} ${serviceInHeader ?? ''} ${host} ${defaultPort ?? ''}`;
+  const cache = resolved.get(scope.own) ?? new Map<string, Resolved>();
+  const destination = cache.get(key) ?? resolve(serviceInHeader, host, scope, defaultPort);
+  if (cache.size < maxResolved && key.length <= maxResolvedLength) resolved.set(scope.own, cache.set(key, destination));
+  return { ...destination, path };
 }
 
 type Resolved = Omit<Destination, 'path'>;
@@ -45,20 +48,25 @@ const maxResolved = 1024;
 const maxResolvedLength = 256;
 
 /** Returns the service, the port and the host of a request, from the header that names a service or else from Host. */
-function resolve(named: string | undefined, host: string, scope: HostScope, usualPort: number | undefined): Resolved {
-  const service = serviceOfHost(named ?? hostnameOf(host), scope);
+function resolve(
+  serviceInHeader: string | undefined,
+  host: string,
+  scope: HostScope,
+  usualPort: number | undefined,
+): Resolved {
+  const service = serviceOfHost(serviceInHeader ?? hostnameOf(host), scope);
   if (service === undefined) {
-    const found = named ?? (hostnameOf(host) || 'no host');
+    const invalidName = serviceInHeader ?? (hostnameOf(host) || 'no host');
     throw new CallFailure(
       'unknown_service',
-      `${JSON.stringify(found)} is not a service name; expected a name such as creditservice or creditservice.mesh`,
+      `${JSON.stringify(invalidName)} is not a service name; expected a name such as creditservice or creditservice.mesh`,
     );
   }
   // The address of the control port itself means nothing to the called app.
-  const local = host === '' || isIP(hostnameOf(host)) > 0 || hostnameOf(host) === 'localhost';
-  // Beside the header, Host may have any name.
+  const isControlPortAddress = host === '' || isIP(hostnameOf(host)) > 0 || hostnameOf(host) === 'localhost';
+  // The port in Host counts only if Host names the same service: with the header, Host may have any name.
   const port = serviceOfHost(hostnameOf(host), scope) === service ? (portIn(host) ?? usualPort) : undefined;
-  return { service, ...(port !== undefined && { port }), host: local ? service : host };
+  return { service, ...(port !== undefined && { port }), host: isControlPortAddress ? service : host };
 }
 
 function parseAbsolute(target: string): { host: string; path: string } {

@@ -81,28 +81,28 @@ export function openTcp(
       keepAliveInitialDelay: 30_000,
     });
     const fail = (cause: NodeJS.ErrnoException): void => {
-      giveUp();
+      cancelTimeout();
       socket.destroy();
       reject(
         new CallFailure('connect_failed', `could not connect to ${name}: ${cause.code ?? cause.message}`, { cause }),
       );
     };
     const owner = { destroy: fail };
-    const onLate = contain(what, owner, () => fail(new Error(`no response within ${timeoutMs} ms`)));
-    const onError = contain(what, owner, fail);
-    const onConnect = contain(what, owner, () => {
-      giveUp();
+    const onTimeout = contain(errorScope, owner, () => fail(new Error(`no response within ${timeoutMs} ms`)));
+    const onError = contain(errorScope, owner, fail);
+    const onConnect = contain(errorScope, owner, () => {
+      cancelTimeout();
       socket.removeListener('error', onError);
       resolve(socket);
     });
-    const giveUp = clock.deadline(timeoutMs, onLate);
+    const cancelTimeout = clock.deadline(timeoutMs, onTimeout);
     socket.on('error', ignoreError);
     socket.once('error', onError);
     socket.once('connect', onConnect);
   });
 }
 
-const what = 'outgoing_connection';
+const errorScope = 'outgoing_connection';
 
 /** Ignores errors between two owners of a stream: the next owner finds it destroyed. */
 const ignoreError = (): void => undefined;
@@ -127,19 +127,19 @@ function secure(tcp: Socket, identity: Identity, options: DialOptions): Promise<
     tls.on('error', ignoreError);
     noteCarrier(tls, tcp);
     const fail = (failure: CallFailure): void => {
-      giveUp();
+      cancelTimeout();
       tls.destroy();
       reject(failure);
     };
-    const broken = (message: string, cause?: Error): void =>
+    const failHandshake = (message: string, cause?: Error): void =>
       fail(new CallFailure('connect_failed', `TLS handshake with ${nameOf(options)} failed: ${message}`, { cause }));
-    const owner = { destroy: (error: Error) => broken(error.message, error) };
-    const onLate = contain(what, owner, () => broken(`timed out after ${options.handshakeMs} ms`));
-    const onError = contain(what, owner, owner.destroy);
-    const onClose = contain(what, owner, () => broken('the connection closed'));
-    const giveUp = options.clock.deadline(options.handshakeMs, onLate);
-    const shaken = (): void => {
-      giveUp();
+    const owner = { destroy: (error: Error) => failHandshake(error.message, error) };
+    const onTimeout = contain(errorScope, owner, () => failHandshake(`timed out after ${options.handshakeMs} ms`));
+    const onError = contain(errorScope, owner, owner.destroy);
+    const onClose = contain(errorScope, owner, () => failHandshake('the connection closed'));
+    const cancelTimeout = options.clock.deadline(options.handshakeMs, onTimeout);
+    const onHandshakeDone = (): void => {
+      cancelTimeout();
       tls.removeListener('error', onError);
       tls.removeListener('close', onClose);
       const verdict = checkServer(tls, identity, options);
@@ -153,7 +153,7 @@ function secure(tcp: Socket, identity: Identity, options: DialOptions): Promise<
     };
     tls.once('error', onError);
     tls.once('close', onClose);
-    tls.once('secureConnect', contain(what, owner, shaken));
+    tls.once('secureConnect', contain(errorScope, owner, onHandshakeDone));
   });
 }
 

@@ -29,7 +29,10 @@ export class Holds {
     this.#options = options;
   }
 
-  /** Returns for how long a request that has already waited for `waitedMs` may be held; 0 if it may not. */
+  /**
+   * Returns how much longer a request to the service `name` may wait for the successor of its only instance, after
+   * `waitedMs` of waiting. Returns 0 if no replacement is under way, or the time is up.
+   */
   leftMs(name: string, waitedMs: number): number {
     const { clock, limits, targetOf } = this.#options;
     const target = targetOf(name);
@@ -41,8 +44,8 @@ export class Holds {
   }
 
   /**
-   * Waits until the replacement has ended, or the request may wait no longer. Throws CallFailure if too many requests
-   * are held, or if the client has left.
+   * Waits until the only instance of the service `name` has been replaced, or the request may wait no longer. Throws
+   * CallFailure if too many requests wait already, or if the client has disconnected (`hasLeft`).
    */
   async hold(name: string, waitedMs: number, hasLeft: () => boolean): Promise<void> {
     const { clock, limits, targetOf, waiting } = this.#options;

@@ -71,7 +71,7 @@ export class Outbound {
   readonly #front: Http1Front;
   readonly #passwords: PasswordRequests;
   readonly #http2: Http2Front;
-  readonly #fixed = new WeakMap<Duplex, string>();
+  readonly #fixedTargets = new WeakMap<Duplex, string>();
   readonly #joined = new Set<Joined>();
   readonly #drain: Drain;
   /** When open connections are reset, as the next process has taken over; monotonic ms. */
@@ -107,10 +107,14 @@ export class Outbound {
   async control(socket: Socket): Promise<void> {
     if (!this.#admit(socket, { target: '', isHttp: true, isChecked: false })) return;
     const { clock, limits } = this.#options;
-    this.#take(socket, await detect(clock, socket, limits.localKeepAliveMs));
+    this.#serveHttp(socket, await detect(clock, socket, limits.localKeepAliveMs));
   }
 
-  /** Serves a connection on the fixed port of a service, or another one to it whose caller was already checked. */
+  /**
+   * Serves a connection whose target `service` is already known, from its fixed port or virtual address. HTTP is
+   * forwarded request by request, anything else as raw bytes. The checks of Caddy (`reservedService`) are handled here.
+   * `isChecked` skips the check of the caller's address.
+   */
   async upstream(socket: Socket, { service, isChecked }: { service: string; isChecked: boolean }): Promise<void> {
     const { clientFor, clock, limits, service: caller, stackOf } = this.#options;
     if (caller === reservedService) {
@@ -123,10 +127,10 @@ export class Outbound {
       if (caller === reservedService && (await asksForPasswords(clock, socket, limits.localKeepAliveMs)))
         return this.#passwords.take(socket, clientFor(service).backlog, stackOf(service));
 
-      const spoken = await this.#spokenTo(service, socket);
-      this.#fixed.set(socket, service);
-      if (spoken !== 'tls' && spoken !== 'opaque') return this.#take(socket, spoken);
-      await this.#pass(socket, service);
+      const spoken = await this.#detectProtocol(service, socket);
+      this.#fixedTargets.set(socket, service);
+      if (spoken !== 'tls' && spoken !== 'opaque') return this.#serveHttp(socket, spoken);
+      await this.#forwardUnparsed(socket, service);
     } catch (thrown) {
       resetStream(socket);
       thrownFailure(thrown);
@@ -136,7 +140,7 @@ export class Outbound {
   /** Serves a stream that is never parsed, from a caller that was already checked. */
   async carry(stream: Duplex, service: string): Promise<void> {
     try {
-      await this.#pass(stream, service);
+      await this.#forwardUnparsed(stream, service);
     } catch (thrown) {
       resetStream(stream);
       thrownFailure(thrown);
@@ -155,7 +159,7 @@ export class Outbound {
   /**
    * Detects the protocol of a connection; `opaque` for a service of protocol `tcp`, where the server may speak first.
    */
-  async #spokenTo(service: string, socket: Socket): Promise<DetectedProtocol> {
+  async #detectProtocol(service: string, socket: Socket): Promise<DetectedProtocol> {
     const { calls, clock, limits } = this.#options;
     try {
       const { protocol = 'tcp' } = await calls.find(service);
@@ -193,8 +197,9 @@ export class Outbound {
     this.#http2.leave(() => true, leaveSpreadMs);
   }
 
-  #take(socket: Socket, spoken: DetectedProtocol): void {
-    const client = this.#options.clientFor(this.#fixed.get(socket) ?? '');
+  /** Passes a connection to the HTTP/1 or HTTP/2 server; closes it if the client has closed it or sent nothing. */
+  #serveHttp(socket: Socket, spoken: DetectedProtocol): void {
+    const client = this.#options.clientFor(this.#fixedTargets.get(socket) ?? '');
     if (spoken === 'closed' || spoken === 'silent') socket.destroy();
     else if (spoken === 'h2c') this.#http2.take(socket, client.http2);
     else this.#front.take(socket, client.backlog);
@@ -202,7 +207,10 @@ export class Outbound {
     if (this.#leavesAt !== undefined) this.#leaveSessions();
   }
 
-  /** Admits or refuses a connection. `isChecked`: the caller is known to be this service. */
+  /**
+   * Returns true if the caller's address is allowed and it has room for another connection. Otherwise refuses the
+   * connection and returns false. `isChecked` skips the check of the address.
+   */
   #admit(
     socket: Socket,
     { target, isHttp, isChecked }: { target: string; isHttp: boolean; isChecked: boolean },
@@ -220,6 +228,7 @@ export class Outbound {
     return false;
   }
 
+  /** Counts a refused connection and closes it: after an error response if `isHttp`, otherwise with a reset. */
   #refuse(socket: Socket, isHttp: boolean, failure: CallFailure): void {
     const { metrics, service, log } = this.#options;
     const isStranger = failure.code === 'peer_refused';
@@ -233,29 +242,29 @@ export class Outbound {
 
   /** Forwards an app's HTTP/1 request, or opens a tunnel for CONNECT, and logs the call. */
   async #request(downstream: Downstream, request: RequestHead): Promise<void> {
-    const fixed = this.#fixed.get(downstream.stream);
+    const fixedTarget = this.#fixedTargets.get(downstream.stream);
     const traceparent = request.fields.get(traceField) ?? beginTrace();
     const call: Call = {
       protocol: 'http1',
-      target: fixed ?? '',
+      target: fixedTarget ?? '',
       method: request.method,
       path: request.target,
       traceparent,
       startedAt: this.#options.clock.monotonic(),
       route: this.#routeOf(request.fields),
     };
-    await this.#logged(call, async () => {
+    await this.#runRecordingFailure(call, async () => {
       if (request.method === 'CONNECT') {
-        if (fixed !== undefined) throw new CallFailure('bad_request', 'CONNECT is not supported on a fixed port');
-        await this.#address(call, connectTarget(request.target, await this.#scope()));
+        if (fixedTarget !== undefined) throw new CallFailure('bad_request', 'CONNECT is not supported on a fixed port');
+        await this.#setTarget(call, connectTarget(request.target, await this.#scope()));
         return this.#tunnel(downstream, call);
       }
-      const destination = fixed === undefined ? destinationOf(request, await this.#scope()) : undefined;
-      if (destination) await this.#address(call, destination);
+      const destination = fixedTarget === undefined ? destinationOf(request, await this.#scope()) : undefined;
+      if (destination) await this.#setTarget(call, destination);
       call.path = destination?.path ?? call.path;
       const head = headOf(request, destination, { service: call.target, traceparent });
       const closeAfter = (): boolean => this.#leavesAt !== undefined;
-      return this.#answered(
+      return this.#recordResponse(
         call,
         await this.#options.calls.request(call.target, { downstream, request, head, closeAfter }),
       );
@@ -264,29 +273,29 @@ export class Outbound {
 
   /** Forwards an app's HTTP/2 request, and logs the call. */
   async #relay(request: Http2Request, connection: Duplex): Promise<void> {
-    const fixed = this.#fixed.get(connection);
+    const fixedTarget = this.#fixedTargets.get(connection);
     const traceparent = request.get(traceField) ?? beginTrace();
     const method = request.get(':method');
     const startedAt = this.#options.clock.monotonic();
     const call: Call = {
       protocol: 'http2',
-      target: fixed ?? '',
+      target: fixedTarget ?? '',
       method,
       path: request.target,
       traceparent,
       startedAt,
       route: this.#routeOf(request),
     };
-    await this.#logged(call, async () => {
+    await this.#runRecordingFailure(call, async () => {
       if (call.method === 'CONNECT') throw new CallFailure('bad_request', 'CONNECT is supported over HTTP/1 only');
       const destination =
-        fixed === undefined
+        fixedTarget === undefined
           ? destinationOf({ target: request.target, fields: request }, await this.#scope())
           : undefined;
-      if (destination) await this.#address(call, destination);
-      const begun = request.get(traceField) === undefined ? [new Field(traceField, traceparent)] : [];
-      const head = requestHead(request.head, destination?.host ?? request.get('host') ?? call.target, begun);
-      return this.#answered(call, await this.#options.calls.relay(call.target, request, head));
+      if (destination) await this.#setTarget(call, destination);
+      const newTraceFields = request.get(traceField) === undefined ? [new Field(traceField, traceparent)] : [];
+      const head = requestHead(request.head, destination?.host ?? request.get('host') ?? call.target, newTraceFields);
+      return this.#recordResponse(call, await this.#options.calls.relay(call.target, request, head));
     });
   }
 
@@ -296,7 +305,7 @@ export class Outbound {
   }
 
   /** Sets the target of a call, first by its service, so that the log names even an unknown one. */
-  async #address(call: Call, called: CalledPort): Promise<void> {
+  async #setTarget(call: Call, called: CalledPort): Promise<void> {
     call.target = called.service;
     call.target = await this.#options.calls.nameOf(called);
   }
@@ -306,8 +315,9 @@ export class Outbound {
     return { clusterId, own: await stackNames() };
   }
 
+  /** Serves a CONNECT request: connects to the target, responds with 200, and then copies bytes both ways. */
   async #tunnel(downstream: Downstream, call: Call): Promise<void> {
-    await this.#connected(call, async (opened) => {
+    await this.#withConnection(call, async (opened) => {
       if (downstream.isGone) return;
       const socket = downstream.detach();
       downstream.outbox.text('HTTP/1.1 200 Connection established\r\n\r\n');
@@ -317,7 +327,7 @@ export class Outbound {
   }
 
   /** Opens a connection to the target for `use`, and ends it when `use` has resolved. Throws CallFailure. */
-  async #connected({ target }: Call, use: (opened: Opened) => Promise<void>): Promise<void> {
+  async #withConnection({ target }: Call, use: (opened: Opened) => Promise<void>): Promise<void> {
     const opened = await this.#options.calls.open(target);
     try {
       await use(opened);
@@ -329,12 +339,15 @@ export class Outbound {
   }
 
   /** Forwards a connection as a whole. Throws CallFailure before any data was sent to the local peer. */
-  async #pass(socket: Duplex, target: string): Promise<void> {
+  async #forwardUnparsed(socket: Duplex, target: string): Promise<void> {
     const unasked = { method: undefined, path: undefined, traceparent: undefined };
     const call: Call = { protocol: 'tcp', target, ...unasked, startedAt: this.#options.clock.monotonic() };
-    await this.#logged(call, () => this.#connected(call, (opened) => this.#join(socket, opened, call)));
+    await this.#runRecordingFailure(call, () =>
+      this.#withConnection(call, (opened) => this.#join(socket, opened, call)),
+    );
   }
 
+  /** Copies bytes both ways between the caller and the upstream until they close, and then records the call. */
   async #join(socket: Duplex, { stream, instanceId, transport }: Opened, call: Call): Promise<void> {
     const { limits, metrics, service, clientFor, clock } = this.#options;
     const options = { ...limits, backlog: clientFor(call.target).backlog, clock };
@@ -344,17 +357,21 @@ export class Outbound {
     metrics.bytes.inc({ service, side: 'outbound', direction: 'forth' }, forth);
     metrics.bytes.inc({ service, side: 'outbound', direction: 'back' }, back);
     const code = end === 'done' ? undefined : `cut_${end}`;
-    this.#finished(call, { instance: instanceId, transport, status: undefined, code, headMs: undefined });
+    this.#recordFinished(call, { instance: instanceId, transport, status: undefined, code, headMs: undefined });
   }
 
-  #answered(call: Call, { result, instanceId, transport }: Carried): void {
+  /** Records a request whose response has begun, whether it was completed or truncated. */
+  #recordResponse(call: Call, { result, instanceId, transport }: Carried): void {
     const isWhole = result.end === 'answered';
     const ended = { status: isWhole ? result.status : undefined, code: isWhole ? result.code : `cut_by_${result.by}` };
     this.#count(call, isWhole ? result.code : undefined, countsAsError(result), instanceId, result.headMs);
-    this.#finished(call, { instance: instanceId, transport, ...ended, headMs: result.headMs });
+    this.#recordFinished(call, { instance: instanceId, transport, ...ended, headMs: result.headMs });
   }
 
-  /** Counts a request for the history. Of a route, each failure counts: its clients see it. */
+  /**
+   * Counts an HTTP request for the history. `route` is undefined for raw TCP, which is not counted, and empty for the
+   * request of an app, which counts only if `countsForService`. Each request of an ingress route counts.
+   */
   #count(
     { path, route, target }: Call,
     code: string | undefined,
@@ -367,8 +384,8 @@ export class Outbound {
       requests.note({ target, route, path, instanceId, isError, headMs }, stackOf);
   }
 
-  /** Records and rethrows an error of `run`. */
-  async #logged(call: Call, run: () => Promise<void>): Promise<void> {
+  /** Runs a call within the limits of its client. Records a failure in metrics and logs, and rethrows it. */
+  async #runRecordingFailure(call: Call, run: () => Promise<void>): Promise<void> {
     try {
       await this.#options.clientFor(call.target).call(run);
     } catch (thrown) {
@@ -384,13 +401,13 @@ export class Outbound {
         headMs: undefined,
       };
       if (isKnown) this.#count(call, failure.code, true, failure.instanceId);
-      this.#finished(call, ended, isKnown ? call.target : '');
+      this.#recordFinished(call, ended, isKnown ? call.target : '');
       throw failure;
     }
   }
 
-  /** Counts a finished call, and writes it to the access log if that wants it. */
-  #finished(call: Call, ended: Ended, label = call.target): void {
+  /** Counts a finished call with `label` as its target, and writes it to the access log, depending on its mode. */
+  #recordFinished(call: Call, ended: Ended, label = call.target): void {
     const { metrics, service: source, accessLog, clock } = this.#options;
     const { status, code, headMs, instance, transport } = ended;
     metrics.calls.note(source, label, transport ?? 'none', code ?? status ?? 'done', headMs);

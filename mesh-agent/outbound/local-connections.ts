@@ -24,7 +24,7 @@ export class LocalConnections {
     return this.#open.size === 0 ? Promise.resolve() : new Promise((resolve) => this.#onEmpty.push(resolve));
   }
 
-  /** Resets those that do not end within drainMs. `closeIdle` closes what waits for a request. */
+  /** Waits for the connections to close, and resets those still open after `drainMs`. `closeIdle` closes idle ones. */
   async drain(clock: Clock, drainMs: number, closeIdle: () => void, closed = this.closed()): Promise<void> {
     const abort = (): void => {
       for (const socket of this.#open) resetStream(socket);

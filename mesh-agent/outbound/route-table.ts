@@ -100,12 +100,13 @@ export class Routing {
     const routes: Route[] = [];
     let refused: string | undefined;
     const name = parseCalledName(service).service;
-    const { called, members } = this.#membersOf(name, target);
-    for (const endpoint of called) {
+    const { called: endpointsToCall, members } = this.#membersOf(name, target);
+    for (const endpoint of endpointsToCall) {
       const dial = dialOf(resolution, { meshMode: target.meshMode, hasMeshPort: endpoint.meshPort !== undefined });
       if ('refused' in dial) refused ??= dial.refused;
       else routes.push(routeTo(target, endpoint, dial, ownHosts));
     }
+    // Unless a policy asks for TLS, a call may skip the network if this same process serves the instance.
     if (target.record !== 'unknown' && !asksForTls(resolution, target.record))
       for (const route of routes.filter(({ hasPreamble, hasSidecar }) => hasSidecar && !hasPreamble))
         route.localPort = localPortKey(name, route.instanceId, route.address.host, route.address.port);
@@ -119,8 +120,9 @@ export class Routing {
   }
 
   /**
-   * Returns the endpoints for new calls. Of a subset, a leaving one gets them only if there is no other, as for the
-   * only primary.
+   * Returns the endpoints that get new calls (`called`). If the target is a subset, these are the instances in it, and
+   * leaving ones only if there is no other. `members` then has the keys of those that may keep their connections, which
+   * includes instances that have not reported their subset yet.
    */
   #membersOf(
     service: string,
@@ -144,17 +146,17 @@ export class Routing {
    */
   #groupBySite({ canary, endpoints, sites }: Target, routes: readonly Route[]): SiteGroups<Route> | undefined {
     const { discovery, nodeId = '', service } = this.#options;
-    const site = sites && discovery.watched(service)?.sites?.get(nodeId);
-    if (site === undefined) return undefined;
+    const ownSite = sites && discovery.watched(service)?.sites?.get(nodeId);
+    if (ownSite === undefined) return undefined;
     const keysOf = (matches: (endpoint: Endpoint) => boolean): Set<string> =>
       new Set(endpoints.filter(matches).map(keyOfEndpoint));
-    const here = keysOf((endpoint) => sites?.get(endpoint.nodeId) === site);
-    if (here.size === 0 || here.size === endpoints.length) return undefined;
-    const tried = keysOf(({ revision }) => canary !== undefined && revision === canary);
+    const keysAtOwnSite = keysOf((endpoint) => sites?.get(endpoint.nodeId) === ownSite);
+    if (keysAtOwnSite.size === 0 || keysAtOwnSite.size === endpoints.length) return undefined;
+    const canaryKeys = keysOf(({ revision }) => canary !== undefined && revision === canary);
     const { canaries = [], replicas = [] } = Object.groupBy(routes, ({ key }) =>
-      tried.has(key) ? 'canaries' : 'replicas',
+      canaryKeys.has(key) ? 'canaries' : 'replicas',
     );
-    return { canaries, replicas, near: replicas.filter(({ key }) => here.has(key)) };
+    return { canaries, replicas, near: replicas.filter(({ key }) => keysAtOwnSite.has(key)) };
   }
 
   /** Returns how calls to a service are secured from this side. */

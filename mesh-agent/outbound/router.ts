@@ -108,7 +108,7 @@ export class Calls {
   /** When each service last had an endpoint. */
   readonly #seenAt = new Map<string, number>();
   /** The same for services that this process has not called yet. */
-  readonly #seenBefore: number;
+  readonly #defaultSeenAt: number;
   #budget: number;
   #budgetAt: number;
 
@@ -129,7 +129,7 @@ export class Calls {
       this.#holds = new Holds({ clock, limits, waiting: this.#waiting, targetOf });
     this.#budget = limits.retryFloor;
     this.#budgetAt = clock.monotonic();
-    this.#seenBefore = options.takesOver ? this.#budgetAt : Number.NEGATIVE_INFINITY;
+    this.#defaultSeenAt = options.takesOver ? this.#budgetAt : Number.NEGATIVE_INFINITY;
   }
 
   /**
@@ -142,8 +142,8 @@ export class Calls {
   }
 
   /**
-   * Returns the name of the called port: outside of stacks, a port that the service lacks leads to its main one. Throws
-   * like `find`.
+   * Returns the target name for a service and port: with the port if it is an extra port, otherwise the service alone.
+   * If the service needs an exact port (`isExact`, as in stacks), any other port fails. Throws like `find`.
    */
   nameOf({ port, service }: CalledPort): string | Promise<string> {
     if (port === undefined) return service;
@@ -164,6 +164,7 @@ export class Calls {
     throw new CallFailure('no_port', `the service ${target} has no port, so it can't be called; ${next}`);
   }
 
+  /** Waits until discovery has loaded a service, and returns it. Throws CallFailure if it can't, or there is none. */
   async #waitForService(target: string): Promise<Target> {
     const { discovery, limits, service } = this.#options;
     const load = (): Promise<Target | undefined> => discovery.targetKnown(target, limits.discoveryMs, service);
@@ -180,7 +181,7 @@ export class Calls {
     return this.#counted(target, async () => {
       const call = await this.#begin(target);
       for (;;) {
-        const route = await this.#next(call);
+        const route = await this.#waitForRoute(call);
         this.#balancer.begin(route.key);
         const startedAt = this.#options.clock.monotonic();
         try {
@@ -204,6 +205,7 @@ export class Calls {
     const { clock, limits: splice } = this.#options;
     const session = sessionOf(target, request.fields);
     if (this.#holds && request.body !== 0) downstream.keepBody();
+    // If the peer could not reach its app and the body can be replayed, the request counts as not sent.
     const unsentBy = (code: string): CallFailure | undefined => {
       const failure = appUnreachable(code);
       return failure && (request.body === 0 || downstream.rewind()) ? failure : undefined;
@@ -324,7 +326,7 @@ export class Calls {
         for (;;) {
           // Usually an endpoint is available at once, and the call awaits nothing here.
           const available = this.#mayHold(call) ? undefined : this.#choose(call);
-          const route = available ?? (await this.#next(call));
+          const route = available ?? (await this.#waitForRoute(call));
           instanceId = route.instanceId;
 
           const headTimeoutMs = this.#headTimeoutMs(call);
@@ -340,7 +342,7 @@ export class Calls {
           }
 
           // The app may have received the request, and has not responded.
-          if (!mayRetry) throw this.#unanswered(target, result);
+          if (!mayRetry) throw this.#noResponseError(target, result);
           const wasStoppedForReplacement = !result.timedOut && this.#mayHold(call);
           if (!wasStoppedForReplacement) return await this.#retry(call, route, result, run);
           // The request has not crashed the app, so the next round waits for its successor. That is the one retry.
@@ -367,8 +369,9 @@ export class Calls {
   }
 
   /**
-   * Sends a request that `first` may have received once more: to a spare endpoint, or else to the same one. Never waits
-   * for an endpoint, as that may be the restarted app. Throws CallFailure.
+   * Sends a request once more that `first` may have received: to a spare endpoint, or else to `first` again, unless its
+   * machine is silent or its app has failed. Never waits for an endpoint, as that may be the restarted app. Throws
+   * CallFailure.
    */
   async #retry(call: PendingCall, first: Route, failed: Unanswered, run: Carrier['run']): Promise<Carried> {
     const { deadline, target, traffic, tried } = call;
@@ -377,18 +380,18 @@ export class Calls {
     this.#connections.keptFor(target, first).pool.dropIdle();
     tried.delete(first.key);
     for (;;) {
-      const same =
+      const firstAgain =
         isSilent || failed.hasAppFailed ? undefined : this.#untried(call).find(({ key }) => key === first.key);
-      const route = this.#balancer.choose(this.#spareRoutes(call, first, isSilent), traffic) ?? same;
+      const route = this.#balancer.choose(this.#spareRoutes(call, first, isSilent), traffic) ?? firstAgain;
       const leftMs = deadline - this.#options.clock.monotonic();
-      if (!route || leftMs <= 0 || !this.#takeRetry(target)) throw this.#unanswered(target, failed);
+      if (!route || leftMs <= 0 || !this.#takeRetry(target)) throw this.#noResponseError(target, failed);
       const shortcut = this.#shortcutTo(target, route);
       const headTimeoutMs = Math.min(traffic.try_timeout_ms, leftMs);
       const attempt = { route, shortcut, headTimeoutMs, mayMove: () => false };
       const result = await this.#attempt(target, route, () => run(attempt));
       if (result.end === 'answered' || result.end === 'cut')
         return { result, instanceId: route.instanceId, transport: shortcut ? 'local' : route.transport };
-      if (result.end === 'unanswered') throw this.#unanswered(target, result);
+      if (result.end === 'unanswered') throw this.#noResponseError(target, result);
       tried.add(route.key);
     }
   }
@@ -405,6 +408,7 @@ export class Calls {
     return others.filter((route) => working.some((candidate) => candidate !== route));
   }
 
+  /** Returns the in-process path to an instance that this same process serves; undefined if there is none. */
   #shortcutTo(target: string, route: Route): Shortcut | undefined {
     const shortcut = this.#findShortcut(route);
     // An endpoint without kept connections would get no confirmation when it leaves the routes.
@@ -422,14 +426,14 @@ export class Calls {
     return this.#routing.table(target)?.routes.filter(({ key }) => !tried.has(key)) ?? [];
   }
 
-  #unanswered(target: string, { error, timedOut }: Unanswered): CallFailure {
+  #noResponseError(target: string, { error, timedOut }: Unanswered): CallFailure {
     return new CallFailure(
       timedOut ? 'timeout' : 'upstream_failed',
-      `${target} did not respond: ${error.message}${this.#hint(target)}`,
+      `${target} did not respond: ${error.message}${this.#tcpHint(target)}`,
     );
   }
 
-  #hint(target: string): string {
+  #tcpHint(target: string): string {
     const isTcp = this.#options.discovery.current(target)?.protocol === 'tcp';
     return isTcp ? `. Its protocol is tcp: call it through an upstream of this service, or with CONNECT` : '';
   }
@@ -442,16 +446,17 @@ export class Calls {
       result = await run();
       return result;
     } finally {
-      retryOnce('call', () => this.#learn(target, route, result));
+      retryOnce('call', () => this.#recordAttempt(target, route, result));
     }
   }
 
+  /** Finds the target and creates the state of a call; synchronously if the target is already known. */
   #begin(target: string): PendingCall | Promise<PendingCall> {
     const found = this.find(target);
-    return found instanceof Promise ? found.then((late) => this.#callTo(target, late)) : this.#callTo(target, found);
+    return found instanceof Promise ? found.then((late) => this.#newCall(target, late)) : this.#newCall(target, found);
   }
 
-  #callTo(target: string, found: Target): PendingCall {
+  #newCall(target: string, found: Target): PendingCall {
     const traffic = trafficSettingsOf(found);
     if (found.subset !== undefined) {
       this.#subsets.follow(parseCalledName(target).service);
@@ -468,7 +473,7 @@ export class Calls {
     if (count >= this.#options.limits.maxOutbound)
       throw new CallFailure('overloaded', `${count} calls to ${target} are already open`);
     this.#underWay.set(target, count + 1);
-    this.#earn();
+    this.#refillRetryBudget();
     try {
       return await run();
     } finally {
@@ -482,22 +487,28 @@ export class Calls {
   #choose({ session, target, tried, traffic }: PendingCall): Route | undefined {
     const table = this.#routing.table(target);
     const routes = table?.routes ?? [];
-    const fresh = tried.size === 0 ? routes : routes.filter(({ key }) => !tried.has(key));
-    const own = session && fresh.find((route) => session.isAt(route) && !this.#balancer.isEjected(route.key));
+    const untried = tried.size === 0 ? routes : routes.filter(({ key }) => !tried.has(key));
+    const stickyRoute = session && untried.find((route) => session.isAt(route) && !this.#balancer.isEjected(route.key));
     // A session waits for its instance if that is at its limit.
-    if (own) return this.#balancer.choose([own], traffic);
+    if (stickyRoute) return this.#balancer.choose([stickyRoute], traffic);
     // A retry may go to any site: a call has only a few attempts, and a whole site may have failed.
-    const preferred = table?.bySite && tried.size === 0 && this.#balancer.chooseBySite(table.bySite, traffic);
-    if (preferred) return preferred;
-    // A single endpoint is tried again.
-    return this.#balancer.choose(fresh.length > 0 ? fresh : routes, traffic);
+    const routeBySite = table?.bySite && tried.size === 0 && this.#balancer.chooseBySite(table.bySite, traffic);
+    if (routeBySite) return routeBySite;
+    // If every endpoint has failed for this call, all are candidates again.
+    return this.#balancer.choose(untried.length > 0 ? untried : routes, traffic);
   }
 
+  /**
+   * Checks whether the request may wait for the replacement of its target's only instance. Only requests of routes may.
+   */
   #mayHold({ hasLeft, heldMs = 0, target }: PendingCall): boolean {
     return hasLeft !== undefined && this.#holds !== undefined && this.#holds.leftMs(target, heldMs) > 0;
   }
 
-  /** Holds a request during a replacement. Its timeouts stand still meanwhile. Throws CallFailure. */
+  /**
+   * Makes a request wait while its target's only instance is replaced, and extends its deadline by that time. Throws
+   * CallFailure.
+   */
   async #hold(call: PendingCall): Promise<void> {
     const { clock } = this.#options;
     const heldAt = clock.monotonic();
@@ -512,7 +523,7 @@ export class Calls {
   }
 
   /** Returns the endpoint for the next attempt, and waits for one if it is likely to appear. Throws CallFailure. */
-  async #next(call: PendingCall): Promise<Route> {
+  async #waitForRoute(call: PendingCall): Promise<Route> {
     for (;;) {
       if (this.#mayHold(call)) await this.#hold(call);
       const route = this.#choose(call);
@@ -553,11 +564,14 @@ export class Calls {
 
   /** Checks whether the target had an instance a moment ago, or was about to get one. */
   #isRecent({ heldMs, target }: PendingCall): boolean {
-    const seenAt = this.#seenAt.get(target) ?? this.#seenBefore;
+    const seenAt = this.#seenAt.get(target) ?? this.#defaultSeenAt;
     return heldMs !== undefined || this.#options.clock.monotonic() - seenAt < recentMs;
   }
 
-  /** Prepares an attempt at another endpoint. Throws the failure if none is left and waiting would not help. */
+  /**
+   * Notes that an endpoint has failed for this call, and resolves when the caller may try again. If no attempt or
+   * endpoint is left, waits for a change if that may help, and otherwise throws `failure`.
+   */
   async #tryAnother(call: PendingCall, { key }: Route, failure: CallFailure): Promise<void> {
     const { target, tried } = call;
     const { limits, log, metrics, service, discovery } = this.#options;
@@ -589,7 +603,7 @@ export class Calls {
   }
 
   /** Ends an attempt, and records from its result whether the endpoint works and how fast. */
-  #learn(target: string, route: Route, result: ExchangeResult | undefined): void {
+  #recordAttempt(target: string, route: Route, result: ExchangeResult | undefined): void {
     switch (result?.end) {
       // An exception in this program says nothing about the endpoint.
       case undefined:
@@ -614,6 +628,7 @@ export class Calls {
     }
   }
 
+  /** Reports the end of an attempt to the balancer, and wakes one call that waits for a free endpoint. */
   #end(target: string, { key }: Route, outcome: Parameters<Balancer['end']>[1]): void {
     if (outcome.ok) this.#seenAt.set(target, this.#options.clock.monotonic());
     // Before the update, as the woken call runs after it.
@@ -621,7 +636,8 @@ export class Calls {
     this.#balancer.end(key, outcome);
   }
 
-  #earn(): void {
+  /** Adds `retryShare` for a new call, and `retryFloor` per elapsed second, to the retry budget, up to a limit. */
+  #refillRetryBudget(): void {
     const { limits, clock } = this.#options;
     const now = clock.monotonic();
     const earned = limits.retryShare + (limits.retryFloor * (now - this.#budgetAt)) / 1000;
@@ -629,6 +645,7 @@ export class Calls {
     this.#budgetAt = now;
   }
 
+  /** Takes one retry from the budget; returns false if it is used up. */
   #takeRetry(target: string): boolean {
     if (this.#budget < 1) return false;
     this.#budget--;

@@ -47,7 +47,10 @@ export class SubsetWatches {
     this.changed();
   }
 
-  /** Starts and ends watches. Call after a change of discovery. */
+  /**
+   * Keeps one watch for each instance of the followed services, and stops following a service that has no subset any
+   * more. Call after a change of discovery.
+   */
   changed(): void {
     const { discovery } = this.#options;
     for (const [service, { unpin, watches }] of this.#services) {
@@ -114,23 +117,24 @@ class Watch {
     const { clock, limits } = this.#options;
     const resume = contain(what, stream, () => stream.resume());
     let unread = '';
-    const take = (text: string): void => {
+    const onData = (text: string): void => {
       const lines = (unread + text).slice(-maxUnread).split('\n');
       unread = lines.pop() ?? '';
-      const last = lines.at(-1);
-      if (last === undefined) return;
+      const latestMembership = lines.at(-1);
+      if (latestMembership === undefined) return;
       // Each change makes the caller check all its connections, which a hostile node must not cause at will.
-      if (last !== this.membership) {
+      if (latestMembership !== this.membership) {
         stream.pause();
         clock.deadline(limits.subsetPauseMs / 10, resume);
       }
-      this.#take(last);
+      this.#take(latestMembership);
     };
-    stream.setEncoding('latin1').on('data', contain(what, stream, take));
+    stream.setEncoding('latin1').on('data', contain(what, stream, onData));
     stream.once('end', () => stream.destroy());
     return new Promise((resolve) => (stream.closed ? resolve() : stream.once('close', () => resolve())));
   }
 
+  /** Stores a reported membership, restarts its expiry, and calls `onChange` if it differs. */
   #take(membership: Membership): void {
     this.#cancelExpiry();
     this.#cancelExpiry = this.#expireLater();
@@ -139,6 +143,7 @@ class Watch {
     this.#options.onChange();
   }
 
+  /** Starts the timer after which a silent instance counts as in no subset (''). Returns a function that cancels it. */
   #expireLater(): () => void {
     const expire = (): void => {
       this.#stream?.destroy();

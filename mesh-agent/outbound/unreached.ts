@@ -49,6 +49,7 @@ export class Unreached {
     this.#options = options;
   }
 
+  /** Notes a failed connection to a ready instance on another node, and starts to retry it in the background. */
   failed(target: string, way: Way): void {
     const suspect = { target, way, failures: 0 };
     if (this.#isClosed || this.#suspects.has(keyOf(way)) || !this.#endpointOf(suspect)) return;
@@ -57,8 +58,8 @@ export class Unreached {
   }
 
   /**
-   * Tests the ways of open connections that get no response. In a cut, TCP repeats their data for 15 minutes, and an app
-   * with a pool opens no new connection meanwhile.
+   * Tests with a new TCP connection whether the endpoints of unanswered connections are still reachable. In a network
+   * partition, TCP retransmits for 15 minutes, and an app with a pool opens no new connection meanwhile.
    */
   unanswered(connections: readonly Destination[]): void {
     const byWay = new Map(connections.map((connection) => [keyOf(connection.way), connection]));
@@ -74,6 +75,7 @@ export class Unreached {
     if (this.#suspects.size > 0) this.#forget(way);
   }
 
+  /** Lists the services, with their nodes, to which the background retries have failed `failuresForReport` times. */
   list(): UnreachedTarget[] {
     return [...this.#suspects.values()].flatMap((suspect) => {
       const node = suspect.failures >= failuresForReport ? this.#endpointOf(suspect)?.nodeId : undefined;
@@ -107,6 +109,7 @@ export class Unreached {
     suspect.timer = this.#options.clock.after(againMs, tryAgain);
   }
 
+  /** Retries a connection. Forgets the suspect if it connects or no longer matters; otherwise tries again later. */
   async #try(suspect: Suspect): Promise<void> {
     const { target, way } = suspect;
     const isOver = !this.#endpointOf(suspect) || (await this.#options.connects(target, way));

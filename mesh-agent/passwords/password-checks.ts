@@ -100,13 +100,17 @@ export class PasswordChecks {
     this.#compare = compare;
   }
 
-  /** Checks a login. Rejects if the thread cannot start. */
+  /**
+   * Checks a password: from the cache of right logins, or else by a queued bcrypt comparison. Returns `limited` if the
+   * queue has no room for it. Rejects if the thread cannot start.
+   */
   async check(login: Login): Promise<PasswordResult> {
     const { accounts, password, sender, user } = login;
     const key = digest('sha256', JSON.stringify([user, accounts.get(user), password]));
     const keyWithSender = digest('sha256', key + sender);
 
-    // If the logins of others counted for a sender that guesses, each `limited` would rule out a password at no cost.
+    // A guessing sender must not profit from the cached logins of others: otherwise each `limited` result would prove a
+    // password wrong, without the cost of a comparison.
     const isCached = this.#cachedWithSender.has(keyWithSender) || (!this.#isGuessing(login) && this.#cached.has(key));
     const result = isCached ? 'right' : await this.#enqueue(key, login);
     if (result === 'right') {
@@ -126,8 +130,8 @@ export class PasswordChecks {
   async #enqueue(key: string, login: Login): Promise<PasswordResult> {
     const { route, sender, stack } = login;
     const queue = this.#routes.get(route) ?? this.#newRouteQueue(stack);
-    const same = queue.waiting.get(key);
-    if (same) return repeat(queue, same);
+    const identicalLogin = queue.waiting.get(key);
+    if (identicalLogin) return repeat(queue, identicalLogin);
 
     const fromSender = [...queue.waiting.values()].filter((other) => other.login.sender === sender);
     if (fromSender.length >= maxWaitingPerSender) return 'limited';
@@ -168,6 +172,7 @@ export class PasswordChecks {
     }
   }
 
+  /** Compares the password with the user's hash. For an unknown user it uses another hash, to take equally long. */
   async #isRight({ accounts, password, user }: Login): Promise<boolean> {
     const [anyHash = ''] = accounts.values();
     const matches = await this.#compare(password, accounts.get(user) ?? anyHash);

@@ -12,29 +12,30 @@ const refillMs = 4000;
 /** What is open, and how many new connections are left for now: each costs the sidecars a handshake. */
 class Share {
   open = 0;
-  readonly #most: number;
-  #left: number;
-  #at: number;
+  readonly #max: number;
+  #tokens: number;
+  #refilledAt: number;
 
   constructor(maxConnections: number, now: number) {
-    this.#most = maxConnections;
-    this.#left = maxConnections;
-    this.#at = now;
+    this.#max = maxConnections;
+    this.#tokens = maxConnections;
+    this.#refilledAt = now;
   }
 
+  /** Refills the token bucket for the elapsed time, and checks whether another connection may open. */
   hasRoom(now: number): boolean {
-    this.#left = Math.min(this.#most, this.#left + ((now - this.#at) * this.#most) / refillMs);
-    this.#at = now;
-    return this.open < this.#most && this.#left >= 1;
+    this.#tokens = Math.min(this.#max, this.#tokens + ((now - this.#refilledAt) * this.#max) / refillMs);
+    this.#refilledAt = now;
+    return this.open < this.#max && this.#tokens >= 1;
   }
 
   isUnused(now: number): boolean {
-    return this.open === 0 && now - this.#at >= refillMs;
+    return this.open === 0 && now - this.#refilledAt >= refillMs;
   }
 
   take(connection: Duplex): void {
     this.open++;
-    this.#left--;
+    this.#tokens--;
     connection.once('close', () => this.open--);
   }
 }
@@ -54,7 +55,7 @@ export class Admission {
   forRoute(): (connection: Duplex, remote: string) => boolean {
     const { clientConnections } = this.#limits;
     let sweptAt = this.#clock.monotonic();
-    const route = new Share(clientConnections / 4, sweptAt);
+    const routeShare = new Share(clientConnections / 4, sweptAt);
     const senders = new Map<string, Share>();
     return (connection, remote) => {
       const now = this.#clock.monotonic();
@@ -63,10 +64,10 @@ export class Admission {
         for (const [sender, share] of senders) if (share.isUnused(now)) senders.delete(sender);
       }
       const sender = senderOf(remote);
-      const own = senders.get(sender) ?? new Share(clientConnections / 16, now);
-      const shares = [own, route, this.#all];
+      const senderShare = senders.get(sender) ?? new Share(clientConnections / 16, now);
+      const shares = [senderShare, routeShare, this.#all];
       if (!shares.every((share) => share.hasRoom(now))) return false;
-      senders.set(sender, own);
+      senders.set(sender, senderShare);
       for (const share of shares) share.take(connection);
       return true;
     };

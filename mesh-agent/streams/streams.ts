@@ -131,6 +131,7 @@ export class Streams {
     };
   }
 
+  /** Removes a route: closes its listening sockets now, and lets its connections drain in the background. */
   #end(key: string, route: Route, drainMs: number): void {
     this.#routes.delete(key);
     closeSockets(route);
@@ -158,18 +159,21 @@ export class Streams {
       lookMs,
       contain('configuration', undefined, () => this.#listenInTurn()),
     );
-    let own: string[] | undefined;
+    let machineAddresses: string[] | undefined;
     for (const [key, route] of this.#routes) {
       const { addresses, protocol } = route.config;
-      // A socket for all addresses would answer from another one than the client has called, and the client would
-      // discard that.
-      const everywhere = protocol === 'udp' && addresses.length === 0 ? (own ??= ownAddresses()) : [''];
+      // '' is the wildcard address. UDP binds each address instead: a wildcard socket could respond from another
+      // address than the client has called, and the client would discard that.
+      const everywhere = protocol === 'udp' && addresses.length === 0 ? (machineAddresses ??= ownAddresses()) : [''];
       await this.#listenAt(route, addresses.length > 0 ? addresses : everywhere);
       if (this.#routes.get(key) !== route) closeSockets(route);
     }
   }
 
-  /** Opens the sockets of a route. The address '' means all addresses. */
+  /**
+   * Opens the missing sockets of a route, and closes those at other addresses. '' means all addresses. After a failure,
+   * notes the error code in `route.problem`, and backs off.
+   */
   async #listenAt(route: Route, addresses: readonly string[]): Promise<void> {
     const { clock, log, random } = this.#options;
     closeSockets(route, addresses);

@@ -43,7 +43,7 @@ export class CallTally {
       series.buckets[at] = (series.buckets[at] ?? 0) + 1;
   }
 
-  /** Returns a new series, or without room the one for all other calls of the source. */
+  /** Creates the series for these labels. If there are too many series, returns the source's catch-all series. */
   #add(asked: Series['labels']): Series {
     const { source } = asked;
     const count = this.#countBySource.get(source) ?? 0;

@@ -13,6 +13,7 @@ export class CallWindow {
     this.#clock = clock;
   }
 
+  /** Counts a call in the ring buffer's slot for the current time step, and resets the slot if it is outdated. */
   note(hasFailed: boolean): void {
     const step = this.#step();
     let counts = this.#ring[step % steps];

@@ -50,7 +50,7 @@ export class RequestHistory {
     if (route !== '' && instanceId !== undefined && hasResult) countForInstance(counted, instanceId, isError, path);
   }
 
-  /** Returns the counts since the last call. */
+  /** Returns the counts since the last call, and resets them. Returns none if they cover more than `oldestMs`. */
   take(): CountedRequests[] {
     const nowMs = this.#clock.monotonic();
     const taken = nowMs - this.#sinceMs > oldestMs ? [] : [...this.#series.values()];

@@ -7,17 +7,17 @@ export const traceField = 'traceparent';
 const recorded = 100;
 
 const idBytes = 24;
-const drawn = Buffer.alloc(idBytes * 256);
-let at = drawn.length;
+const randomPool = Buffer.alloc(idBytes * 256);
+let poolOffset = randomPool.length;
 
 /** Returns a traceparent of a new trace. */
 export function beginTrace(): string {
-  if (at === drawn.length) {
-    randomFillSync(drawn);
-    at = 0;
+  if (poolOffset === randomPool.length) {
+    randomFillSync(randomPool);
+    poolOffset = 0;
   }
-  const id = drawn.toString('hex', at, at + idBytes);
-  at += idBytes;
+  const id = randomPool.toString('hex', poolOffset, poolOffset + idBytes);
+  poolOffset += idBytes;
   const flags = Number.parseInt(id.slice(0, 8), 16) % recorded === 0 ? '01' : '00';
   return `00-${id.slice(0, 32)}-${id.slice(32)}-${flags}`;
 }

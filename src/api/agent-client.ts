@@ -62,7 +62,7 @@ export async function* readItems(request: AgentRequest): AsyncGenerator<LogItem[
   }
 }
 
-/** Yields the instances that are gone. Throws as `readLines`. */
+/** Yields the removed instances whose output the node still has. Skips invalid lines. Throws as `readLines`. */
 export async function* readGone(request: AgentRequest): AsyncGenerator<GoneInstance[]> {
   for await (const lines of readLines(request))
     yield lines.flatMap(({ ended_at, instance_id, service, stack, started_at }) =>
@@ -155,10 +155,10 @@ export async function openChannel({
   };
   const channel = new WebSocket(`ws://agent${path}`, options);
   // The time limit of `ws` is only for connections that it opens itself.
-  const inTime = systemClock.deadline(limitMs, () => socket.destroy(timeoutError(limitMs)));
+  const cancelTimeout = systemClock.deadline(limitMs, () => socket.destroy(timeoutError(limitMs)));
   return new Promise((resolve, reject) => {
     channel.once('open', () => {
-      inTime();
+      cancelTimeout();
       // The first message may have arrived together with the answer, before the caller can listen.
       channel.pause();
       setImmediate(() => channel.resume());
@@ -166,13 +166,13 @@ export async function openChannel({
       resolve(channel);
     });
     channel.once('unexpected-response', (_, response) => {
-      inTime();
+      cancelTimeout();
       readAgentError(response, server, limitMs)
         .then(reject, reject)
         .finally(() => socket.destroy());
     });
     channel.on('error', (error) => {
-      inTime();
+      cancelTimeout();
       reject(unreachable(server, error));
     });
   });
@@ -192,15 +192,15 @@ export async function* readLines(request: AgentRequest, maxLength = maxResponseL
   const { server } = request;
   const { response } = await requestUpgrade(request, {});
   if (response.statusCode !== 200) throw await readAgentError(response, server, request.answerMs);
-  let rest = '';
+  let incompleteLine = '';
   let length = 0;
   try {
     for await (const text of response.setEncoding('utf8') as AsyncIterable<string>) {
       length += text.length;
       if (length > maxLength) throw new Error('its response is too long');
-      const lines = (rest + text).split('\n');
-      rest = lines.pop() ?? '';
-      if (rest.length > maxItemLength) throw new Error('it sent a line that is too long');
+      const lines = (incompleteLine + text).split('\n');
+      incompleteLine = lines.pop() ?? '';
+      if (incompleteLine.length > maxItemLength) throw new Error('it sent a line that is too long');
       yield lines.flatMap(parseLine);
     }
   } catch (error) {
@@ -216,7 +216,7 @@ export function parseLine(line: string): Fields[] {
   return fields ? [fields] : [];
 }
 
-/** Returns the log item with these fields; undefined if they are none. */
+/** Validates a parsed line as a log line, or as a `live` or `dropped` marker. Returns undefined if it is invalid. */
 function itemOf({ at, cut, dropped, live, text, time }: Fields): LogItem | undefined {
   if (live === true) return { live };
   if (dropped === true) return { dropped };
@@ -233,7 +233,7 @@ function itemOf({ at, cut, dropped, live, text, time }: Fields): LogItem | undef
 /** Opens a TLS connection to an agent, and verifies the server by its fingerprint or by the root CA. */
 function openSocket(
   { certificates, host, port }: AgentServer,
-  own: AgentRequest['own'],
+  ownCertificate: AgentRequest['own'],
   signal: AbortSignal,
   limitMs = answerMs,
 ): Promise<TLSSocket> {
@@ -243,20 +243,27 @@ function openSocket(
       'rootPem' in certificates
         ? { ca: certificates.rootPem, servername: isIp(host) ? '' : host }
         : { rejectUnauthorized: false };
-    const options = { host, port, cert: own?.certPem, key: own?.keyPem, ...trust, minVersion: 'TLSv1.3' } as const;
+    const options = {
+      host,
+      port,
+      cert: ownCertificate?.certPem,
+      key: ownCertificate?.keyPem,
+      ...trust,
+      minVersion: 'TLSv1.3',
+    } as const;
     const socket = connect(options, () => {
-      inTime();
+      cancelTimeout();
       const [leaf] = presentedLeaf(socket);
       if ('rootPem' in certificates || (leaf && certificates.includes(fingerprintSha256(leaf)))) resolve(socket);
       else socket.destroy(new Error('the server there does not have the certificate of the node'));
     });
     const connectMs = Math.min(limitMs, answerMs);
-    const inTime = systemClock.deadline(connectMs, () => socket.destroy(timeoutError(connectMs)));
+    const cancelTimeout = systemClock.deadline(connectMs, () => socket.destroy(timeoutError(connectMs)));
     const stop = (): void => void socket.destroy();
     signal.addEventListener('abort', stop, { once: true });
     socket.on('error', reject);
     socket.on('close', () => {
-      inTime();
+      cancelTimeout();
       signal.removeEventListener('abort', stop);
       reject(new Error('the connection closed'));
     });

@@ -6,8 +6,8 @@ import { parseLine } from './agent-client.ts';
 import { plainText } from './agent-protocol.ts';
 
 /**
- * Calls `read` only if the agent asks for the archive, and closes the channel. Throws `api_unreachable` unless the
- * agent confirms. `onSent` gets the bytes so far.
+ * Sends the chunks of `read` over the websocket if the agent asks for them, and then closes it. Throws
+ * `api_unreachable` unless the agent reports `done`. `onSent` gets the number of bytes sent so far.
  */
 export async function sendArchive(
   channel: WebSocket,
@@ -28,10 +28,11 @@ export async function sendArchive(
       isSent = true;
       // If the agent has closed the channel, its last message says why.
       for await (const chunk of read()) {
-        if (await new Promise((resolve) => channel.send(chunk, resolve))) break;
+        const sendError = await new Promise((resolve) => channel.send(chunk, resolve));
+        if (sendError) break;
         onSent?.((bytes += chunk.length));
       }
-      // An archive that has become shorter must not keep the agent waiting.
+      // An empty message marks the end, so that the agent does not wait if the archive is shorter than announced.
       channel.send(Buffer.alloc(0), () => undefined);
     }
   } finally {

@@ -76,10 +76,10 @@ export function controllerError(api: string, answer: ApiAnswer, next?: string): 
   const { status, fields } = answer;
   const { message, next: advice = next } = fields;
   const reason = typeof message === 'string' ? message.slice(0, 500) : 'it gave no reason';
-  const id = typeof fields['request_id'] === 'string' ? fields['request_id'].slice(0, 64) : '';
-  const request = id === '' || reason.includes(id) ? '' : ` (request ${id})`;
+  const requestId = typeof fields['request_id'] === 'string' ? fields['request_id'].slice(0, 64) : '';
+  const requestSuffix = requestId === '' || reason.includes(requestId) ? '' : ` (request ${requestId})`;
   const code = codeOf(answer);
-  return new PhotonError(code, `the controller answered ${status}: ${reason}${request}`, {
+  return new PhotonError(code, `the controller answered ${status}: ${reason}${requestSuffix}`, {
     where: api,
     ...(typeof advice === 'string' && code !== 'api_unreachable' && { next: advice.slice(0, 500) }),
   });

@@ -172,6 +172,9 @@ export class ClusterAgents {
     throw new PhotonError('api_unreachable', `the agent of ${nodeId} sent no valid response`);
   }
 
+  /**
+   * Lets a node test its network paths to these peers, and returns the results. Stops reading if there are too many.
+   */
   async tryPaths(nodeId: string, peers: readonly string[], signal: AbortSignal): Promise<PathFacts[]> {
     const found: PathFacts[] = [];
     for await (const lines of this.#ask(nodeId, networkPath(peers), signal, readLines))
@@ -179,10 +182,14 @@ export class ClusterAgents {
     return found;
   }
 
+  /**
+   * Returns the parts of a node that have not applied the current records at these store keys yet. Asks in batches, and
+   * stops at the first batch that finds any.
+   */
   async lagging(nodeId: string, keys: readonly string[], signal: AbortSignal): Promise<Enforcer[]> {
     const isEnforcer = (name: unknown): name is Enforcer => typeof name === 'string' && Object.hasOwn(enforcers, name);
     for (let at = 0; at < keys.length; at += maxEnforcedKeys) {
-      const found = await this.#found(nodeId, enforcementPath(keys.slice(at, at + maxEnforcedKeys)), signal);
+      const found = await this.#askForFound(nodeId, enforcementPath(keys.slice(at, at + maxEnforcedKeys)), signal);
       if (!Array.isArray(found) || !found.every(isEnforcer))
         throw new PhotonError('api_unreachable', `the agent of ${nodeId} sent no valid response`);
       if (found.length > 0) return [...new Set(found)];
@@ -197,11 +204,16 @@ export class ClusterAgents {
     return found;
   }
 
+  /** Asks a node which of the query's sources have data that is not the cluster's. Sends the sources in batches. */
   async findData(nodeId: string, query: DataQuery, signal: AbortSignal): Promise<ForeignData[]> {
     const all = [] as ForeignData[];
     const rest = [...query.sources];
     do {
-      const found = await this.#found(nodeId, dataPath({ ...query, sources: rest.splice(0, sourcesAtOnce) }), signal);
+      const found = await this.#askForFound(
+        nodeId,
+        dataPath({ ...query, sources: rest.splice(0, sourcesAtOnce) }),
+        signal,
+      );
       if (!Array.isArray(found) || !found.every(isForeignData))
         throw new PhotonError('api_unreachable', `the agent of ${nodeId} sent no valid response`);
       all.push(...found);
@@ -214,34 +226,36 @@ export class ClusterAgents {
     query: Omit<DataQuery, 'sources'>,
     signal: AbortSignal,
   ): Promise<ComposeContainer[]> {
-    const found = await this.#found(nodeId, dataPath({ ...query, sources: [], containers: true }), signal);
+    const found = await this.#askForFound(nodeId, dataPath({ ...query, sources: [], containers: true }), signal);
     if (Array.isArray(found) && found.every(isComposeContainer)) return found;
     throw new PhotonError('api_unreachable', `the agent of ${nodeId} sent no valid response`);
   }
 
+  /** Checks whether Docker Compose has data of a project with the stack's name on this node. */
   async hasProject(nodeId: string, stack: string, signal: AbortSignal): Promise<boolean> {
-    return (await this.#found(nodeId, projectPath(stack), signal)) !== false;
+    return (await this.#askForFound(nodeId, projectPath(stack), signal)) !== false;
   }
 
   async externalNetworks(nodeId: string, signal: AbortSignal): Promise<ExternalNetwork[]> {
-    const found = await this.#found(nodeId, externalNetworksPath, signal);
+    const found = await this.#askForFound(nodeId, externalNetworksPath, signal);
     if (Array.isArray(found) && found.every(isExternalNetwork)) return found;
     throw new PhotonError('api_unreachable', `the agent of ${nodeId} sent no valid response`);
   }
 
   async traefikNetworks(nodeId: string, stack: string, signal: AbortSignal): Promise<string[]> {
-    const found = await this.#found(nodeId, traefikPath(stack), signal);
+    const found = await this.#askForFound(nodeId, traefikPath(stack), signal);
     if (Array.isArray(found)) return found.filter((name) => typeof name === 'string');
     throw new PhotonError('api_unreachable', `the agent of ${nodeId} sent no valid response`);
   }
 
   async outdatedInstances(nodeId: string, service: string, signal: AbortSignal): Promise<string[]> {
-    const found = await this.#found(nodeId, outdatedPath(service), signal);
+    const found = await this.#askForFound(nodeId, outdatedPath(service), signal);
     if (Array.isArray(found)) return found.filter((id) => typeof id === 'string');
     throw new PhotonError('api_unreachable', `the agent of ${nodeId} sent no valid response`);
   }
 
-  async #found(nodeId: string, path: string, signal: AbortSignal): Promise<unknown> {
+  /** Sends a request whose response is `{found}`, and returns that value unchecked. Throws if there is none. */
+  async #askForFound(nodeId: string, path: string, signal: AbortSignal): Promise<unknown> {
     for await (const [line] of this.#ask(nodeId, path, signal, readLines)) if (line) return line['found'];
     throw new PhotonError('api_unreachable', `the agent of ${nodeId} sent an empty response`);
   }
@@ -251,6 +265,7 @@ export class ClusterAgents {
     for await (const _ of this.#ask(nodeId, volumePath(name), signal, ask));
   }
 
+  /** Returns whether the node has the image. If so, the request makes it count as just pushed, so that it is kept. */
   async keepImage(nodeId: string, image: ImageOfStack, signal: AbortSignal): Promise<boolean> {
     try {
       for await (const _ of this.#ask(nodeId, imagePath(image), signal, readItems));
@@ -297,6 +312,7 @@ export class ClusterAgents {
     yield* askGit(await this.#channel(nodeId, buildsPath(stack), signal), question, buildCodes);
   }
 
+  /** Resolves if the agent would allow the tunnel, without opening it. Throws the agent's refusal. */
   async checkTunnel(nodeId: string, request: TunnelRequest, signal: AbortSignal): Promise<void> {
     for await (const _ of this.#ask(nodeId, tunnelPath(request), signal, readItems)) return;
   }
@@ -316,7 +332,10 @@ export class ClusterAgents {
     return (await opened.next()).value as WebSocket;
   }
 
-  /** Asks the agent itself, or a controller if the agent can't be reached from here. */
+  /**
+   * Yields what `read` gets from a node's agent. If the agent is unreachable before any output, and relaying is
+   * allowed, a controller passes the request on; later requests to that node then go there at once.
+   */
   async *#ask<T>(
     nodeId: string,
     path: string,
@@ -325,16 +344,16 @@ export class ClusterAgents {
   ): AsyncGenerator<T> {
     const own = await this.#identityFor(path);
     if (!this.#relayed.has(nodeId)) {
-      let isAnswered = false;
+      let hasYielded = false;
       try {
         const server = await findAgent(this.#options, nodeId, this.#options.clock.now());
         for await (const part of read({ server, own, path, signal })) {
-          isAnswered = true;
+          hasYielded = true;
           yield part;
         }
         return;
       } catch (thrown) {
-        if (!this.#mayRelay || isAnswered || signal.aborted || asPhotonError(thrown).code !== 'api_unreachable')
+        if (!this.#mayRelay || hasYielded || signal.aborted || asPhotonError(thrown).code !== 'api_unreachable')
           throw thrown;
       }
     }

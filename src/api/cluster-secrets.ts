@@ -78,6 +78,7 @@ export class ClusterSecrets {
     return answers.map(({ version = '' }) => version);
   }
 
+  /** Lets a controller compute the version of a value, and the hashes of its variables. Stores nothing. */
   async fingerprintsOf(content: SecretContent): Promise<{ version: string; variables: Record<string, string> }> {
     const [{ variables = {}, version = '' } = {}] = await this.#ask(requestOf('fingerprints', content));
     return { version, variables };
@@ -183,6 +184,7 @@ function requestOf(action: SecretsRequest['action'], content: SecretContent): Se
   };
 }
 
+/** Converts a controller's error response. Any code but `finalCodes` becomes `api_unreachable`, to try another one. */
 function errorOf(api: string, { fields, status }: ApiAnswer): PhotonError {
   const { code, message = `the controller answered ${status}`, next } = fields as Partial<Record<string, string>>;
   const known = finalCodes.find((candidate) => candidate === code);

@@ -70,7 +70,10 @@ export function parseDebugPath(url: string): { service: string; instanceId: stri
   return service === undefined || instanceId === undefined ? undefined : { service, instanceId };
 }
 
-/** Parses the client's first text; undefined if it is no valid request. */
+/**
+ * Parses the client's first message; undefined if it is invalid. `attach` takes only a terminal, `copy` must be the
+ * only field, and `exec` needs a command and allows no image.
+ */
 export function parseDebugRequest(text: string): DebugRequest | undefined {
   const fields = parseJsonObject(text);
   if (!fields) return undefined;
@@ -81,8 +84,8 @@ export function parseDebugRequest(text: string): DebugRequest | undefined {
     (command === undefined || isCommand(command)) &&
     (image === undefined || isText(image, /^[\x21-\x7e]{1,512}$/)) &&
     (terminal === undefined || (size !== undefined && isText(type, /^[\w.+-]{1,64}$/)));
-  const own = size && { terminal: { ...size, type: type as string } };
-  if (fields['attach'] === true) return isValid ? { attach: true, ...own } : undefined;
+  const terminalField = size && { terminal: { ...size, type: type as string } };
+  if (fields['attach'] === true) return isValid ? { attach: true, ...terminalField } : undefined;
   const exec = execOf(fields['exec']);
   const copy = copyOf(fields['copy']);
   if (fields['copy'] !== undefined) return copy && Object.keys(fields).length === 1 ? { copy } : undefined;
@@ -92,7 +95,7 @@ export function parseDebugRequest(text: string): DebugRequest | undefined {
     ...(exec && { exec }),
     ...(command !== undefined && { command }),
     ...(image !== undefined && { image: image as string }),
-    ...own,
+    ...terminalField,
   };
 }
 
@@ -117,7 +120,7 @@ function copyOf(value: unknown): CopyRequest | undefined {
   return copyActions.includes(action) && isText(path, pathPattern) ? { action, path } : undefined;
 }
 
-/** Parses a later text of the client; undefined if it is invalid. */
+/** Parses a later text message of the client: a new terminal size, or the end of its input. Undefined if invalid. */
 export function parseDebugChange(text: string): TerminalSize | 'end' | undefined {
   const fields = parseJsonObject(text);
   return fields?.['end'] === true ? 'end' : sizeOf(fields);

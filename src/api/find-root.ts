@@ -67,8 +67,8 @@ export async function askForRoots(
   fingerprints: readonly string[],
   timeoutMs?: number,
 ): Promise<string> {
-  const found = new Map<string, string>();
-  let last: unknown = new PhotonError('api_unreachable', 'no controller is known that could send the roots');
+  const pemByFingerprint = new Map<string, string>();
+  let lastError: unknown = new PhotonError('api_unreachable', 'no controller is known that could send the roots');
   for (const api of apis) {
     try {
       const { rootPem } = await findRoot(api, fingerprints, timeoutMs);
@@ -76,14 +76,14 @@ export async function askForRoots(
       const { bundle_pem: bundle } = fields;
       for (const root of readCertificates(rootPem + (typeof bundle === 'string' ? bundle : '')))
         if (fingerprints.includes(fingerprintSha256(root)))
-          found.set(fingerprintSha256(root), writePem(root, 'CERTIFICATE'));
+          pemByFingerprint.set(fingerprintSha256(root), writePem(root, 'CERTIFICATE'));
     } catch (error) {
-      last = error;
+      lastError = error;
     }
-    if (found.size === fingerprints.length) break;
+    if (pemByFingerprint.size === fingerprints.length) break;
   }
-  if (found.size === 0) throw last;
-  return [...found.values()].join('');
+  if (pemByFingerprint.size === 0) throw lastError;
+  return [...pemByFingerprint.values()].join('');
 }
 
 interface Handshake {
@@ -107,10 +107,10 @@ function handshake(api: string, timeoutMs: number): Promise<Handshake> {
         socket.end().resume();
       },
     );
-    const giveUp = systemClock.deadline(timeoutMs, () => socket.destroy(timeoutError(timeoutMs)));
+    const cancelTimeout = systemClock.deadline(timeoutMs, () => socket.destroy(timeoutError(timeoutMs)));
     socket.on('error', reject);
     socket.on('close', () => {
-      giveUp();
+      cancelTimeout();
       reject(new Error('the connection closed before the handshake was complete'));
     });
   }).catch((error: unknown) => Promise.reject(unreachable(api, error)));

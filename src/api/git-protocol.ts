@@ -97,8 +97,8 @@ export async function* askGit(
   request: object,
   moreCodes: readonly ErrorCode[] = [],
 ): AsyncGenerator<Buffer> {
-  const shown = (text: unknown): string | undefined => (isText(text) ? plainText(text.slice(0, 500)) : undefined);
-  let end: Record<string, unknown> | undefined;
+  const sanitize = (text: unknown): string | undefined => (isText(text) ? plainText(text.slice(0, 500)) : undefined);
+  let endMessage: Record<string, unknown> | undefined;
   try {
     const text = JSON.stringify(request);
     if (Buffer.byteLength(text) > maxRequestBytes)
@@ -107,16 +107,16 @@ export async function* askGit(
     for await (const [data, isBinary] of on(channel, 'message', { close: ['close'], highWaterMark: 16 })) {
       if (isBinary) yield data as Buffer;
       else {
-        end = parseJsonObject(String(data));
+        endMessage = parseJsonObject(String(data));
         break;
       }
     }
   } finally {
     channel.terminate();
   }
-  if (end?.['state'] === 'done') return;
-  const code = [...codes, ...moreCodes].find((code) => code === end?.['code']) ?? 'api_unreachable';
-  throw new PhotonError(code, shown(end?.['message']) ?? 'the connection to the builder closed', {
-    next: shown(end?.['next']),
+  if (endMessage?.['state'] === 'done') return;
+  const code = [...codes, ...moreCodes].find((code) => code === endMessage?.['code']) ?? 'api_unreachable';
+  throw new PhotonError(code, sanitize(endMessage?.['message']) ?? 'the connection to the builder closed', {
+    next: sanitize(endMessage?.['next']),
   });
 }

@@ -23,7 +23,11 @@ export type JoinOutcome =
 /** The answer lists all peers. */
 const maxMeshBytes = 2 ** 24;
 
-/** Asks once. `next`: advice for the operator if the controller refuses. */
+/**
+ * Sends one join request to a controller. Returns the node's id and certificate, or else that the machine must ask
+ * again: with a WireGuard key (428), or after an operator's approval (202). Throws the controller's refusal, with the
+ * advice `next` if it refuses the credentials.
+ */
 export async function askToJoin(
   api: string,
   request: JoinRequest,

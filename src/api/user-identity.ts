@@ -45,7 +45,7 @@ export async function withController<R>(
   const [apis, authorities] = await Promise.all([controllerApis(cluster), getRecord(cluster, 'ca')]);
   const roots = authorities ? trustedRoots(authorities) : [];
   const fingerprints = roots.map(({ fingerprint_sha256 }) => fingerprint_sha256);
-  let last: unknown = new PhotonError('api_unreachable', 'no controller with an API runs', {
+  let lastError: unknown = new PhotonError('api_unreachable', 'no controller with an API runs', {
     next: advise`See: ${commandFor('clusterStatus')}`,
   });
   for (const api of only ?? apis) {
@@ -54,11 +54,12 @@ export async function withController<R>(
       ({ rootPem } = await findRoot(api, fingerprints, controllerMs));
       return await use(api, rootPem);
     } catch (thrown) {
+      // Without `rootPem`, `findRoot` has failed: that always leads to the next controller.
       if (rootPem !== undefined && !(thrown instanceof PhotonError && thrown.code === 'api_unreachable')) throw thrown;
-      last = thrown;
+      lastError = thrown;
     }
   }
-  throw last;
+  throw lastError;
 }
 
 /** Returns the record of the user's own certificate, if `store credentials` has listed it. */

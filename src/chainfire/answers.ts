@@ -75,7 +75,7 @@ export async function sendLong<T>(
 ): Promise<void> {
   let hasBegun = false;
   try {
-    const answer = await made(call, steps);
+    const answer = await runSteps(call, steps);
     if (!answer) return;
     const parts = partsOf(type, answer);
     begin(call);
@@ -95,7 +95,7 @@ export async function sendLong<T>(
  * Runs the steps of a response, one in each turn of the event loop. Returns their result, or undefined if the client
  * cancels the call.
  */
-async function made<T>(call: Call, steps: Steps<T>): Promise<T | undefined> {
+async function runSteps<T>(call: Call, steps: Steps<T>): Promise<T | undefined> {
   for (;;) {
     await turn();
     if (call.isOver) return undefined;
@@ -117,6 +117,7 @@ function partsOf<T>(type: Message<T>, answer: Draft<T>): Part[] {
   );
 }
 
+/** Sends a list piece by piece, each after the client has read the previous one. Stops if the call is cancelled. */
 async function sendPieces(call: Call, part: EncodedList): Promise<void> {
   const pieces = part.pieces();
   for (;;) {

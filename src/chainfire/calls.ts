@@ -149,6 +149,7 @@ export class Call implements StreamUser {
     this.#client.requestComplete(this);
   }
 
+  /** Notes that the client has read more. Once nothing waits to be sent, wakes the code that waits for that. */
   onSent(): void {
     this.#client.onRead();
     if (!this.#isBlocked || this.waitingBytes > 0) return;
@@ -213,6 +214,7 @@ export class ClientCalls {
     });
   }
 
+  /** Updates the client's total of open requests with this connection's current number of streams. */
   #count(): void {
     const { openStreams } = this.#connection;
     this.#client.requests += openStreams - this.#counted;
@@ -235,6 +237,7 @@ export class ClientCalls {
     void this.#longAnswers.add(answer);
   }
 
+  /** Counts received bytes of an incomplete request. Closes the connection if its client has too many such bytes. */
   hold(call: Call, bytes: number): void {
     call.held += bytes;
     const { load } = this.#client;
@@ -243,12 +246,16 @@ export class ClientCalls {
       this.#connection.refuse(errors.enhanceYourCalm, 'too many bytes in incomplete requests');
   }
 
+  /** Subtracts bytes of a request that are no longer in memory from the load of its client. */
   release(call: Call, bytes: number): void {
     call.held -= bytes;
     this.#client.load[call.isComplete ? 'complete' : 'incomplete'] -= bytes;
   }
 
-  /** Answers a complete request now, or postpones it until there is room for its response. */
+  /**
+   * Runs a request that has fully arrived. If the client has too many unread responses, or has used up its time in this
+   * turn of the event loop, postpones the request and stops reading from the connection.
+   */
   requestComplete(call: Call): void {
     call.isComplete = true;
     const { load } = this.#client;
@@ -274,6 +281,7 @@ export class ClientCalls {
     if (this.#client.isTurnOver) this.answerInNextTurn();
   }
 
+  /** Schedules the postponed requests for the next turn of the event loop, unless that is done already. */
   answerInNextTurn(): void {
     if (this.#isTurnDue || this.#postponed.size === 0) return;
     this.#isTurnDue = true;
@@ -315,6 +323,7 @@ export class ClientCalls {
     if (this.#postponed.delete(call) && this.#postponed.size === 0) this.#resumeReceiving();
   }
 
+  /** Starts a timer that closes the connection unless the client has read more since the progress count `before`. */
   #watchProgress(before: number): NodeJS.Timeout {
     const look = (): void => {
       if (this.#progress === before) this.destroy();

@@ -82,6 +82,7 @@ class MessageReader {
   }
 }
 
+/** Reads the message length from gRPC's 5-byte prefix. Throws if the message is compressed or too large. */
 function sizeOf(bytes: Buffer): number {
   if (bytes[0] !== 0) throw new StatusError(codes.unimplemented, 'grpc: compressed messages are not taken');
   const size = bytes.readUInt32BE(1);
@@ -147,7 +148,10 @@ export function unary<Request, Answer>(
   };
 }
 
-/** Requests and responses in any order. */
+/**
+ * Returns a gRPC method with a stream in each direction. `run` gets the sender of responses, and returns the listener
+ * for requests. An exception of the listener, or the server's stop, ends the call with an error.
+ */
 export function streaming<Request, Answer>(
   request: Message<Request>,
   answer: Message<Answer>,
@@ -156,7 +160,7 @@ export function streaming<Request, Answer>(
   return {
     open: (call, caller, failed) => {
       const reader = new MessageReader();
-      const giveUp = (thrown: unknown): void => {
+      const abort = (thrown: unknown): void => {
         listener.onGone?.();
         // The client may still send requests until it has read the status.
         call.user = undefined;
@@ -170,7 +174,7 @@ export function streaming<Request, Answer>(
           },
           send: (value) => send(call, answer, value),
           end: () => end(call),
-          fail: giveUp,
+          fail: abort,
         },
         caller,
       );
@@ -180,12 +184,12 @@ export function streaming<Request, Answer>(
             for (const message of reader.read(bytes)) listener.onMessage(decoded(request, message));
             call.keep(reader.length);
           } catch (thrown) {
-            giveUp(thrown);
+            abort(thrown);
           }
         },
         onEnd: () => listener.onEnd?.(),
         onGone: () => listener.onGone?.(),
-        onStop: () => giveUp(refused('stopped')),
+        onStop: () => abort(refused('stopped')),
         ...(listener.onDrain && { onDrain: () => listener.onDrain?.() }),
       };
     },

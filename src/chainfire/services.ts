@@ -83,7 +83,7 @@ function finished<T extends object>(
   return new LongAnswer(steps(), store.readers.hold(revision));
 }
 
-const isRoot = (actor: Actor): void => {
+const requireRoot = (actor: Actor): void => {
   if (!actor.isRoot) throw refused('permission_denied');
 };
 
@@ -122,32 +122,32 @@ function kv(store: Store): Record<string, Method> {
     }),
     DeleteRange: unary(wire.DeleteRangeRequest, wire.DeleteRangeResponse, async (request, caller) => {
       checkDelete(request);
-      const begun = await store.writes.doSteps(function* () {
+      const partialAnswer = await store.writes.doSteps(function* () {
         permitDelete(store.actor(caller), request);
         return yield* keyspace.deleteRange(request);
       }, caller.client);
-      return finished<wire.DeleteRangeResponse>(store, begun);
+      return finished<wire.DeleteRangeResponse>(store, partialAnswer);
     }),
     Txn: unary(wire.TxnRequest, wire.TxnResponse, async (request, caller, bytes) => {
       checkTransaction(request);
       checkSize(bytes);
       const ops = opsOf(request);
       const puts = ops.flatMap(({ request_put: put }) => put ?? []);
-      const adds = puts.length > 0;
+      const hasPuts = puts.length > 0;
       const run = function* (): Steps<PartialAnswer<Draft<wire.TxnResponse>>> {
         const actor = store.actor(caller);
         permitTransaction(actor, request, leases);
-        if (adds) store.checkSpace(actor, puts);
+        if (hasPuts) store.checkSpace(actor, puts);
         return yield* keyspace.transact(request);
       };
-      const begun =
-        adds || ops.some((op) => op.request_delete_range)
+      const partialAnswer =
+        hasPuts || ops.some((op) => op.request_delete_range)
           ? await store.writes.doSteps(run, caller.client)
           : runNow(run());
-      return finished<wire.TxnResponse>(store, begun);
+      return finished<wire.TxnResponse>(store, partialAnswer);
     }),
     Compact: unary(wire.CompactionRequest, wire.Done, async ({ revision, physical }, caller) => {
-      isRoot(store.actor(caller));
+      requireRoot(store.actor(caller));
       await store.compact(revision);
       if (physical) await store.cleaned();
       return withHeader(store, {});
@@ -214,51 +214,51 @@ function lease(store: Store): Record<string, Method> {
 /** Returns the methods of etcd's service Auth. */
 function auth(store: Store): Record<string, Method> {
   const { users } = store;
-  const change = <T>(type: Message<T>, run: (request: T) => void): Method =>
+  const rootOnlyWrite = <T>(type: Message<T>, run: (request: T) => void): Method =>
     unary(type, wire.Done, (request, caller) =>
       written(store, caller, () => {
-        isRoot(store.actor(caller));
+        requireRoot(store.actor(caller));
         run(request);
         return {};
       }),
     );
   return {
-    AuthEnable: change(wire.Nothing, () => users.enable()),
-    AuthDisable: change(wire.Nothing, () => users.disable()),
+    AuthEnable: rootOnlyWrite(wire.Nothing, () => users.enable()),
+    AuthDisable: rootOnlyWrite(wire.Nothing, () => users.disable()),
     AuthStatus: unary(wire.Nothing, wire.AuthStatusResponse, () =>
       withHeader(store, { enabled: users.enabled, authRevision: users.revision }),
     ),
     Authenticate: unary(wire.AuthenticateRequest, wire.AuthenticateResponse, async ({ name, password }) =>
       withHeader(store, { token: await users.authenticate(name, password) }),
     ),
-    UserAdd: change(wire.AuthUserAddRequest, ({ name, password, options }) =>
+    UserAdd: rootOnlyWrite(wire.AuthUserAddRequest, ({ name, password, options }) =>
       users.addUser(name, options?.no_password ? undefined : password),
     ),
-    UserDelete: change(wire.AuthUserDeleteRequest, ({ name }) => store.deleteUser(name)),
-    UserChangePassword: change(wire.AuthUserChangePasswordRequest, ({ name, password }) =>
+    UserDelete: rootOnlyWrite(wire.AuthUserDeleteRequest, ({ name }) => store.deleteUser(name)),
+    UserChangePassword: rootOnlyWrite(wire.AuthUserChangePasswordRequest, ({ name, password }) =>
       users.changePassword(name, password),
     ),
-    UserGrantRole: change(wire.AuthUserGrantRoleRequest, ({ user, role }) => users.grantRole(user, role)),
-    UserRevokeRole: change(wire.AuthUserRevokeRoleRequest, ({ name, role }) => users.revokeRole(name, role)),
+    UserGrantRole: rootOnlyWrite(wire.AuthUserGrantRoleRequest, ({ user, role }) => users.grantRole(user, role)),
+    UserRevokeRole: rootOnlyWrite(wire.AuthUserRevokeRoleRequest, ({ name, role }) => users.revokeRole(name, role)),
     UserGet: unary(wire.AuthUserGetRequest, wire.AuthUserGetResponse, ({ name }, caller) => {
       const actor = store.actor(caller);
-      if (actor.name !== name) isRoot(actor);
+      if (actor.name !== name) requireRoot(actor);
       return withHeader(store, { roles: users.rolesOf(name) });
     }),
     UserList: unary(wire.Nothing, wire.AuthUserListResponse, (_, caller) => {
-      isRoot(store.actor(caller));
+      requireRoot(store.actor(caller));
       return withHeader(store, { users: users.users() });
     }),
-    RoleAdd: change(wire.AuthRoleAddRequest, ({ name }) => users.addRole(name)),
-    RoleDelete: change(wire.AuthRoleDeleteRequest, ({ role }) => users.deleteRole(role)),
-    RoleGrantPermission: change(wire.AuthRoleGrantPermissionRequest, ({ name, perm }) =>
+    RoleAdd: rootOnlyWrite(wire.AuthRoleAddRequest, ({ name }) => users.addRole(name)),
+    RoleDelete: rootOnlyWrite(wire.AuthRoleDeleteRequest, ({ role }) => users.deleteRole(role)),
+    RoleGrantPermission: rootOnlyWrite(wire.AuthRoleGrantPermissionRequest, ({ name, perm }) =>
       users.grantPermission(name, perm),
     ),
-    RoleRevokePermission: change(wire.AuthRoleRevokePermissionRequest, ({ role, ...range }) =>
+    RoleRevokePermission: rootOnlyWrite(wire.AuthRoleRevokePermissionRequest, ({ role, ...range }) =>
       users.revokePermission(role, range),
     ),
     RoleList: unary(wire.Nothing, wire.AuthRoleListResponse, (_, caller) => {
-      isRoot(store.actor(caller));
+      requireRoot(store.actor(caller));
       return withHeader(store, { roles: users.roles() });
     }),
     RoleGet: unary(wire.AuthRoleGetRequest, wire.AuthRoleGetResponse, ({ role }, caller) => {
@@ -293,29 +293,30 @@ function maintenance({ store }: ServiceOptions): Record<string, Method> {
       }),
     ),
     Alarm: unary(wire.AlarmRequest, wire.AlarmResponse, ({ action, alarm }, caller) => {
-      const found = alarms();
-      if (action === wire.alarmActions.get) return withHeader(store, { alarms: found });
-      isRoot(store.actor(caller));
+      const alarmsBefore = alarms();
+      if (action === wire.alarmActions.get) return withHeader(store, { alarms: alarmsBefore });
+      requireRoot(store.actor(caller));
       if (action === wire.alarmActions.activate && alarm === wire.alarmTypes.nospace) store.raiseAlarm();
       if (action === wire.alarmActions.deactivate) store.clearAlarm();
-      return withHeader(store, { alarms: action === wire.alarmActions.deactivate ? found : alarms() });
+      return withHeader(store, { alarms: action === wire.alarmActions.deactivate ? alarmsBefore : alarms() });
     }),
     Defragment: unary(wire.Nothing, wire.Done, async (_, caller) => {
-      isRoot(store.actor(caller));
+      requireRoot(store.actor(caller));
       await store.defragment();
       return withHeader(store, {});
     }),
     HashKV: unary(wire.HashKVRequest, wire.HashKVResponse, ({ revision }, caller) => {
-      isRoot(store.actor(caller));
+      requireRoot(store.actor(caller));
       return hashed(store, revision);
     }),
     Hash: unary(wire.Nothing, wire.HashKVResponse, (_, caller) => {
-      isRoot(store.actor(caller));
+      requireRoot(store.actor(caller));
       return hashed(store, 0);
     }),
   };
 }
 
+/** Returns the response with the hash of the history up to a revision. Compaction waits until it is sent. */
 function hashed(store: Store, revision: number): LongAnswer<wire.HashKVResponse> {
   const { compacted } = store.keyspace;
   const steps = store.hash(revision);

@@ -14,7 +14,7 @@ const exchangeMs = 10_000;
 export class SharedPort {
   readonly #grpc: GrpcServer;
   readonly #http1;
-  readonly #others = new Set<Socket>();
+  readonly #nonGrpcSockets = new Set<Socket>();
 
   constructor(grpc: GrpcServer, pages: Pages) {
     this.#grpc = grpc;
@@ -31,20 +31,20 @@ export class SharedPort {
    */
   take(socket: Socket, certificateNames: readonly string[]): void {
     const owner = { destroy: () => socket.destroy() };
-    let seen = Buffer.alloc(0);
-    const giveUp = systemClock.deadline(exchangeMs, owner.destroy);
-    this.#others.add(socket);
+    let firstBytes = Buffer.alloc(0);
+    const cancelTimeout = systemClock.deadline(exchangeMs, owner.destroy);
+    this.#nonGrpcSockets.add(socket);
     const forget = (): void => {
-      giveUp();
-      this.#others.delete(socket);
+      cancelTimeout();
+      this.#nonGrpcSockets.delete(socket);
     };
     const onData = contain('connection', owner, (bytes: Buffer) => {
-      seen = Buffer.concat([seen, bytes]);
-      const start = seen.toString('latin1', 0, http2.length);
+      firstBytes = Buffer.concat([firstBytes, bytes]);
+      const start = firstBytes.toString('latin1', 0, http2.length);
       if (start.length < http2.length && http2.startsWith(start)) return;
       socket.off('data', onData);
       socket.pause();
-      socket.unshift(seen);
+      socket.unshift(firstBytes);
       if (start === http2) {
         forget();
         this.#grpc.take(socket, certificateNames);
@@ -58,6 +58,6 @@ export class SharedPort {
 
   /** Closes the connections that do not use gRPC. */
   close(): void {
-    for (const socket of this.#others) socket.destroy();
+    for (const socket of this.#nonGrpcSockets) socket.destroy();
   }
 }

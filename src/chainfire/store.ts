@@ -71,10 +71,10 @@ export class Store {
   #authRevision: number;
   /** The number of nodes, at a revision of the users. */
   #nodes: { revision: number; count: number } | undefined;
-  #isFull = false;
+  #hasSpaceAlarm = false;
   readonly #reserve: Reserve;
   /** The disk has no room for the reserve. */
-  #isTight = false;
+  #hasNoRoomForReserve = false;
   /** Size of the file above which the reserve may be too small: measuring the keys is slow. */
   #growAt = 0;
   #compacting: Promise<void> | undefined;
@@ -130,7 +130,7 @@ export class Store {
   }
 
   get #isDiskFull(): boolean {
-    return this.#isFull || (this.#isTight && this.#isReserveMissing());
+    return this.#hasSpaceAlarm || (this.#hasNoRoomForReserve && this.#isReserveMissing());
   }
 
   /** Checks whether the space that is kept for a full disk is too small. Free pages of the file count as such space. */
@@ -142,10 +142,12 @@ export class Store {
     return minReserveBytes + this.#data.deletionBytes();
   }
 
+  /** Grows the file that reserves disk space for deletions, and notes whether the disk had room for it. */
   #keepReserve(): void {
     this.#growAt = this.fileBytes + reserveLookBytes;
-    // The copy of the data may need this space.
-    if (!this.#isFull && !this.writes.isHeld) this.#isTight = !this.#reserve.grow(this.#reserveBytes);
+    // While writes are held for a defragmentation, its copy of the data may need this space.
+    if (!this.#hasSpaceAlarm && !this.writes.isHeld)
+      this.#hasNoRoomForReserve = !this.#reserve.grow(this.#reserveBytes);
   }
 
   get quotaBytes(): number {
@@ -162,12 +164,12 @@ export class Store {
   }
 
   raiseAlarm(): void {
-    this.#isFull = true;
+    this.#hasSpaceAlarm = true;
   }
 
   /** Clears the alarm of a full store, which then accepts writes again if the data is below the quota. */
   clearAlarm(): void {
-    this.#isFull = false;
+    this.#hasSpaceAlarm = false;
     this.#keepReserve();
   }
 
@@ -181,13 +183,13 @@ export class Store {
   }
 
   /**
-   * Throws if the quota, the reserve or a node's share has no room for these puts. Call it within a write transaction,
-   * with all puts that the request may run. A node depends only on its own share, so that no other writer can end its
-   * liveness or its reports.
+   * Throws if there is no room for these puts. Controllers and operators (`isManager`) may use the whole quota. For
+   * others, a node's keys count only against that node's share, so that no other writer can block its liveness or
+   * reports; any other key must leave the reserved part free. Call it within the write transaction, with all its puts.
    */
   checkSpace({ isManager }: Actor, puts: readonly PutRequest[]): void {
     if (isManager) return this.#checkQuota();
-    const added = new Map<string, number>();
+    const bytesByShare = new Map<string, number>();
     for (const put of puts) {
       const share = shareOfKey(put.key);
       if (!share) {
@@ -199,10 +201,10 @@ export class Store {
       if (share.part !== 'liveness' && this.#isDiskFull) throw refused('no_space');
       const id = Object.values(share).join('/');
       const bytes =
-        (added.get(id) ?? this.keyspace.history.shares.bytesOf(share)) +
+        (bytesByShare.get(id) ?? this.keyspace.history.shares.bytesOf(share)) +
         versionBytes(put.key.length, this.#valueBytes(put));
       if (bytes > this.#limitOf(share)) throw refused('share_used_up');
-      added.set(id, bytes);
+      bytesByShare.set(id, bytes);
     }
   }
 
@@ -217,6 +219,7 @@ export class Store {
     return head ? KeyValue.decode(history.kv(head)).value.length : value.length;
   }
 
+  /** Returns the byte limit of one node's share, which depends on the quota and the (cached) number of nodes. */
   #limitOf({ part }: Share): number {
     const { revision } = this.users;
     if (this.#nodes?.revision !== revision)
@@ -253,11 +256,11 @@ export class Store {
   grantLease({ name, isManager }: Actor, asked: bigint, ttlS: number): { id: bigint; ttlS: number } {
     // Other users have a limited number of leases, and a node needs one however full the store is.
     if (isManager) this.#checkQuota();
-    const id = asked === 0n ? this.#freeLease() : asked;
+    const id = asked === 0n ? this.#unusedLeaseId() : asked;
     return { id, ttlS: this.leases.grant(id, ttlS, isManager ? '' : name) };
   }
 
-  #freeLease(): bigint {
+  #unusedLeaseId(): bigint {
     for (;;) {
       const id = BigInt.asUintN(63, randomBytes(8).readBigUInt64BE());
       if (id !== 0n && !this.leases.has(id)) return id;
@@ -281,6 +284,7 @@ export class Store {
 
   // ---------------------------------------------------------------- compaction
 
+  /** Makes the revisions before this one unreadable, and starts to delete them in the background. */
   async compact(revision: number): Promise<void> {
     await this.writes.run(() => {
       if (revision > this.revision) throw refused('future_revision');
@@ -312,6 +316,7 @@ export class Store {
     return this.#compacting;
   }
 
+  /** Deletes a batch of compacted history, and saves how far it got. Returns whether more may remain. */
   #cleanSome(compacted: number): boolean {
     const last = this.keyspace.history.compactSome(compacted, this.#meta.cleaned, compactAtOnce);
     // The next compaction reads this revision again. etcd also accepts a compaction at revision 0.
@@ -353,8 +358,9 @@ export class Store {
 
   // ---------------------------------------------------------------- failures, permissions and the end
 
+  /** Runs after each commit: maintains the disk reserve, rechecks watches if permissions changed, and sends events. */
   #onDurable(): void {
-    if (this.#isTight || this.fileBytes >= this.#growAt) this.#keepReserve();
+    if (this.#hasNoRoomForReserve || this.fileBytes >= this.#growAt) this.#keepReserve();
     if (this.users.revision !== this.#authRevision) {
       this.#authRevision = this.users.revision;
       this.watches.checkPermissions();
@@ -362,7 +368,10 @@ export class Store {
     this.watches.publish();
   }
 
-  /** Returns the error for the requests that failed, or undefined if there is room for them now. */
+  /**
+   * Reloads the state in memory after a rollback, and returns the error for the failed requests. If the disk is full,
+   * raises the alarm and releases the reserve; if there was one, returns undefined, so that they are retried.
+   */
   #onFailure(thrown: unknown): StatusError | undefined {
     this.keyspace.history.revision = this.#meta.revision;
     this.keyspace.compacted = this.#meta.compacted;
@@ -375,7 +384,7 @@ export class Store {
     this.#options.onFault('a write', thrown);
     if (!this.#reserve.isCausedByFullDisk(thrown))
       return new StatusError(codes.internal, 'the write failed inside the server; its log has the cause');
-    this.#isFull = true;
+    this.#hasSpaceAlarm = true;
     return this.#reserve.release() ? undefined : refused('no_space');
   }
 
@@ -403,6 +412,7 @@ export class Store {
         throw thrown;
       }
     };
+    // Identifies the user now, while its token is still valid.
     mayRead(everything);
     return mayRead;
   }

@@ -119,6 +119,7 @@ export class WatchHub {
     return session;
   }
 
+  /** Reads a piece of the history, or returns the previous piece if it has the same bounds. */
   #pieceFrom(from: Place, upTo: number, maxChanges: number): Piece {
     const last = this.#piece;
     const isSame =
@@ -126,6 +127,7 @@ export class WatchHub {
     return isSame ? last : (this.#piece = readPiece(this.#options.keyspace.history, { from, upTo, maxChanges }));
   }
 
+  /** Lets the sessions that are behind read from the history, one piece of one session per turn of the event loop. */
   #catchUp(): void {
     if (this.#behind.size === 0) this.#piece = undefined;
     if (this.#isCatchingUp || this.#behind.size === 0) return;
@@ -147,7 +149,7 @@ export class WatchHub {
     }
   }
 
-  /** Sends the changes that are new on disk. */
+  /** Sends the changes since the last call to all sessions. If there are too many, they read them from the history. */
   publish(): void {
     const { history } = this.#options.keyspace;
     const { revision } = history;
@@ -327,28 +329,28 @@ class WatchSession implements Listener<WatchRequest> {
   // ---------------------------------------------------------------- events
 
   /**
-   * Sends new changes to the watches of their keys. `changes` are all changes after the last published revision up to
-   * `revision`.
+   * Sends `changes`, which are all since the last published revision up to `revision`, to the watches of their keys. If
+   * the client reads too slowly, those watches fall behind instead, and read from the history later.
    */
   publish(changes: readonly Change[], revision: number): void {
     const byWatch = new Map<Watch, Change[]>();
-    const want = (watch: Watch, change: Change): void => {
+    const addChange = (watch: Watch, change: Change): void => {
       const before = byWatch.get(watch);
       if (before) before.push(change);
       else byWatch.set(watch, [change]);
     };
     for (const change of changes) {
       if (this.#ofKeys.size > 0)
-        for (const watch of this.#ofKeys.get(change.key.toString('latin1')) ?? []) want(watch, change);
-      for (const watch of this.#ofRanges) if (holds(watch.range, change.key)) want(watch, change);
+        for (const watch of this.#ofKeys.get(change.key.toString('latin1')) ?? []) addChange(watch, change);
+      for (const watch of this.#ofRanges) if (holds(watch.range, change.key)) addChange(watch, change);
     }
     this.#publishedRevision = revision;
-    for (const [watch, own] of byWatch) {
+    for (const [watch, changesOfWatch] of byWatch) {
       if (!this.#isSlow) {
-        this.#sendEvents(watch, own);
+        this.#sendEvents(watch, changesOfWatch);
         continue;
       }
-      this.#readFromHistory(watch, own[0]?.revision ?? revision);
+      this.#readFromHistory(watch, changesOfWatch[0]?.revision ?? revision);
     }
     if (this.#behind.size > 0) this.#options.onBehind();
   }
@@ -368,7 +370,11 @@ class WatchSession implements Listener<WatchRequest> {
     this.#behind.add(watch);
   }
 
-  /** Sends one piece of the history, as far as the client reads it. Returns whether the client could read more. */
+  /**
+   * Sends the next piece of the history to the watches that are behind, unless the client reads too slowly. Cancels
+   * those whose position is compacted, and lets those that have caught up get live events again. Returns whether to
+   * call it again.
+   */
   catchUpSome(): boolean {
     const { compacted } = this.#options.keyspace;
     let from: Place = { revision: this.#publishedRevision + 1, sub: 0 };
@@ -398,13 +404,18 @@ class WatchSession implements Listener<WatchRequest> {
     return false;
   }
 
+  /**
+   * Gives each watch that is behind its changes of this piece, and sends them unless the piece ends within a revision.
+   */
   #sendPiece({ changes, next }: Piece): void {
     for (const watch of this.#behind) {
       if (!isBefore(watch.next, next)) continue;
       if (this.#isSlow) return;
-      const own = changes.filter((change) => !isBefore(change, watch.next) && holds(watch.range, change.key));
+      const changesOfWatch = changes.filter(
+        (change) => !isBefore(change, watch.next) && holds(watch.range, change.key),
+      );
       watch.next = next;
-      this.#gather(watch, own);
+      this.#gather(watch, changesOfWatch);
       if (next.sub === 0) this.#sendGathered(watch);
     }
   }
@@ -415,20 +426,20 @@ class WatchSession implements Listener<WatchRequest> {
   }
 
   /**
-   * Adds the changes that a watch wants to its next response. A large one is sent between revisions, or split if the
-   * watch allows that.
+   * Adds the changes that pass a watch's filters to its next response. Once that exceeds `fragmentBytes`, it is sent
+   * before the next revision; within a revision, a new fragment begins if the watch allows fragments.
    */
   #gather(watch: Watch, changes: readonly Change[]): void {
     for (const change of changes) {
       if (change.isDelete ? watch.noDeletes : watch.noPuts) continue;
-      const isWithin = change.revision === watch.gatheredUpTo;
-      let last = watch.gathered.at(-1);
-      if (last && last.bytes > fragmentBytes && (!isWithin || watch.maySplit)) {
-        if (!isWithin) this.#sendGathered(watch);
-        last = undefined;
+      const isSameRevision = change.revision === watch.gatheredUpTo;
+      let fragment = watch.gathered.at(-1);
+      if (fragment && fragment.bytes > fragmentBytes && (!isSameRevision || watch.maySplit)) {
+        if (!isSameRevision) this.#sendGathered(watch);
+        fragment = undefined;
       }
-      if (!last) watch.gathered.push((last = new Elements(WatchResponse.fields.events)));
-      last.add(change.bytes(watch.wantsPrevious), 0);
+      if (!fragment) watch.gathered.push((fragment = new Elements(WatchResponse.fields.events)));
+      fragment.add(change.bytes(watch.wantsPrevious), 0);
       watch.gatheredUpTo = change.revision;
     }
   }
@@ -469,10 +480,17 @@ function readPiece(
   const changes: Change[] = [];
   let bytes = 0;
   for (const entry of history.entries(from.revision, upTo, from.sub)) {
-    const isNew = entry.revision !== changes.at(-1)?.revision;
+    const startsRevision = entry.revision !== changes.at(-1)?.revision;
     const fullness = Math.max(changes.length / maxChanges, bytes / catchUpBytes);
-    if (fullness >= (isNew ? 1 : 2)) {
-      return { from, upTo, maxChanges, changes, next: { revision: entry.revision, sub: isNew ? 0 : entry.sub } };
+    // A piece ends between revisions once it is full, and within a revision only at twice the limit.
+    if (fullness >= (startsRevision ? 1 : 2)) {
+      return {
+        from,
+        upTo,
+        maxChanges,
+        changes,
+        next: { revision: entry.revision, sub: startsRevision ? 0 : entry.sub },
+      };
     }
     changes.push(changeOf(entry, history));
     bytes += entry.kv.length;

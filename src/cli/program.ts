@@ -176,14 +176,15 @@ type Open = typeof openContext;
 async function openContext(
   flags: GlobalFlags,
   { env, terminal, operator, signal }: Host,
-  own?: ClusterSection,
+  agentStore?: ClusterSection,
 ): Promise<DirectContext> {
-  const settings = await resolveSettings(flags, env, own);
+  const settings = await resolveSettings(flags, env, agentStore);
   const clusterId = clusterOf(settings);
   const open = await storeOpener(flags, terminal, settings.timeoutMs);
   const operations = await import('#ops/index.ts');
   const { credentialOperations } = await import('#cli/api/direct-credentials.ts');
   const { pastOperations } = await import('#cli/api/direct-past.ts');
+  // Builds the context for a connection. Commands also call it, to reach the store with other options.
   const over: DirectContext['over'] = (options, exceptions) => {
     const unguarded = open(options);
     const opened = { ...unguarded, store: withFormatGuard(unguarded.store, clusterId, exceptions) };
@@ -231,14 +232,17 @@ async function openChosenApi(flags: GlobalFlags, host: Host) {
   return chosen && (await import('./api/open.ts')).openApi(chosen, flags, host);
 }
 
-/** Throws if, after a login, a command that needs the store would act on the other cluster of a configuration file. */
+/** Throws if the user has chosen an API, and direct access to the store would not reach the same cluster. */
 async function checkDirect(args: unknown[], { env, isDirect }: Host): Promise<void> {
   const command = args.at(-1) as Command;
   if (!isDirect)
     await refuseOtherCluster(`${command.parent?.name()} ${command.name()}`, command.optsWithGlobals(), env);
 }
 
-/** Returns wrappers that open the store for a command, run it and close the store; `ran` gets the exit code. */
+/**
+ * Returns the wrappers that open a context for a command, run it, and close the context. `anywhere` uses the API or
+ * else the store, `direct` only a cluster's store, and `onStore` the store without a cluster. `ran` gets the exit code.
+ */
 function runners(host: Host, open: Open, ran: (code: number) => void): Runners {
   const flagsOf = (args: unknown[]): GlobalFlags => (args.at(-1) as Command).optsWithGlobals();
   const onCluster: Runner<DirectContext> =

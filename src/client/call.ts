@@ -101,8 +101,8 @@ async function callOnce(mesh: URL, name: string, path: string, options: CallOpti
 const idempotent = new Set(['GET', 'HEAD', 'OPTIONS', 'TRACE', 'PUT', 'DELETE']);
 
 /**
- * Checks whether a call that failed before it reached the mesh agent can be repeated (RFC 9110 §9.2.2). A streamed body
- * cannot.
+ * Checks whether a call whose connection to the sidecar failed can be repeated: if the connection was refused, or the
+ * method is idempotent (RFC 9110 §9.2.2). A call with a streamed body cannot.
  */
 function mayRepeat(thrown: unknown, { method, body }: CallOptions): boolean {
   if (!(thrown instanceof PhotonError) || thrown.code !== 'mesh_upstream_failed' || !thrown.cause || isStream(body))
@@ -144,7 +144,7 @@ function send(mesh: URL, name: string, path: string, options: CallOptions): Prom
       headers: { ...options.headers, host: name, 'x-photoncloud-service': name.replace(/:.*/, ''), ...lengthOf(body) },
     });
     let timedOut = false;
-    const giveUp =
+    const cancelDeadline =
       timeoutMs > 0
         ? systemClock.deadline(timeoutMs, () => {
             timedOut = true;
@@ -154,7 +154,7 @@ function send(mesh: URL, name: string, path: string, options: CallOptions): Prom
     const abort = (): void => void req.destroy();
     signal?.addEventListener('abort', abort, { once: true });
     req.on('error', (cause) => {
-      giveUp?.();
+      cancelDeadline?.();
       signal?.removeEventListener('abort', abort);
       if (signal?.aborted)
         reject(new PhotonError('aborted', 'the caller cancelled the call', { where, cause: signal.reason }));
@@ -162,7 +162,7 @@ function send(mesh: URL, name: string, path: string, options: CallOptions): Prom
       else reject(new PhotonError('mesh_upstream_failed', `the call failed: ${cause.message}`, { where, cause }));
     });
     req.on('response', (answer) => {
-      giveUp?.();
+      cancelDeadline?.();
       answer.once('close', () => signal?.removeEventListener('abort', abort));
       resolve(answer);
     });

@@ -41,6 +41,7 @@ export function parseHostFlag(text: string): AddedRoute {
 /** Returns the bundle with one more compose file, which has these routes. */
 export function withRoutes(bundle: ComposeBundle, routes: readonly AddedRoute[]): ComposeBundle {
   if (routes.length === 0) return bundle;
+  // `$$` keeps Compose from reading a dollar sign as a variable.
   const lines = routes.map((route) => `  - ${JSON.stringify(route, routeFields).split('$').join('$$')}\n`);
   const file = { kind: 'file', text: `${routesKey}:\n${lines.join('')}` } as const;
   return {

@@ -62,6 +62,7 @@ const named =
       return value === undefined ? [] : [`${flag}=${name}=${value}`];
     });
 
+/** Returns a `--secret` flag for each build secret, with the file or environment variable of its top-level entry. */
 const secrets: Flags = (part, scope) =>
   itemsOf(part).map((item) => {
     const source = textOf(fieldsOf(item).get('source') ?? item);
@@ -111,12 +112,15 @@ function buildOf(part: Part, scope: Scope): ImageBuild {
   const image = imageOf(scope.service, scope);
   const contextPart = keys.get('context');
   const context = pathOf(contextPart ?? part, scope, textOf(contextPart) || '.');
-  const name = textOf(keys.get('dockerfile'));
+  const dockerfileName = textOf(keys.get('dockerfile'));
   const dockerfile = textOf(keys.get('dockerfile_inline'));
-  const file = dockerfile ? '-' : name && (isRemote(context) ? name : scope.project.files.resolve(context, name));
+  // With `-`, Docker reads the inline Dockerfile from its standard input.
+  const file = dockerfile
+    ? '-'
+    : dockerfileName && (isRemote(context) ? dockerfileName : scope.project.files.resolve(context, dockerfileName));
   // A revision runs one image.
   const platform = textOf(scope.keys.get('platform') ?? itemsOf(keys.get('platforms'))[0]);
-  const others = Object.entries(flags).flatMap(([key, flagsOf]) => {
+  const otherFlags = Object.entries(flags).flatMap(([key, flagsOf]) => {
     const value = keys.get(key);
     return value && value.value !== null && value.value !== '' ? flagsOf(value, scope) : [];
   });
@@ -124,7 +128,7 @@ function buildOf(part: Part, scope: Scope): ImageBuild {
     `--tag=${image}`,
     ...(file ? [`--file=${file}`] : []),
     ...(platform ? [`--platform=${platform}`] : []),
-    ...others,
+    ...otherFlags,
     context,
   ];
   return { image, args, ...(dockerfile && { dockerfile }) };

@@ -53,7 +53,9 @@ export interface ComposeMachine {
   read: (path: string) => FoundFile | undefined;
 }
 
-/** Returns the content of a file, as the conversion gets it. */
+/**
+ * Returns a file's content as `text` if it is UTF-8 and small enough, and as `base64` unless `text` has all its bytes.
+ */
 export function contentOf(bytes: Buffer): Pick<FoundFile, 'base64' | 'text'> {
   // The decoder drops a byte order mark.
   const text =
@@ -79,9 +81,9 @@ function resolvePath(directory: string, path: string, home: () => string): strin
 }
 
 /**
- * Converts the files once, and keeps what the conversion reads. The bundle does not get the `clusterVariables`.
- * `images`: those that need an entry in `image_volumes`. `taken`: describes all that a deployment would take from the
- * machine, even if a key is refused.
+ * Converts the compose files once, and returns a bundle of the files and variables that this read from `machine`,
+ * without the `clusterVariables`. Also returns the `images` of the services, their `builds` (none if a key is refused),
+ * and in `taken` a description of each file, variable and build input that a deployment takes from the machine.
  */
 export function packBundle(
   request: Pick<ComposeBundle, 'names' | 'directory' | 'env_files' | 'profiles'>,
@@ -101,7 +103,7 @@ export function packBundle(
     if (!found) return undefined;
     const { base64, text, ...facts } = found;
     const packed: FoundFile = (bundle.files[path] ??= facts);
-    // Of a mount that stays on the node, the conversion reads only whether it exists.
+    // The getters pack the content only when it is read: of a mount that stays on the node, only its existence matters.
     const watched = { ...facts };
     if (text !== undefined) Object.defineProperty(watched, 'text', { get: () => (packed.text = text) });
     if (base64 !== undefined) Object.defineProperty(watched, 'base64', { get: () => (packed.base64 = base64) });

@@ -16,15 +16,16 @@ import { compose } from './compose-validator.ts';
 export function checkModel(model: Part, report: Report): boolean {
   const value = plainOf(model);
   if (compose(value)) return true;
-  const worst = new Map<string, ErrorObject>();
+  const innermostErrors = new Map<string, ErrorObject>();
   for (const error of compose.errors ?? []) {
     // Docker Compose removes repeated ports before it checks the file.
     if (error.keyword === 'uniqueItems' && /^\/services\/[^/]+\/ports$/.test(error.instancePath)) continue;
+    // Three names identify a key of a service, such as `services/web/ports`.
     const key = namesIn(error).slice(0, 3).join('/');
-    const before = worst.get(key);
-    if (!before || rankOfError(error) > rankOfError(before)) worst.set(key, error);
+    const before = innermostErrors.get(key);
+    if (!before || rankOfError(error) > rankOfError(before)) innermostErrors.set(key, error);
   }
-  for (const error of worst.values()) {
+  for (const error of innermostErrors.values()) {
     const isUnknown = error.keyword === 'additionalProperties';
     const problem = isUnknown
       ? unknownFieldProblem(unknownFieldOf(error, value, {}), 'the Compose Specification')
@@ -37,7 +38,7 @@ export function checkModel(model: Part, report: Report): boolean {
       describeProblem({ ...problem, path: 'it' }),
     );
   }
-  return worst.size === 0;
+  return innermostErrors.size === 0;
 }
 
 interface FieldProblem {
@@ -57,6 +58,7 @@ export function checkFields(part: Part): { piece: Partial<Service>; problems: Fi
     return { piece: {}, problems: [problem] };
   }
   const piece = plainOf(part) as Partial<Service>;
+  // Placeholders for the fields that the schema requires.
   const record = { ...piece, name: 'any', protocol: 'tcp', ports: {} };
   const problems = checkSchema('service', record).faults.flatMap((error) => {
     const problem = schemaProblemOf(error, record);

@@ -9,7 +9,8 @@ interface Words {
 
 /**
  * Splits a command line into words. A backslash quotes the next character, except within single quotes; \n and \t are a
- * new line and a tab. Like Compose, drops the text from the first operator of a shell on.
+ * new line and a tab. Like Compose, drops the text from the first shell operator on. `isOpen`: the text ends within
+ * quotes or after a backslash.
  */
 export function splitWords(text: string): Words {
   const words: string[] = [];

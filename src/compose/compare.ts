@@ -31,11 +31,11 @@ const maxEditLength = 5000;
 /** Lists what was added, changed or removed between two bundles, with a patch if the content may be shown. */
 export function compareBundles(stack: string, before: Side | undefined, after: Side): FileChange[] {
   const isDeployed = after.directories !== undefined;
-  const had = before ? itemsOf(stack, before, isDeployed) : new Map<string, Item>();
-  const has = itemsOf(stack, after, isDeployed);
-  return [...new Set([...had.keys(), ...has.keys()])].sort().flatMap((name): FileChange[] => {
-    const previous = had.get(name);
-    const next = has.get(name);
+  const itemsBefore = before ? itemsOf(stack, before, isDeployed) : new Map<string, Item>();
+  const itemsAfter = itemsOf(stack, after, isDeployed);
+  return [...new Set([...itemsBefore.keys(), ...itemsAfter.keys()])].sort().flatMap((name): FileChange[] => {
+    const previous = itemsBefore.get(name);
+    const next = itemsAfter.get(name);
     if (previous?.value === next?.value) return [];
     const options = { context: 3, maxEditLength, headerOptions: FILE_HEADERS_ONLY };
     const patch =
@@ -47,7 +47,10 @@ export function compareBundles(stack: string, before: Side | undefined, after: S
 
 const ignore = (): void => undefined;
 
-/** Returns the parts of a side by name. `isDeployed`: also those that only a deployment knows. */
+/**
+ * Returns what is compared of one deployment, by display name: files, variables, domains, databases and profiles. With
+ * `isDeployed`, also mounted directories and built images. Only items with `isShown` may appear in a patch.
+ */
 function itemsOf(
   stack: string,
   { bundle, directories = {}, overrides = {}, variables }: Side,
@@ -56,14 +59,15 @@ function itemsOf(
   const built = Object.entries(bundle.built ?? {});
   const input = { stack, built: new Set(built.map(([name]) => name)), clusterVariables: variables };
   const { project, secrets, services, sources, usedVariables } = convertPacked(bundle, input);
-  const plain = new Set(services.flatMap(({ run }) => run?.files?.map(({ content }) => content) ?? []));
+  const publicContents = new Set(services.flatMap(({ run }) => run?.files?.map(({ content }) => content) ?? []));
   const nameOf = (path: string): string => relativePath(project.directory, path);
   const items = new Map<string, Item>();
   for (const [path, { base64, text }] of Object.entries(bundle.files)) {
     const isEnvFile = /(^|\.)env(\.|$)/.test(path.split('/').at(-1) ?? '');
     const isShown =
       text !== undefined &&
-      (sources.includes(path) || (plain.has(text) && !isEnvFile && !secrets.some((secret) => secret.path === path)));
+      (sources.includes(path) ||
+        (publicContents.has(text) && !isEnvFile && !secrets.some((secret) => secret.path === path)));
     const value = isShown ? text : (base64 ?? text);
     if (value !== undefined) items.set(nameOf(path), { value, isShown });
     // Only names that a shell accepts: the lines of a key without quotes would look like others.

@@ -71,11 +71,11 @@ const devices: Rule = (part) => ({
   run: {
     devices: itemsOf(part).map((item) => {
       const keys = fieldsOf(item);
-      const [first = '', ...rest] = textOf(item).split(':');
-      const access = /^[rwm]+$/.test(rest.at(-1) ?? '') ? rest.pop() : rest[1];
-      const source = textOf(keys.get('source')) || first;
+      const [shortSource = '', ...rest] = textOf(item).split(':');
+      const shortPermissions = /^[rwm]+$/.test(rest.at(-1) ?? '') ? rest.pop() : rest[1];
+      const source = textOf(keys.get('source')) || shortSource;
       const target = textOf(keys.get('target')) || rest[0];
-      const permissions = textOf(keys.get('permissions')) || access;
+      const permissions = textOf(keys.get('permissions')) || shortPermissions;
       return {
         source,
         ...(target && target !== source && { target }),
@@ -171,18 +171,19 @@ const logging: Rule = (part, scope) => {
   const pieces = [...fieldsOf(keys.get('options'))].map(([name, option]): Piece => {
     const key = `logging.options.${name}`;
     if (name === 'max-size')
-      return { run: { log_file_bytes: within(1024, 2 ** 30, bytesOf(option, key, scope), option) } };
-    if (name === 'max-file') return { run: { log_files: within(1, 100, numberOf(option, key, scope), option) } };
+      return { run: { log_file_bytes: clampAndReport(1024, 2 ** 30, bytesOf(option, key, scope), option) } };
+    if (name === 'max-file')
+      return { run: { log_files: clampAndReport(1, 100, numberOf(option, key, scope), option) } };
     scope.report('ignored', option, key, why);
     return {};
   });
   return join(pieces);
 
-  function within(least: number, max: number, value: number, option: Part): number {
-    const kept = Math.max(least, Math.min(max, value));
-    if (kept !== value)
-      scope.report('ignored', option, `logging: ${textOf(option)}`, `the nearest allowed value is used: ${kept}`);
-    return kept;
+  function clampAndReport(least: number, max: number, value: number, option: Part): number {
+    const clamped = Math.max(least, Math.min(max, value));
+    if (clamped !== value)
+      scope.report('ignored', option, `logging: ${textOf(option)}`, `the nearest allowed value is used: ${clamped}`);
+    return clamped;
   }
 };
 
@@ -194,7 +195,10 @@ const pullPolicies = new Map<string, PullPolicy>([
   ['build', 'never'],
 ]);
 
-/** Returns the `pull_policy` of a service. A period, such as `daily`, counts as `always`. */
+/**
+ * Returns the `pull_policy` of a service. A period, such as `daily`, counts as `always`. Returns undefined if none is
+ * set, or for `missing` with the tag `latest`.
+ */
 export function pullPolicyOf({ keys }: Scope): PullPolicy | undefined {
   const text = textOf(keys.get('pull_policy'));
   const policy = text === '' ? undefined : (pullPolicies.get(text) ?? 'always');

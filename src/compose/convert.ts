@@ -161,7 +161,10 @@ function checkedRecordOf(
   return record;
 }
 
-/** Loads and merges the compose files, with the services of the enabled profiles. Undefined means they are invalid. */
+/**
+ * Loads and merges the compose files into a project with the services of the enabled profiles. Reports their problems,
+ * and returns undefined if they violate the Compose schema.
+ */
 function loadProject(
   input: ComposeInput,
   { cluster, loader }: { loader: Loader; cluster: ClusterVariables },
@@ -170,21 +173,25 @@ function loadProject(
   const { envFiles, files, from, names, profiles, stack } = input;
   const directory = files.resolve(files.resolve(from, names[0] ?? ''), '..');
   const baseVariables = overlay(cluster, input.variables);
-  const known =
+  const shellAndFileVariables =
     envFiles.length > 0
       ? loader.variables(envFiles, from, baseVariables)
       : loader.variables(['.env'], directory, baseVariables, false);
 
   // `ownName` is the name that Docker Compose would give the project.
-  const application = { files: names, from, directory, variables: known };
+  const application = { files: names, from, directory, variables: shellAndFileVariables };
   const rawName =
-    known.get('COMPOSE_PROJECT_NAME') || loader.projectName(application) || (directory.split('/').at(-1) ?? '');
+    shellAndFileVariables.get('COMPOSE_PROJECT_NAME') ||
+    loader.projectName(application) ||
+    (directory.split('/').at(-1) ?? '');
   const ownName = rawName.toLowerCase().replaceAll(/^[^a-z0-9]+|[^a-z0-9_-]/g, '') || 'default';
   const name = stack ?? ownName;
 
-  const variables = overlay(new Map([['COMPOSE_PROJECT_NAME', name]]), known);
+  const variables = overlay(new Map([['COMPOSE_PROJECT_NAME', name]]), shellAndFileVariables);
   const loaded = loader.load({ ...application, variables });
-  const enabled = new Set([...profiles, ...(known.get('COMPOSE_PROFILES') ?? '').split(',')].filter(Boolean));
+  const enabled = new Set(
+    [...profiles, ...(shellAndFileVariables.get('COMPOSE_PROFILES') ?? '').split(',')].filter(Boolean),
+  );
   if (!checkModel(withProfiles(loaded, enabled), report)) return undefined;
 
   const withAllProfiles = withPreStartJobs(loaded, name);
@@ -266,6 +273,7 @@ function reportTopLevel(model: Part, report: Report): void {
 /** Converts each compose service to the draft of a record, which remembers from which key each field comes. */
 function draftsOf(project: Project, input: ComposeInput, backup: Service['backup'], report: Report): Draft[] {
   const { imageVolumes = new Map(), overrides, taken } = input;
+  // First pass: the keys of each service, and the overrides that are set in the cluster.
   const drafts = [...fieldsOf(fieldsOf(project.model).get('services'))].map(([service, part]) => {
     const scope: Scope = {
       service,
@@ -281,15 +289,25 @@ function draftsOf(project: Project, input: ComposeInput, backup: Service['backup
     const record = withOverrides(join([networkFieldsOf(scope), ...pieces.map(({ piece }) => piece)]), scope, overrides);
     return { scope, origins, record: join([record, attachmentFieldsOf(record, scope)]) };
   });
+  // Second pass: mounts from images and other services, existing data, names, and the stack's backup settings.
   const finished = drafts.map((draft) => {
     const { record, scope } = draft;
-    const whole = withConstraints({ ...record, run: withImpliedVolumes(draft, drafts, imageVolumes) }, project);
+    const withMounts = withConstraints({ ...record, run: withImpliedVolumes(draft, drafts, imageVolumes) }, project);
     const name = project.names.get(scope.service) ?? { record: '', aliases: [] };
     // A hook has the anonymous volumes that its service has taken from Docker Compose.
-    const ownerData = taken?.get(ownerRecordOf(scope) ?? '');
-    const own = completeRecord(withExisting(withExisting(whole, taken?.get(name.record)), ownerData), name, scope);
-    return { ...draft, record: backup && own.kind !== 'job' ? { ...own, backup: { ...backup, ...own.backup } } : own };
+    const hookOwnerData = taken?.get(ownerRecordOf(scope) ?? '');
+    const completed = completeRecord(
+      withExisting(withExisting(withMounts, taken?.get(name.record)), hookOwnerData),
+      name,
+      scope,
+    );
+    return {
+      ...draft,
+      record:
+        backup && completed.kind !== 'job' ? { ...completed, backup: { ...backup, ...completed.backup } } : completed,
+    };
   });
+  // Third pass: what needs the complete records of others, which is shared namespaces and `pre_start` hooks.
   const records = finished.map(({ record }) => record);
   return finished.map((draft) => {
     const record = withJoined(draft.record, records);
@@ -320,8 +338,8 @@ function backupOfStack(model: Part, report: Report): Service['backup'] {
 }
 
 /**
- * Separates what the record of a stack has from what each service gets. Commands run in an image, and a grant must
- * cover them.
+ * Splits the top-level backup settings into those for the stack's record (`backup`) and those for each service. In a
+ * deployment, the services get only the commands, which run in an image and need a grant. Otherwise they get all.
  */
 function splitBackup(
   all: Service['backup'],
@@ -351,9 +369,9 @@ function completeRecord(piece: Piece, { aliases, record: name }: ServiceName, sc
   const base = { name, protocol: 'tcp', ports: {}, ...naming } as const;
 
   if (jobs.has(scope.service)) {
-    const hasCopies = [mode, update, replicas].some((field) => field !== undefined);
-    const ignored = ['ports', 'expose', 'healthcheck', ...(hasCopies ? ['scale', 'deploy'] : [])].filter((key) =>
-      scope.keys.has(key),
+    const hasReplicaSettings = [mode, update, replicas].some((field) => field !== undefined);
+    const ignored = ['ports', 'expose', 'healthcheck', ...(hasReplicaSettings ? ['scale', 'deploy'] : [])].filter(
+      (key) => scope.keys.has(key),
     );
     for (const key of ignored)
       scope.report('ignored', scope.keys.get(key) ?? scope.at, key, 'a job has no callers and one task');
@@ -364,12 +382,12 @@ function completeRecord(piece: Piece, { aliases, record: name }: ServiceName, sc
     return { ...base, kind: 'job', ...others };
   }
 
-  const rest = withoutUndefined<Pick<Service, 'mode' | 'replicas' | 'health'>>({
+  const serviceOnlyFields = withoutUndefined<Pick<Service, 'mode' | 'replicas' | 'health'>>({
     mode,
     replicas,
     health: health ?? { type: 'image' },
   });
-  const kept = feasibleUpdate(piece, scope);
+  const usableUpdate = feasibleUpdate(piece, scope);
   if ((replicas ?? 1) > 1 && hasCommonVolume(others.run))
     scope.report(
       'note',
@@ -377,7 +395,7 @@ function completeRecord(piece: Piece, { aliases, record: name }: ServiceName, sc
       'replicas',
       'on different machines they do not share a volume; to keep them together, set deploy.placement',
     );
-  return withRestartPolicy({ ...base, ...rest, ...(kept && { update: kept }), ...others });
+  return withRestartPolicy({ ...base, ...serviceOnlyFields, ...(usableUpdate && { update: usableUpdate }), ...others });
 }
 
 /** Returns the update settings of a service, and reports if `start-first` cannot work with its volumes or ports. */
@@ -405,12 +423,12 @@ function checkRecord({ origins, record, scope }: Draft): void {
   const result = validateInput('service', record);
   for (const problem of result.ok ? [] : result.problems) {
     const path = problem.path.replace('$.', '');
-    const [field, from] =
-      [...origins].find(([taken]) => path.startsWith(taken) && !/\w/.test(path.charAt(taken.length))) ?? [];
+    const [field, origin] =
+      [...origins].find(([fieldPath]) => path.startsWith(fieldPath) && !/\w/.test(path.charAt(fieldPath.length))) ?? [];
     scope.report(
       'refused',
-      from?.part ?? scope.at,
-      keyText(from?.key, path, path === field),
+      origin?.part ?? scope.at,
+      keyText(origin?.key, path, path === field),
       describeProblem({ ...problem, path: 'it' }),
     );
   }

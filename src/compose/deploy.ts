@@ -77,6 +77,7 @@ function resourcesOf(part: Part, scope: Scope): Piece {
   ]);
 }
 
+/** Merges partial service records: lists are concatenated, objects are merged, and of other values the last wins. */
 export function join(pieces: readonly Piece[]): Piece {
   return pieces.reduce((all, piece) => joinPieces(all, piece) as Piece, {});
 }
@@ -100,21 +101,23 @@ function constraintsFor(text: string): string[] | undefined {
   const [, field = '', operator, value = ''] = /^node\.([^\s=!]+)\s*(==|!=)\s*(\S.*)$/.exec(text) ?? [];
   if (field.startsWith('labels.')) return [`${field.replace('labels.', '')}${operator}${value}`];
   if (field === 'id') return [`${nodeIdLabel}${operator}${value}`];
-  const known = value.toLowerCase();
-  if (field === 'hostname') return [`= node.hostname ${operator} ${JSON.stringify(known)}`];
-  if (field === 'platform.arch') return [`= node.arch ${operator} ${JSON.stringify(archOf(known) ?? known)}`];
-  return field === 'platform.os' && (known === 'linux') === (operator === '==') ? [] : undefined;
+  const lowerCaseValue = value.toLowerCase();
+  if (field === 'hostname') return [`= node.hostname ${operator} ${JSON.stringify(lowerCaseValue)}`];
+  if (field === 'platform.arch')
+    return [`= node.arch ${operator} ${JSON.stringify(archOf(lowerCaseValue) ?? lowerCaseValue)}`];
+  // All nodes run Linux, so a constraint that Linux meets needs no translation.
+  return field === 'platform.os' && (lowerCaseValue === 'linux') === (operator === '==') ? [] : undefined;
 }
 
 /** Converts `deploy.placement`. Constraints are mandatory, so a constraint that can't be translated is refused. */
 function placementOf(part: Part, scope: Scope): Piece {
   const keys = fieldsOf(part);
   const constraints = itemsOf(keys.get('constraints')).flatMap((item) => {
-    const own = constraintsFor(textOf(item));
+    const translated = constraintsFor(textOf(item));
     const why =
       'machines run Linux, and only node.labels.NAME, node.id, node.hostname and node.platform.arch can be compared';
-    if (!own) scope.report('refused', item, `the constraint ${textOf(item)}`, why);
-    return own ?? [];
+    if (!translated) scope.report('refused', item, `the constraint ${textOf(item)}`, why);
+    return translated ?? [];
   });
   const [first, ...others] = itemsOf(keys.get('preferences'));
   const spread = textOf(fieldsOf(first).get('spread')).replace('node.labels.', '');
@@ -144,7 +147,7 @@ function updateOf(part: Part, scope: Scope): Piece {
   const parallelism = keys.get('parallelism');
   const count = parallelism ? numberOf(parallelism, 'deploy.update_config.parallelism', scope) : 1;
   // 0 means all at once.
-  const most = count > 0 ? count : 10_000;
+  const batchSize = count > 0 ? count : 10_000;
   for (const name of ['delay', 'monitor', 'max_failure_ratio']) {
     const key = keys.get(name);
     if (key)
@@ -158,7 +161,7 @@ function updateOf(part: Part, scope: Scope): Piece {
   const failureAction = keys.get('failure_action');
   const update: Service['update'] = {
     order,
-    ...(order === 'start-first' ? { max_surge: most } : { max_unavailable: most }),
+    ...(order === 'start-first' ? { max_surge: batchSize } : { max_unavailable: batchSize }),
     ...(failureAction && { auto_rollback: textOf(failureAction) === 'rollback' }),
   };
   return { update };

@@ -27,29 +27,29 @@ export interface ExportedProject {
 }
 
 /** Returns the files of a deployment as a project for Docker Compose, with notes on what it lacks. */
-export function exportBundle(stack: string, { bundle: whole, variables }: DeployedBundle): ExportedProject {
-  const built = new Set(Object.keys(whole.built ?? {}));
-  const { builds, project, relative } = convertPacked(whole, {
+export function exportBundle(stack: string, { bundle: deployed, variables }: DeployedBundle): ExportedProject {
+  const built = new Set(Object.keys(deployed.built ?? {}));
+  const { builds, project, relative } = convertPacked(deployed, {
     stack,
     built,
     isDeployment: true,
     clusterVariables: variables,
   });
   const { directory } = project;
-  const { files: inputFiles, variables: shellVariables } = composeInputOf(whole);
+  const { files: inputFiles, variables: shellVariables } = composeInputOf(deployed);
   const usedFiles = packBundle(
-    whole,
-    { home: whole.home ?? '/', variables: shellVariables, read: inputFiles.read },
+    deployed,
+    { home: deployed.home ?? '/', variables: shellVariables, read: inputFiles.read },
     stack,
     variables,
   ).bundle.files;
   const isMounted = (path: string): boolean =>
     relative.some((relative) => isWithin(normalizePath(path), relative.path));
   const { used = [], unused = [] } = Object.groupBy(
-    Object.entries(whole.files).filter(([, file]) => bytesOfFile(file)),
+    Object.entries(deployed.files).filter(([, file]) => bytesOfFile(file)),
     ([path]) => (bytesOfFile(usedFiles[path] ?? { kind: 'other' }) || isMounted(path) ? 'used' : 'unused'),
   );
-  const bundle = { ...whole, files: Object.fromEntries(used) };
+  const bundle = { ...deployed, files: Object.fromEntries(used) };
   const files = new Map(
     used.map(([path, file]) => [
       normalizePath(path),
@@ -62,25 +62,28 @@ export function exportBundle(stack: string, { bundle: whole, variables }: Deploy
   const archives = Object.entries(bundle.archives ?? {}).flatMap(([path, base64]) =>
     isMounted(path) ? { path: normalizePath(path), base64 } : [],
   );
-  const kept = [...files.keys(), ...archives.map(({ path }) => path)];
+  const exportedPaths = [...files.keys(), ...archives.map(({ path }) => path)];
+  // The root of the export is the innermost directory that contains the project and all its paths.
   let root = directory;
-  for (const path of [...kept, ...relative.map((relative) => relative.path)])
+  for (const path of [...exportedPaths, ...relative.map((relative) => relative.path)])
     while (!isWithin(path, root)) root = normalizePath(`${root}/..`);
-  const lacking = relative.filter(
-    ({ kind, path }) => kind !== undefined && !kept.some((directory) => isWithin(path, directory)),
+  const missingMounts = relative.filter(
+    ({ kind, path }) => kind !== undefined && !exportedPaths.some((directory) => isWithin(path, directory)),
   );
-  const volumes = `${commandLine('listVolumes')} shows where the cluster has it`;
+  const volumeAdvice = `${commandLine('listVolumes')} shows where the cluster has it`;
   return {
     directory: relativePath(root, directory),
     files: [...files].map(([path, file]) => ({ path: relativePath(root, path), ...file })),
     archives: archives.map(({ base64, path }) => ({ path: relativePath(root, path), base64 })),
     warnings: [
-      ...lacking.map(({ name }) => `The export lacks ${name}, which is data, large, or a path of a node; ${volumes}`),
+      ...missingMounts.map(
+        ({ name }) => `The export lacks ${name}, which is data, large, or a path of a node; ${volumeAdvice}`,
+      ),
       ...relative
-        .filter((relative) => relative.isWritten && relative.kind !== undefined && !lacking.includes(relative))
+        .filter((relative) => relative.isWritten && relative.kind !== undefined && !missingMounts.includes(relative))
         .map(
           ({ name }) =>
-            `The export has ${name} as it was first sent, and lacks what containers have written since; ${volumes}`,
+            `The export has ${name} as it was first sent, and lacks what containers have written since; ${volumeAdvice}`,
         ),
       ...unused.map(
         ([path]) => `The export lacks ${relativePath(directory, normalizePath(path))}, which no compose file uses`,
@@ -101,8 +104,8 @@ export function exportBundle(stack: string, { bundle: whole, variables }: Deploy
 const ignore = (): void => undefined;
 
 /**
- * Returns `.env` with all that the deployment got from the cluster, the shell and flags; undefined if it needs no
- * change.
+ * Returns the project's `.env` with added lines for all that the deployment got from the cluster, the shell and flags;
+ * undefined if it needs none. `isMounted`: a service mounts the project's directory.
  */
 function envFileOf({ bundle, variables }: DeployedBundle, directory: string, isMounted: boolean): string | undefined {
   const { files } = composeInputOf(bundle);
@@ -112,22 +115,23 @@ function envFileOf({ bundle, variables }: DeployedBundle, directory: string, isM
   const setVariables = new Map(
     Object.entries({ ...bundle.variables, ...variables }).filter(([name]) => !isServiceVariable(name)),
   );
-  const own = textOf(directory, '.env');
-  const texts = bundle.env_files.length > 0 ? bundle.env_files.map((name) => textOf(bundle.directory, name)) : [own];
+  const dotEnvText = textOf(directory, '.env');
+  const texts =
+    bundle.env_files.length > 0 ? bundle.env_files.map((name) => textOf(bundle.directory, name)) : [dotEnvText];
   const values = new Map([...texts.flatMap((text) => [...parse(text, setVariables)]), ...setVariables]);
   const names = bundle.names.map((name) => relativePath(directory, files.resolve(bundle.directory, name))).join(':');
   // A mounted directory may have other compose files.
-  const usual = isMounted ? undefined : usualFiles((name) => textOf(directory, name) !== '')?.join(':');
-  if (names !== (values.get('COMPOSE_FILE') ?? usual)) values.set('COMPOSE_FILE', names);
+  const defaultNames = isMounted ? undefined : usualFiles((name) => textOf(directory, name) !== '')?.join(':');
+  if (names !== (values.get('COMPOSE_FILE') ?? defaultNames)) values.set('COMPOSE_FILE', names);
   const profiles = [...bundle.profiles, values.get('COMPOSE_PROFILES') ?? ''].filter(Boolean).join();
   if (profiles !== '') values.set('COMPOSE_PROFILES', profiles);
-  const plain = parse(own, new Map());
-  const other = [...values].filter(([name, value]) => plain.get(name) !== value);
-  if (other.length === 0) return undefined;
-  const linesOf = (isLater: boolean): string[] =>
-    other.flatMap(([name, value]) => (plain.has(name) === isLater ? `${name}=${quoted(value)}` : []));
+  const dotEnvValues = parse(dotEnvText, new Map());
+  const differing = [...values].filter(([name, value]) => dotEnvValues.get(name) !== value);
+  if (differing.length === 0) return undefined;
+  const linesOf = (isInDotEnv: boolean): string[] =>
+    differing.flatMap(([name, value]) => (dotEnvValues.has(name) === isInDotEnv ? `${name}=${quoted(value)}` : []));
   // A line may use those before it, and the last one for a name counts.
-  return `${[...linesOf(false), own.replace(/\n$/, ''), ...linesOf(true)].filter(Boolean).join('\n')}\n`;
+  return `${[...linesOf(false), dotEnvText.replace(/\n$/, ''), ...linesOf(true)].filter(Boolean).join('\n')}\n`;
 }
 
 function quoted(value: string): string {

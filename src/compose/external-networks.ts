@@ -30,28 +30,30 @@ export function attachmentFieldsOf(record: Piece, scope: Scope): Piece {
   const { constraint } = project.attached.get(project.names.get(service)?.record ?? '') ?? {};
   if (constraint === undefined) return {};
   // The agent adds the host name, and the name of each replica.
-  const own = [
+  const defaultAliases = [
     service,
     textOf(keys.get('container_name')) || ((record.replicas ?? 1) > 1 ? '' : `${project.name}-${service}-1`),
   ];
   const networks = composeNetworksOf(keys).flatMap((key): NonNullable<Run['external_networks']> => {
     const name = attachedNetworkOf(key, scope)?.name;
     const options = fieldsOf(fieldsOf(keys.get('networks')).get(key));
-    const aliases = [...new Set([...own, ...itemsOf(options.get('aliases')).map(textOf)])].filter(Boolean);
+    const aliases = [...new Set([...defaultAliases, ...itemsOf(options.get('aliases')).map(textOf)])].filter(Boolean);
     const address = textOf(options.get('ipv4_address'));
     return name === undefined ? [] : [{ name, aliases, ...(address !== '' && { address }) }];
   });
   const labels = Object.keys(record.run?.labels ?? {});
-  const only = composeNetworksOf(keys).length === 1 ? networks[0]?.name : undefined;
+  const onlyNetwork = composeNetworksOf(keys).length === 1 ? networks[0]?.name : undefined;
   // With Docker Compose, the container has one address. Of two, Traefik takes either, and does not reach the service's
   // bridge.
   const needsLabel =
-    only !== undefined && labels.some((label) => label.startsWith('traefik.')) && !labels.includes(traefikNetworkLabel);
+    onlyNetwork !== undefined &&
+    labels.some((label) => label.startsWith('traefik.')) &&
+    !labels.includes(traefikNetworkLabel);
   return {
     ...(!record.placement?.constraints?.includes(constraint) && { placement: { constraints: [constraint] } }),
     run: {
       ...(networks.length > 0 && { external_networks: networks }),
-      ...(needsLabel && { labels: { [traefikNetworkLabel]: only } }),
+      ...(needsLabel && { labels: { [traefikNetworkLabel]: onlyNetwork } }),
     },
   };
 }

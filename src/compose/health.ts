@@ -18,6 +18,10 @@ export const healthcheck: Rule = (part, scope) => {
   return { health: { type: 'image' } };
 };
 
+/**
+ * Returns the command of a health check. If `test` is a list (`hasKind`), `kind` is `CMD` or `CMD-SHELL`; otherwise
+ * `kind` is the whole shell script.
+ */
 function commandOf(hasKind: boolean, kind: string, rest: readonly string[]): string[] {
   if (hasKind && kind === 'CMD') return [...rest];
   // As with Docker, further words are the script's $0, $1 and so on.

@@ -104,26 +104,29 @@ function jobOf(
   service: Fields,
   { image, owner, waits }: { image: string; owner: string; waits: Part },
 ): Part {
-  const own = fieldsOf(hook);
-  const valued = (value: Part['value']): Part => ({ ...hook, value });
+  const hookKeys = fieldsOf(hook);
+  const partWith = (value: Part['value']): Part => ({ ...hook, value });
   const picked = (from: Fields, ...names: string[]): [string, Part][] =>
     [...from].filter(([name, { value }]) => names.includes(name) && value !== null);
-  const placed = (key: string): [string, Part][] => {
+  const placementUnder = (key: string): [string, Part][] => {
     const placement = picked(fieldsOf(service.get(key)), 'placement');
     return placement.length > 0 ? [[key, withFields(hook, placement)]] : [];
   };
   // Aliases and addresses stay with the service.
-  const networks = [...fieldsOf(service.get('networks')).keys()].map((name) => [name, valued(null)] as const);
+  const networks = [...fieldsOf(service.get('networks')).keys()].map((name) => [name, partWith(null)] as const);
   return withFields(hook, [
-    [hookOf, valued(owner)],
-    ['image', valued(textOf(own.get('image')) || image)],
-    ...picked(own, 'command', 'user', 'working_dir', 'privileged'),
+    [hookOf, partWith(owner)],
+    ['image', partWith(textOf(hookKeys.get('image')) || image)],
+    ...picked(hookKeys, 'command', 'user', 'working_dir', 'privileged'),
     ...picked(service, 'env_file', 'links', 'network_mode', 'platform', 'profiles', 'pull_policy'),
-    ...placed('deploy'),
-    ...placed('x-photoncloud'),
-    ['environment', withFields(hook, [...fieldsOf(service.get('environment')), ...fieldsOf(own.get('environment'))])],
+    ...placementUnder('deploy'),
+    ...placementUnder('x-photoncloud'),
+    [
+      'environment',
+      withFields(hook, [...fieldsOf(service.get('environment')), ...fieldsOf(hookKeys.get('environment'))]),
+    ],
     ...(networks.length > 0 ? [['networks', withFields(hook, networks)] as const] : []),
-    ['volumes_from', valued([valued(owner)])],
+    ['volumes_from', partWith([partWith(owner)])],
     ['depends_on', waits],
   ]);
 }
@@ -131,7 +134,10 @@ function jobOf(
 /** A change of it gives a job another revision, which runs again. */
 const changeLabel = 'pre-start.definition';
 
-/** Returns the job of a hook with the service that it stops. `group`: that service, and all its hooks. */
+/**
+ * Returns the job of a `pre_start` hook, set to stop the service `owner` while it runs. It gets a label with a digest
+ * of `group` (that service and all its hooks), so that it runs again if one of them changes.
+ */
 export function asHook(job: Service, owner: string, group: readonly Service[]): Service {
   // The jobs have the variables themselves, and a digest would let a reader guess them.
   const revisions = group.map((service) => revisionOf({ ...service, run: { ...service.run, env: {} } }));

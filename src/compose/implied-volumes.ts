@@ -30,8 +30,8 @@ export interface ImageVolumes {
 type Mounts = Required<Pick<Run, 'files' | 'secrets' | 'tmpfs' | 'volumes'>>;
 
 /**
- * Returns a run spec with its implied mounts. `declared` has the volumes of each image. `askers` are the services that
- * wait for the result, and reveal a cycle.
+ * Returns a service's run spec with the mounts of `volumes_from` and the volumes of its image. `declared` has the
+ * volumes of each image. `askers` are the services whose `volumes_from` led here, to detect a cycle.
  */
 export function withImpliedVolumes(
   converted: Converted,
@@ -48,11 +48,11 @@ export function withImpliedVolumes(
   // common volume.
   const { keptBy = [], paths } = imageOf(record, declared);
   const unmounted = unmountedPaths(paths ?? [], targetsOf(mounts));
-  const isLent = all.some((other) => takesVolumesFrom(other, scope.service));
-  if (isLent) volumes.push(...unmounted.map((target) => slotVolume(target, scope)));
+  const isSharedWithOthers = all.some((other) => takesVolumesFrom(other, scope.service));
+  if (isSharedWithOthers) volumes.push(...unmounted.map((target) => slotVolume(target, scope)));
 
   const isUnnamed = ({ read_only: isReadOnly, source, target }: Mounts['volumes'][number]): boolean =>
-    !isLent && !isReadOnly && source === slotVolume(target, scope).source;
+    !isSharedWithOthers && !isReadOnly && source === slotVolume(target, scope).source;
   const named = volumes.filter((volume) => !isUnnamed(volume));
   const unnamedPaths = volumes.filter(isUnnamed).map(({ target }) => target);
   const hadImageVolumes = keptBy.includes(scope.project.names.get(scope.service)?.record ?? '');

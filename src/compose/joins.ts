@@ -24,12 +24,12 @@ function targetOf(keys: Fields, key: Key, project: Project): string | undefined 
 
 /** Returns the keys of a service, and of those that it joins through this key, directly or through others. */
 function joinChainOf({ keys, project }: Scope, key: Key): Fields[] {
-  const way = new Set([keys]);
-  for (const fields of way) {
+  const chain = new Set([keys]);
+  for (const fields of chain) {
     const target = servicesOf(project).get(targetOf(fields, key, project) ?? '');
-    if (target && way.size <= servicesOf(project).size) way.add(fieldsOf(target));
+    if (target && chain.size <= servicesOf(project).size) chain.add(fieldsOf(target));
   }
-  return [...way];
+  return [...chain];
 }
 
 /**
@@ -79,8 +79,13 @@ export const networkMode: Rule = (part, scope) => {
   if (textOf(part) === 'none') return { mesh_mode: 'none', run: { network: 'none' } };
   if (['bridge', 'default'].includes(textOf(part))) return {};
   const piece = joining(part, 'network_mode', scope);
-  const added = piece.run?.join ? joinChainOf(scope, 'network_mode').at(-1)?.get('cap_add') : undefined;
-  if (added && itemsOf(added).some((item) => /NET_ADMIN$/i.test(textOf(item))) && mayCallOthers(scope))
+  // If the owner of the network has NET_ADMIN, it is probably a VPN client.
+  const ownerCapabilities = piece.run?.join ? joinChainOf(scope, 'network_mode').at(-1)?.get('cap_add') : undefined;
+  if (
+    ownerCapabilities &&
+    itemsOf(ownerCapabilities).some((item) => /NET_ADMIN$/i.test(textOf(item))) &&
+    mayCallOthers(scope)
+  )
     scope.report(
       'note',
       part,

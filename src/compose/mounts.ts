@@ -75,6 +75,7 @@ function mountOf(item: Part, { report }: Scope): Mount {
   return { ...mount, type, mustExist: creates !== undefined && !isOn(creates), relabel };
 }
 
+/** Converts an entry of `volumes`, with the pool and size of its `x-photoncloud` if it mounts a named volume. */
 function volumeOf(item: Part, scope: Scope): Run {
   const run = mountedBy(item, scope);
   const disk = diskOf(item, scope);
@@ -120,17 +121,17 @@ export function boundDirectoryOf(volume: Part | undefined): Part | undefined {
 /** Converts a mount of a top-level volume. The volume gets the same name as with Docker Compose. */
 function namedVolume(name: string, item: Part, scope: Scope): Omit<Volume, 'target'> {
   const { project, report } = scope;
-  const volume = fieldsOf(project.model).get('volumes');
-  const found = fieldsOf(volume).get(name);
+  const declaredVolumes = fieldsOf(project.model).get('volumes');
+  const found = fieldsOf(declaredVolumes).get(name);
   if (!found) report('refused', item, `the volume ${name}`, 'it is not in the top-level volumes');
   const keys = fieldsOf(found);
-  const own = textOf(keys.get('name')) || textOf(fieldsOf(keys.get('external')).get('name'));
+  const explicitName = textOf(keys.get('name')) || textOf(fieldsOf(keys.get('external')).get('name'));
   const isExternal = isOn(keys.get('external')) || fieldsOf(keys.get('external')).size > 0;
   const options = fieldsOf(keys.get('driver_opts'));
   // The cluster creates only plain volumes: the operator creates the others.
   const isPlain = options.size === 0 && ['', 'local'].includes(textOf(keys.get('driver')));
   return {
-    source: own || (isExternal ? name : `${project.name}_${name}`),
+    source: explicitName || (isExternal ? name : `${project.name}_${name}`),
     ...((isExternal || !isPlain) && { external: true }),
     // All machines see the data of a network file system.
     ...(/^(nfs4?|cifs)$/.test(textOf(options.get('type'))) && { local: false }),
@@ -153,8 +154,9 @@ function diskOf(part: Part | undefined, scope: Scope): Pick<Volume, 'pool' | 'si
 }
 
 /**
- * Converts a bind mount. A file beside the compose file that is only read is copied, unless a deployment finds a place
- * for it.
+ * Converts a bind mount. A read-only file below the compose file's directory is copied into the record or a secret,
+ * unless the deployment has chosen a place (a source on the nodes) for it. Other relative paths are noted in
+ * `project.relative`, so that a deployment can choose their places.
  */
 function bindOf(item: Part, { isReadOnly, mustExist, relabel, source, target }: Mount, scope: Scope): Run {
   const { files, isDeployment, places } = scope.project;
@@ -165,23 +167,23 @@ function bindOf(item: Part, { isReadOnly, mustExist, relabel, source, target }: 
     return { volumes: [{ source: path, target, read_only: true }] };
   }
   const found = files.read(path);
-  const isBeside = path.startsWith(`${files.resolve(item.source.directory, '.')}/`);
-  const isRelative = source.startsWith('.') || (isBeside && found?.kind === 'file');
+  const isInProject = path.startsWith(`${files.resolve(item.source.directory, '.')}/`);
+  const isRelative = source.startsWith('.') || (isInProject && found?.kind === 'file');
   const place = isRelative ? places?.get(path) : undefined;
-  const isLeftHere = isRelative && places !== undefined && !place;
-  const copy = found && isBeside && !place && isReadOnly ? copyOf(found, path, target, scope) : undefined;
+  const isNotSent = isRelative && places !== undefined && !place;
+  const copy = found && isInProject && !place && isReadOnly ? copyOf(found, path, target, scope) : undefined;
   // A deployment converts the files again once it has decided the places.
   if (copy && (!isDeployment || places)) return copy;
   if (isRelative) addRelative(path, found, { isWritten: !isReadOnly, mayBeCopied: copy !== undefined }, scope.project);
-  if (isLeftHere)
+  if (isNotSent)
     scope.report('note', item, `the file ${source}`, `it is not sent; each machine that runs the app needs ${path}`);
   const { constraint: _constraint, ...placed } = { source: path, ...place };
   // The agent would create a directory in place of a file.
-  const isNeeded = placed.source.startsWith('/') && (mustExist || found?.kind === 'file');
-  const access = isReadOnly ? { read_only: true } : isNeeded && found?.kind === 'file' && { file: true };
+  const mustExistOnNode = placed.source.startsWith('/') && (mustExist || found?.kind === 'file');
+  const access = isReadOnly ? { read_only: true } : mustExistOnNode && found?.kind === 'file' && { file: true };
   // The engine labels named volumes by itself.
   const label = relabel && placed.source.startsWith('/') && { relabel };
-  return { volumes: [{ ...placed, target, ...access, ...(isNeeded && { must_exist: true }), ...label }] };
+  return { volumes: [{ ...placed, target, ...access, ...(mustExistOnNode && { must_exist: true }), ...label }] };
 }
 
 /**

@@ -39,19 +39,19 @@ export function serviceNamesOf(
   report: Report,
 ): ReadonlyMap<string, ServiceName> {
   const names = new Map<string, ServiceName>();
-  const taken = new Map<string, string>();
+  const serviceByShortName = new Map<string, string>();
   const hosts = new Set([...services.keys()].map(hostOf));
   for (const [name, part] of services) {
     const short = recordName(name);
-    const other = taken.get(short);
-    if (other !== undefined)
-      report('refused', part, name, `it gets the same name as ${other}: ${short}; rename one of them`);
-    taken.set(short, name);
+    const clashing = serviceByShortName.get(short);
+    if (clashing !== undefined)
+      report('refused', part, name, `it gets the same name as ${clashing}: ${short}; rename one of them`);
+    serviceByShortName.set(short, name);
     if (stack !== undefined) {
       const record = recordInStack(stack, name, all);
       // The name of a service has precedence over an alias of another one.
-      const others = aliasesOf(name, services).filter((alias) => !hosts.has(hostOf(alias)));
-      names.set(name, inStack(stack, record, [name, ...others]));
+      const usableAliases = aliasesOf(name, services).filter((alias) => !hosts.has(hostOf(alias)));
+      names.set(name, inStack(stack, record, [name, ...usableAliases]));
       continue;
     }
     if (short !== name) {
@@ -112,26 +112,26 @@ export function aliasesOf(service: string, services: Fields): string[] {
  */
 export function withRecordNames(fields: Part, names: ReadonlyMap<string, ServiceName>): Part {
   const renamed = (part: Part): Part => ({ ...part, value: names.get(textOf(part))?.record ?? part.value });
-  const inUpstream = (part: Part): Part => changed(part, 'service', renamed);
-  const waits = changed(changed(fields, 'after', eachOf(renamed)), 'after_started', eachOf(renamed));
-  const inRoute = (part: Part): Part => changed(part, 'forward_auth', inUpstream);
+  const inUpstream = (part: Part): Part => mapField(part, 'service', renamed);
+  const waits = mapField(mapField(fields, 'after', eachOf(renamed)), 'after_started', eachOf(renamed));
+  const inRoute = (part: Part): Part => mapField(part, 'forward_auth', inUpstream);
   const inConstraint = (part: Part): Part => {
     const [, words, service = ''] = /^((?:not )?beside )(\S+)$/.exec(textOf(part)) ?? [];
     const other = names.get(service)?.record;
     return other === undefined ? part : { ...part, value: `${words}${other}` };
   };
-  const inPreference = (part: Part): Part => changed(part, 'constraint', inConstraint);
-  const placed = changed(waits, 'placement', (part) =>
-    changed(changed(part, 'constraints', eachOf(inConstraint)), 'preferences', eachOf(inPreference)),
+  const inPreference = (part: Part): Part => mapField(part, 'constraint', inConstraint);
+  const placed = mapField(waits, 'placement', (part) =>
+    mapField(mapField(part, 'constraints', eachOf(inConstraint)), 'preferences', eachOf(inPreference)),
   );
-  return changed(changed(placed, 'upstreams', eachOf(inUpstream)), 'routes', eachOf(inRoute));
+  return mapField(mapField(placed, 'upstreams', eachOf(inUpstream)), 'routes', eachOf(inRoute));
 }
 
 function eachOf(change: (item: Part) => Part): (list: Part) => Part {
   return (list) => (isList(list) ? { ...list, value: list.value.map(change) } : list);
 }
 
-function changed(part: Part, name: string, change: (value: Part) => Part): Part {
+function mapField(part: Part, name: string, change: (value: Part) => Part): Part {
   const value = fieldsOf(part).get(name);
   return value ? withFields(part, [...fieldsOf(part), [name, change(value)]]) : part;
 }

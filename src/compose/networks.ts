@@ -29,13 +29,13 @@ function fixedAddressesOf(scope: Scope): [network: string, address: string][] {
   const { keys, project, report } = scope;
   const declared = fieldsOf(fieldsOf(project.model).get('networks'));
   return [...fieldsOf(keys.get('networks'))].flatMap(([key, options]): [string, string][] => {
-    const [four, six] = ['ipv4_address', 'ipv6_address'].map((name) => fieldsOf(options).get(name));
-    if (six && textOf(six))
-      report('refused', six, 'networks.ipv6_address', 'only IPv4 addresses can be fixed; remove it');
-    const address = textOf(four);
+    const [ipv4, ipv6] = ['ipv4_address', 'ipv6_address'].map((name) => fieldsOf(options).get(name));
+    if (ipv6 && textOf(ipv6))
+      report('refused', ipv6, 'networks.ipv6_address', 'only IPv4 addresses can be fixed; remove it');
+    const address = textOf(ipv4);
     const driver = textOf(fieldsOf(declared.get(key)).get('driver'));
     // On a network of Docker, the container has the address itself.
-    if (!four || address === '' || attachedNetworkOf(key, scope)) return [];
+    if (!ipv4 || address === '' || attachedNetworkOf(key, scope)) return [];
     const refusal =
       ['macvlan', 'ipvlan'].includes(driver) && !isOn(fieldsOf(declared.get(key)).get('external'))
         ? `a stack creates no ${driver} network; create it with docker network create, and mark it external: true`
@@ -43,7 +43,7 @@ function fixedAddressesOf(scope: Scope): [network: string, address: string][] {
           ? 'only a service of a stack can have a fixed address; add --stack'
           : undefined;
     const note = `the stack's services reach it at ${address}, and get its calls from there; the app must listen on 0.0.0.0`;
-    report(refusal ? 'refused' : 'note', four, 'networks.ipv4_address', refusal ?? note);
+    report(refusal ? 'refused' : 'note', ipv4, 'networks.ipv4_address', refusal ?? note);
     return refusal ? [] : [[dockerName(key, declared.get(key), project.name), address]];
   });
 }
@@ -51,9 +51,9 @@ function fixedAddressesOf(scope: Scope): [network: string, address: string][] {
 /** Checks whether all networks of a service are `internal`. */
 export function isInternal(scope: Scope): boolean {
   const declared = fieldsOf(fieldsOf(scope.project.model).get('networks'));
-  const isIt = (key: string): boolean =>
+  const isInternalNetwork = (key: string): boolean =>
     isOn(fieldsOf(declared.get(key)).get('internal')) || !!attachedNetworkOf(key, scope)?.is_internal;
-  return !scope.keys.has('network_mode') && composeNetworksOf(scope.keys).every(isIt);
+  return !scope.keys.has('network_mode') && composeNetworksOf(scope.keys).every(isInternalNetwork);
 }
 
 /**

@@ -4,7 +4,10 @@ import type { Service, ServiceOverrides, Stack } from '#model/core/generated.ts'
 import { ownField } from '#model/core/json.ts';
 import type { Piece, Scope } from './scope.ts';
 
-/** Returns the fields of a service with its overrides. */
+/**
+ * Returns the fields of a service with the routes, databases and environment variables that users have set for it in
+ * the cluster. These replace variables of the compose files, but not their route for the same host.
+ */
 export function withOverrides<P extends Piece>(
   piece: P,
   { project, service }: Scope,
@@ -14,26 +17,26 @@ export function withOverrides<P extends Piece>(
   const { databases = [], routes = [] } = (ownField(overrides, name) ?? {}) as ServiceOverrides;
   const variables = project.cluster.ofService(name);
   const result = { ...piece };
-  const own = piece.routes?.filter(({ host, path = '/' }) => host !== undefined && path === '/') ?? [];
+  const rootRoutesOfFiles = piece.routes?.filter(({ host, path = '/' }) => host !== undefined && path === '/') ?? [];
   // A route without a port follows that of the files, which an update may change.
-  const port = own[0]?.port;
+  const port = rootRoutesOfFiles[0]?.port;
   const added = routes
-    .filter(({ host }) => !own.some((route) => route.host === host))
+    .filter(({ host }) => !rootRoutesOfFiles.some((route) => route.host === host))
     .map((route) => ({ ...(port && { port }), ...route }));
   if (added.length > 0) result.routes = [...(piece.routes ?? []), ...added];
   // Apps come with a default for the URL of their database.
-  const replaced = new Set([...databases.map(({ env }) => env), ...variables.map(([name]) => name)]);
+  const overriddenVariables = new Set([...databases.map(({ env }) => env), ...variables.map(([name]) => name)]);
   if (databases.length > 0)
-    result.databases = [...(piece.databases ?? []).filter(({ env }) => !replaced.has(env)), ...databases];
-  if (replaced.size === 0) return result;
+    result.databases = [...(piece.databases ?? []).filter(({ env }) => !overriddenVariables.has(env)), ...databases];
+  if (overriddenVariables.size === 0) return result;
   const { env = {}, unset_env: unset = [], ...run }: NonNullable<Service['run']> = piece.run ?? {};
-  const all = [...Object.entries(env).filter(([name]) => !replaced.has(name)), ...variables];
-  const stillUnset = unset.filter((name) => !replaced.has(name));
+  const envEntries = [...Object.entries(env).filter(([name]) => !overriddenVariables.has(name)), ...variables];
+  const stillUnset = unset.filter((name) => !overriddenVariables.has(name));
   return {
     ...result,
     run: {
       ...run,
-      ...(all.length > 0 && { env: Object.fromEntries(all) }),
+      ...(envEntries.length > 0 && { env: Object.fromEntries(envEntries) }),
       ...(stillUnset.length > 0 && { unset_env: stillUnset }),
     },
   };

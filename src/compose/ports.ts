@@ -29,31 +29,35 @@ export function withPorts(record: Service, scope: Scope): Service {
   const tcp = publishedPorts(scope.keys).filter(({ protocol }) => protocol === 'tcp');
   const exposed = itemsOf(scope.keys.get('expose')).map(textOf);
   const routes = (record.routes ?? []).filter(isHttpRoute);
-  const declared = [
+  const listedPorts = [
     ...tcp.map(({ target }) => target),
     ...exposed.filter((text) => !text.endsWith('/udp')).flatMap(portsInRange),
     ...routes.flatMap((route) => route.port ?? []),
   ];
-  const all = [...new Set(declared.filter((port) => port > 0))].slice(0, maxPorts);
-  const appOf = (port: number): string => tcp.find(({ app, target }) => target === port && app !== '')?.app ?? '';
-  const usual = routes.some((route) => route.port === undefined) ? portForRoutes(record, all, appOf, scope) : undefined;
+  const all = [...new Set(listedPorts.filter((port) => port > 0))].slice(0, maxPorts);
+  const appProtocolOf = (port: number): string =>
+    tcp.find(({ app, target }) => target === port && app !== '')?.app ?? '';
+  const defaultRoutePort = routes.some((route) => route.port === undefined)
+    ? portForRoutes(record, all, appProtocolOf, scope)
+    : undefined;
   const [port, ...others] = all;
   if (port === undefined) return record;
-  const routed = new Set(routes.flatMap((route) => route.port ?? usual ?? []));
+  const routed = new Set(routes.flatMap((route) => route.port ?? defaultRoutePort ?? []));
   for (const port of routed)
-    if (appOf(port) !== '' && !isHttp(appOf(port)))
-      refuseRoutes(scope, `a route needs plain HTTP, and port ${port} has app_protocol ${appOf(port)}`);
-  const protocolOf = (port: number): 'http' | 'tcp' => (routed.has(port) || isHttp(appOf(port)) ? 'http' : 'tcp');
+    if (appProtocolOf(port) !== '' && !isHttp(appProtocolOf(port)))
+      refuseRoutes(scope, `a route needs plain HTTP, and port ${port} has app_protocol ${appProtocolOf(port)}`);
+  const protocolOf = (port: number): 'http' | 'tcp' =>
+    routed.has(port) || isHttp(appProtocolOf(port)) ? 'http' : 'tcp';
   // In a record, a route names only an extra port.
-  const leading = record.routes?.map((route) => {
-    const { port: target = usual, ...fields } = route;
+  const routesWithPorts = record.routes?.map((route) => {
+    const { port: target = defaultRoutePort, ...fields } = route;
     return isHttpRoute(route) ? { ...fields, ...(target !== undefined && target !== port && { port: target }) } : route;
   });
-  const { extra_ports: declaredPorts = [], name, ports: _ports, protocol: _protocol, ...rest } = record;
-  const found = others.map((port): ExtraPort => ({ port, protocol: protocolOf(port) }));
+  const { extra_ports: explicitExtraPorts = [], name, ports: _ports, protocol: _protocol, ...rest } = record;
+  const derivedExtraPorts = others.map((port): ExtraPort => ({ port, protocol: protocolOf(port) }));
   const extra = [
-    ...found.map((port) => ({ ...port, ...declaredPorts.find((other) => other.port === port.port) })),
-    ...declaredPorts.filter((port) => !others.includes(port.port)),
+    ...derivedExtraPorts.map((port) => ({ ...port, ...explicitExtraPorts.find((other) => other.port === port.port) })),
+    ...explicitExtraPorts.filter((port) => !others.includes(port.port)),
   ];
   return {
     name,
@@ -61,7 +65,7 @@ export function withPorts(record: Service, scope: Scope): Service {
     ports: { [protocolOf(port)]: port },
     ...(extra.length > 0 && { extra_ports: extra }),
     ...rest,
-    ...(leading && { routes: leading }),
+    ...(routesWithPorts && { routes: routesWithPorts }),
     run: { ...record.run, ...ownNameOf(record, scope) },
   };
 }
@@ -75,20 +79,22 @@ const isHttp = (app: string): boolean => app.startsWith('http') && app !== 'http
 function portForRoutes(
   record: Service,
   ports: readonly number[],
-  appOf: (port: number) => string,
+  appProtocolOf: (port: number) => string,
   scope: Scope,
 ): number | undefined {
-  const streamed = streamsOf(record).flatMap(({ stream }) =>
+  const tcpRoutePorts = streamsOf(record).flatMap(({ stream }) =>
     stream.protocol === 'tcp' ? (stream.port ?? ports[0] ?? []) : [],
   );
-  const open = ports.filter((port) => appOf(port) === '' && !streamed.includes(port));
-  const found = ports.find((port) => isHttp(appOf(port))) ?? (open.length > 1 ? undefined : (open[0] ?? ports[0]));
+  const candidates = ports.filter((port) => appProtocolOf(port) === '' && !tcpRoutePorts.includes(port));
+  const found =
+    ports.find((port) => isHttp(appProtocolOf(port))) ??
+    (candidates.length > 1 ? undefined : (candidates[0] ?? ports[0]));
   if (ports.length === 0)
     refuseRoutes(scope, 'a route needs the port at which the app listens; add it, such as expose: [8080]');
   else if (found === undefined)
     refuseRoutes(
       scope,
-      `the service has the ports ${open.join(', ')}; add the one for HTTP to the route, as port: NUMBER`,
+      `the service has the ports ${candidates.join(', ')}; add the one for HTTP to the route, as port: NUMBER`,
     );
   return found;
 }

@@ -72,38 +72,43 @@ function publicationsOf(
   room: number,
   { keys, report }: Scope,
 ): Publication[] {
-  const inside = parsePortRange(targets);
-  const outside = parsePortRange(hosts);
+  const containerRange = parsePortRange(targets);
+  const hostRange = parsePortRange(hosts);
   const ip = normalizedIp(address);
   const what = `the published port ${hosts || targets}`;
-  const none = (effect: 'ignored' | 'refused', why: string): [] => {
+  const reportAndSkip = (effect: 'ignored' | 'refused', why: string): [] => {
     report(effect, part, what, why);
     return [];
   };
-  if (!inside || (hosts !== '' && !outside))
-    return none('refused', 'a port is a number from 1 to 65535, and a range is like 8000-8009');
-  if (address !== '' && ip === undefined) return none('refused', `${JSON.stringify(address)} is not an IP address`);
+  if (!containerRange || (hosts !== '' && !hostRange))
+    return reportAndSkip('refused', 'a port is a number from 1 to 65535, and a range is like 8000-8009');
+  if (address !== '' && ip === undefined)
+    return reportAndSkip('refused', `${JSON.stringify(address)} is not an IP address`);
   if (textOf(keys.get('network_mode')) === 'host')
     return hosts === '' || hosts === targets
       ? []
-      : none('ignored', 'on the host network, the app listens at its own port');
-  if (protocol !== 'tcp' && protocol !== 'udp') return none('refused', `its protocol is ${protocol}; use tcp or udp`);
-  if (sizeOf(inside) > room)
-    return none('refused', `a service publishes at most ${maxPorts} ports; use network_mode: host`);
-  if (outside && sizeOf(outside) !== sizeOf(inside)) {
-    if (sizeOf(inside) > 1) return none('refused', `it must have as many ports as ${targets}`);
+      : reportAndSkip('ignored', 'on the host network, the app listens at its own port');
+  if (protocol !== 'tcp' && protocol !== 'udp')
+    return reportAndSkip('refused', `its protocol is ${protocol}; use tcp or udp`);
+  if (sizeOf(containerRange) > room)
+    return reportAndSkip('refused', `a service publishes at most ${maxPorts} ports; use network_mode: host`);
+  if (hostRange && sizeOf(hostRange) !== sizeOf(containerRange)) {
+    if (sizeOf(containerRange) > 1) return reportAndSkip('refused', `it must have as many ports as ${targets}`);
     report('ignored', part, `the range ${hosts}`, 'only its first port counts');
   }
-  if (!outside && ip !== undefined && isLoopback(ip)) {
+  if (!hostRange && ip !== undefined && isLoopback(ip)) {
     // This form declares a port for routes, or its protocol, without publishing it.
     const isDeclaration = app !== '' || fieldsOf(keys.get('x-photoncloud')).has('routes');
     return isDeclaration
       ? []
-      : none('ignored', `on a loopback address it needs a number; add one, or use ${commandName('portForward').text}`);
+      : reportAndSkip(
+          'ignored',
+          `on a loopback address it needs a number; add one, or use ${commandName('portForward').text}`,
+        );
   }
-  return portsIn(inside).map((port, at) => ({
+  return portsIn(containerRange).map((port, at) => ({
     ...(ip !== undefined && { address: ip }),
-    ...(outside && { host_port: outside.first + at }),
+    ...(hostRange && { host_port: hostRange.first + at }),
     port,
     ...(protocol === 'udp' && { protocol }),
   }));

@@ -9,12 +9,12 @@ export const routesKey = 'x-photoncloud-routes';
  * Moves each route of the top-level key to `x-photoncloud` of its service. Refuses a route whose service is unknown.
  */
 export function withRoutesAtServices(model: Part, report: Report): Part {
-  const all = fieldsOf(model).get('services');
+  const servicesPart = fieldsOf(model).get('services');
   const added = itemsOf(fieldsOf(model).get(routesKey));
-  if (!all || added.length === 0) return model;
-  const services = new Map(fieldsOf(all));
-  const own = new Set([...services.values()].flatMap(routesOf).map(addressOf));
-  for (const route of added.filter((part) => !own.has(addressOf(part)))) {
+  if (!servicesPart || added.length === 0) return model;
+  const services = new Map(fieldsOf(servicesPart));
+  const existingAddresses = new Set([...services.values()].flatMap(routesOf).map(addressOf));
+  for (const route of added.filter((part) => !existingAddresses.has(addressOf(part)))) {
     const name = textOf(fieldsOf(route).get('service')) || usualService(services);
     const service = services.get(name ?? '');
     if (name === undefined || !service) {
@@ -35,7 +35,7 @@ export function withRoutesAtServices(model: Part, report: Report): Part {
     if (fields.value instanceof Map)
       services.set(name, withField(service, 'x-photoncloud', withField(fields, 'routes', routes)));
   }
-  return withField(model, 'services', withFields(all, services));
+  return withField(model, 'services', withFields(servicesPart, services));
 }
 
 const withField = (part: Part, name: string, value: Part): Part => withFields(part, [...fieldsOf(part), [name, value]]);
@@ -54,5 +54,6 @@ function usualService(services: Fields): string | undefined {
   const published = having(all, 'ports');
   // A proxy in front of a built app is the one that publishes a port, and so is a database for development.
   if (built.length > 0 && published.length > 0 && having(built, 'ports').length === 0) return undefined;
+  // The first of these lists that has exactly one service decides.
   return [all, having(listening, 'ports'), listening, built].find((names) => names.length === 1)?.[0];
 }

@@ -67,6 +67,7 @@ export type Piece = Partial<Service>;
 
 export type Rule = (part: Part, scope: Scope) => Piece;
 
+/** Merges two values deeply: lists are concatenated, objects are merged by key, and otherwise `b` wins. */
 export function joinPieces(a: unknown, b: unknown): unknown {
   if (Array.isArray(a) && Array.isArray(b)) return [...(a as unknown[]), ...(b as unknown[])];
   if (!isObject(a) || !isObject(b)) return b;

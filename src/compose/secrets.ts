@@ -23,15 +23,19 @@ export function bytesOfFile({ base64, text }: FoundFile): Buffer | undefined {
 }
 
 /** Adds a secret to the project, and returns its name. */
-function add(
+function addProjectSecret(
   kind: 'secret' | 'config' | 'file',
-  own: string,
+  baseName: string,
   value: Buffer,
   path: string | undefined,
   { project }: Scope,
 ): string {
   // Without a deployment, a user creates it.
-  const name = project.isDeployment ? deploymentSecretName(kind, own) : kind === 'secret' ? own : `${kind}.${own}`;
+  const name = project.isDeployment
+    ? deploymentSecretName(kind, baseName)
+    : kind === 'secret'
+      ? baseName
+      : `${kind}.${baseName}`;
   project.secrets.set(name, { name, value, ...(path !== undefined && { path }) });
   return name;
 }
@@ -54,9 +58,9 @@ export function privateFile(
   value: Buffer,
   scope: Scope,
 ): SecretUse {
-  const words = file.relative.replace(/^.*\//s, '').replaceAll(/[^\w.-]+/g, '_');
-  const own = `${words.slice(0, 100)}-${sha256Hex(file.relative).slice(0, 8)}`;
-  return { name: add('file', own, value, file.path, scope), ...permissionsOf(file) };
+  const fileName = file.relative.replace(/^.*\//s, '').replaceAll(/[^\w.-]+/g, '_');
+  const baseName = `${fileName.slice(0, 100)}-${sha256Hex(file.relative).slice(0, 8)}`;
+  return { name: addProjectSecret('file', baseName, value, file.path, scope), ...permissionsOf(file) };
 }
 
 /** Returns the `mode`, `uid` and `gid` that the long syntax gives. */
@@ -70,11 +74,21 @@ function givenPermissions(item: Part, section: Section, scope: Scope): Pick<Secr
   };
 }
 
-function ignore(item: Part, section: Section, keys: readonly string[], why: string, { report }: Scope): void {
+function reportIgnoredKeys(
+  item: Part,
+  section: Section,
+  keys: readonly string[],
+  why: string,
+  { report }: Scope,
+): void {
   for (const [key, part] of fieldsOf(item)) if (keys.includes(key)) report('ignored', part, `${section}.${key}`, why);
 }
 
-/** Looks up the top-level definition of a config or secret, and the source of its content. */
+/**
+ * Looks up the top-level definition of a config or secret, and reports its unsupported keys. In the result, `path` and
+ * `found` are those of its `file`, `text` is the value of its `environment` variable, and `refuse` reports a refusal of
+ * the definition and returns an empty run spec.
+ */
 function definitionOf(item: Part, section: Section, { project, report }: Scope) {
   const name = textOf(fieldsOf(item).get('source') ?? item);
   const definition = fieldsOf(fieldsOf(project.model).get(section)).get(name);
@@ -110,20 +124,25 @@ function configOf(item: Part, scope: Scope): Run {
   const inline = keys.get('content');
   const content = path === undefined ? (keys.has('environment') ? text : inline && textOf(inline)) : found?.text;
   const hasPassword = keys.has('environment') || (inline?.variables ?? []).length > 0;
-  const value = found
+  const secretValue = found
     ? isPrivate(found) && bytesOfFile(found)
     : hasPassword && content !== undefined && Buffer.from(content);
   const permissions = givenPermissions(item, 'configs', scope);
-  if (value) {
-    const own = found && permissionsOf(found);
+  if (secretValue) {
+    const filePermissions = found && permissionsOf(found);
     return {
       secrets: [
-        { name: add('config', name, value, path, scope), target: target || `/${name}`, ...own, ...permissions },
+        {
+          name: addProjectSecret('config', name, secretValue, path, scope),
+          target: target || `/${name}`,
+          ...filePermissions,
+          ...permissions,
+        },
       ],
     };
   }
   if (content === undefined) return refuse('it needs a text file, content, or a variable that is set');
-  ignore(item, 'configs', ['uid', 'gid'], 'the owner of the file is the user of the agent', scope);
+  reportIgnoredKeys(item, 'configs', ['uid', 'gid'], 'the owner of the file is the user of the agent', scope);
   const { mode = found?.mode } = permissions;
   return { files: [{ path: target || `/${name}`, content, ...(mode !== undefined && { mode }) }] };
 }
@@ -136,15 +155,23 @@ function secretOf(item: Part, scope: Scope): Run {
     const value = found && bytesOfFile(found);
     if (!found) return refuse(`${path} does not exist`);
     if (!value) return refuse(`${path} is not a file of up to ${maxSecretBytes / 1024} KiB that you may read`);
-    ignore(item, 'secrets', ['uid', 'gid', 'mode'], 'as with Docker Compose, the file keeps its owner and mode', scope);
-    return { secrets: [{ name: add('secret', name, value, path, scope), target, ...permissionsOf(found) }] };
+    reportIgnoredKeys(
+      item,
+      'secrets',
+      ['uid', 'gid', 'mode'],
+      'as with Docker Compose, the file keeps its owner and mode',
+      scope,
+    );
+    return {
+      secrets: [{ name: addProjectSecret('secret', name, value, path, scope), target, ...permissionsOf(found) }],
+    };
   }
   const use = { target, ...givenPermissions(item, 'secrets', scope) };
   const external = keys.get('external');
   if (isOn(external) || fieldsOf(external).size > 0)
     return { secrets: [{ name: textOf(keys.get('name')) || textOf(fieldsOf(external).get('name')) || name, ...use }] };
   if (text !== undefined)
-    return { secrets: [{ name: add('secret', name, Buffer.from(text), undefined, scope), ...use }] };
+    return { secrets: [{ name: addProjectSecret('secret', name, Buffer.from(text), undefined, scope), ...use }] };
   const variable = textOf(keys.get('environment'));
   return refuse(
     variable
@@ -165,12 +192,14 @@ function secretVariablesIn(part: Part | undefined, clusterNames: ReadonlySet<str
   const names = (part.variables ?? []).filter(
     (name) => clusterNames.has(name) || /PASS|SECRET|TOKEN|CREDENTIAL|_PWD|KEY(_|$)/i.test(name),
   );
-  const own = names.filter((name) => !/_(FILE|DIR|PATH)$/i.test(name)).map((name): [string, Part] => [name, part]);
+  const foundHere = names
+    .filter((name) => !/_(FILE|DIR|PATH)$/i.test(name))
+    .map((name): [string, Part] => [name, part]);
   return typeof part.value === 'object'
     ? [...fieldsOf(part).values(), ...itemsOf(part).filter((item) => item !== part)].flatMap((part) =>
         secretVariablesIn(part, clusterNames),
       )
-    : own;
+    : foundHere;
 }
 
 /** Warns of passwords in keys that stay readable in the record. */

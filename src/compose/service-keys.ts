@@ -31,11 +31,13 @@ function fileVariables(part: Part, key: string, { project, report }: Scope): [st
   return itemsOf(part).flatMap((item) => {
     const keys = fieldsOf(item);
     const path = textOf(keys.get('path') ?? item);
-    const whole = project.files.resolve(item.source.directory, path);
+    const absolutePath = project.files.resolve(item.source.directory, path);
     // A repository has no .env, so the variables of the cluster are also enough without it.
     const clusterVariables =
-      key === 'env_file' && whole === project.files.resolve(project.directory, '.env') ? project.cluster.all() : [];
-    const text = project.files.read(whole)?.text ?? (clusterVariables.length > 0 ? '' : undefined);
+      key === 'env_file' && absolutePath === project.files.resolve(project.directory, '.env')
+        ? project.cluster.all()
+        : [];
+    const text = project.files.read(absolutePath)?.text ?? (clusterVariables.length > 0 ? '' : undefined);
     if (text === undefined) {
       if (!keys.has('required') || isOn(keys.get('required')))
         report('refused', item, key, `there is no text file ${path}`);
@@ -90,12 +92,12 @@ const networks: Rule = (part, { project, report, service }) => {
   for (const network of fieldsOf(part).values()) {
     for (const [key, option] of fieldsOf(network)) {
       if (key === 'ipv4_address' || key === 'ipv6_address') continue;
-      const others = itemsOf(option)
+      const unusableAliases = itemsOf(option)
         .map(textOf)
         .filter((alias) => !isReachedAs(name, alias));
       if (key !== 'aliases') report('ignored', option, `networks.${key}`, 'the agent chooses addresses');
-      else if (others.length > 0)
-        report('ignored', option, `the alias ${others.join(', ')}`, `calls must use ${name.record}`);
+      else if (unusableAliases.length > 0)
+        report('ignored', option, `the alias ${unusableAliases.join(', ')}`, `calls must use ${name.record}`);
     }
   }
   return {};

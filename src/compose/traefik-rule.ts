@@ -17,6 +17,7 @@ const maxTokens = 512;
 export function parseRule(rule: string): Match[] | undefined {
   const tokens: string[] = rule.match(/`[^`]*`|"[^"]*"|&&|\|\||\w+|\S/g) ?? [];
   const found = tokens.length > maxTokens ? undefined : alternatives(tokens);
+  // Parsing consumes the tokens, so any that remain are unsupported.
   return tokens.length === 0 && found?.every(({ host }) => host !== undefined) ? found : undefined;
 }
 
@@ -32,10 +33,12 @@ export function modernRule(rule: string): string {
   return matchers.join('&&');
 }
 
+/** Removes the first token if it is `token`, and returns whether it did. */
 function take(tokens: string[], token: string): boolean {
   return tokens[0] === token && tokens.shift() !== undefined;
 }
 
+/** Consumes `A || B || …` from the tokens, and returns the matches of all; undefined if one is unsupported. */
 function alternatives(tokens: string[]): Match[] | undefined {
   const found: Match[] = [];
   do {
@@ -46,6 +49,10 @@ function alternatives(tokens: string[]): Match[] | undefined {
   return found;
 }
 
+/**
+ * Consumes `A && B && …` from the tokens, and returns each combination of their matches. Returns undefined if an
+ * operand is unsupported, two set the same field, or there are too many combinations.
+ */
 function conjunction(tokens: string[]): Match[] | undefined {
   let found: Match[] = [{}];
   do {

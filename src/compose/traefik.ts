@@ -117,26 +117,27 @@ function routersOf(labels: Labels): Router[] {
 }
 
 /** Converts the Traefik labels of a service to routes, and lists the routers and middlewares that it cannot convert. */
-function translate(draft: Draft, labels: Labels, all: Labels): TraefikRoutes {
-  const streams = ['tcp', 'udp'].flatMap((kind) =>
+function translate(draft: Draft, labels: Labels, allLabels: Labels): TraefikRoutes {
+  const tcpAndUdpRouters = ['tcp', 'udp'].flatMap((kind) =>
     namesBelow(labels, `${kind}.routers.`).map((name) => `${name} (${kind})`),
   );
-  const found = { routes: [] as Route[], middlewares: [] as string[], routers: streams, isPortGuessed: false };
+  const found = { routes: [] as Route[], middlewares: [] as string[], routers: tcpAndUdpRouters, isPortGuessed: false };
   // Like Traefik, take the lowest port.
-  const declared = Math.min(...declaredPortsOf(withPorts(draft.record, { ...draft.scope, report: () => undefined })));
+  const lowestPort = Math.min(...declaredPortsOf(withPorts(draft.record, { ...draft.scope, report: () => undefined })));
   const routers = routersOf(labels);
   // A route redirects to HTTPS by itself, if its host gets a certificate.
   const isRedirect = (name: string): boolean =>
-    all.get(`http.middlewares.${plainName(name)}.redirectscheme.scheme`) === 'https';
-  const isSpare = ({ middlewares, rule }: Router): boolean =>
+    allLabels.get(`http.middlewares.${plainName(name)}.redirectscheme.scheme`) === 'https';
+  const isRedirectingTwin = ({ middlewares, rule }: Router): boolean =>
     middlewares.some(isRedirect) && routers.some((other) => other.rule === rule && !other.middlewares.some(isRedirect));
-  for (const router of routers.filter((router) => !isSpare(router))) {
-    const port = Number(router.upstream('server.port') ?? declared);
+  for (const router of routers.filter((router) => !isRedirectingTwin(router))) {
+    const port = Number(router.upstream('server.port') ?? lowestPort);
+    // `Math.min` of no ports is infinite.
     const isGuessed = port === Number.POSITIVE_INFINITY;
     let routes = routesOf(router, isGuessed ? usualPort : port);
     for (const name of router.middlewares.filter((middleware) => !isRedirect(middleware))) {
-      const changed = withMiddleware(routes, `http.middlewares.${plainName(name)}.`, all);
-      const [type] = namesBelow(all, `http.middlewares.${plainName(name)}.`);
+      const changed = withMiddleware(routes, `http.middlewares.${plainName(name)}.`, allLabels);
+      const [type] = namesBelow(allLabels, `http.middlewares.${plainName(name)}.`);
       if (changed) routes = changed;
       else found.middlewares.push(type === undefined ? name : `${name} (${type})`);
     }
@@ -170,14 +171,14 @@ function routesOf({ isOwn, rule, upstream }: Router, port: number): Route[] {
 }
 
 /**
- * Returns the routes with the fields that do what a middleware does; undefined if there are none. `prefix`: of its
- * labels.
+ * Applies a Traefik middleware, whose labels start with `prefix`, to the routes. Supports only an IP allow list and the
+ * stripping of the routes' own path; returns undefined for any other middleware.
  */
 function withMiddleware(routes: readonly Route[], prefix: string, labels: Labels): Route[] | undefined {
-  const [only, ...others] = [...labels].filter(([key]) => key.startsWith(prefix));
-  if (!only || others.length > 0 || routes.length === 0) return undefined;
-  const setting = only[0].slice(prefix.length);
-  const values = listOf(only[1]);
+  const [label, ...others] = [...labels].filter(([key]) => key.startsWith(prefix));
+  if (!label || others.length > 0 || routes.length === 0) return undefined;
+  const setting = label[0].slice(prefix.length);
+  const values = listOf(label[1]);
   if (/^ip(allow|white)list\.sourcerange$/.test(setting) && !routes[0]?.allow)
     return routes.map((route) => ({ ...route, allow: values }));
   const isStripped = ({ path }: Route): boolean =>
@@ -201,6 +202,7 @@ function joinRoutes(known: readonly Route[], added: readonly Route[]): Route[] |
   return added.length === 0 ? undefined : [...joined.values()];
 }
 
+/** Checks whether the conversion would accept the service with these routes. */
 function isAccepted({ record, scope }: Draft, routes: Route[]): boolean {
   let isRefused = !takesCalls(record);
   const routed = withPorts(

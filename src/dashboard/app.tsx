@@ -37,6 +37,7 @@ function Frame({ name, roles }: { name: string; roles: string }) {
   const [location] = useLocation();
   const logout = useMutation({ mutationFn: logOut });
   const main = useRef<HTMLElement>(null);
+  // The path without a tab, such as `/services/web`.
   const subject = location.split('/').slice(0, 3).join('/');
   const shown = useRef(subject);
   // As after loading a page: the keyboard and a screen reader continue at its start.
@@ -101,7 +102,7 @@ function Frame({ name, roles }: { name: string; roles: string }) {
   );
 }
 
-/** Covers the parts of a page that have no place for an error of their own, and would look empty. */
+/** Shows a warning if a query of the page has failed: some parts have no place for an error, and would look empty. */
 function Incomplete() {
   return (
     useHasFailed() && (
@@ -117,6 +118,7 @@ function Incomplete() {
   );
 }
 
+/** Shows a link of the navigation, unless the user may not call the operation that its page `needs`. */
 function PageLink({ label, needs = 'whoAmI', path }: PageRoute) {
   const [location] = useLocation();
   const href = path.replace(/\/:.*/, '');

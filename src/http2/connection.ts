@@ -92,7 +92,7 @@ export class Connection implements Carrier {
   #receiveWindow: number;
   #isPaused = false;
   /** Bytes that users have not consumed yet. */
-  #held = 0;
+  #unconsumedBytes = 0;
   /** This side or the peer announced the end: no new streams. */
   #isLeaving = false;
   /** Server side: streams with a higher id are refused. */
@@ -149,19 +149,26 @@ export class Connection implements Carrier {
   /** Starts to read from the socket, and handles its end. A server also sets a deadline for the peer's settings. */
   #listen(): void {
     const { socket } = this;
-    const late = (): void => {
+    const failIfNoSettings = (): void => {
       if (!this.#isReady) this.#fail(new Http2Error(errors.protocol, 'the peer sent no settings in time'));
     };
     // On the client side the user sets the deadline.
-    const giveUp = this.#isServer ? this.#after(this.limits.prefaceMs, late) : (): void => undefined;
+    const cancelDeadline = this.#isServer
+      ? this.#after(this.limits.prefaceMs, failIfNoSettings)
+      : (): void => undefined;
     const end = (): void => void socket.destroy();
-    const tell = (): void => {
-      giveUp();
-      this.#abandon({ code: errors.cancel, by: 'connection', isUnprocessed: false, message: 'the connection closed' });
+    const notifyClosed = (): void => {
+      cancelDeadline();
+      this.#endAllStreams({
+        code: errors.cancel,
+        by: 'connection',
+        isUnprocessed: false,
+        message: 'the connection closed',
+      });
       this.#user.onClose();
     };
     // The event comes only once, and a user who misses it would wait for ever.
-    const closed = contain(what, this, () => retryOnce(what, tell));
+    const closed = contain(what, this, () => retryOnce(what, notifyClosed));
     socket.on('error', end);
     socket.on('end', end);
     socket.once('close', closed);
@@ -204,7 +211,7 @@ export class Connection implements Carrier {
 
   /** Received bytes that the users of streams have not consumed. */
   get unconsumedBytes(): number {
-    return this.#held;
+    return this.#unconsumedBytes;
   }
 
   /**
@@ -217,7 +224,7 @@ export class Connection implements Carrier {
     try {
       stream.user = user;
       stream.isHead = valueOf(fields, ':method') === 'HEAD';
-      this.#whole(() => this.#sender.headers(stream, fields, isEnd));
+      this.#sendOrClose(() => this.#sender.headers(stream, fields, isEnd));
       return stream;
     } catch (thrown) {
       this.#streams.delete(stream.id);
@@ -238,16 +245,16 @@ export class Connection implements Carrier {
     if (!this.#isServer) return this.#closeIfDone();
     // Requests that are already on their way are served (RFC 9113 §6.8): after the answer to the ping, none can follow.
     this.#sender.send(goawayFrame(maxWindowBytes, errors.none, ''));
-    const refuse = (): void => {
-      giveUp();
+    const refuseNewStreams = (): void => {
+      cancelDeadline();
       if (this.#lastAcceptedId < Number.POSITIVE_INFINITY || this.#isClosing) return;
       // Announce the last id before refusing anything above it.
       this.#sender.send(goawayFrame(this.#lastPeerId, errors.none, ''));
       this.#lastAcceptedId = this.#lastPeerId;
       this.#closeIfDone();
     };
-    const giveUp = this.#after(pongMs, refuse);
-    this.ping(refuse);
+    const cancelDeadline = this.#after(pongMs, refuseNewStreams);
+    this.ping(refuseNewStreams);
   }
 
   /** Ends the connection because the peer broke a rule or a limit, and sends it the reason. */
@@ -261,18 +268,20 @@ export class Connection implements Carrier {
     retryOnce(what, () => this.#fail(reason));
   }
 
+  /** Closes a connection that is shutting down, once it has no streams and, as a server, accepts no new ones. */
   #closeIfDone(): void {
     const isServing = this.#isServer && this.#lastAcceptedId === Number.POSITIVE_INFINITY;
     if (!this.#isLeaving || isServing || this.#streams.size > 0 || this.#isClosing) return;
     this.#close(slowReaderMs);
   }
 
+  /** Sends GOAWAY with the error, closes the connection, and resets all streams for their users. */
   #fail({ code, message }: Http2Error): void {
     if (this.#isClosing) return void this.socket.destroy();
     this.violation = message;
     this.#sender.send(goawayFrame(this.#lastPeerId, code, message));
     this.#close(lingerMs);
-    this.#abandon({ code, by: 'connection', isUnprocessed: false, message: `the connection closed: ${message}` });
+    this.#endAllStreams({ code, by: 'connection', isUnprocessed: false, message: `the connection closed: ${message}` });
   }
 
   /** Gives the peer `withinMs` to read what is left. */
@@ -284,29 +293,29 @@ export class Connection implements Carrier {
     this.socket.end(() => this.#after(lingerMs, destroy));
   }
 
-  #abandon(reset: Reset): void {
-    for (const stream of this.#streams.values()) this.#over(stream, reset);
+  #endAllStreams(reset: Reset): void {
+    for (const stream of this.#streams.values()) this.#endStream(stream, reset);
   }
 
   // ---------------------------------------------------------------- calls from streams
 
   sendHead(stream: Stream, section: Section, isEnd: boolean): void {
-    this.#whole(() => this.#sender.headers(stream, section, isEnd));
+    this.#sendOrClose(() => this.#sender.headers(stream, section, isEnd));
   }
 
   sendData(stream: Stream, bytes: Buffer, isEnd: boolean): void {
-    this.#whole(() => this.#sender.data(stream, bytes, isEnd));
+    this.#sendOrClose(() => this.#sender.data(stream, bytes, isEnd));
   }
 
   sendTrailers(stream: Stream, section: Section): void {
-    this.#whole(() => this.#sender.trailers(stream, section));
+    this.#sendOrClose(() => this.#sender.trailers(stream, section));
   }
 
   /**
    * Runs `send`, and closes the connection if it throws: the peer may then lack part of a message or of the header
    * table.
    */
-  #whole(send: () => void): void {
+  #sendOrClose(send: () => void): void {
     try {
       send();
     } catch (thrown) {
@@ -318,7 +327,7 @@ export class Connection implements Carrier {
   consumed(stream: Stream, bytes: number): void {
     const count = Math.min(bytes, stream.held);
     stream.held -= count;
-    this.#held -= count;
+    this.#unconsumedBytes -= count;
     this.#grantWindow(stream);
   }
 
@@ -335,6 +344,7 @@ export class Connection implements Carrier {
     this.#openWindow();
   }
 
+  /** Refills the connection's receive window once half of it is used, unless receiving is paused. */
   #openWindow(): void {
     const { connectionWindowBytes } = this.limits;
     if (this.#receiveWindow > connectionWindowBytes / 2 || this.#isPaused) return;
@@ -342,12 +352,15 @@ export class Connection implements Carrier {
     this.#receiveWindow = connectionWindowBytes;
   }
 
-  /** Runs after every consumed byte and every received byte. */
+  /**
+   * Sends WINDOW_UPDATE to refill a stream's receive window, less the bytes that its user has not consumed (`held`).
+   * Under memory pressure it grants less or nothing. Runs whenever bytes are received or consumed.
+   */
   #grantWindow(stream: Stream): void {
     if (stream.isReceived || stream.isOver) return;
     const { firstWindowBytes, windowBytes, unconsumedBytes, backlog } = this.limits;
     if (backlog.isHigh && stream.held > 0) return;
-    const targetWindow = this.#held > unconsumedBytes ? firstWindowBytes : windowBytes;
+    const targetWindow = this.#unconsumedBytes > unconsumedBytes ? firstWindowBytes : windowBytes;
     const more = targetWindow - stream.held - stream.receiveWindow;
     // Extend the window before the peer has used it up, but never for a few bytes.
     if (more < Math.max(minGrant, Math.min(stream.receiveWindow, targetWindow / 2))) return;
@@ -360,8 +373,8 @@ export class Connection implements Carrier {
     this.#resetIds.add(stream.id);
     if (this.#resetIds.size > maxRememberedResets) this.#resetIds.delete(this.#resetIds.values().next().value ?? 0);
     this.#sender.send(numberFrame(frameTypes.reset, stream.id, code));
-    this.#release(stream);
-    this.#over(stream, undefined);
+    this.#dropUnconsumed(stream);
+    this.#endStream(stream, undefined);
   }
 
   /** Discards the waiting data if the peer accepts none of it for a while, then sends what follows. */
@@ -389,7 +402,7 @@ export class Connection implements Carrier {
   #refuseStream(stream: Stream, { code, message }: Http2Error): void {
     this.reset(stream, code);
     stream.giveReset({ code, by: 'fault', isUnprocessed: false, message });
-    if (this.#isServer) this.#onGivenUp();
+    if (this.#isServer) this.#countCancelled();
   }
 
   // ---------------------------------------------------------------- lifecycle of streams
@@ -402,17 +415,20 @@ export class Connection implements Carrier {
 
   #sentAll(stream: Stream): void {
     stream.isSent = true;
-    if (stream.isReceived) this.#over(stream, undefined);
+    if (stream.isReceived) this.#endStream(stream, undefined);
     // The response is complete: the peer may stop sending its request.
     else if (stream.stopCode !== undefined) this.reset(stream, stream.stopCode);
   }
 
   #receivedAll(stream: Stream): void {
-    if (stream.isSent) this.#over(stream, undefined);
+    if (stream.isSent) this.#endStream(stream, undefined);
   }
 
-  /** Ends a stream, and frees what it holds. `reset` is what to report to its user. */
-  #over(stream: Stream, reset: Reset | undefined): void {
+  /**
+   * Ends a stream, and frees what it holds. `reset` is what to report to its user. A stream that has completed normally
+   * refunds the peer's rate limits.
+   */
+  #endStream(stream: Stream, reset: Reset | undefined): void {
     if (stream.isOver) return;
     stream.isOver = true;
     this.#streams.delete(stream.id);
@@ -420,7 +436,7 @@ export class Connection implements Carrier {
     if (reset) stream.giveReset(reset);
     this.#sender.forget(stream);
     if (stream.keptBytes > 0) this.#sender.keep(-stream.keptBytes);
-    if (reset || stream.stopCode !== undefined) this.#release(stream);
+    if (reset || stream.stopCode !== undefined) this.#dropUnconsumed(stream);
     if (!reset && stream.isSent && stream.isReceived) {
       this.#resets.earn(1);
       // A client may extend the window of each call at once, even if the response has no data.
@@ -430,8 +446,8 @@ export class Connection implements Carrier {
     this.#closeIfDone();
   }
 
-  #release(stream: Stream): void {
-    this.#held -= stream.held;
+  #dropUnconsumed(stream: Stream): void {
+    this.#unconsumedBytes -= stream.held;
     stream.held = 0;
   }
 
@@ -489,11 +505,11 @@ export class Connection implements Carrier {
       case frameTypes.push:
         throw new Http2Error(errors.protocol, 'PUSH_PROMISE is not allowed');
       case frameTypes.priority:
-        this.#onIdleFrame();
+        this.#countIdleFrame();
         return this.#onPriority(id, payload);
       default:
         // Unknown frame types belong to extensions, which end at this hop.
-        this.#onIdleFrame();
+        this.#countIdleFrame();
     }
   };
 
@@ -501,7 +517,7 @@ export class Connection implements Carrier {
    * Counts a frame without effect, and throws if there are too many: they cost processor time. It counts as `cost`
    * frames.
    */
-  #onIdleFrame(cost = 1): void {
+  #countIdleFrame(cost = 1): void {
     if (this.#idleFrames.spend(cost)) return;
     this.#idleFrames.earn(this.#sender.takeUseful());
     if (!this.#idleFrames.spend(cost)) throw new Http2Error(errors.enhanceYourCalm, 'too many frames without effect');
@@ -523,7 +539,7 @@ export class Connection implements Carrier {
     const body = withoutPadding(flagged, payload);
     const isEnd = (flagged & flags.endStream) !== 0;
     if (body.length > 0 || isEnd) this.#idleFrames.earn(1);
-    else this.#onIdleFrame();
+    else this.#countIdleFrame();
     if (stream) this.#takeData(stream, body, payload.length - body.length, isEnd);
     else if (!this.#resetIds.has(id)) this.#onLate(id);
   }
@@ -535,7 +551,7 @@ export class Connection implements Carrier {
     const wrong = stream.take(body.length, isEnd);
     if (wrong) return this.#refuseStream(stream, wrong);
     stream.held += body.length + padding;
-    this.#held += body.length + padding;
+    this.#unconsumedBytes += body.length + padding;
     if (padding > 0) this.consumed(stream, padding);
     if (body.length > 0 || isEnd) stream.giveData(body, isEnd);
     if (isEnd) this.#receivedAll(stream);
@@ -544,10 +560,13 @@ export class Connection implements Carrier {
 
   /** Answers a frame for a stream that had ended in both directions with a reset. */
   #onLate(id: number): void {
-    this.#onIdleFrame();
+    this.#countIdleFrame();
     this.#sender.send(numberFrame(frameTypes.reset, id, errors.streamClosed));
   }
 
+  /**
+   * Hands on a complete header block as a request, a response or trailers. `block` is undefined while it is incomplete.
+   */
   #onBlock(block: HeaderBlock | undefined): void {
     if (!block) return;
     const { id, fields, isEnd } = block;
@@ -560,20 +579,23 @@ export class Connection implements Carrier {
     else this.#onAnswer(stream, fields, isEnd);
   }
 
-  /** Opens a stream for the head of a new request, and passes it on, unless it is invalid or beyond the limits. */
+  /**
+   * Opens a stream for the head of a new request, and passes it on, unless it is invalid or beyond the limits. `fields`
+   * is undefined if the head is too large; the user then gets `onTooLarge`.
+   */
   #onRequest({ id, fields, isEnd }: HeaderBlock): void {
     if (id % 2 === 0) throw new Http2Error(errors.protocol, `a client cannot open stream ${id}`);
     if (id <= this.#lastPeerId) {
-      if (this.#resetIds.has(id)) return this.#onIdleFrame();
+      if (this.#resetIds.has(id)) return this.#countIdleFrame();
       throw new Http2Error(errors.streamClosed, `stream ${id} continues after its end`);
     }
     this.#lastPeerId = id;
     const stream = this.#open(id);
     if (id > this.#lastAcceptedId || this.#streams.size > this.limits.maxStreams) {
       this.reset(stream, errors.refused);
-      return this.#onGivenUp();
+      return this.#countCancelled();
     }
-    if (!fields) this.#onGivenUp();
+    if (!fields) this.#countCancelled();
     const head = checkRequest(fields ?? [], this.limits.anyAuthority);
     stream.hasHead = true;
     stream.missing = head.length;
@@ -626,8 +648,8 @@ export class Connection implements Carrier {
   #onReset(id: number, payload: Buffer): void {
     if (payload.length !== 4) throw new Http2Error(errors.frameSize, 'RST_STREAM must have 4 bytes');
     const stream = this.#streamOf(id);
-    if (!stream) return this.#onIdleFrame();
-    if (this.#isServer) this.#onGivenUp();
+    if (!stream) return this.#countIdleFrame();
+    if (this.#isServer) this.#countCancelled();
     const code = payload.readUInt32BE(0);
     if (code === errors.refused || code === errors.enhanceYourCalm) this.isRefusing = true;
     // The whole body has arrived, and only END_STREAM is missing: node's server does this if a window is used up.
@@ -635,7 +657,7 @@ export class Connection implements Carrier {
       stream.isReceived = true;
       stream.giveData(Buffer.alloc(0), true);
     }
-    this.#over(stream, {
+    this.#endStream(stream, {
       code,
       by: 'peer',
       isUnprocessed: code === errors.refused,
@@ -644,7 +666,7 @@ export class Connection implements Carrier {
   }
 
   /** Counts a cancelled request, and throws if there are too many: they cost as much as others. */
-  #onGivenUp(): void {
+  #countCancelled(): void {
     if (!this.#resets.spend()) throw new Http2Error(errors.enhanceYourCalm, 'too many cancelled requests');
   }
 
@@ -655,11 +677,11 @@ export class Connection implements Carrier {
       throw new Http2Error(errors.protocol, 'SETTINGS must come first, on stream 0');
     if (payload.length % 6 !== 0 || (isAck && payload.length > 0))
       throw new Http2Error(errors.frameSize, 'SETTINGS is truncated');
-    this.#onIdleFrame();
+    this.#countIdleFrame();
     if (isAck) return;
     for (let at = 0; at < payload.length; at += 6) {
-      if (at > 0) this.#onIdleFrame();
-      this.#setting(payload.readUInt16BE(at), payload.readUInt32BE(at + 2));
+      if (at > 0) this.#countIdleFrame();
+      this.#applySetting(payload.readUInt16BE(at), payload.readUInt32BE(at + 2));
     }
     this.#sender.send(frame(frameTypes.settings, flags.ack, 0, 0));
     // After the acknowledgement, as the peer applies its new windows only then.
@@ -672,7 +694,7 @@ export class Connection implements Carrier {
   }
 
   /** Applies one setting of the peer, and ignores an unknown one. Throws Http2Error for an invalid value. */
-  #setting(setting: number, value: number): void {
+  #applySetting(setting: number, value: number): void {
     switch (setting) {
       case settings.headerTable:
         return this.#sender.resizeTable(value);
@@ -692,22 +714,23 @@ export class Connection implements Carrier {
     }
   }
 
+  /** Applies the peer's new initial window to all streams. Throws Http2Error if the window of one would overflow. */
   #resizeWindows(initial: number): void {
     if (initial + this.#maxCredit > maxWindowBytes) {
       // The stream with the most credit may have ended.
-      this.#onIdleFrame(this.#streams.size);
+      this.#countIdleFrame(this.#streams.size);
       this.#maxCredit = 0;
       for (const { sendCredit } of this.#streams.values()) this.#maxCredit = Math.max(this.#maxCredit, sendCredit);
     }
     if (initial + this.#maxCredit > maxWindowBytes)
       throw new Http2Error(errors.flowControl, 'a flow-control window is too large');
-    this.#onIdleFrame(this.#sender.resizeWindows(initial));
+    this.#countIdleFrame(this.#sender.resizeWindows(initial));
   }
 
   #onPing(flagged: number, id: number, payload: Buffer): void {
     if (id !== 0) throw new Http2Error(errors.protocol, 'PING must be on stream 0');
     if (payload.length !== 8) throw new Http2Error(errors.frameSize, 'PING must have 8 bytes');
-    this.#onIdleFrame();
+    this.#countIdleFrame();
     if ((flagged & flags.ack) !== 0) return this.#pings.shift()?.();
     this.#sender.send(pingFrame(payload, true));
   }
@@ -719,28 +742,28 @@ export class Connection implements Carrier {
     const code = payload.readUInt32BE(4);
     if (this.#isServer && code !== errors.none)
       throw new Http2Error(errors.none, `the client closed the connection: ${errorName(code)}`);
-    this.#onIdleFrame();
+    this.#countIdleFrame();
     // A client's GOAWAY limits pushes only, and there are none: its requests may still be on their way.
     if (this.#isServer) return;
     this.#isLeaving = true;
-    this.#unprocessed(payload.readUInt32BE(0) & 0x7fffffff, code);
+    this.#endUnprocessed(payload.readUInt32BE(0) & 0x7fffffff, code);
     this.#closeIfDone();
   }
 
-  #unprocessed(last: number, code: number): void {
+  #endUnprocessed(last: number, code: number): void {
     const reset: Reset = {
       code,
       by: 'connection',
       isUnprocessed: true,
       message: `the server refused further requests: ${errorName(code)}`,
     };
-    for (const stream of this.#streams.values()) if (stream.id > last) this.#over(stream, reset);
+    for (const stream of this.#streams.values()) if (stream.id > last) this.#endStream(stream, reset);
   }
 
   /** Handles WINDOW_UPDATE: extends the window of the connection or of a stream for sending. */
   #onWindow(id: number, payload: Buffer): void {
     if (payload.length !== 4) throw new Http2Error(errors.frameSize, 'WINDOW_UPDATE must have 4 bytes');
-    this.#onIdleFrame();
+    this.#countIdleFrame();
     const more = payload.readUInt32BE(0) & 0x7fffffff;
     const stream = id === 0 ? undefined : this.#streamOf(id);
     if (id !== 0 && !stream) return;

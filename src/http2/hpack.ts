@@ -10,7 +10,7 @@ import { huffmanDecoded } from './huffman.ts';
  */
 const broken = (message: string): Http2Error => new Http2Error(errors.compression, message);
 
-const fixed: readonly Field[] = [
+const staticTable: readonly Field[] = [
   [':authority', ''],
   [':method', 'GET'],
   [':method', 'POST'],
@@ -139,6 +139,7 @@ export class HeaderReader {
     let size = 0;
     while (this.#at < block.length) {
       const first = block[this.#at] ?? 0;
+      // The bits 001 begin a table size update.
       if (first >= 0x20 && first < 0x40) {
         if (size > 0) throw broken('a table size update must come first in a header block');
         this.#resize(this.#integer(0x1f));
@@ -156,6 +157,7 @@ export class HeaderReader {
     return size <= this.#maxBytes ? fields : undefined;
   }
 
+  /** Decodes one field, whose first byte says whether it is an index or which kind of literal (RFC 7541 §6). */
   #field(first: number): Field {
     if (first >= 0x80) return this.#entry(this.#integer(0x7f));
     if (first < 0x40) return this.#literal(0x0f, first < 0x10 ? 'literal' : 'secret');
@@ -169,9 +171,11 @@ export class HeaderReader {
     this.#table.resize(limit);
   }
 
+  /** Returns the field at an index, which counts from 1: first the static table, then the dynamic one, newest first. */
   #entry(index: number): Field {
     const { entries } = this.#table;
-    const field = index <= fixed.length ? fixed[index - 1] : entries[entries.length - (index - fixed.length)];
+    const field =
+      index <= staticTable.length ? staticTable[index - 1] : entries[entries.length - (index - staticTable.length)];
     if (!field) throw broken(`header field ${index} does not exist`);
     return field;
   }
@@ -182,6 +186,7 @@ export class HeaderReader {
     return new Field(name, this.#text(), indexing);
   }
 
+  /** Reads an integer that begins in the bits `mask` of the current byte (RFC 7541 §5.1). */
   #integer(mask: number): number {
     let value = (this.#block[this.#at++] ?? 0) & mask;
     if (value < mask) return value;
@@ -209,8 +214,8 @@ export class HeaderReader {
   }
 }
 
-const fixedIndex = new Map(fixed.map((field, at) => [field, at + 1]));
-const fixedNames = new Map(fixed.map(({ name }, at) => [name, at + 1] as const).reverse());
+const fixedIndex = new Map(staticTable.map((field, at) => [field, at + 1]));
+const fixedNames = new Map(staticTable.map(({ name }, at) => [name, at + 1] as const).reverse());
 
 /** Writes blocks into one buffer: the result of `write` is valid until the next call. */
 export class HeaderWriter {
@@ -251,7 +256,7 @@ export class HeaderWriter {
   /** Encodes one field: as its index if a table has it, or else as a literal, which may enter the dynamic table. */
   #field(field: Field): void {
     const serial = this.#serials.get(field);
-    const index = serial === undefined ? fixedIndex.get(field) : fixed.length + this.#added - serial;
+    const index = serial === undefined ? fixedIndex.get(field) : staticTable.length + this.#added - serial;
     if (index !== undefined) return this.#integer(0x80, 0x7f, index);
     const { name, value, indexing, size } = field;
     const nameIndex = fixedNames.get(name) ?? 0;
@@ -268,6 +273,7 @@ export class HeaderWriter {
 
   #drop = (oldest: Field): void => void this.#serials.delete(oldest);
 
+  /** Writes an integer that begins in the bits `mask` of a byte whose other bits are `pattern` (RFC 7541 §5.1). */
   #integer(pattern: number, mask: number, value: number): void {
     this.#makeRoom(6);
     if (value < mask) {

@@ -17,7 +17,7 @@ const endOfString = 256;
  * Returns the nodes of the code's tree, two places each, for bit 0 and bit 1. A positive number is another node, a
  * negative one `~symbol`.
  */
-function grow(): number[] {
+function buildTree(): number[] {
   const tree = [0, 0];
   const symbols = lengths
     .map((length, symbol) => ({ length, symbol }))
@@ -39,7 +39,7 @@ function grow(): number[] {
   return tree;
 }
 
-const tree = grow();
+const tree = buildTree();
 const wrong = 0xffff;
 
 /** By node and four bits: the next node, and 1 + the byte that was completed (a code has at least five bits). */

@@ -59,16 +59,16 @@ interface Reading {
 /** Collects the values of the pseudo-fields in `names` and the content length, and notes the first fault. */
 function read(fields: readonly Field[], names: readonly string[]): Reading {
   const reading: Reading = { parts: [], fault: undefined, length: undefined };
-  let isRegular = false;
+  let hasSeenRegularField = false;
   for (const field of fields) {
     if (field.fault !== undefined) reading.fault ??= field.fault;
     if (field.isPseudo) {
       const part = names.indexOf(field.name);
-      if (isRegular || part < 0 || reading.parts[part] !== undefined)
+      if (hasSeenRegularField || part < 0 || reading.parts[part] !== undefined)
         reading.fault ??= `${field.name} is not allowed here`;
       reading.parts[part] = field.value;
     } else {
-      isRegular = true;
+      hasSeenRegularField = true;
       if (field.name === 'content-length') readLength(field.value, reading);
       else if (field.name === 'host' && !authority.test(field.value)) reading.fault ??= 'the field host is invalid';
     }

@@ -50,7 +50,7 @@ export class Sender {
   #out: Buffer[] = [];
   #outBytes = 0;
   #isFlushDue = false;
-  #useful = 0;
+  #earnedCredit = 0;
   /** Written bytes that the socket has buffered, while it asks to wait. */
   #unreadBytes = 0;
   /** Send window of the connection. */
@@ -119,7 +119,7 @@ export class Sender {
     this.#noteUnread();
   }
 
-  /** Counts the socket's buffer too: header blocks and resets wait nowhere else. */
+  /** Updates the backlog with the bytes in the socket's buffer: header blocks and resets wait nowhere else. */
   #noteUnread(): void {
     const { destroyed, writableNeedDrain, writableLength } = this.#socket;
     const more = (writableNeedDrain && !destroyed ? writableLength : 0) - this.#unreadBytes;
@@ -161,12 +161,13 @@ export class Sender {
     stream.endsWithData = isEnd;
     if (bytes.length === 0) return;
     appendRetained(stream.waiting, bytes);
-    this.#wait(stream, bytes.length);
+    this.#addWaitingBytes(stream, bytes.length);
     if (stream.isOver) return;
     this.queue(stream);
     this.pump();
   }
 
+  /** Sends trailers, which end the message: at once, or after the stream's queued data. */
   trailers(stream: Stream, section: Section): void {
     if (stream.waitingBytes === 0) return this.headers(stream, section, true);
     stream.next = () => this.headers(stream, section, true);
@@ -180,8 +181,8 @@ export class Sender {
    * window.
    */
   takeUseful(): number {
-    const useful = this.#useful;
-    this.#useful = 0;
+    const useful = this.#earnedCredit;
+    this.#earnedCredit = 0;
     return useful;
   }
 
@@ -225,7 +226,7 @@ export class Sender {
   forget(stream: Stream): void {
     this.#due.delete(stream);
     this.#blocked.delete(stream);
-    if (stream.waitingBytes > 0) this.#wait(stream, -stream.waitingBytes);
+    if (stream.waitingBytes > 0) this.#addWaitingBytes(stream, -stream.waitingBytes);
     stream.waiting.length = 0;
   }
 
@@ -235,29 +236,36 @@ export class Sender {
     this.#options.backlog.change(this, bytes);
   }
 
-  #wait(stream: Stream, bytes: number): void {
+  #addWaitingBytes(stream: Stream, bytes: number): void {
     stream.waitingBytes += bytes;
     this.waitingBytes += bytes;
     this.keep(bytes);
   }
 
+  /**
+   * Sends one frame of a stream's queued data, as large as the windows allow. After the last one, calls `stream.next`.
+   */
   #sendWaiting(stream: Stream): void {
     const [first] = stream.waiting;
     if (!first) return;
     const length = Math.min(first.length, maxFrame, this.windowOf(stream), this.window);
     if (length === first.length) stream.waiting.shift();
     else stream.waiting[0] = first.subarray(length);
-    this.#wait(stream, -length);
+    this.#addWaitingBytes(stream, -length);
     const isLast = stream.waitingBytes === 0;
     this.#sendPiece(stream, length === first.length ? first : first.subarray(0, length), isLast && stream.endsWithData);
     if (isLast && !stream.isOver) stream.next?.();
   }
 
+  /**
+   * Sends one DATA frame, and charges both windows. It also earns the peer credit for the window updates that follow.
+   */
   #sendPiece(stream: Stream, bytes: Buffer, isEnd: boolean): void {
     if (bytes.length > 0) this.movedAt = this.#options.clock.monotonic();
     stream.sendCredit -= bytes.length;
     this.window -= bytes.length;
-    if (stream.waitingBytes === 0 || bytes.length >= usefulBytes) this.#useful += 2 + bytes.length / bytesPerUpdate;
+    if (stream.waitingBytes === 0 || bytes.length >= usefulBytes)
+      this.#earnedCredit += 2 + bytes.length / bytesPerUpdate;
     this.send(frameHead(frameTypes.data, isEnd ? flags.endStream : 0, stream.id, bytes.length), bytes);
     if (bytes.length > 0) stream.giveSent(bytes.length);
     if (isEnd) this.#options.onEnd(stream);

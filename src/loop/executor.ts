@@ -70,8 +70,8 @@ export class Executor<A extends Action> {
   }
 
   /**
-   * Starts the actions of every key that is neither busy nor in backoff; the next plan covers the rest. Returns how
-   * many it accepted.
+   * Starts the actions of every key (the thing that an action works on) that is neither busy nor in backoff. The others
+   * are dropped, as the next plan has them again. Returns how many actions it accepted.
    */
   submit(actions: readonly A[]): number {
     if (this.#stopped) return 0;
@@ -92,7 +92,10 @@ export class Executor<A extends Action> {
     return this.#busy;
   }
 
-  /** Returns the backoff of each failed action by its `waitName`, and forgets old failures. */
+  /**
+   * Returns the backoff of each failed action by its `waitName`. Forgets a failure once its backoff and its rule's
+   * `forgetAfterMs` have both passed.
+   */
   backoffs(): ReadonlyMap<string, KeyBackoff> {
     const now = this.#options.clock.monotonic();
     const result = new Map<string, KeyBackoff>();

@@ -58,12 +58,12 @@ export class Kills {
   static async load(ports: KillPorts, file: BootFile | undefined): Promise<Kills> {
     const kills = new Kills(ports, file);
     const text = await file?.read().catch(() => undefined);
-    if (text) await kills.#take(text);
+    if (text) await kills.#restoreFrom(text);
     return kills;
   }
 
   /** Loads the saved counts of kills, and adds one for each work that the previous process left unfinished. */
-  async #take(text: string): Promise<void> {
+  async #restoreFrom(text: string): Promise<void> {
     const { clock, log } = this.#ports;
     const { running, tallies } = parseJsonObject(text) ?? {};
     for (const [name, tally] of Object.entries(isObject(tallies) ? tallies : {})) {
@@ -85,7 +85,10 @@ export class Kills {
     return this.#tallies.has(name);
   }
 
-  /** Returns why work is frozen, as a predicate for the name of its input; undefined if it may run. */
+  /**
+   * Returns why work must not run for now, after repeated crashes during it; undefined if it may run. The text
+   * continues a sentence whose subject is the work's input.
+   */
   whyFrozen(name: string): string | undefined {
     const tally = this.#tallies.get(name);
     if (!tally || Math.abs(this.#ports.clock.now() - tally.atMs) >= freezeMsOf(tally)) return undefined;

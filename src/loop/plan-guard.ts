@@ -109,7 +109,7 @@ export class PlanGuard {
    * the cluster is just large. If the longest time is too short as well, the search begins again.
    */
   #noteTimeout(step: Step): void {
-    this.#beWary();
+    this.#examineNewInputsForAWhile();
     step.timeouts++;
     if (step.timeouts === 1) return;
     if (step.timeouts === 2) this.#suspectAll();
@@ -126,22 +126,25 @@ export class PlanGuard {
   #suspectAll(): void {
     this.#checked.clear();
     // So far, an input may have been blamed for a record that was no input.
-    if (!this.#suspectsAll) this.#thaw();
+    if (!this.#suspectsAll) this.#unfreezeAll();
     this.#suspectsAll = true;
-    this.#beWary();
+    this.#examineNewInputsForAWhile();
   }
 
-  #isWary(): boolean {
+  #examinesNewInputs(): boolean {
     return this.#ports.clock.monotonic() < this.#waryUntilMs;
   }
 
-  #beWary(): void {
+  #examineNewInputsForAWhile(): void {
     const nowMs = this.#ports.clock.monotonic();
     this.#waryUntilMs = nowMs + 2 * retryAfterMs;
     this.#retryAtMs = Math.min(this.#retryAtMs, nowMs + retryAfterMs);
   }
 
-  /** Returns why an input is frozen, as a predicate for its record; undefined if it may be planned. */
+  /**
+   * Returns why an input is frozen, that is, left out of plans; undefined if it may be planned. The text continues a
+   * sentence whose subject is its record.
+   */
   whyFrozen({ name, owner }: Input): string | undefined {
     if (this.#checked.has(name)) return undefined;
     if (this.#slow.has(name)) return tooSlow;
@@ -149,7 +152,10 @@ export class PlanGuard {
     return this.#ports.kills.whyFrozen(name);
   }
 
-  /** Runs a pass, and then counts its inputs as checked. */
+  /**
+   * Runs a planning pass, and then counts the inputs that are not frozen as checked: they are no longer suspected of
+   * timeouts or crashes. After a recent timeout, only `examine` can add checked inputs.
+   */
   async pass<T>(inputs: readonly Input[], work: () => Promise<T>): Promise<T> {
     const { kills } = this.#ports;
     // The examination has found nothing slow.
@@ -159,12 +165,15 @@ export class PlanGuard {
 
     const names = new Set(planned.map(({ name }) => name));
     // A step outside this pass may have asked for an examination meanwhile.
-    this.#checked = this.#isWary() ? names.intersection(this.#checked) : names;
+    this.#checked = this.#examinesNewInputs() ? names.intersection(this.#checked) : names;
     kills.forget(names);
     return result;
   }
 
-  /** Runs work on several inputs. A kill meanwhile counts for the new ones. */
+  /**
+   * Runs work on several inputs. If the process dies meanwhile, that counts against the unchecked ones; against those
+   * that were in progress at an earlier crash, only if they are large.
+   */
   #countingKills<T>(inputs: readonly Input[], work: () => Promise<T>): Promise<T> {
     const { kills } = this.#ports;
     // A small input hardly causes a kill, so its second one counts only while it is tried alone.
@@ -176,14 +185,17 @@ export class PlanGuard {
   }
 
   /**
-   * Tries the inputs that a kill has interrupted, and after a recent timeout all new ones. Other work runs between the
-   * trials. Returns whether it has frozen any.
+   * Plans suspect inputs on trial, and freezes those that are too slow. Suspects are unchecked inputs that were in
+   * progress at a crash, or all unchecked ones after a recent timeout. Other work runs between the trials. Returns
+   * whether it has frozen any.
    */
   async examine<I extends Input>(inputs: readonly I[], newTrial: () => Trial<I>): Promise<boolean> {
     const { clock, kills } = this.#ports;
-    if (clock.monotonic() >= this.#retryAtMs) this.#thaw();
-    const isWary = this.#isWary();
-    const suspects = inputs.filter((input) => this.#isNew(input) && (isWary || kills.wasInterrupted(input.name)));
+    if (clock.monotonic() >= this.#retryAtMs) this.#unfreezeAll();
+    const hadRecentTimeout = this.#examinesNewInputs();
+    const suspects = inputs.filter(
+      (input) => this.#isNew(input) && (hadRecentTimeout || kills.wasInterrupted(input.name)),
+    );
     if (suspects.length === 0) return false;
 
     const trial = await this.#calibrate(newTrial());
@@ -191,7 +203,7 @@ export class PlanGuard {
     if (!trial) return false;
 
     for (const input of suspects.filter(({ name }) => kills.wasInterrupted(name))) await this.#tryAlone(input, trial);
-    if (isWary) {
+    if (hadRecentTimeout) {
       const owners = new Set(suspects.map(({ owner }) => owner));
       const planned = inputs.filter((input) => owners.has(input.owner) && this.whyFrozen(input) === undefined);
       const byOwner = [...Map.groupBy(planned, ({ owner }) => owner).values()];
@@ -204,9 +216,9 @@ export class PlanGuard {
     return !this.#checked.has(input.name) && this.whyFrozen(input) === undefined;
   }
 
-  #thaw(): void {
+  #unfreezeAll(): void {
     this.#retryAtMs = Infinity;
-    if (this.#wastedMs.size > 0) this.#beWary();
+    if (this.#wastedMs.size > 0) this.#examineNewInputsForAWhile();
     this.#slow.clear();
     this.#wastedMs.clear();
   }
@@ -219,23 +231,28 @@ export class PlanGuard {
       trial.plan([]);
       tookMs = processorMs() - beginMs;
     };
-    if (!(await this.#fits(maxStepMs, timed))) return undefined;
+    if (!(await this.#endsWithin(maxStepMs, timed))) return undefined;
     return { ...trial, fixedMs: Math.min(maxStepMs, 3 * tookMs) };
   }
 
   async #tryAlone<I extends Input>(input: I, trial: CalibratedTrial<I>): Promise<void> {
     if (!this.#isNew(input)) return;
-    const isFast = await this.#ports.kills.during([input.name], () => this.#fitsOwner(input.owner, [input], trial));
+    const isFast = await this.#ports.kills.during([input.name], () =>
+      this.#endsWithinOwnersTime(input.owner, [input], trial),
+    );
     if (!isFast) this.#freeze(input);
   }
 
-  /** Searches the stacks by halves. Each list has the inputs of one stack that are not frozen. */
+  /**
+   * Bisects the stacks to find slow ones: accepts a group that plans quickly, and otherwise examines each half. Each
+   * list has the inputs of one stack that are not frozen.
+   */
   async #examineOwners<I extends Input>(owners: readonly (readonly I[])[], trial: CalibratedTrial<I>): Promise<void> {
     const [first = [], second] = owners;
     if (!second) return this.#examineOwner(first, trial);
 
     const all = owners.flat();
-    if (await this.#fits(trial.fixedMs + groupMs, () => trial.plan(all))) return this.#accept(all);
+    if (await this.#endsWithin(trial.fixedMs + groupMs, () => trial.plan(all))) return this.#accept(all);
     const half = Math.ceil(owners.length / 2);
     await this.#examineOwners(owners.slice(0, half), trial);
     await this.#examineOwners(owners.slice(half), trial);
@@ -248,7 +265,7 @@ export class PlanGuard {
   async #examineOwner<I extends Input>(all: readonly I[], trial: CalibratedTrial<I>): Promise<void> {
     const tryToAccept = async (added: readonly I[], owner: string): Promise<boolean> => {
       const accepted = all.filter(({ name }) => this.#checked.has(name));
-      const isFast = await this.#fitsOwner(owner, [...accepted, ...added], trial);
+      const isFast = await this.#endsWithinOwnersTime(owner, [...accepted, ...added], trial);
       if (isFast) this.#accept(added);
       return isFast;
     };
@@ -257,19 +274,19 @@ export class PlanGuard {
     const sizes = new Map(all.map((input) => [input, this.#isNew(input) ? sizeOf(input) : 0]));
     const sorted = all.toSorted((a, b) => (sizes.get(a) ?? 0) - (sizes.get(b) ?? 0));
     /** Inputs of which at least one does not fit. */
-    let tooMany: I[] = [];
+    let suspects: I[] = [];
     for (;;) {
       const unexamined = sorted.filter((input) => this.#isNew(input));
       const [next] = unexamined;
       if (!next) return;
 
-      if (tooMany.length === 1) {
+      if (suspects.length === 1) {
         this.#freeze(next);
-        tooMany = [];
+        suspects = [];
         continue;
       }
-      const added = tooMany.length === 0 ? unexamined : tooMany.slice(0, Math.ceil(tooMany.length / 2));
-      tooMany = (await tryToAccept(added, next.owner)) ? tooMany.slice(added.length) : added;
+      const added = suspects.length === 0 ? unexamined : suspects.slice(0, Math.ceil(suspects.length / 2));
+      suspects = (await tryToAccept(added, next.owner)) ? suspects.slice(added.length) : added;
     }
   }
 
@@ -283,19 +300,19 @@ export class PlanGuard {
   }
 
   /** Checks whether a plan of these inputs ends within the time of their stack. */
-  async #fitsOwner<I>(owner: string, inputs: readonly I[], trial: CalibratedTrial<I>): Promise<boolean> {
+  async #endsWithinOwnersTime<I>(owner: string, inputs: readonly I[], trial: CalibratedTrial<I>): Promise<boolean> {
     const instances = inputs.reduce((sum, input) => sum + 1 + trial.instancesOf(input), 0);
     const maxMs = trial.fixedMs + Math.min(maxOwnerMs, ownerMs + instances * instanceMs);
-    if (await this.#fits(maxMs, () => trial.plan(inputs))) return true;
+    if (await this.#endsWithin(maxMs, () => trial.plan(inputs))) return true;
 
     this.#wastedMs.set(owner, (this.#wastedMs.get(owner) ?? 0) + maxMs);
     for (const step of this.#steps.values()) step.timeouts = 0;
-    this.#beWary();
+    this.#examineNewInputsForAWhile();
     return false;
   }
 
   /** Checks whether `plan` ends within `maxMs`. If not, it rests afterwards. */
-  async #fits(maxMs: number, plan: () => unknown): Promise<boolean> {
+  async #endsWithin(maxMs: number, plan: () => unknown): Promise<boolean> {
     const { clock, runWithin, watchdog } = this.#ports;
     const endsInTime = (): boolean => {
       // A planner that throws is not slow, and the pass reports that.

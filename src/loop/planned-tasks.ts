@@ -20,6 +20,9 @@ export class PlannedTasks<Input, Result> {
     this.#onChange = onChange;
   }
 
+  /**
+   * Makes the running tasks match `all`: starts the new ones, and aborts those that it lacks and drops their results.
+   */
   ask(all: ReadonlyMap<string, Input>): void {
     for (const [id, running] of this.#running) {
       if (all.has(id)) continue;

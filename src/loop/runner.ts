@@ -77,7 +77,7 @@ export class Runner {
     this.#wake?.timer.cancel();
     this.#fullTimer?.cancel();
     await this.#running;
-    this.#release();
+    this.#resolveIdleWaiters();
   }
 
   #marked(): boolean {
@@ -94,6 +94,7 @@ export class Runner {
     this.#fullTimer = this.#options.clock.after(delayMs, () => retryOnce('pass', due));
   }
 
+  /** Schedules a pass in `delayMs`, unless one is scheduled for then or earlier. */
   #wakeIn(delayMs: number): void {
     const at = this.#options.clock.monotonic() + delayMs;
     if (this.#wake && this.#wake.at <= at) return;
@@ -120,7 +121,7 @@ export class Runner {
       .catch((thrown: unknown) => this.#failed(thrown))
       .then((againInMs) => {
         this.#running = undefined;
-        retryOnce('pass', () => this.#next(againInMs));
+        retryOnce('pass', () => this.#scheduleNextPass(againInMs));
         const durationMs = this.#options.clock.monotonic() - startedAt;
         this.#options.log.debug(
           { duration_ms: Math.round(durationMs), dirty: pass.dirty.size, full: pass.full },
@@ -130,11 +131,11 @@ export class Runner {
       });
   }
 
-  #next(againInMs: number | undefined): void {
+  #scheduleNextPass(againInMs: number | undefined): void {
     if (this.#stopped) return;
     if (this.#failures > 0) this.#wakeIn(pauseMs(actionBackoff, this.#failures, this.#options.random.next()));
     else if (this.#marked()) this.#wakeIn(0);
-    else this.#release();
+    else this.#resolveIdleWaiters();
     if (againInMs !== undefined && this.#failures === 0) this.#wakeIn(Math.max(0, againInMs));
   }
 
@@ -151,7 +152,7 @@ export class Runner {
     this.#options.log.error({ err: thrown, failures: this.#failures }, 'a pass failed and will be retried');
   }
 
-  #release(): void {
+  #resolveIdleWaiters(): void {
     for (const waiter of this.#waiters.splice(0)) waiter();
   }
 }

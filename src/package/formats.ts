@@ -36,7 +36,7 @@ async function withTree(release: Release, pack: (tree: string) => Promise<unknow
   }
 }
 
-/** Returns the file. `compression`: as dpkg-deb names it. */
+/** Builds the .deb package of a release in `outDir`, and returns its path. `compression`: as dpkg-deb names it. */
 export async function packDeb(release: Release, outDir: string, compression = 'gzip'): Promise<string> {
   const { arch, version } = release;
   const file = join(outDir, `photoncloud_${version}_${arch}.deb`);
@@ -80,7 +80,7 @@ Description: ${summary}
   return file;
 }
 
-/** Returns the file. */
+/** Builds the .rpm package of a release in `outDir`, and returns its path. */
 export async function packRpm(release: Release, outDir: string): Promise<string> {
   const target = Object.entries(architectures).find(([, arch]) => arch === release.arch)?.[0] ?? '';
   const name = `photoncloud-${release.version}-1.${target}.rpm`;
@@ -138,7 +138,7 @@ ${shared.map((entry) => `/${relative(tree, join(entry.parentPath, entry.name))}`
   return join(outDir, name);
 }
 
-/** Returns the file. It has one directory, which is named as that of the release. */
+/** Packs the directory of a release as a .tar.gz in `outDir`, and returns its path. */
 export async function packTarball({ arch, dir, version }: Release, outDir: string): Promise<string> {
   const file = join(outDir, `photoncloud_${version}_${arch}.tar.gz`);
   await runProgram('tar', ['-czf', file, '--owner=0', '--group=0', '--sort=name', '-C', dirname(dir), basename(dir)]);

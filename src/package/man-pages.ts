@@ -24,6 +24,7 @@ export async function manPage(programDir: string, name: string, version: string)
 
 const section = (title: string, help: string): string => `.SS ${escape(title)}\n${verbatim(help)}`;
 
+/** Returns a roff section with the help of each visible subcommand, at any depth. */
 function commandsOf(parent: CommandUnknownOpts, path: string): string[] {
   const shown = parent.createHelp().visibleCommands(parent);
   return parent.commands

@@ -22,7 +22,10 @@ ${name} --help
 \`${shortName}\` is its short name. For a CI pipeline, see \`${name} explain connection\`.
 `;
 
-/** Returns the file. `programDir`: as `buildPrograms` has written it. `work`: a new directory for the contents. */
+/**
+ * Builds the npm package of the CLI in `outDir`, and returns its path. `programDir`: as `buildPrograms` has written it.
+ * `work`: a new directory for the contents.
+ */
 export async function packNpm(programDir: string, work: string, outDir: string): Promise<string> {
   const program = `${name}.cjs`;
   const pages = [`${name}.1`, `${shortName}.1`];

@@ -13,7 +13,7 @@ export interface DeployKey {
 const type = 'ssh-ed25519';
 
 /** Encodes each part with its length, as RFC 4251 does with strings. */
-function strings(...parts: (Buffer | string)[]): Buffer {
+function sshStrings(...parts: (Buffer | string)[]): Buffer {
   return Buffer.concat(parts.flatMap((part) => [uint32(Buffer.byteLength(part)), Buffer.from(part)]));
 }
 
@@ -23,16 +23,18 @@ const uint32 = (value: number): Buffer => Buffer.from(value.toString(16).padStar
 export function createDeployKey(comment: string): DeployKey {
   const { d = '', x = '' } = generateKeyPairSync('ed25519').privateKey.export({ format: 'jwk' });
   const point = Buffer.from(x, 'base64url');
-  const publicKey = strings(type, point);
+  const publicKey = sshStrings(type, point);
   // Two equal numbers show that the passphrase was right.
   const secret = Buffer.concat([
     Buffer.alloc(8),
     publicKey,
-    strings(Buffer.concat([Buffer.from(d, 'base64url'), point]), comment),
+    sshStrings(Buffer.concat([Buffer.from(d, 'base64url'), point]), comment),
   ]);
+  // Pads to a multiple of 8 bytes.
   const padding = Buffer.from([1, 2, 3, 4, 5, 6, 7].slice(0, -secret.length & 7));
-  const header = Buffer.concat([Buffer.from('openssh-key-v1\0'), strings('none', 'none', ''), uint32(1)]);
-  const file = Buffer.concat([header, strings(publicKey, Buffer.concat([secret, padding]))]);
+  // No cipher, no key derivation, no options for that, and one key.
+  const header = Buffer.concat([Buffer.from('openssh-key-v1\0'), sshStrings('none', 'none', ''), uint32(1)]);
+  const file = Buffer.concat([header, sshStrings(publicKey, Buffer.concat([secret, padding]))]);
   const lines = file.toString('base64').replaceAll(/.{1,70}/g, '$&\n');
   return {
     private_key: `-----BEGIN OPENSSH PRIVATE KEY-----\n${lines}-----END OPENSSH PRIVATE KEY-----\n`,

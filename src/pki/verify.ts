@@ -97,14 +97,16 @@ export function verifyPeer(chain: readonly Uint8Array[], rules: PeerRules): Peer
   let problem: Refused | undefined;
   try {
     facts = factsOf(leafDer, fingerprint);
-    problem = rules.tls ? checkTls(rules.tls, facts, rules.now) : checkChain(read(leafDer), rest.map(read), rules);
+    problem = rules.tls
+      ? checkTls(rules.tls, facts, rules.now)
+      : checkChain(parseCertificate(leafDer), rest.map(parseCertificate), rules);
   } catch (error) {
     return refuse('malformed_certificate', asPhotonError(error).message);
   }
   return problem ?? checkLeaf(facts) ?? checkIdentity(facts, rules, fingerprint);
 }
 
-function read(der: Uint8Array): X509Certificate {
+function parseCertificate(der: Uint8Array): X509Certificate {
   return new X509Certificate(der);
 }
 
@@ -129,30 +131,32 @@ function refuse(reason: PeerRefusal, message: string): Refused {
 
 /**
  * Follows the issuers from the leaf to an anchor. Each must be a valid authority that allows this many levels below it.
+ * Returns the refusal, or undefined if the chain is trusted.
  */
 function checkChain(
   leaf: X509Certificate,
   presented: readonly X509Certificate[],
   rules: PeerRules,
 ): Refused | undefined {
-  let at = leaf;
+  let current = leaf;
   for (let below = 0; below < maxChain; below++) {
-    const anchor = rules.anchors.find((candidate) => isIssuedBy(at, candidate));
-    const issuer = anchor ?? presented.find((candidate) => !candidate.raw.equals(at.raw) && isIssuedBy(at, candidate));
+    const anchor = rules.anchors.find((candidate) => isIssuedBy(current, candidate));
+    const issuer =
+      anchor ?? presented.find((candidate) => !candidate.raw.equals(current.raw) && isIssuedBy(current, candidate));
     if (!issuer) {
       // Not `isIssuedBy`, which also requires the right to sign: a self-signed leaf lacks it, and is untrusted too.
-      const selfSigned = at.subject === at.issuer && at.verify(at.publicKey);
+      const selfSigned = current.subject === current.issuer && current.verify(current.publicKey);
       return selfSigned
-        ? refuse('untrusted_ca', `the chain ends at ${oneLine(at.subject)}, which is not in the trust bundle`)
+        ? refuse('untrusted_ca', `the chain ends at ${oneLine(current.subject)}, which is not in the trust bundle`)
         : refuse(
             'issuer_missing',
-            `the issuer of the certificate is neither presented nor trusted: ${oneLine(at.issuer)}`,
+            `the issuer of the certificate is neither presented nor trusted: ${oneLine(current.issuer)}`,
           );
     }
     const problem = issuerProblem(issuer, below, rules.now);
     if (problem !== undefined) return refuse('issuer_invalid', `the issuer ${oneLine(issuer.subject)} ${problem}`);
     if (anchor) return undefined;
-    at = issuer;
+    current = issuer;
   }
   return refuse('issuer_missing', 'the chain is too long');
 }
@@ -196,20 +200,22 @@ const tlsReasons: Readonly<Record<string, PeerRefusal>> = {
   CERT_NOT_YET_VALID: 'issuer_invalid',
 };
 
-/** Returns why TLS does not trust the peer. An unauthorized peer is refused, whatever the reason. */
+/**
+ * Returns why TLS does not trust the peer; undefined if it does. An unauthorized peer is refused, whatever the reason.
+ */
 function checkTls(tls: TlsFacts, facts: CertificateFacts, now: number): Refused | undefined {
   if (tls.authorized) return undefined;
   const error = tls.error ?? 'no reason given';
   const reason = tlsReasons[error];
   // Node reports few of OpenSSL's reasons, and never which certificate is meant: report problems of the peer's own
   // certificate first.
-  const own =
+  const leafProblem =
     reason === undefined
       ? checkLeaf(facts)
       : reason === 'issuer_invalid'
         ? timeProblem(facts, now, 'the peer')
         : undefined;
-  return own ?? refuse(reason ?? 'tls_unauthorized', `TLS does not trust the certificate: ${oneLine(error)}`);
+  return leafProblem ?? refuse(reason ?? 'tls_unauthorized', `TLS does not trust the certificate: ${oneLine(error)}`);
 }
 
 function timeProblem({ notBefore, notAfter }: CertificateFacts, now: number, whose: string): Refused | undefined {

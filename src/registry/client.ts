@@ -167,8 +167,8 @@ export class RegistryClient implements Registries {
    * Returns a client of a repository at a registry, with its login and CAs. It uses plain HTTP only where Docker would.
    */
   async #connect(host: string, path: string | undefined, clusterLogin: ClusterLogin): Promise<Repository> {
-    const own = await this.#ownCas(host);
-    const address = addressOf(host, own !== '');
+    const ownCas = await this.#ownCas(host);
+    const address = addressOf(host, ownCas !== '');
     if (!address) throw new PhotonError('image_missing', `${host} is not a valid name of a registry`);
     if (isLoopbackRegistry(host) && loopbackPortOf(host) === undefined)
       throw new PhotonError(
@@ -185,12 +185,12 @@ export class RegistryClient implements Registries {
       address,
       path,
       ...logins,
-      context: () => this.#contextOf(own),
+      context: () => this.#contextOf(ownCas),
       timeoutMs: this.#timeoutMs,
       untilMs,
     };
     const repository = new Repository(options);
-    const mayUsePlain = own === '' && isInsecure(host, await readFile(daemonFile, 'utf8').catch(() => ''));
+    const mayUsePlain = ownCas === '' && isInsecure(host, await readFile(daemonFile, 'utf8').catch(() => ''));
     // As Docker does, it tries TLS first.
     return mayUsePlain && (await repository.lacksTls())
       ? new Repository({ ...options, address: new URL(`http://${host}/v2/`) })
@@ -205,10 +205,10 @@ export class RegistryClient implements Registries {
     return (await Promise.all(files.map((name) => readFile(join(directory, name), 'utf8').catch(() => '')))).join('\n');
   }
 
-  #contextOf(own: string): SecureContext {
+  #contextOf(ownCas: string): SecureContext {
     const context =
-      this.#contexts.get(own) ?? createSecureContext({ ca: [...knownCas(), ...(own === '' ? [] : [own])] });
-    this.#contexts.set(own, context);
+      this.#contexts.get(ownCas) ?? createSecureContext({ ca: [...knownCas(), ...(ownCas === '' ? [] : [ownCas])] });
+    this.#contexts.set(ownCas, context);
     return context;
   }
 }
@@ -366,44 +366,47 @@ class Repository {
   /** Returns the answer after redirects and the login, whatever its status. */
   async #follow(method: 'GET' | 'HEAD', what: string): Promise<Answer> {
     const { address, path } = this.#options;
-    let at = path === undefined ? address : new URL(`${path}/${what}`, address);
+    let url = path === undefined ? address : new URL(`${path}/${what}`, address);
     let authorization = this.#authorization;
     for (let sent = 0; sent < maxRequests; sent++) {
-      const answer = await this.#send(at, method, {
+      const answer = await this.#send(url, method, {
         accept: manifestTypes.join(', '),
         ...(authorization !== undefined && { authorization }),
       });
       if (redirects.has(answer.status)) {
-        const next = nextAddress(at, answer.headers.location);
+        const next = nextAddress(url, answer.headers.location);
         if (!next) throw this.problem('redirects to an address that is missing or unsafe');
-        if (next.origin !== at.origin) authorization = undefined;
-        at = next;
+        if (next.origin !== url.origin) authorization = undefined;
+        url = next;
       } else if (answer.status === 401 && authorization === undefined) {
-        const isOwn = at.origin === address.origin;
-        authorization = await this.#authorize(at, answer.headers['www-authenticate'], isOwn);
-        if (isOwn) this.#authorization = authorization;
+        const isRegistryItself = url.origin === address.origin;
+        authorization = await this.#authorize(url, answer.headers['www-authenticate'], isRegistryItself);
+        if (isRegistryItself) this.#authorization = authorization;
       } else return answer;
     }
     throw this.problem('redirects too often');
   }
 
-  /** Returns the header that a challenge asks for. The target of a redirect gets no login. */
-  async #authorize(at: URL, header: string | undefined, isOwn: boolean): Promise<string> {
+  /**
+   * Returns the Authorization header for a 401 challenge: a bearer token from the token service, or the basic login.
+   * The target of a redirect gets no login. Throws if the registry requires a login, or another one.
+   */
+  async #authorize(at: URL, header: string | undefined, isRegistryItself: boolean): Promise<string> {
     const challenge = challengeOf(header);
-    const login = isOwn ? this.#options.login : undefined;
+    const login = isRegistryItself ? this.#options.login : undefined;
     const basic =
       login && 'username' in login && `Basic ${Buffer.from(`${login.username}:${login.password}`).toString('base64')}`;
     if (challenge?.scheme === 'bearer') {
-      const service = nextAddress(at, challenge.realm);
-      if (!service) throw this.problem('names a token service whose address is missing or unsafe');
+      const tokenService = nextAddress(at, challenge.realm);
+      if (!tokenService) throw this.problem('names a token service whose address is missing or unsafe');
       const { path } = this.#options;
       const query = {
         service: challenge.service ?? '',
         ...(path !== undefined && { scope: `repository:${path}:pull` }),
       };
       const answer = await (login && 'identitytoken' in login
-        ? this.#refresh(service, { ...query, refresh_token: login.identitytoken })
-        : this.#request(service, query, basic ? { authorization: basic } : {}));
+        ? this.#refresh(tokenService, { ...query, refresh_token: login.identitytoken })
+        : this.#request(tokenService, query, basic ? { authorization: basic } : {}));
       const token = answer.status === 200 ? tokenIn(answer.text) : undefined;
       if (token !== undefined) return `Bearer ${token}`;
       if (answer.status >= 500 || answer.status === 429)

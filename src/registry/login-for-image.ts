@@ -27,6 +27,7 @@ function hostOf(registry: string): string {
   return registry.replace(/^https?:\/\//, '').replace(/\/.*/, '');
 }
 
+/** Returns the entry of a registry in a table of config.json: by its exact name, or else by its host. */
 function entryOf(entries: unknown, registry: string): unknown {
   if (typeof entries !== 'object' || entries === null) return undefined;
   const known = Object.entries(entries);

@@ -62,7 +62,7 @@ function askHelper(
     const child = spawn(command, ['get'], { stdio: ['pipe', 'pipe', 'ignore'], detached: true });
     let output = '';
     const finish = (ended?: string): void => {
-      giveUp();
+      cancelDeadline();
       signal.removeEventListener('abort', stop);
       resolve({ output, ...(ended !== undefined && { ended }) });
     };
@@ -72,7 +72,7 @@ function askHelper(
       finish(why);
     };
     const stop = (): void => kill('was stopped');
-    const giveUp = systemClock.deadline(helperMs, () => kill(`did not respond within ${helperMs / 1000} s`));
+    const cancelDeadline = systemClock.deadline(helperMs, () => kill(`did not respond within ${helperMs / 1000} s`));
     if (signal.aborted) stop();
     else signal.addEventListener('abort', stop, { once: true });
     child.once('error', (error: NodeJS.ErrnoException) =>

@@ -61,6 +61,7 @@ export async function commit(
   while (waiting.length > 0) {
     const { batches, later } = pack(waiting, fence);
     waiting = later;
+    // The parallel senders share this iterator, so each batch is sent once.
     const queue = batches.values();
     await Promise.all(
       Array.from({ length: Math.min(inFlight, batches.length) }, async () => {
@@ -117,28 +118,29 @@ export function refuse(group: WriteGroup, fence: readonly Guard[]): PhotonError 
 function pack(waiting: readonly Pending[], fence: readonly Guard[]): { batches: Pending[][]; later: Pending[] } {
   const batches: Pending[][] = [];
   const later: Pending[] = [];
-  const used = new Set<string>();
+  const writtenKeys = new Set<string>();
   const room = limits.guards - fence.length;
   let batch: Pending[] = [];
-  let writes = 0;
+  let guardCount = 0;
   let bytes = 0;
   for (const pending of waiting) {
     const keys = pending.group.writes.map((write) => write.key);
     const size = keys.length + (pending.group.guards?.length ?? 0);
-    const shared = keys.some((key) => used.has(key));
-    for (const key of keys) used.add(key);
-    if (shared) {
+    const sharesKey = keys.some((key) => writtenKeys.has(key));
+    // Deferred groups count too, so that no later group overtakes them.
+    for (const key of keys) writtenKeys.add(key);
+    if (sharesKey) {
       later.push(pending);
       continue;
     }
-    if (writes + size > room || bytes + pending.bytes > batchBytes) {
+    if (guardCount + size > room || bytes + pending.bytes > batchBytes) {
       batches.push(batch);
       batch = [];
-      writes = 0;
+      guardCount = 0;
       bytes = 0;
     }
     batch.push(pending);
-    writes += size;
+    guardCount += size;
     bytes += pending.bytes;
   }
   batches.push(batch);
@@ -192,11 +194,14 @@ class Batch {
     return this.#store.get(key).then(() => undefined, asPhotonError);
   }
 
+  /**
+   * Gives the groups their outcomes after a transaction. A group whose own guards hold remains for the next attempt.
+   */
   #settle(result: TransactionResult): void {
-    if (result.succeeded) return this.#finish(() => ({ status: 'done', revision: result.revision }));
+    if (result.succeeded) return this.#recordOutcomes(() => ({ status: 'done', revision: result.revision }));
     const { current } = result;
     const fenced = this.#fence.some((guard) => !holds(guard, current.get(guard.key)));
-    this.#finish(({ group }) => {
+    this.#recordOutcomes(({ group }) => {
       if (this.#responseLost && isWritten(group, current)) {
         return { status: 'done', revision: revisionOf(group, current, result.revision) };
       }
@@ -205,11 +210,11 @@ class Batch {
   }
 
   #fail(error: PhotonError): void {
-    this.#finish(() => ({ status: 'failed', error }));
+    this.#recordOutcomes(() => ({ status: 'failed', error }));
   }
 
-  /** Groups without an outcome remain. */
-  #finish(outcomeOf: (pending: Pending) => Outcome | undefined): void {
+  /** Records the outcome of each group that has one. The others remain for the next attempt. */
+  #recordOutcomes(outcomeOf: (pending: Pending) => Outcome | undefined): void {
     this.#groups = this.#groups.filter((pending) => {
       const outcome = outcomeOf(pending);
       if (outcome) this.#outcomes[pending.at] = outcome;

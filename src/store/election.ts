@@ -93,7 +93,7 @@ export class Election {
         if (this.#closed.signal.aborted) return;
         if (kv.lease === lease) this.#becomeLeader(lease, kv);
         else this.#depose('another process leads');
-        if (await this.#changed(kv, revision)) this.#depose('the leader key was deleted');
+        if (await this.#waitForKeyChange(kv, revision)) this.#depose('the leader key was deleted');
       } catch (thrown) {
         const error = asPhotonError(thrown);
         if (this.#closed.signal.aborted) return;
@@ -149,7 +149,7 @@ export class Election {
    * Waits for a change of the leader key. Resolves to true if it has another holder, and to false if the caller should
    * check it: after a while, or if the watch ended.
    */
-  #changed(kv: KeyValue, revision: number): Promise<boolean> {
+  #waitForKeyChange(kv: KeyValue, revision: number): Promise<boolean> {
     const { clock, random, key, ttlS } = this.#options;
     return new Promise((resolve) => {
       const finish = (changed: boolean): void => {

@@ -58,13 +58,13 @@ export class EndpointDiscovery {
         ...contact,
         onSilence: (failure) => {
           contact.onSilence(failure);
-          this.#search ??= this.#begin();
+          this.#search ??= this.#startSearch();
         },
         onAnswer: () => {
           contact.onAnswer();
-          this.#settle();
+          this.#stopSearch();
         },
-        onClose: () => this.#settle(),
+        onClose: () => this.#stopSearch(),
       },
     };
   }
@@ -82,12 +82,12 @@ export class EndpointDiscovery {
       .catch((err: unknown) => log.warn({ err }, "could not save the store's endpoints"));
   }
 
-  #settle(): void {
+  #stopSearch(): void {
     this.#search?.abort();
     this.#search = undefined;
   }
 
-  #begin(): AbortController {
+  #startSearch(): AbortController {
     const search = new AbortController();
     // The loop ends only when its sleep is aborted.
     this.#ask(search.signal).catch((thrown: unknown) => {

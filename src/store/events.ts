@@ -150,12 +150,15 @@ export class EventRecorder {
     });
   }
 
-  /** Writes all due events. Never rejects. */
+  /**
+   * Writes a batch of the due events, or with `all` of any, and queues those again that it could not write. Never
+   * rejects.
+   */
   async #flush(all: boolean): Promise<void> {
     if (this.#pending.size === 0) return;
     const fence = this.#options.fence();
-    if (!fence) return this.#wait();
-    const unwritten = this.#take(all);
+    if (!fence) return this.#delayNextFlush();
+    const unwritten = this.#takeDue(all);
     const forgotten = this.#forgotten;
     try {
       const lease = await this.#leaseNow();
@@ -169,14 +172,14 @@ export class EventRecorder {
     if (unwritten.size === 0) return;
     if (forgotten === this.#forgotten) this.#requeue(unwritten);
     else for (const { count } of unwritten.values()) this.#drop(count, 'this program may no longer report them');
-    this.#wait();
+    this.#delayNextFlush();
   }
 
-  #wait(): void {
+  #delayNextFlush(): void {
     this.#notBeforeMs = this.#options.clock.monotonic() + retryMs;
   }
 
-  #take(all: boolean): Map<string, Pending> {
+  #takeDue(all: boolean): Map<string, Pending> {
     const now = this.#options.clock.monotonic();
     const taken = new Map<string, Pending>();
     for (const [key, pending] of this.#pending) {
@@ -200,7 +203,10 @@ export class EventRecorder {
     }
   }
 
-  /** Removes settled keys from `unwritten`; returns what prevented the others. */
+  /**
+   * Writes events, and retries after conflicts. Removes each written or dropped key from `unwritten`, and returns the
+   * error that prevented the others.
+   */
   async #write(unwritten: Map<string, Pending>, lease: string, fence: Guard): Promise<PhotonError | undefined> {
     const { store } = this.#options;
     for (let attempt = 0; attempt < attempts && unwritten.size > 0; attempt++) {
@@ -229,11 +235,11 @@ export class EventRecorder {
   #isSettled(key: string, { count }: Pending, event: Event, outcome: Outcome): boolean {
     switch (outcome.status) {
       case 'done':
-        this.#learn(key, this.#writtenNow(key, event, outcome.revision));
+        this.#cache(key, this.#writtenNow(key, event, outcome.revision));
         this.#options.onOutcome?.('written', count);
         return true;
       case 'conflict':
-        this.#learn(key, knownOf(this.#options.clusterId, outcome.current.get(key)));
+        this.#cache(key, knownOf(this.#options.clusterId, outcome.current.get(key)));
         return false;
       case 'fenced':
         return false;
@@ -253,17 +259,17 @@ export class EventRecorder {
   #writtenNow(key: string, event: Event, modRevision: number): Known {
     const writtenMs = this.#options.clock.monotonic();
     const before = this.#known.get(key);
-    const same = before?.event?.message === event.message;
-    const again = same && writtenMs - before.writtenMs < 2 * before.windowMs;
+    const hasSameMessage = before?.event?.message === event.message;
+    const keepsRepeating = hasSameMessage && writtenMs - before.writtenMs < 2 * before.windowMs;
     return {
       event,
       modRevision,
       writtenMs,
-      windowMs: again ? Math.min(windowMs.most, 2 * before.windowMs) : windowMs.first,
+      windowMs: keepsRepeating ? Math.min(windowMs.most, 2 * before.windowMs) : windowMs.first,
     };
   }
 
-  #learn(key: string, known: Known): void {
+  #cache(key: string, known: Known): void {
     this.#known.delete(key);
     this.#known.set(key, known);
     if (this.#known.size <= maxCached) return;
@@ -275,8 +281,8 @@ export class EventRecorder {
   #eventOf(key: string, { note, count, firstMs, lastMs }: Pending): Event {
     const before = this.#known.get(key)?.event;
     // Ids of instances are unique within a service only.
-    const same = before && before.service === note.service ? before : undefined;
-    const beganMs = parseTimestamp(same?.first_at ?? '') ?? firstMs;
+    const continued = before && before.service === note.service ? before : undefined;
+    const beganMs = parseTimestamp(continued?.first_at ?? '') ?? firstMs;
     return {
       kind: note.kind,
       id: note.id,
@@ -285,7 +291,7 @@ export class EventRecorder {
       ...(note.details && { details: note.details }),
       message: short(note.message, 1000),
       ...(note.cause !== undefined && { cause: short(note.cause, 500) }),
-      count: (same?.count ?? 0) + count,
+      count: (continued?.count ?? 0) + count,
       first_at: timestamp(beganMs),
       // The clock may have been set back since.
       last_at: timestamp(Math.max(beganMs, lastMs)),

@@ -133,11 +133,14 @@ export class Follower {
     }
   }
 
-  /** Watches the prefix until the watch ends, and returns why. `confirmed` says whether the store ever confirmed it. */
+  /**
+   * Watches the prefix until the watch ends, and returns why. `confirmed` says whether the store ever confirmed it. The
+   * watch begins with the last recent event: if the store does not repeat it, the reason is `restored`.
+   */
   #watchOnce(): Promise<{ reason: string; message: string; confirmed: boolean }> {
     const { clock } = this.#options;
     // Until the store repeats this event, its history may be another one.
-    let expected = this.#last && clock.monotonic() - this.#last.at < recentMs ? this.#last.event : undefined;
+    let eventToRepeat = this.#last && clock.monotonic() - this.#last.at < recentMs ? this.#last.event : undefined;
     return new Promise((resolve) => {
       let confirmed = false;
       const finish = (reason: string, message: string): void => {
@@ -153,9 +156,9 @@ export class Follower {
         confirmed ? historyDiffers() : finish('lost', `not opened within ${openTimeoutMs} ms`),
       );
       let watch: { cancel(): void } | undefined;
-      let proving: Promise<void> | undefined;
+      let verifyingList: Promise<void> | undefined;
       let ended = false;
-      const proved = (isRead: boolean): void => {
+      const onVerified = (isRead: boolean): void => {
         if (ended) return;
         if (!isRead) return finish('lost', 'could not list the prefix');
         this.#unproven = false;
@@ -166,20 +169,20 @@ export class Follower {
       this.#closed.signal.addEventListener('abort', aborted, { once: true });
       if (this.#closed.signal.aborted) return aborted();
       try {
-        watch = this.#store.watch(this.#prefix, expected ? expected.kv.modRevision : this.#revision + 1, {
+        watch = this.#store.watch(this.#prefix, eventToRepeat ? eventToRepeat.kv.modRevision : this.#revision + 1, {
           onEvents: (events, revision) => {
             if (!confirmed) this.#unproven ||= clock.monotonic() - this.#contactAt >= recentMs;
             confirmed = true;
             this.#contactAt = clock.monotonic();
-            if (expected && (events.length > 0 || revision >= expected.kv.modRevision)) {
-              if (!includesEvent(events, expected)) return historyDiffers();
-              expected = undefined;
+            if (eventToRepeat && (events.length > 0 || revision >= eventToRepeat.kv.modRevision)) {
+              if (!includesEvent(events, eventToRepeat)) return historyDiffers();
+              eventToRepeat = undefined;
             }
-            if (expected) return;
+            if (eventToRepeat) return;
             timer.cancel();
             this.#apply(events, revision);
             if (!this.#unproven) this.#setLive(true);
-            else proving ??= this.#relist().then(proved);
+            else verifyingList ??= this.#relist().then(onVerified);
           },
           onEnd: ({ reason, message, compactRevision }) =>
             finish(reason === 'compacted' && compactRevision === undefined ? 'restored' : reason, message),

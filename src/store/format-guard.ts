@@ -9,7 +9,7 @@ import { withTransact } from './overriding.ts';
 
 /**
  * Returns the format that the meta record names; undefined if none. Throws `store_unsupported` if this program does not
- * support it, and `store_*` if the store does not respond.
+ * support it, unless it is newer and `mayBeNewer` is set, and `store_*` if the store does not respond.
  */
 export async function checkClusterFormat(
   store: Pick<Store, 'get'>,

@@ -116,21 +116,21 @@ export class Mirror {
     this.#revision = revision;
     this.#listed = true;
     this.#followers = prefixes.map(
-      (prefix, own) =>
+      (prefix, ownIndex) =>
         new Follower(store, prefix, revision, this.#map, {
           ...this.#ports,
           isProof: prefix === this.#ports.proof,
           onChange: (change, rewound) => {
             this.#revision = rewound ? change.revision : Math.max(this.#revision, change.revision);
-            if (change.changes.length > 0) this.#tell(change);
+            if (change.changes.length > 0) this.#notify(change);
           },
-          onState: () => this.#tell({ revision: this.#revision, relisted: false, changes: [] }),
+          onState: () => this.#notify({ revision: this.#revision, relisted: false, changes: [] }),
           onRestored: () => {
-            for (const [at, follower] of this.#followers.entries()) if (at !== own) follower.onHistoryChange();
+            for (const [at, follower] of this.#followers.entries()) if (at !== ownIndex) follower.onHistoryChange();
           },
         }),
     );
-    this.#tell({ revision, relisted: true, changes });
+    this.#notify({ revision, relisted: true, changes });
   }
 
   /** Lists all prefixes at one revision; retries until it succeeds. */
@@ -157,7 +157,7 @@ export class Mirror {
   }
 
   /** Passes a change to every handler. One that throws is logged, and does not stop the others. */
-  #tell(change: ChangeSet): void {
+  #notify(change: ChangeSet): void {
     for (const handler of this.#handlers) {
       try {
         handler(change);

@@ -25,6 +25,7 @@ export async function deleteNodeKeys(
 ): Promise<boolean> {
   const prefix = reportsPrefix(clusterId, nodeId);
   const { kvs } = await store.list(prefix, { keysOnly: true });
+  // Each page is one range deletion, from its first key up to that of the next page.
   const starts = [
     prefix,
     ...kvs.filter(({ key }, at) => at > 0 && at % pageKeys === 0 && canBeNamed(key)).map(({ key }) => key),

@@ -6,7 +6,8 @@ import type { CopyRequest } from '#api/debug-protocol.ts';
 const script = embed(import.meta, './copy.sh');
 
 /**
- * Returns the command that does the copy. `root`: where it finds the app's root directory; empty if that is its own.
+ * Returns the command that copies files out of or into an app for `cp`. `root`: the path at which the command sees the
+ * app's root directory; empty if that is the command's own root.
  */
 export function copyCommand({ action, path }: CopyRequest, root: string): string[] {
   return ['/bin/sh', '-c', script, 'cp', root, action, path];

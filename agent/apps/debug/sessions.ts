@@ -50,7 +50,7 @@ export class DebugSessions {
 
   /**
    * Opens a terminal or runs a command for a user at an instance, if the node's policy and the limits of sessions allow
-   * it.
+   * it, and audits it first. A held instance (`isHeld`) waits with its start for a user, and accepts only `attach`.
    */
   async answer(
     client: ClientCertificate,
@@ -62,32 +62,32 @@ export class DebugSessions {
     const refusal = functionRefusal('debug', policy());
     if (refusal !== undefined) return refuse(response, 403, 'policy_refused', refusal);
     const { user } = client;
-    const own = [...this.#open].filter((session) => session.user === user).length;
-    if (own >= maxSessions.ofUser || this.#open.size >= maxSessions.ofAll)
+    const userSessions = [...this.#open].filter((session) => session.user === user).length;
+    if (userSessions >= maxSessions.ofUser || this.#open.size >= maxSessions.ofAll)
       return refuse(
         response,
         429,
         'api_denied',
-        `this node has ${this.#open.size} open terminals already, ${own} of them yours`,
+        `this node has ${this.#open.size} open terminals already, ${userSessions} of them yours`,
       );
     const session = { user };
     this.#open.add(session);
     try {
       const target = await find(service, instanceId);
       if (!target) return refuse(response, 404, 'not_found', 'the instance does not run on this node');
-      const forbidden = functionRefusal('exec', policy());
-      if (target.isHeld && forbidden !== undefined) return refuse(response, 403, 'policy_refused', forbidden);
+      const execRefusal = functionRefusal('exec', policy());
+      if (target.isHeld && execRefusal !== undefined) return refuse(response, 403, 'policy_refused', execRefusal);
       await converse(await grantChannel(request), async (asked, signal) => {
         if (asked.attach !== target.isHeld)
           throw new PhotonError(
             'conflict',
             `the instance ${target.isHeld ? 'has not started yet' : 'has started already'}`,
           );
-        if (asked.exec && forbidden !== undefined)
-          throw new PhotonError('policy_refused', forbidden, {
+        if (asked.exec && execRefusal !== undefined)
+          throw new PhotonError('policy_refused', execRefusal, {
             next: `Open a shell beside the app instead: ${commandFor('debug', { instance: instanceId }).text}`,
           });
-        const command = plainText(typed(instanceId, asked)).slice(0, maxLineLength);
+        const command = plainText(commandLineOf(instanceId, asked)).slice(0, maxLineLength);
         await report({ user, service, instance_id: instanceId, command }).catch((thrown: unknown) => {
           throw new PhotonError(
             'api_unreachable',
@@ -107,7 +107,7 @@ export class DebugSessions {
 }
 
 /** Returns the command line that the user could have typed. */
-function typed(instanceId: string, { attach, command, copy, exec, image }: DebugRequest): string {
+function commandLineOf(instanceId: string, { attach, command, copy, exec, image }: DebugRequest): string {
   if (attach) return commandLine(['run', instanceId]);
   if (copy)
     return commandLine(
@@ -150,16 +150,16 @@ async function converse(channel: WebSocket, start: DebugTarget['start']): Promis
   };
   const fail = (thrown: unknown): void => end({ message: asPhotonError(thrown).explain() });
   let run: DebugRun | undefined;
-  const take = async (data: Buffer | string): Promise<void> => {
-    if (run) return pass(data, run, over.signal);
+  const onMessage = async (data: Buffer | string): Promise<void> => {
+    if (run) return forwardInput(data, run, over.signal);
     const request = typeof data === 'string' ? parseDebugRequest(data) : undefined;
     if (!request) throw new PhotonError('invalid_argument', 'the first message is not a valid request');
     run = await start(request, over.signal);
-    void finish(run, stream).then((code) => end({ exit_code: code }), fail);
+    void forwardOutput(run, stream).then((code) => end({ exit_code: code }), fail);
   };
   try {
     for await (const data of stream as AsyncIterable<Buffer | string>)
-      if (!over.signal.aborted) await take(data).catch(fail);
+      if (!over.signal.aborted) await onMessage(data).catch(fail);
   } catch {
     // The client has disappeared.
   } finally {
@@ -168,8 +168,8 @@ async function converse(channel: WebSocket, start: DebugTarget['start']): Promis
   }
 }
 
-/** Passes on all output, and returns the exit code. */
-async function finish(run: DebugRun, stream: Duplex): Promise<number> {
+/** Sends all output to the client, each chunk after a byte with the number of its stream. Returns the exit code. */
+async function forwardOutput(run: DebugRun, stream: Duplex): Promise<number> {
   await run.output(
     (number, bytes) =>
       new Promise((resolve, reject) => {
@@ -179,7 +179,10 @@ async function finish(run: DebugRun, stream: Duplex): Promise<number> {
   return run.exitCode();
 }
 
-async function pass(data: Buffer | string, run: DebugRun, signal: AbortSignal): Promise<void> {
+/**
+ * Passes a client's message to the command: binary data is input, and a text ends the input or resizes the terminal.
+ */
+async function forwardInput(data: Buffer | string, run: DebugRun, signal: AbortSignal): Promise<void> {
   if (typeof data !== 'string') {
     if (!run.input.write(data)) await once(run.input, 'drain', { signal }).catch(() => undefined);
     return;

@@ -40,7 +40,10 @@ export class ListeningPorts implements Part {
     this.#options = options;
   }
 
-  /** Watches exactly the running containers of stacks in `work`. Returns `work` with their ports in its memory. */
+  /**
+   * Watches exactly the running containers of stacks in `work`. Returns the instances with `memory.listening` set to
+   * the ports at which each listens; unset if there are none.
+   */
   observe(work: readonly LocalInstance[], probes: ReadonlyMap<string, ProbeState>): LocalInstance[] {
     const names = new Set(work.map(({ name }) => name));
     for (const name of this.#watched.keys()) if (!names.has(name)) this.#drop(name);
@@ -70,6 +73,7 @@ export class ListeningPorts implements Part {
     this.#read(name, watched, fastestMs);
   }
 
+  /** Reads an instance's ports now, and again after `pauseMs`. Each further pause is longer, up to `slowestMs`. */
   #read(name: string, watched: Watched, pauseMs: number): void {
     const { clock, onChange } = this.#options;
     const again = (): void => {

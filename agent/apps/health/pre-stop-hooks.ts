@@ -45,7 +45,9 @@ export class Hooks implements Part {
     return new Map(this.#calls);
   }
 
-  /** Starts the call; `onChange` reports its end. */
+  /**
+   * Starts the pre-stop call of an instance, unless this run of its unit already got one. `onChange` reports its end.
+   */
   begin(name: string, unit: string, target: HookTarget): void {
     if (this.#calls.get(name)?.unit === unit) return;
     const call: HookCall = { unit, over: false };
@@ -84,13 +86,13 @@ export class Hooks implements Part {
       over: true,
       ...(!answer.ok && { problem: `POST ${target.path}: ${answer.reason}` }),
     };
-    await this.#keep(new Map([...this.#calls, [name, over]]));
+    await this.#saveFinished(new Map([...this.#calls, [name, over]]));
     this.#calls.set(name, over);
     onChange(name);
   }
 
   /** Saves the calls that are over. A failure is only logged. */
-  async #keep(calls: ReadonlyMap<string, HookCall>): Promise<void> {
+  async #saveFinished(calls: ReadonlyMap<string, HookCall>): Promise<void> {
     const { files, path, log } = this.#options;
     const over = [...calls]
       .filter(([, call]) => call.over)

@@ -44,7 +44,11 @@ export interface ProbesOptions extends BasePorts {
 /** The time that a container beside an app gets for its start. */
 const besideStartMs = 30_000;
 
-/** Returns what to probe of an instance; undefined if it has no probe, is leaving, or is known not to run. */
+/**
+ * Returns what to probe of an instance; undefined if it has no probe, is leaving, or is known not to run. In the
+ * result, `unit` identifies the run, so that a restart resets the probe; it is `elsewhere` for an app that the agent
+ * does not run.
+ */
 function desiredOf(snapshot: NodeSnapshot, work: LocalInstance): Omit<Probed, 'state' | 'ended'> | undefined {
   const { assignment } = work;
   const health = healthOf({ health: assignment.health, protocol: assignment.protocol ?? 'tcp' });
@@ -108,6 +112,7 @@ export class Probes implements Part {
     this.#begin(name, probed);
   }
 
+  /** Starts one probe in the background. After an exception, the next one follows at the usual interval. */
   #begin(name: string, probed: Probed): void {
     const again = (): void => {
       if (this.#probed.get(name) === probed) this.#beginAfter(probed.health.interval_s * 1000, name, probed);
@@ -146,7 +151,10 @@ export class Probes implements Part {
     }
   }
 
-  /** Runs a check beside a starting app. Only a pass counts: the engine's own checks report the failures. */
+  /**
+   * Runs a starting app's health check in a container beside it. Only success is informative: the engine's own checks
+   * report the failures.
+   */
   async #checkBeside({ driver, spec, timeoutMs }: EarlyCheckTarget, ended: AbortSignal): Promise<ProbeResult> {
     const { clock, engines, log } = this.#options;
     const late = new AbortController();
@@ -176,9 +184,9 @@ export class Probes implements Part {
         { instance: name, probes: probed.state.probes, duration_ms: Math.round(now - before.sinceMs) },
         'the probe succeeds',
       );
-    const counted =
+    const isFailureToReport =
       probed.state.failures > 0 &&
       (probed.state.reason !== before.reason || before.failures < probed.health.unhealthy_after);
-    if (probed.state.ready !== before.ready || counted || before.probes === 0) onChange(name);
+    if (probed.state.ready !== before.ready || isFailureToReport || before.probes === 0) onChange(name);
   }
 }

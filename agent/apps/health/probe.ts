@@ -42,7 +42,7 @@ export function createProber(): Prober {
   return {
     probe: async (target, ended) => {
       const answer = await probes[target.type](target, ended);
-      return answer.ok ? fromApp(target) : explained(answer, target);
+      return answer.ok ? confirmAppHasPort(target) : withListenerHint(answer, target);
     },
     followListeners,
     call: async (target, ended) => {
@@ -53,10 +53,10 @@ export function createProber(): Prober {
 }
 
 /**
- * Fails a probe if another process has the port: a container on the host network also starts then. Only root sees its
- * sockets.
+ * Confirms that a successful probe has reached the app: on the host network, a container also starts if another process
+ * has its port. Passes if that cannot be checked, since only root sees the container's sockets.
  */
-function fromApp({ container, pid, port }: ProbeTarget): Answer {
+function confirmAppHasPort({ container, pid, port }: ProbeTarget): Answer {
   if (container !== 'host' || pid === undefined || process.getuid?.() !== 0) return pass;
   return listenersOf(pid).some((listener) => listener.port === port)
     ? pass
@@ -64,11 +64,12 @@ function fromApp({ container, pid, port }: ProbeTarget): Answer {
 }
 
 /** Adds where the app listens instead. If the app answered, its listeners are not searched. */
-function explained({ isUnreached, ...failure }: Failure, target: ProbeTarget): Failure {
+function withListenerHint({ isUnreached, ...failure }: Failure, target: ProbeTarget): Failure {
   const misplaced = isUnreached ? misplacedApp(target) : undefined;
   return misplaced === undefined ? failure : fail(`${failure.reason}: ${misplaced}`);
 }
 
+/** Returns a hint if the app listens at another address or port than the one that was probed. */
 function misplacedApp(target: ProbeTarget): string | undefined {
   const { pid, container, addr, port } = target;
   if (pid === undefined || container === 'published') return undefined;
@@ -88,12 +89,12 @@ function timed<Target extends { timeoutMs: number }, Success = Answer>(
   const { timeoutMs } = target;
   return new Promise((resolve) => {
     let close: (() => void) | undefined;
-    const giveUp = systemClock.deadline(timeoutMs, () => done(late(timeoutMs)));
+    const cancelTimeout = systemClock.deadline(timeoutMs, () => done(late(timeoutMs)));
     let over = false;
     const done = (answer: Success | Failure): void => {
       if (over) return;
       over = true;
-      giveUp();
+      cancelTimeout();
       close?.();
       resolve(answer);
     };
@@ -138,16 +139,17 @@ function requestStatus(
 ): Promise<Status | Failure> {
   return timed<HookTarget, Status>(target, ({ addr, port, path }, done) => {
     if (/[^\x21-\xff]/.test(path)) throw new Error('the path has a character that must be escaped');
-    let rest = '';
+    let unparsed = '';
     const callback = (length: number): boolean => {
-      const heads = (rest + readBuffer.toString('latin1', 0, length)).split(/\n\r?\n/);
-      rest = heads.pop() ?? '';
+      const completeHeads = (unparsed + readBuffer.toString('latin1', 0, length)).split(/\n\r?\n/);
+      unparsed = completeHeads.pop() ?? '';
       // An interim answer, such as 103, precedes the real one.
-      const head = heads.find((head) => !/^HTTP\/1\.\d 1\d\d/.test(head));
-      const status = Number(/^HTTP\/1\.\d (\d{3})\b/.exec(head ?? '')?.[1]);
+      const finalHead = completeHeads.find((head) => !/^HTTP\/1\.\d 1\d\d/.test(head));
+      const status = Number(/^HTTP\/1\.\d (\d{3})\b/.exec(finalHead ?? '')?.[1]);
       if (status > 0) done({ ok: true, status });
-      else if (head !== undefined || !'HTTP/'.startsWith(rest.slice(0, 5))) done(fail('the response is not HTTP/1'));
-      else if (rest.length > readBuffer.length) done(fail('the head of the response is too long'));
+      else if (finalHead !== undefined || !'HTTP/'.startsWith(unparsed.slice(0, 5)))
+        done(fail('the response is not HTTP/1'));
+      else if (unparsed.length > readBuffer.length) done(fail('the head of the response is too long'));
       return true;
     };
     const socket = connectUntil({ addr, port }, ended, { buffer: readBuffer, callback });
@@ -270,8 +272,10 @@ function grpcFailure(status = 'missing', message: string): string {
 /** Encodes one uncompressed gRPC message. HealthCheckRequest has one field: 1, the name of a service. */
 function healthRequest(service: string): Buffer {
   const name = Buffer.from(service);
+  // The protobuf field is the tag 0x0a, the length as a varint, and the name.
   const length = name.length < 0x80 ? [name.length] : [(name.length & 0x7f) | 0x80, name.length >>> 7];
   const message = name.length === 0 ? name : Buffer.concat([Buffer.from([0x0a, ...length]), name]);
+  // A gRPC message starts with a compression flag and four bytes of length.
   const head = Buffer.alloc(5);
   head.writeUInt32BE(message.length, 1);
   return Buffer.concat([head, message]);

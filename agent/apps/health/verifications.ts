@@ -37,7 +37,10 @@ export class Verifications implements Part {
     return new Map([...this.#all].map(([name, { state }]) => [name, state]));
   }
 
-  /** Probes exactly the instances whose assignments ask for it. While an engine is unreachable, probes continue. */
+  /**
+   * Runs the verify probe of each ready instance whose assignment has one, until it passes, and ends all others. An
+   * instance with a health check of its own needs none. While an engine is unreachable, probes continue.
+   */
   follow({ snapshot, work }: Pick<PassResult, 'snapshot' | 'work'>): void {
     const asked = work.filter(
       (instance) => instance.assignment.verify && !isLeaving(instance) && !hasOwnCheck(instance.unit),

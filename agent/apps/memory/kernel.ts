@@ -55,6 +55,7 @@ async function readMachine(): Promise<MachineMemory | undefined> {
   return memoryOfMachine({ meminfo, vmstat, group });
 }
 
+/** Reads the memory limit and usage of the topmost cgroup; undefined if it has no limit. */
 async function readTopGroup(): Promise<{ limitBytes: number; usedBytes: number } | undefined> {
   for (const { directory, limit, usage } of topGroups) {
     const limitBytes = limitOfGroup(await readKernelFile(`${directory}/${limit}`));
@@ -84,6 +85,7 @@ async function measureUnits(driver: Driver, units: readonly Unit[]): Promise<[Un
   );
 }
 
+/** Sets the `oom_score_adj` of a process, unless its current score is negative. */
 async function setScore(pid: number, score: number): Promise<void> {
   const file = `/proc/${pid}/oom_score_adj`;
   const current = Number(await readKernelFile(file));

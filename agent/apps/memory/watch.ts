@@ -109,7 +109,11 @@ export class MemoryWatch implements Part {
     this.#timer = clock.after(memoryPollMs(machine), () => void this.#poll());
   }
 
-  /** Ranks the apps by their memory if that is due, and updates what the node reports about a shortage of memory. */
+  /**
+   * Measures and ranks the apps again if that is due, and updates the shortage of memory that the node reports. A
+   * census is one measurement of the machine and all apps; a shortage is explained by the census at the time of a kill.
+   * `killed`: the apps without a limit that the kernel has killed since the last poll.
+   */
   async #update(machine: MachineMemory, killed: readonly Assignment[]): Promise<void> {
     const nowMs = this.#options.clock.monotonic();
     const before = this.#census;
@@ -130,8 +134,8 @@ export class MemoryWatch implements Part {
     this.#shortage = shortage && lastingShortage(shortage, machine, this.#assigned, nowMs);
   }
 
-  /** Measures the apps, and gives each its score. */
-  async #rank(before: MachineMemory): Promise<MemoryCensus> {
+  /** Measures the running apps, sets the OOM score of their processes, and returns the measurements. */
+  async #rank(earlierReading: MachineMemory): Promise<MemoryCensus> {
     const { clock, kernel } = this.#options;
     this.#hasNewRun = false;
     const running = [...this.#apps.values()].filter(({ unit }) => unit.state === 'running');
@@ -143,7 +147,7 @@ export class MemoryWatch implements Part {
       return memory ? [{ ...memory, service, revision, hasLimit: hasLimit(assignment), ageMs }] : [];
     });
     // Read again: the memory of an app that was killed meanwhile must not count as that of other programs.
-    const census = { atMs: clock.monotonic(), machine: (await kernel.machine()) ?? before, apps };
+    const census = { atMs: clock.monotonic(), machine: (await kernel.machine()) ?? earlierReading, apps };
 
     const scores = oomScoresOf(census);
     await Promise.all(scores.map((score, at) => kernel.setScore(apps[at]?.pids ?? [], score)));

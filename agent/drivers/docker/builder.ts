@@ -166,30 +166,34 @@ export class DockerBuilder implements ImageBuilder {
     const input = new PassThrough();
     input.write(`${Buffer.from(scriptOf(task, info)).toString('base64')}\n`);
     const splitter = new LineSplitter(0, false);
-    let last = '';
+    let lastLine = '';
     const output = async (bytes: Buffer): Promise<void> => {
       for (const { text } of splitter.push(bytes)) {
         print(text);
-        last = text.trim() || last;
+        lastLine = text.trim() || lastLine;
       }
     };
     const spec = this.#specOf(task, registryHostsIn(await readFile('/etc/hosts', 'utf8').catch(() => '')));
     const { code, errors } = await oneShots.runAs(spec, bodyOf(spec, info), { input, output }, signal);
     if (code === 0) return;
-    if (code === exits.failed && isRegistryOutage(last))
-      throw new PhotonError('image_missing', last, {
+    if (code === exits.failed && isRegistryOutage(lastLine))
+      throw new PhotonError('image_missing', lastLine, {
         next: `Check that a container on ${nodeId} reaches the registry. Its name must be in DNS, or in /etc/hosts with an IPv4 address that is not loopback`,
       });
-    if (code === exits.failed) throw new PhotonError('process_failed', last);
+    if (code === exits.failed) throw new PhotonError('process_failed', lastLine);
     if (code === exits.killed)
       throw new PhotonError('process_failed', 'it was killed, as at its limit of memory (builds.memory_mb)');
     if (code === exits.noProgram)
       throw new PhotonError('unsupported', `${nodeId} lacks perl, dockerd, the command docker, or its plugin buildx`, {
         next: 'Install them there; on Debian and Ubuntu the plugin is the package docker-buildx',
       });
-    throw new PhotonError('engine_failed', `could not start a rootless Docker on ${nodeId}: ${errors.trim() || last}`, {
-      next: 'A builder needs user namespaces. Allow them there, or move the role builder to another node',
-    });
+    throw new PhotonError(
+      'engine_failed',
+      `could not start a rootless Docker on ${nodeId}: ${errors.trim() || lastLine}`,
+      {
+        next: 'A builder needs user namespaces. Allow them there, or move the role builder to another node',
+      },
+    );
   }
 
   /** Returns the spec of the container that runs a build. */
@@ -235,10 +239,12 @@ export class DockerBuilder implements ImageBuilder {
     };
   }
 
+  /** Creates the empty image on which the builder's container runs, unless it exists. */
   async #ensureImage(): Promise<void> {
     const { docker } = this.#options;
     try {
       if ((await docker.listImages({ filters: { reference: [emptyImage.repo] } })).length > 0) return;
+      // These zeros are an empty tar archive.
       const progress = await docker.importImage(new PassThrough().end(Buffer.alloc(1024)), emptyImage);
       for await (const _ of progress);
     } catch (thrown) {

@@ -87,7 +87,10 @@ async function negotiate(options: ClientOptions, abortSignal?: AbortSignal): Pro
   return version;
 }
 
-/** Creates a client with a fixed API version. It follows no redirects, and its errors name their request. */
+/**
+ * Creates a client with a fixed API version. It follows no redirects, limits the size of responses about images, and
+ * names the request in its errors.
+ */
 function plainClient({ socketPath, timeout }: ClientOptions, version?: string): Docker {
   const docker = new Docker({
     version,
@@ -105,8 +108,8 @@ function plainClient({ socketPath, timeout }: ClientOptions, version?: string): 
     });
   };
   const build = modem.buildRequest.bind(modem);
-  // The client repeats the query in the body. HAProxy upgrades no connection whose request has a body. Only EXEC needs
-  // one.
+  // For an attach, the client repeats the query in the body, and HAProxy upgrades no connection whose request has a
+  // body. So the body is dropped. Only EXEC needs one.
   modem.buildRequest = (request, context, body, done) =>
     context.hijack && context.openStdin
       ? build(

@@ -16,7 +16,10 @@ export class ConfigFiles {
     this.#directory = directory;
   }
 
-  /** Writes the files into a new subdirectory, and calls `create` with them. */
+  /**
+   * Writes the files into a new subdirectory, and calls `create` with their mounts. Until that ends, `written` does not
+   * list the subdirectory, so that it is not pruned.
+   */
   async provide<T>(
     files: NonNullable<ContainerOptions['files']>,
     create: (mounts: FileMount[]) => Promise<T>,

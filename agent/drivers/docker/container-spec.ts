@@ -111,8 +111,9 @@ export function boundTo(directory: string): Record<string, string> {
 }
 
 /**
- * Returns the mount of a volume; an existing one keeps its labels. `copies`: Docker copies the image's files into it;
- * only for a fill.
+ * Returns the mount of a volume or of a host path; an existing volume keeps its labels. `protectsSubmounts`: the engine
+ * can make the mounts below a read-only path read-only too; otherwise they are left out. `copies`: Docker copies the
+ * image's files into the volume.
  */
 function volumeMount(
   { directory, readOnly, source, target }: UnitSpec['volumes'][number] & { directory?: string },
@@ -149,7 +150,8 @@ export function checkInherited(image: string, config: { Labels?: object | null; 
 }
 
 /**
- * Returns the volumes that the image declares or the spec adds to them, and at whose paths the container has no mount.
+ * Returns a named volume of the slot for each path that the image or `spec.volumePaths` declares as a volume, and at
+ * which the container has no other mount. Returns none unless `spec.imageVolumes` says how to name them.
  */
 export function imageVolumesOf(
   spec: UnitSpec,
@@ -210,6 +212,7 @@ function optionsOf({
 
 const interfaceSysctl = /^(net\.[^.]+\.[^.]+)\.eth0\./;
 
+/** Converts the sysctls of `eth0` to the option with which Docker takes them for a network endpoint. */
 function endpointOptionsOf(sysctls: readonly [string, string][]): Record<string, string> {
   const settings = sysctls.map(([name, value]) => `${name.replace(interfaceSysctl, '$1.IFNAME.')}=${value}`);
   return { 'com.docker.network.endpoint.sysctls': settings.join() };
@@ -307,9 +310,9 @@ function bindingsOf({
   publish,
   publishExtra = [],
 }: UnitSpec): [string, { HostIp: string; HostPort: string }[]][] {
-  const called = [publish ?? [], publishExtra].flat();
+  const appPorts = [publish ?? [], publishExtra].flat();
   const all = [
-    ...called.map((port): Publication => ({ address: port.addr, host_port: port.port, port: port.containerPort })),
+    ...appPorts.map((port): Publication => ({ address: port.addr, host_port: port.port, port: port.containerPort })),
     ...publications,
   ];
   return [...Map.groupBy(all, ({ port, protocol = 'tcp' }) => `${port}/${protocol}`)].map(([target, places]) => [
@@ -377,6 +380,10 @@ interface Circumstances {
   cgroupDriver?: string | undefined;
 }
 
+/**
+ * Returns the labels of a container that runs for an order; none for an app. The empty ones keep agents from taking it
+ * for an app.
+ */
 function orderLabelsOf({ labels, order }: UnitSpec): Record<string, string> {
   return order === undefined
     ? {}
@@ -531,8 +538,8 @@ const limitFields: Readonly<Record<string, readonly string[]>> = {
 };
 
 /**
- * Removes the limits that the machine can't enforce. Docker would ignore some and refuse others, and Podman would fail
- * at the start.
+ * Removes the limits that the machine can't enforce, and lists them in a label. Docker would ignore some and refuse
+ * others, and Podman would fail at the start.
  */
 export function withoutLimits(body: ContainerCreateOptions, missing: readonly string[]): ContainerCreateOptions {
   const { HostConfig: host = {}, Labels: labels } = body;
@@ -591,8 +598,8 @@ const debugLimits = {
 const debugCapabilities = ['DAC_OVERRIDE', 'SYS_PTRACE'];
 
 /**
- * Returns the user and capabilities of a shell. Among the machine's processes it has only its app's: SYS_PTRACE would
- * give it root.
+ * Returns the user and capabilities of a debug shell: root with `debugCapabilities`. If the app shares the machine's
+ * processes, the shell gets only the app's rights, because SYS_PTRACE would give it root on the machine.
  */
 function debugRightsOf({ Config: config, HostConfig: host }: DebugSpec['app']): {
   user: string;

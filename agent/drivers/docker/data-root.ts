@@ -19,7 +19,10 @@ export class DataRoot {
     this.#docker = docker;
   }
 
-  /** Checks that Docker started with its data directory mounted. Throws `mount_missing` and engine_*. */
+  /**
+   * Checks that Docker started with its data directory mounted. A mount that was missing counts as missing until
+   * dockerd has another pid. Throws `mount_missing` and engine_*.
+   */
   async check(): Promise<void> {
     if (this.#isChecked) return;
     const pid = await readFile('/run/docker.pid', 'utf8').catch(() => undefined);
@@ -37,6 +40,10 @@ export class DataRoot {
     this.#isChecked = false;
   }
 
+  /**
+   * Returns the mount point that Docker's data directory needs and that is not mounted; undefined if Docker runs
+   * elsewhere.
+   */
   async #missingMount(): Promise<string | undefined> {
     const asked = this.#docker.info().catch(failedTo('read the data directory of Docker'));
     const { DockerRootDir: root, Name: host } = (await asked) as { DockerRootDir?: string; Name?: string };

@@ -62,6 +62,10 @@ export class DebugContainers {
     this.#stream = dockerClient({ isPodman, socketPath });
   }
 
+  /**
+   * Returns how to open a terminal at an instance: by attaching, if its container waits for a user to start, or else in
+   * or beside the running container. Undefined if it is neither.
+   */
   async find(service: string, instanceId: string): Promise<DebugTarget | undefined> {
     const { engine } = this.#options;
     const unit = (await engine.list()).find(
@@ -101,7 +105,11 @@ export class DebugContainers {
     }
   }
 
-  /** Starts a user's shell, command or copy: in the app's container, or in a debug container beside it. */
+  /**
+   * Starts a user's shell, `exec` or `cp`. A shell runs in a debug container beside the app, and `exec` in the app's
+   * own. `cp` tries the app's container, and falls back to a debug container. Throws `policy_refused` if the app has
+   * more host access than the node's policy allows.
+   */
   async #start(unit: Unit, request: DebugRequest, signal: AbortSignal): Promise<DebugRun> {
     const { clock, image, policy } = this.#options;
     const { id, labels } = unit;
@@ -137,11 +145,16 @@ export class DebugContainers {
     request: DebugRequest,
     signal: AbortSignal,
   ): Promise<DebugRun> {
-    const { clusterId, engine, image: usual, mayUse, nodeId, policy } = this.#options;
-    const { command, image = usual, terminal } = request;
+    const { clusterId, engine, image: defaultImage, mayUse, nodeId, policy } = this.#options;
+    const { command, image = defaultImage, terminal } = request;
     const refusal = policyRefusal(policy.rules(), { run: debugRunOf(image, app) });
     if (refusal) throw refused(refusal);
-    const { digest } = await engine.images.ensure(image, signal, undefined, image === usual ? undefined : mayUse);
+    const { digest } = await engine.images.ensure(
+      image,
+      signal,
+      undefined,
+      image === defaultImage ? undefined : mayUse,
+    );
     await policy.admitImage(digest);
     const name = `${containerName(clusterId, labels.instance)}-debug-${randomBytes(4).toString('hex')}`;
     const local = await engine.images.localName(digest);
@@ -172,7 +185,8 @@ export class DebugContainers {
   }
 
   /**
-   * Starts a container that waits for a user, and attaches to it. It is that of a task: the loop stops and removes it.
+   * Attaches to the container of a task that waits for a user, and starts it. The agent's loop stops and removes it
+   * later.
    */
   async #startHeld({ id, labels }: Unit, terminal: TerminalSize | undefined): Promise<DebugRun> {
     return this.#attach(id, terminal, this.#options.engine.held.take(id)).catch(

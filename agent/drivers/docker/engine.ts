@@ -150,14 +150,14 @@ export class DockerEngine implements ContainerEngine {
   readonly #options: DockerOptions;
   readonly #clock: Clock;
   readonly #log: Log;
-  readonly #ask: Docker;
-  readonly #work: Docker;
-  readonly #stream: Docker;
+  readonly #queryClient: Docker;
+  readonly #changeClient: Docker;
+  readonly #streamClient: Docker;
   readonly images: DockerImages;
   readonly networks: DockerNetworks;
   readonly externalNetworks: ExternalNetworks;
   readonly volumes: DockerVolumes;
-  readonly storage = new EngineStorage(() => this.#asked());
+  readonly storage = new EngineStorage(() => this.#machineFacts());
   readonly foreign: ForeignDataFinder;
   readonly secondWriters: SecondWriters;
   readonly held: HeldStarts;
@@ -175,11 +175,11 @@ export class DockerEngine implements ContainerEngine {
   /** Containers that are known to have this node's labels. */
   readonly #ours = new Set<string>();
   /** Cached answers of inspect, kept only while the event stream reports changes. */
-  readonly #remembered = new Map<string, Observed>();
+  readonly #cachedUnits = new Map<string, Observed>();
   readonly #recentContainers: RecentList<Docker.ContainerInfo>;
   readonly #recentNetworks: RecentList<UnitNetwork>;
   /** The last known state of each container. */
-  readonly #last = new Map<string, Unit>();
+  readonly #lastUnits = new Map<string, Unit>();
   /**
    * Containers that the engine starts, stops or removes at the moment. Until it is done, it does not respond to an
    * inspection of them.
@@ -191,7 +191,7 @@ export class DockerEngine implements ContainerEngine {
   readonly #oomKills = new Map<string, number>();
   /** Counts possible changes, so that an answer from before a change is not cached after it. */
   #changes = 0;
-  #live = false;
+  #hasEventStream = false;
   #machine: EngineMachine | undefined;
   #events: DockerEvents | undefined;
   readonly #subscribers = new Set<(instance?: string) => void>();
@@ -203,39 +203,39 @@ export class DockerEngine implements ContainerEngine {
     const { isPodman, socketPath, timeoutMs = questionTimeoutMs } = options;
     const socket = { isPodman, socketPath };
     this.title = isPodman ? 'Podman' : 'the Docker engine';
-    this.#ask = dockerClient({ ...socket, timeout: timeoutMs });
-    this.#work = dockerClient({ ...socket, timeout: timeoutMs * workFactor });
-    this.#stream = dockerClient(socket);
+    this.#queryClient = dockerClient({ ...socket, timeout: timeoutMs });
+    this.#changeClient = dockerClient({ ...socket, timeout: timeoutMs * workFactor });
+    this.#streamClient = dockerClient(socket);
     this.images = new DockerImages({
-      unary: this.#ask,
-      work: this.#work,
-      stream: this.#stream,
+      unary: this.#queryClient,
+      work: this.#changeClient,
+      stream: this.#streamClient,
       clock: this.#clock,
       clusterId: options.clusterId,
       configDirectory: options.configDirectory ?? dockerConfigDirectory(),
       guard: options.pullGuard,
     });
-    this.#recentContainers = new RecentList(this.#clock, () => this.#live);
-    this.#recentNetworks = new RecentList(this.#clock, () => this.#live);
-    this.networks = new DockerNetworks(this.#work, options, this.#recentNetworks);
-    this.externalNetworks = new ExternalNetworks(this.#work, options);
+    this.#recentContainers = new RecentList(this.#clock, () => this.#hasEventStream);
+    this.#recentNetworks = new RecentList(this.#clock, () => this.#hasEventStream);
+    this.networks = new DockerNetworks(this.#changeClient, options, this.#recentNetworks);
+    this.externalNetworks = new ExternalNetworks(this.#changeClient, options);
     const forFiles = dockerClient({ ...socket, timeout: filesTimeoutMs });
-    this.volumes = new DockerVolumes(this.#work, {
+    this.volumes = new DockerVolumes(this.#changeClient, {
       ...options,
       forFiles,
-      host: async () => (await this.#asked()).Name,
+      host: async () => (await this.#machineFacts()).Name,
     });
     this.#fills = new VolumeFills(forFiles, this.volumes, options.archives, isPodman);
-    this.#names = new GivenNames(this.#work, this.#log);
-    this.#dataRoot = new DataRoot(this.#ask);
-    this.foreign = new ForeignDataFinder(this.#work, options);
+    this.#names = new GivenNames(this.#changeClient, this.#log);
+    this.#dataRoot = new DataRoot(this.#queryClient);
+    this.foreign = new ForeignDataFinder(this.#changeClient, options);
     this.secondWriters = new SecondWriters({
       ...options,
-      docker: this.#ask,
+      docker: this.#queryClient,
       clock: this.#clock,
       log: this.#log,
       saved: options.savedWriters,
-      isLive: () => this.#live,
+      isLive: () => this.#hasEventStream,
       onChange: () => this.#notify(),
     });
     this.held = new HeldStarts(this.#clock);
@@ -245,7 +245,7 @@ export class DockerEngine implements ContainerEngine {
     this.#mounts = new ContainerMounts({ owner, ceiling: options.ceiling, volumes: this.volumes, log: this.#log });
     this.#targets = new MountTargets({
       ...options,
-      docker: this.#ask,
+      docker: this.#queryClient,
       mounts: this.#mounts,
       volumes: this.volumes,
       storage: this.storage,
@@ -255,19 +255,22 @@ export class DockerEngine implements ContainerEngine {
     const start = this.#startInTurn.bind(this);
     this.oneShots = new DockerOneShots({
       ...options,
-      docker: this.#work,
-      stream: this.#stream,
+      docker: this.#changeClient,
+      stream: this.#streamClient,
       images: this.images,
       create,
       start,
     });
-    this.builder = new DockerBuilder({ ...options, docker: this.#work, oneShots: this.oneShots });
+    this.builder = new DockerBuilder({ ...options, docker: this.#changeClient, oneShots: this.oneShots });
     void holdOpen(options.sharedFiles ?? []);
   }
 
   async info(): Promise<{ version: string; liveRestore: boolean; missingLimits: string[] }> {
     try {
-      const info = (await this.#ask.info()) as EngineInfo & { ServerVersion?: string; LiveRestoreEnabled?: boolean };
+      const info = (await this.#queryClient.info()) as EngineInfo & {
+        ServerVersion?: string;
+        LiveRestoreEnabled?: boolean;
+      };
       const { LiveRestoreEnabled: liveRestore, ServerVersion: version = 'unknown' } = info;
       return { version, liveRestore: liveRestore === true, missingLimits: missingLimits(info) };
     } catch (error) {
@@ -279,14 +282,17 @@ export class DockerEngine implements ContainerEngine {
     return this.#isNftables;
   }
 
-  /** Returns the containers of this node, sorted by instance. Also deletes the files of those that are gone. */
+  /**
+   * Returns the containers of this node, sorted by instance. Also deletes the configuration files of removed
+   * containers. Throws `mount_missing` if Docker has started without its data directory.
+   */
   async list(): Promise<Unit[]> {
     await this.#mounts.clean();
     const written = await this.#configFiles.written();
-    const listed = await this.#recentContainers.get(() => this.#listed());
+    const listed = await this.#recentContainers.get(() => this.#listContainers());
     await this.#dataRoot.check();
     // The name of the backend may be `nftables+firewalld`.
-    this.#isNftables = (await this.#asked()).FirewallBackend?.Driver?.startsWith('nftables') === true;
+    this.#isNftables = (await this.#machineFacts()).FirewallBackend?.Driver?.startsWith('nftables') === true;
     if (written.length > 0 && !this.oneShots.isStarting) await this.#pruneFiles(written, listed);
 
     const units = await this.#observeAll(listed);
@@ -313,10 +319,11 @@ export class DockerEngine implements ContainerEngine {
 
   /** Drops the cached facts of all containers except those with these ids. */
   #forgetAllBut(existing: ReadonlySet<string>): void {
-    for (const id of this.#remembered.keys()) if (!existing.has(id)) this.#remembered.delete(id);
+    for (const id of this.#cachedUnits.keys()) if (!existing.has(id)) this.#cachedUnits.delete(id);
     for (const id of this.#oomKills.keys()) if (!existing.has(id)) this.#oomKills.delete(id);
     for (const id of this.#ours) if (!existing.has(id)) this.#ours.delete(id);
-    for (const id of this.#last.keys()) if (!existing.has(id) && !this.#changing.has(id)) this.#last.delete(id);
+    for (const id of this.#lastUnits.keys())
+      if (!existing.has(id) && !this.#changing.has(id)) this.#lastUnits.delete(id);
   }
 
   /** Returns the ids of the containers with a process, from the names of cgroups; undefined if /proc can't be read. */
@@ -330,17 +337,17 @@ export class DockerEngine implements ContainerEngine {
   /**
    * Lists this node's containers, or those of one instance. It removes a damaged container that makes the list fail.
    */
-  async #listed(instance?: string): Promise<Docker.ContainerInfo[]> {
+  async #listContainers(instance?: string): Promise<Docker.ContainerInfo[]> {
     const { clusterId, nodeId } = this.#options;
     const label = [`${labelNames.cluster}=${clusterId}`, `${labelNames.node}=${nodeId}`];
     if (instance !== undefined) label.push(`${labelNames.instance}=${instance}`);
     try {
-      return await this.#ask.listContainers({ all: true, filters: { label } });
+      return await this.#queryClient.listContainers({ all: true, filters: { label } });
     } catch (error) {
       const damaged = containerWithoutLayer(error);
       if (damaged === undefined) throw engineError(error, 'list the containers');
       await this.#removeDamaged(damaged);
-      return this.#listed(instance);
+      return this.#listContainers(instance);
     }
   }
 
@@ -351,7 +358,7 @@ export class DockerEngine implements ContainerEngine {
   async #removeDamaged(id: string): Promise<void> {
     try {
       // Without `force`, a running one stays.
-      await this.#work.getContainer(id).remove();
+      await this.#changeClient.getContainer(id).remove();
     } catch (error) {
       throw engineError(error, `remove container ${id.slice(0, 12)}, whose layer is damaged`);
     }
@@ -371,8 +378,8 @@ export class DockerEngine implements ContainerEngine {
   }
 
   /**
-   * Observes a container unless its start hangs, which an app can cause by a FIFO. That must not hide the other
-   * containers.
+   * Observes a container. If the engine responds, but not about this stopped container, its start hangs, which an app
+   * can cause by a FIFO. It then counts as `created` until an inspection returns, so that it does not hide the others.
    */
   async #observeUnlessStuck(
     { Id: id, Labels: labels, State: state }: Docker.ContainerInfo,
@@ -383,20 +390,20 @@ export class DockerEngine implements ContainerEngine {
     } catch (error) {
       if (!['created', 'exited'].includes(state) || statusOf((error as Error).cause) !== undefined) throw error;
       // Fails if the whole engine is silent.
-      await this.#listed();
+      await this.#listContainers();
       this.#stuck.add(id);
       const release = (): boolean => this.#stuck.delete(id);
-      void this.#stream.getContainer(id).inspect().then(release, release);
+      void this.#streamClient.getContainer(id).inspect().then(release, release);
     }
     return { id, labels: labelsOf(labels), state: 'created' };
   }
 
   /** Returns a container as a unit: from the cache if that still has this `state`, or else from the engine. */
   async #observe(id: string, state: string, readSubnets: () => Promise<Subnet[]>): Promise<Unit | undefined> {
-    const cached = this.#remembered.get(id);
+    const cached = this.#cachedUnits.get(id);
     if (cached?.state === state && this.#clock.monotonic() < cached.untilMs) return cached.unit;
     // While the agent starts or stops a container, its last known state counts.
-    const last = this.#changing.has(id) ? this.#last.get(id) : undefined;
+    const last = this.#changing.has(id) ? this.#lastUnits.get(id) : undefined;
     if (last) return last;
 
     const changesBefore = this.#changes;
@@ -405,12 +412,12 @@ export class DockerEngine implements ContainerEngine {
     const needsSubnets = inspected.State.Running && fixedAddressOf(inspected) === undefined;
     const unit = unitOf(inspected, needsSubnets ? await readSubnets() : [], this.#oomKills.get(id));
     this.#ours.add(id);
-    this.#last.set(id, unit);
+    this.#lastUnits.set(id, unit);
 
     // The result is cached only if events would announce a change, and none has arrived during the request.
     const untilMs = this.#clock.monotonic() + this.#cacheMsOf(unit);
-    if (this.#live && changesBefore === this.#changes)
-      this.#remembered.set(id, { state: inspected.State.Status, unit, untilMs });
+    if (this.#hasEventStream && changesBefore === this.#changes)
+      this.#cachedUnits.set(id, { state: inspected.State.Status, unit, untilMs });
     return unit;
   }
 
@@ -423,14 +430,17 @@ export class DockerEngine implements ContainerEngine {
 
   async #inspect(id: string): Promise<Docker.ContainerInspectInfo | undefined> {
     try {
-      return await this.#ask.getContainer(id).inspect();
+      return await this.#queryClient.getContainer(id).inspect();
     } catch (error) {
       if (statusOf(error) === 404) return undefined;
       throw engineError(error, `inspect container ${id.slice(0, 12)}`);
     }
   }
 
-  /** Creates the container of a unit, with its volumes and files, and returns its id. Does not start it. */
+  /**
+   * Creates the container of a unit and returns its id, without starting it. It first fills new volumes from their
+   * archives or from the image, and checks all mounts, while no other container with these volumes starts.
+   */
   async create(spec: UnitSpec): Promise<string> {
     const { clusterId, nodeId } = this.#options;
     if (spec.labels.cluster !== clusterId || spec.labels.node !== nodeId) {
@@ -446,18 +456,18 @@ export class DockerEngine implements ContainerEngine {
     const secretEnv = await readSecretEnv(spec, diskFiles, this.#options.ceiling);
     const imageConfig = await this.images.configOf(spec.image);
     checkInherited(spec.image, imageConfig);
-    const whole = { ...spec, volumes: [...spec.volumes, ...imageVolumesOf(spec, imageConfig)] };
+    const fullSpec = { ...spec, volumes: [...spec.volumes, ...imageVolumesOf(spec, imageConfig)] };
     const image = await this.images.localName(spec.image);
-    const id = await this.#targets.forCreate(whole, async () => {
-      await this.#fills.fromArchives({ ...whole, image });
-      return this.volumes.marking(whole.volumes, () =>
-        this.#mounts.forCreate(whole, async (safe) => {
-          await this.#fills.fromImage({ ...safe, image });
-          return this.#createWithFiles(safe, secretEnv);
+    const id = await this.#targets.forCreate(fullSpec, async () => {
+      await this.#fills.fromArchives({ ...fullSpec, image });
+      return this.volumes.marking(fullSpec.volumes, () =>
+        this.#mounts.forCreate(fullSpec, async (checkedSpec) => {
+          await this.#fills.fromImage({ ...checkedSpec, image });
+          return this.#createWithFiles(checkedSpec, secretEnv);
         }),
       );
     });
-    if (!hasRecursiveReadOnly(await this.#asked())) await this.#mounts.warnOfHidden(spec);
+    if (!hasRecursiveReadOnly(await this.#machineFacts())) await this.#mounts.warnOfHidden(spec);
     return id;
   }
 
@@ -465,7 +475,7 @@ export class DockerEngine implements ContainerEngine {
   async #createWithFiles(spec: UnitSpec, secretEnv: Record<string, string>): Promise<string> {
     const { files = [] } = spec.container ?? {};
     if (files.length === 0 && !spec.secrets?.mounts.length) return this.#create(spec, secretEnv);
-    if (!canReadPrivateFiles(await this.#asked()))
+    if (!canReadPrivateFiles(await this.#machineFacts()))
       throw new PhotonError(
         'process_failed',
         "with SELinux or user namespaces, containers can't read run.files or the files of secrets",
@@ -511,7 +521,7 @@ export class DockerEngine implements ContainerEngine {
     files: FileMount[],
   ): Promise<Docker.ContainerCreateOptions> {
     const { check, image = '' } = spec;
-    const machine = await this.#asked();
+    const machine = await this.#machineFacts();
     const imageConfig = await this.images.configOf(image);
     const healthcheck = healthcheckOf(check, imageConfig.Healthcheck, hasApi(machine, '1.44'));
 
@@ -538,10 +548,10 @@ export class DockerEngine implements ContainerEngine {
   ): Promise<string> {
     // _query and _body keep the environment out of the URL, and so out of logs.
     const request = { _query: { name }, _body: body } as Docker.ContainerCreateOptions;
-    const { id } = await this.#work.createContainer(request).finally(() => this.#recentContainers.forget());
+    const { id } = await this.#changeClient.createContainer(request).finally(() => this.#recentContainers.forget());
 
     this.#ours.add(id);
-    this.#last.set(id, withoutUndefined<Unit>({ id, labels, state: 'created', address, joined }));
+    this.#lastUnits.set(id, withoutUndefined<Unit>({ id, labels, state: 'created', address, joined }));
     return id;
   }
 
@@ -549,11 +559,11 @@ export class DockerEngine implements ContainerEngine {
    * Returns the facts of the engine's machine, which may be another one. Asks once for each connection of the event
    * stream, and again after a slow ping.
    */
-  async #asked(): Promise<EngineMachine> {
+  async #machineFacts(): Promise<EngineMachine> {
     try {
       const { isPodman, socketPath, timeoutMs: timeout = questionTimeoutMs } = this.#options;
       this.#machine ??= {
-        ...((await this.#ask.info()) as EngineMachine),
+        ...((await this.#queryClient.info()) as EngineMachine),
         api: isPodman ? undefined : await apiVersionOf({ socketPath, timeout }),
       };
       this.#starts.cpus = this.#machine.NCPU;
@@ -583,7 +593,7 @@ export class DockerEngine implements ContainerEngine {
   }
 
   /** Checks whether the container exists. Throws if it does not have this node's labels. */
-  async #present(id: string): Promise<boolean> {
+  async #existsAsOurs(id: string): Promise<boolean> {
     if (this.#ours.has(id)) return true;
     const found = await this.#inspect(id);
     if (!found) return false;
@@ -596,7 +606,10 @@ export class DockerEngine implements ContainerEngine {
     return true;
   }
 
-  /** Starts a container unless it runs. Throws `unit_broken` if it must be created again to be safe. */
+  /**
+   * Starts a container unless it runs; one with `run.attached` first waits for a user. `usedCopies`: the volumes and
+   * paths on which the app has already run. Throws `unit_broken` if the container must be created again to be safe.
+   */
   async start(id: string, usedCopies?: readonly string[]): Promise<void> {
     if (this.#stuck.has(id))
       throw new PhotonError(
@@ -607,12 +620,12 @@ export class DockerEngine implements ContainerEngine {
         },
       );
 
-    const found = (await this.#present(id)) ? await this.#inspect(id) : undefined;
+    const found = (await this.#existsAsOurs(id)) ? await this.#inspect(id) : undefined;
     if (!found)
       throw new PhotonError('engine_failed', `could not start container ${id.slice(0, 12)}: it no longer exists`);
     if (found.State.Running) return;
 
-    if (lacksLimits(found.Config.Labels, missingLimits(await this.#asked())))
+    if (lacksLimits(found.Config.Labels, missingLimits(await this.#machineFacts())))
       throw new PhotonError(
         'unit_broken',
         `could not start container ${id.slice(0, 12)}: it lacks limits that the machine now enforces`,
@@ -662,7 +675,7 @@ export class DockerEngine implements ContainerEngine {
     this.#oomKills.delete(found.Id);
 
     try {
-      await this.#work.getContainer(found.Id).start();
+      await this.#changeClient.getContainer(found.Id).start();
     } catch (error) {
       if (statusOf(error) === 304) return;
       if (messageOf(error).includes(`path does not exist: ${this.#options.filesDirectory}/`))
@@ -680,29 +693,34 @@ export class DockerEngine implements ContainerEngine {
     return this.oneShots.runBeside(spec, signal);
   }
 
+  /**
+   * Runs `spec` as a trial of the app in the container `id`, for as long as `observe` examines it. Does nothing if that
+   * container is gone.
+   */
   async runTrial(id: string, spec: UnitSpec, observe: (trial: RunningTrial) => Promise<void>): Promise<void> {
     const app = await this.#inspect(id);
     if (app) await this.oneShots.runTrial(await withoutDeleted(spec, app.Config.Labels), observe);
   }
 
+  /** Checks whether a running container uses one of the volumes that this container may write to. */
   async sharesVolumes(id: string): Promise<boolean> {
     const { Mounts: mounts = [] } = (await this.#inspect(id)) ?? {};
     const volume = mounts.flatMap(({ Name: name, RW: isWritable }) => (isWritable && name ? name : []));
     if (volume.length === 0) return false;
     try {
-      return (await this.#ask.listContainers({ filters: { volume } })).length > 0;
+      return (await this.#queryClient.listContainers({ filters: { volume } })).length > 0;
     } catch (error) {
       throw engineError(error, 'list the containers of a volume');
     }
   }
 
   async signal(id: string, signal: string): Promise<void> {
-    if (await this.#present(id)) await this.#kill(id, signal);
+    if (await this.#existsAsOurs(id)) await this.#kill(id, signal);
   }
 
   /** Sends a container its stop signal, and SIGKILL after `timeoutS`. Throws `engine_failed` if it survives that. */
   async stop(id: string, signal: string | undefined, timeoutS: number): Promise<void> {
-    if (!(await this.#present(id))) return;
+    if (!(await this.#existsAsOurs(id))) return;
     this.#changing.add(id);
     try {
       if (timeoutS > 0) {
@@ -740,10 +758,10 @@ export class DockerEngine implements ContainerEngine {
     return signal || undefined;
   }
 
-  /** Returns false if there is no running container. */
+  /** Sends a signal to a container. Returns false if it does not run. */
   async #kill(id: string, signal: string): Promise<boolean> {
     try {
-      await this.#work.getContainer(id).kill({ signal });
+      await this.#changeClient.getContainer(id).kill({ signal });
       return true;
     } catch (error) {
       if (statusOf(error) === 404 || (statusOf(error) === 409 && /is not running/i.test(messageOf(error))))
@@ -763,7 +781,7 @@ export class DockerEngine implements ContainerEngine {
       const abort = new AbortController();
       const timer = this.#clock.after(remainingMs, () => abort.abort());
       try {
-        await this.#stream
+        await this.#streamClient
           .getContainer(id)
           .wait({ condition: 'not-running', abortSignal: abort.signal } as { condition: 'not-running' });
       } catch (error) {
@@ -777,11 +795,11 @@ export class DockerEngine implements ContainerEngine {
 
   /** Removes a container, even a running one, and keeps its volumes. Does nothing if it is gone. */
   async remove(id: string): Promise<void> {
-    if (!(await this.#present(id))) return;
+    if (!(await this.#existsAsOurs(id))) return;
     this.#changing.add(id);
     try {
       // Without `v`: volumes that the image declares may have the app's data.
-      await this.#work.getContainer(id).remove({ force: true });
+      await this.#changeClient.getContainer(id).remove({ force: true });
     } catch (error) {
       const status = statusOf(error);
       if (status !== 404 && status !== 409) throw engineError(error, `remove container ${id.slice(0, 12)}`);
@@ -802,17 +820,19 @@ export class DockerEngine implements ContainerEngine {
   async #removeEtcCopies(): Promise<void> {
     const { clusterId: cluster, isPodman, nodeId: node } = this.#options;
     if (isPodman) return;
-    await removeUnusedEtcCopies(this.#work, { cluster, node }).catch((error: unknown) =>
+    await removeUnusedEtcCopies(this.#changeClient, { cluster, node }).catch((error: unknown) =>
       this.#log.warn({ err: error }, 'could not delete the copies of /etc that removed containers had'),
     );
   }
 
   /** Returns the last lines of a container's output. They are empty if it is gone, or was attached. */
   async output(id: string): Promise<Output> {
-    const found = (await this.#present(id)) ? await this.#inspect(id) : undefined;
+    const found = (await this.#existsAsOurs(id)) ? await this.#inspect(id) : undefined;
     if (!found || isAttached(found)) return { text: '', cut: false };
     try {
-      const stream = await buffer(await openLogs(this.#ask.getContainer(id), { follow: false, tail: outputLines }));
+      const stream = await buffer(
+        await openLogs(this.#queryClient.getContainer(id), { follow: false, tail: outputLines }),
+      );
       const bytes = found.Config.Tty ? stream : withoutHeads(stream);
       // The engine returned as many lines as requested, so there may be earlier ones.
       const lines = bytes.subarray(-outputBytes).toString('latin1').split('\n').length - 1;
@@ -854,9 +874,9 @@ export class DockerEngine implements ContainerEngine {
   #follow(): DockerEvents {
     const { clusterId, isPodman, nodeId } = this.#options;
     return new DockerEvents({
-      stream: this.#stream,
+      stream: this.#streamClient,
       // dockerd responds to `/_ping` and to lists by itself. For `/version` and `/info` it asks containerd.
-      ping: () => (isPodman ? this.#ask.ping() : this.#ask.version()),
+      ping: () => (isPodman ? this.#queryClient.ping() : this.#queryClient.version()),
       clusterId,
       nodeId,
       clock: this.#clock,
@@ -876,7 +896,7 @@ export class DockerEngine implements ContainerEngine {
         this.#notify();
       },
       onLive: (live) => {
-        if (live) this.#live = true;
+        if (live) this.#hasEventStream = true;
         else this.#stopCaching();
       },
     });
@@ -887,20 +907,20 @@ export class DockerEngine implements ContainerEngine {
     forgetApiVersion(this.#options);
     this.#machine = undefined;
     this.#dataRoot.forget();
-    this.#live = false;
+    this.#hasEventStream = false;
     this.secondWriters.cancelRetry();
     this.#forgetAll();
   }
 
   #forget(id: string): void {
     this.#changes++;
-    this.#remembered.delete(id);
+    this.#cachedUnits.delete(id);
     this.#recentContainers.forget();
   }
 
   #forgetAll(): void {
     this.#changes++;
-    this.#remembered.clear();
+    this.#cachedUnits.clear();
     this.#recentContainers.forget();
   }
 }

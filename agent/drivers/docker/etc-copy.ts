@@ -44,10 +44,10 @@ export function lacksEtcCopy(found: Docker.ContainerInspectInfo): boolean {
  */
 export function etcCopyMounts(
   spec: UnitSpec,
-  own: Docker.HealthConfig | undefined,
+  agentCheck: Docker.HealthConfig | undefined,
   image: Config,
 ): Docker.MountSettings[] {
-  const check = own?.Test ? own : image.Healthcheck;
+  const check = agentCheck?.Test ? agentCheck : image.Healthcheck;
   if (!isOpenedByChecks({ User: spec.user || image.User || '', Healthcheck: check })) return [];
 
   const targets = [
@@ -76,9 +76,9 @@ export function etcCopyOf({
 }
 
 /**
- * Replaces each file that is a symlink with its target's content, which the app could otherwise change. The app keeps
- * the symlinks of its own /etc. `root`: the files of the stopped container, which have passed `userFileProblem`.
- * `upper`: its top layer.
+ * Replaces /etc/passwd and /etc/group with their targets' content if they are symlinks, because the app could change
+ * those targets. The app keeps the symlinks of its own /etc. `root`: the files of the stopped container, which have
+ * passed `userFileProblem`. `upper`: its top layer.
  */
 export async function replaceLinkedUserFiles(
   found: Docker.ContainerInspectInfo,
@@ -100,8 +100,9 @@ export async function replaceLinkedUserFiles(
 }
 
 /**
- * Replaces each directory of a copy with a new one that has the same files. A container that keeps a previous directory
- * open can then no longer put a symlink where runc mounts. It may change the previous ones meanwhile.
+ * Replaces each directory in a container's copy of /etc with a new one that has the same files. A container that keeps
+ * a previous directory open can then no longer put a symlink where runc mounts. It may change the previous ones
+ * meanwhile.
  */
 export async function replaceDirectories(copy: string): Promise<void> {
   // Beside the copy, where no container can reach them, and Docker deletes them with the volume.

@@ -80,11 +80,11 @@ export class DockerEvents {
 
   close(): void {
     this.#closing.abort();
-    this.#cut();
+    this.#cancelTimers();
     this.#abort.abort();
   }
 
-  #cut(): void {
+  #cancelTimers(): void {
     for (const timer of this.#timers) timer.cancel();
     this.#timers = [];
   }
@@ -101,7 +101,7 @@ export class DockerEvents {
         if (refusal) log.warn({ err: refusal }, 'the agent sees changes of containers late');
         else if (!this.#closing.signal.aborted) log.debug({ reason: messageOf(error) }, 'docker event stream ended');
       }
-      this.#cut();
+      this.#cancelTimers();
       onLive(false);
       if (this.#closing.signal.aborted) return;
       onSilence();
@@ -110,7 +110,10 @@ export class DockerEvents {
     }
   }
 
-  /** Opens the engine's event stream, and reads it until it ends. */
+  /**
+   * Opens the engine's event stream, and reads it until it ends, fails a ping, or is due for replacement. Once
+   * connected, it reports that anything may have changed, because events may have been missed.
+   */
   async #follow(abort: AbortController): Promise<void> {
     const { stream, clock, onLive, onChange, onForeignStart } = this.#options;
     const filters = { type: ['container'] };
@@ -159,12 +162,12 @@ export class DockerEvents {
       rest += typeof chunk === 'string' ? chunk : decoder.decode(chunk, { stream: true });
       const lines = rest.split('\n');
       rest = lines.pop() ?? '';
-      for (const line of lines) if (line.trim() !== '') this.#take(line);
+      for (const line of lines) if (line.trim() !== '') this.#handleLine(line);
     }
   }
 
   /** Handles one line of the engine's event stream. An unreadable line counts as a change of everything. */
-  #take(line: string): void {
+  #handleLine(line: string): void {
     let event: DockerEvent;
     try {
       event = JSON.parse(line) as DockerEvent;

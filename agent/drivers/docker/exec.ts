@@ -108,18 +108,21 @@ async function exitCodeOf(exec: Docker.Exec, clock: Clock): Promise<number> {
   throw new PhotonError('engine_failed', 'Docker has closed the connection to the command, which still runs');
 }
 
-/** Starts a copy in the app's container; undefined if the image lacks the programs for it, or a proxy denies EXEC. */
+/**
+ * Starts the script of `cp` in the app's container; undefined if the image lacks the programs for it, or a proxy denies
+ * EXEC.
+ */
 export async function startCopy(
   target: ExecTarget,
   copy: CopyRequest,
   host: Docker.HostConfig,
 ): Promise<DebugRun | undefined> {
   // Without this capability, the app's own user can use more of its files than root.
-  const isRoot =
+  const canRootReadAll =
     host.Privileged === true || ((host.CapAdd ?? []) as string[]).some((name) => /(DAC_OVERRIDE|^ALL)$/.test(name));
   // The container's values could make root load a file that the app has written.
   const exec = {
-    ...(isRoot && { user: '0:0' }),
+    ...(canRootReadAll && { user: '0:0' }),
     workdir: '/',
     env: ['LD_PRELOAD=', 'LD_LIBRARY_PATH=', 'TAR_OPTIONS='],
   };

@@ -27,7 +27,10 @@ export class ExternalNetworks {
     this.#options = options;
   }
 
-  /** Returns the networks that the node's policy lets a grant give. Throws engine_*. */
+  /**
+   * Lists the Docker networks of other programs that the node's policy allows services to join, each with the foreign
+   * containers on it. Podman has none. Throws engine_*.
+   */
   async list(): Promise<ExternalNetwork[]> {
     const { ceiling, isPodman } = this.#options;
     if (isPodman) return [];
@@ -71,14 +74,14 @@ export class ExternalNetworks {
         'Choose a node with Docker, or remove run.external_networks',
       );
     const networks = await this.#all();
-    const own = networks.find(({ Name }) => Name === container.HostConfig.NetworkMode);
+    const serviceNetwork = networks.find(({ Name }) => Name === container.HostConfig.NetworkMode);
     for (const attached of desired) {
       // Docker would also take a name for the start of another network's id.
       const network = checkNetwork(
         attached.name,
         networks.find(({ Name }) => Name === attached.name),
       );
-      if (own) checkDefaultRoute(own, network);
+      if (serviceNetwork) checkDefaultRoute(serviceNetwork, network);
       await this.#checkAddress(network, attached);
       await this.#connect(container, network, attached);
     }
@@ -141,11 +144,16 @@ function checkNetwork(name: string, network: Network | undefined): Network {
  * Throws if the network would get the default route. Docker prefers one with IPv6, even against `GwPriority`, and then
  * the first name.
  */
-function checkDefaultRoute(own: Network, { EnableIPv6: hasIpv6, Internal: isInternal, Name: name }: Network): void {
-  if (isInternal || (own.EnableIPv6 === hasIpv6 ? own.Name < name : own.EnableIPv6)) return;
-  const rename = own.Name.startsWith('0')
+function checkDefaultRoute(
+  serviceNetwork: Network,
+  { EnableIPv6: hasIpv6, Internal: isInternal, Name: name }: Network,
+): void {
+  const keepsRoute = serviceNetwork.EnableIPv6 === hasIpv6 ? serviceNetwork.Name < name : serviceNetwork.EnableIPv6;
+  if (isInternal || keepsRoute) return;
+
+  const rename = serviceNetwork.Name.startsWith('0')
     ? 'Give the network a name that begins with a letter'
     : 'Run stack stop, and then stack start';
-  const remedy = hasIpv6 && !own.EnableIPv6 ? 'Deploy the stack again, or set run.ipv6' : rename;
+  const remedy = hasIpv6 && !serviceNetwork.EnableIPv6 ? 'Deploy the stack again, or set run.ipv6' : rename;
   throw refusal(`the network ${name} would take the default route, and calls to services would fail`, remedy);
 }

@@ -36,8 +36,9 @@ export class VolumeFills {
   }
 
   /**
-   * Fills new volumes from their archives, and ends interrupted fills of them. Throws `files_missing` if an archive is
-   * missing.
+   * Fills each new named volume from the archive that its `content` names, and first discards what an interrupted fill
+   * has left. A marker volume exists for as long as a fill is incomplete. Docker unpacks the archive through `to`, a
+   * container that never starts. Throws `files_missing` if an archive is missing.
    */
   async fromArchives(spec: UnitSpec): Promise<void> {
     for (const { content: sha256, hidesImage, pool, sentFor, source: volume, target } of spec.volumes) {
@@ -73,9 +74,9 @@ export class VolumeFills {
   }
 
   /**
-   * Copies the image's files at the target of each empty volume into it. Docker follows any link that a running
-   * container puts there, so it copies into another volume. To export them as an archive, it would load the image's NSS
-   * libraries as root. Call `fromArchives` first.
+   * Copies the image's files at the target of each new or empty volume into it. Call `fromArchives` first. Docker
+   * follows any symlink that a running container puts there, so it fills a temporary volume, whose files are then
+   * moved. To export them as an archive, it would load the image's NSS libraries as root.
    */
   async fromImage(spec: UnitSpec): Promise<void> {
     for (const { hidesImage, pool, source: volume, target } of spec.volumes) {
@@ -114,7 +115,10 @@ export class VolumeFills {
     }
   }
 
-  /** Moves the files that `get` has put beside a volume of Podman into it, if it is still empty. */
+  /**
+   * Lets `get` put files into a staging directory beside a volume of Podman, and moves them into the volume if that is
+   * still empty.
+   */
   async #throughStaging(
     spec: UnitSpec,
     volume: string,
@@ -149,7 +153,9 @@ export class VolumeFills {
     if (await this.#volumes.isOwn(volume)) await this.#volumes.remove(volume);
   }
 
-  /** Runs `work` on a new volume, and discards the volume if that fails. */
+  /**
+   * Runs `work`, which fills a volume. If that fails, it deletes the volume if it is marked as incomplete, and throws.
+   */
   async #orDiscard(volume: string, what: string, work: (parts: Parts) => Promise<void>): Promise<void> {
     const parts = this.#partsOf(volume);
     try {
@@ -157,9 +163,9 @@ export class VolumeFills {
     } catch (error) {
       // Without an answer, or with a name in use, Docker may still create the volume: then only the marker says that it
       // is not filled.
-      const isOver = ![undefined, 409].includes(statusOf(error));
+      const isRequestOver = ![undefined, 409].includes(statusOf(error));
       await this.#discard(volume)
-        .then(() => (isOver ? removeIfPresent(parts.marker) : undefined))
+        .then(() => (isRequestOver ? removeIfPresent(parts.marker) : undefined))
         .catch(() => undefined);
       throw engineError(error, what);
     }
@@ -188,6 +194,7 @@ async function removeTree(path: string): Promise<void> {
   await runProgram('rm', ['-rf', '--one-file-system', '--', path]);
 }
 
+/** Creates an empty directory beside this one, in place of an earlier one, and returns its path. */
 async function emptyBeside(directory: string): Promise<string> {
   const path = `${directory}.image`;
   await removeTree(path);

@@ -49,7 +49,11 @@ export class ForeignDataFinder {
     this.#ceiling = ceiling;
   }
 
-  /** Returns what exists of the selected data. Throws engine_*. */
+  /**
+   * Describes the volumes and paths in `sources`, and those that the selected Compose projects mount: whether each is
+   * empty, which containers write to it, and where they mount it. Leaves out missing ones, and those that the node's
+   * policy hides. Throws engine_*.
+   */
   async find({ directory, projects, sources }: DataQuery): Promise<ForeignData[]> {
     const [mounts, volumes] = await Promise.all([this.#mounts(true), this.#volumes()]);
     const used = mounts.filter(
@@ -71,13 +75,16 @@ export class ForeignDataFinder {
     return found;
   }
 
-  /** Lists the containers of the selected projects. Throws engine_*. */
+  /**
+   * Describes the containers of the Compose projects with these names or this working directory, for a takeover. Of
+   * their compose and env files, it lists those that exist as regular files. Throws engine_*.
+   */
   async containers({ directory, projects }: DataQuery): Promise<ComposeContainer[]> {
     const found: ComposeContainer[] = [];
     const networks = await this.#docker.listNetworks().catch(failedTo('list the networks'));
     for (const listed of await this.#docker.listContainers({ all: true }).catch(failedTo('list the containers'))) {
-      const { container: name, directory: own, project, service } = placeInCompose(listed);
-      if (service === '' || (own !== directory && !projects.includes(project))) continue;
+      const { container: name, directory: projectDirectory, project, service } = placeInCompose(listed);
+      if (service === '' || (projectDirectory !== directory && !projects.includes(project))) continue;
       const { Config, HostConfig, Id, Image, NetworkSettings, State } = await this.#docker
         .getContainer(listed.Id)
         .inspect()
@@ -91,7 +98,7 @@ export class ForeignDataFinder {
         ([port, bindings]) => (NetworkSettings.Ports?.[port]?.length ? (bindings ?? []) : []),
       );
       // The default bridge gets a new id at each boot, and is found by its name. Podman reports names as ids.
-      const [lost] =
+      const [missingNetwork] =
         Object.entries(NetworkSettings.Networks ?? {}).find(
           ([key, { NetworkID: id }]) =>
             id &&
@@ -103,7 +110,7 @@ export class ForeignDataFinder {
         name,
         project,
         service,
-        is_here: own === directory,
+        is_here: projectDirectory === directory,
         is_running: State.Running,
         restart: restartOf(HostConfig),
         image: Config.Image,
@@ -114,7 +121,7 @@ export class ForeignDataFinder {
         ),
         files: filesOf(listed, this.#ceiling),
         ports: [...new Set(bindings.map(({ HostPort }) => Number(HostPort)).filter((port) => port > 0))],
-        ...(lost !== undefined && { lacks_network: lost }),
+        ...(missingNetwork !== undefined && { lacks_network: missingNetwork }),
       });
     }
     const inodes = await inodesOf(found.flatMap(({ files }) => files));
@@ -146,7 +153,11 @@ export class ForeignDataFinder {
     return [...new Set(found.flatMap(({ NetworkSettings }) => Object.keys(NetworkSettings?.Networks ?? {})))];
   }
 
-  /** Throws as `refuseStart` does for each of these places, and engine_*. On `usedCopies`, the app has already run. */
+  /**
+   * Throws if a container of another program writes to one of these volumes or paths, as `refuseStart` decides. Sharing
+   * may continue on `usedCopies`, on which the app has already run, if they have no database files. Also throws
+   * engine_*.
+   */
   async refuseWriters(places: readonly DataPlace[], service: string, usedCopies: readonly string[]): Promise<void> {
     if (places.length === 0) return;
     const mounts = await this.#mounts(false);
@@ -163,8 +174,8 @@ export class ForeignDataFinder {
   }
 
   /**
-   * Returns undefined if it is missing, a socket or a device. What can't be opened, as on a disk that is not mounted,
-   * may have data.
+   * Checks whether a file or directory is empty; undefined if it is missing, refused by the policy, a socket or a
+   * device. What can't be opened, as on a disk that is not mounted, may have data.
    */
   #isEmptyPath(path: string): Promise<boolean | undefined> {
     return withHostPath({ kind: 'read', path, field: 'volumes' }, this.#ceiling, async ({ held, stats }) => {
@@ -232,7 +243,9 @@ function filesOf({ Labels: labels }: Docker.ContainerInfo, ceiling: Ceiling): st
   return paths.filter((path) => beyondCeiling(ceiling ?? ['read'], [`read:${path}`]) === undefined);
 }
 
-/** Returns the mode and the inode of each path that exists; undefined if that is unknown. */
+/**
+ * Returns the mode, device and inode of each path that exists, such as `drwxr-xr-x 2049:12`; undefined if `stat` fails.
+ */
 async function inodesOf(paths: readonly string[]): Promise<Map<string | undefined, string> | undefined> {
   if (paths.length === 0) return new Map();
   // In a process of its own: a network file system may hang.
@@ -259,8 +272,8 @@ function mountsOf(listed: Docker.ContainerInfo): ForeignMount[] {
 }
 
 /**
- * Compares inodes, as a symlink or a mount gives data another path. A directory above or below does not count: file
- * managers mount those.
+ * Returns a function that lists the containers that may write to a volume or path. It compares names and inodes, as a
+ * symlink or a mount gives data another path. A directory above or below does not count: file managers mount those.
  */
 async function findWriters(
   places: readonly DataPlace[],
@@ -272,10 +285,11 @@ async function findWriters(
   const inodes = await inodesOf([...places, ...written].map(({ path }) => path));
   return ({ path, source }) => {
     const inode = inodes?.get(path);
+    // Only directories and regular files hold data.
     if (inode !== undefined && !/^[d-]/.test(inode)) return [];
-    const same = written.filter(
+    const matchingMounts = written.filter(
       (mount) => mount.source === source || (inode !== undefined && inodes?.get(mount.path) === inode),
     );
-    return [...new Set(same.map(({ use }) => use.container))].sort();
+    return [...new Set(matchingMounts.map(({ use }) => use.container))].sort();
   };
 }

@@ -21,8 +21,8 @@ export class GivenNames {
   }
 
   /**
-   * Renames a container that is about to start. Throws `process_failed` if another program or service has the name, and
-   * engine_*.
+   * Gives a container that is about to start its `container_name`. A container of the same service that has the name is
+   * renamed first. Throws `process_failed` if another program or service has the name, and engine_*.
    */
   async give({ Config: { Labels: labels }, Id: id, Name: current }: Docker.ContainerInspectInfo): Promise<void> {
     const name = labels[givenNameLabel];

@@ -43,7 +43,10 @@ export class HeldStarts {
     return this.#waiting.has(id);
   }
 
-  /** Returns the start of the container, to only one user. Throws `conflict` if it does not wait. */
+  /**
+   * Returns the function that starts a waiting container. Only one user gets it. Throws `conflict` if the container
+   * does not wait.
+   */
   take(id: string): () => Promise<void> {
     const start = this.#waiting.get(id);
     this.#waiting.delete(id);

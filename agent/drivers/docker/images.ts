@@ -96,7 +96,8 @@ export class DockerImages implements ImageStore, PushStore {
   }
 
   /**
-   * Returns the digest of an image, and pulls it first unless the caller may use the local one. Callers share a pull.
+   * Returns the digest of an image, and pulls it first unless the caller may use the local one. `mayUse` decides that
+   * by the image's id; an image that no pull has named is open to all. Callers with the same login share a pull.
    */
   async ensure(
     image: string,
@@ -131,15 +132,15 @@ export class DockerImages implements ImageStore, PushStore {
     if ((local !== undefined || isBeingPulled) && !isTagged(image))
       await untilAborted(this.#checkAccess(image, clusterLogin), signal);
     const key = JSON.stringify([image, clusterLogin]);
-    const running = this.#pulls.get(key) ?? this.#begin(key, image, clusterLogin);
-    running.waiting++;
-    if (onProgress) running.listeners.add(onProgress);
+    const sharedPull = this.#pulls.get(key) ?? this.#begin(key, image, clusterLogin);
+    sharedPull.waiting++;
+    if (onProgress) sharedPull.listeners.add(onProgress);
     try {
-      return await untilAborted(running.done, signal);
+      return await untilAborted(sharedPull.done, signal);
     } finally {
-      if (onProgress) running.listeners.delete(onProgress);
+      if (onProgress) sharedPull.listeners.delete(onProgress);
       // The pull stops when its last caller has stopped waiting.
-      if (--running.waiting === 0) running.abort.abort();
+      if (--sharedPull.waiting === 0) sharedPull.abort.abort();
     }
   }
 
@@ -179,7 +180,10 @@ export class DockerImages implements ImageStore, PushStore {
     return pull;
   }
 
-  /** Lists the engine's images, each with whether this cluster or another program uses it. */
+  /**
+   * Lists the engine's images, each with whether this cluster or another program uses it. A pushed image is listed
+   * under the id with which it was pushed.
+   */
   async list(): Promise<StoredImage[]> {
     const { clusterId, unary } = this.#options;
     try {
@@ -321,7 +325,10 @@ export class DockerImages implements ImageStore, PushStore {
     return (await this.#inspect(image))?.Config ?? {};
   }
 
-  /** Finds an image in the engine. `isLoaded`: the name is a tag that no pull has set. */
+  /**
+   * Finds an image in the engine, and returns its digest and id. `isLoaded`: the name is a tag that no pull has set.
+   * Returns undefined if it is missing, or found only by a name that a deployer could have guessed.
+   */
   async #local(image: string): Promise<{ digest: string; id: string; isLoaded?: boolean } | undefined> {
     const found = await this.#inspect(image);
     if (!found) return undefined;
@@ -339,11 +346,11 @@ export class DockerImages implements ImageStore, PushStore {
       (candidate) => digest !== undefined || !candidate.startsWith('localhost/'),
     );
     // One image may have several digests: one for each manifest that contains it.
-    const own =
+    const ownRepositoryDigest =
       digests.find((candidate) => candidate === `${name}@${digest}`) ??
       digests.find((digest) => digest.startsWith(`${name}@`));
     const isLoaded = hasTag && !digests.some((digest) => repositoryOf(digest) === repositoryOf(image));
-    return { digest: own ?? digests[0] ?? found.Id, id: pushed[0] ?? found.Id, isLoaded };
+    return { digest: ownRepositoryDigest ?? digests[0] ?? found.Id, id: pushed[0] ?? found.Id, isLoaded };
   }
 
   async #inspect(image: string): Promise<Docker.ImageInspectInfo | undefined> {
@@ -390,6 +397,10 @@ export class DockerImages implements ImageStore, PushStore {
     }
   }
 
+  /**
+   * Runs a pull under the firewall's pull guard, if there is one, which allows the registry and Docker's proxies and
+   * mirrors.
+   */
   async #guarded(image: string, pull: () => Promise<Found>): Promise<Found> {
     const { guard, unary } = this.#options;
     if (!guard) return pull();
@@ -441,19 +452,19 @@ export class DockerImages implements ImageStore, PushStore {
     // A broken stream looks like a complete one: only an inspection proves that the image is here.
     const pulled = failure === undefined ? await this.#local(image) : undefined;
     if (pulled) return { digest: pulled.digest, pulled: pulled.id };
-    throw missing(image, failure ?? 'the pull ended early');
+    throw failedPullError(image, failure ?? 'the pull ended early');
   }
 }
 
-function missing(image: string, words: string): PhotonError {
-  if (/no space left|disk quota/i.test(words)) {
-    return new PhotonError('disk_full', `could not pull ${image}: ${pullProblem(words)}`, {
+function failedPullError(image: string, engineMessage: string): PhotonError {
+  if (/no space left|disk quota/i.test(engineMessage)) {
+    return new PhotonError('disk_full', `could not pull ${image}: ${pullProblem(engineMessage)}`, {
       next: nextStep('disk_full'),
     });
   }
-  return new PhotonError('image_missing', `could not pull ${image}: ${pullProblem(words)}`, {
-    facts: { image, ...(wantsLogin(words) && { registry: registryHostOf(image) }) },
-    next: pullAdvice(words, registryHostOf(image)),
+  return new PhotonError('image_missing', `could not pull ${image}: ${pullProblem(engineMessage)}`, {
+    facts: { image, ...(wantsLogin(engineMessage) && { registry: registryHostOf(image) }) },
+    next: pullAdvice(engineMessage, registryHostOf(image)),
   });
 }
 
@@ -465,7 +476,7 @@ function pullError(thrown: unknown, image: string): PhotonError {
   const error = engineError(thrown, `pull ${image}`);
   return statusOf(thrown) === undefined || error.code === 'engine_unreachable'
     ? error
-    : missing(image, messageOf(thrown));
+    : failedPullError(image, messageOf(thrown));
 }
 
 /** Waits for `work`, but rejects once the signal aborts. The work itself continues. */

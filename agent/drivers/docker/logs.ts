@@ -61,20 +61,20 @@ export class DockerLogs {
     const { follow, sinceMs, tail } = query;
     const start = sinceMs === undefined ? undefined : positionOf(sinceMs);
     /** The position of the last line that the caller has. */
-    let at = tail === 0 ? await this.#endOf(container, start, signal) : query.after;
-    let atBefore: string | undefined;
+    let position = tail === 0 ? await this.#endOf(container, start, signal) : query.after;
+    let previousPosition: string | undefined;
     /** If the file is damaged: how many lines at its end the engine can read. */
-    let readable: number | undefined;
+    let readableTail: number | undefined;
 
     for (let isFirst = true; !signal.aborted; ) {
       const last = await this.#lastPosition(container, start, 1, signal);
-      if (readable !== undefined && last !== undefined)
-        readable = await this.#readableLines(container, last, readable, signal);
+      if (readableTail !== undefined && last !== undefined)
+        readableTail = await this.#readableLines(container, last, readableTail, signal);
 
       // Only once for each position: an exited container is asked twice a second.
-      const since = at === undefined ? start : at === atBefore ? at : sinceFor(at);
-      const count = readable ?? (isFirst ? tail : undefined);
-      atBefore = at;
+      const since = position === undefined ? start : position === previousPosition ? position : sinceFor(position);
+      const count = readableTail ?? (isFirst ? tail : undefined);
+      previousPosition = position;
 
       let hasLines = false;
       for await (const lines of this.#lines(
@@ -83,26 +83,32 @@ export class DockerLogs {
         signal,
       )) {
         // Even the known line is missing: the engine has deleted its file.
-        if (!hasLines && isFirst && at !== undefined && count === undefined && (lines[0]?.at ?? at) > at)
+        if (
+          !hasLines &&
+          isFirst &&
+          position !== undefined &&
+          count === undefined &&
+          (lines[0]?.at ?? position) > position
+        )
           yield [{ dropped: true }];
         hasLines ||= lines.length > 0;
         // The engine returns the last known lines again.
-        const fresh = lines.filter((line) => at === undefined || line.at > at);
-        at = fresh.at(-1)?.at ?? at;
+        const fresh = lines.filter((line) => position === undefined || line.at > position);
+        position = fresh.at(-1)?.at ?? position;
         if (fresh.length > 0) yield fresh;
       }
 
       // After a power cut the file can have null bytes. The engine stops there or skips to the end, mostly without an
       // error.
-      const isShort = (at ?? '') < (last ?? '');
+      const hasStoppedEarly = (position ?? '') < (last ?? '');
       if (
-        readable === undefined &&
-        (isShort || (isFirst && follow)) &&
+        readableTail === undefined &&
+        (hasStoppedEarly || (isFirst && follow)) &&
         (await this.#isDamaged(container, last, signal))
       ) {
-        readable = 1;
+        readableTail = 1;
         // Otherwise the damage precedes the requested lines.
-        if (isShort && (hasLines || since === undefined)) yield [{ dropped: true }];
+        if (hasStoppedEarly && (hasLines || since === undefined)) yield [{ dropped: true }];
         continue;
       }
 
@@ -130,6 +136,10 @@ export class DockerLogs {
       .at(-1);
   }
 
+  /**
+   * Returns the position of the last line that the engine sends for this `since` and `tail`; undefined if it sends
+   * none.
+   */
   async #lastPosition(
     container: Docker.Container,
     since: string | undefined,
@@ -167,6 +177,7 @@ export class DockerLogs {
   async #readableLines(container: Docker.Container, last: string, known: number, signal: AbortSignal): Promise<number> {
     let count = known;
     let step = 1;
+    // A binary search: the step doubles while the lines are readable, and then halves.
     for (; count < maxLines && (await this.#reaches(container, last, count + step, signal)); step *= 2) count += step;
     for (step /= 2; step >= 1; step /= 2) if (await this.#reaches(container, last, count + step, signal)) count += step;
     return count;

@@ -70,14 +70,17 @@ export class MountTargets {
   }
 
   /**
-   * Calls `start` if Docker and runc can start this container safely. Its pins must exist. Throws `process_failed` and
-   * `unit_broken`.
+   * Checks that the container's files can't redirect a mount or harm the runtime, and then calls `start`. It first
+   * notes which volumes are shared, since another container could change those after the check. Without root, it checks
+   * nothing. The container's pins (bind mounts of checked paths) must exist. Throws `process_failed` and `unit_broken`.
    */
   async forStart(found: Docker.ContainerInspectInfo, start: () => Promise<void>): Promise<void> {
     const mounts = this.#mountsOf(found);
     const volumes = mounts.flatMap(({ volume }) => volume ?? []);
-    const copy = etcCopyOf(found)?.Name;
-    const hasOwn = mounts.some(({ target, volume }) => (volume ? volume !== copy : !networkFiles.includes(target)));
+    const etcCopy = etcCopyOf(found)?.Name;
+    const hasAppMounts = mounts.some(({ target, volume }) =>
+      volume ? volume !== etcCopy : !networkFiles.includes(target),
+    );
     // Only root can read Docker's directories.
     if (process.getuid?.() !== 0) return start();
     // A hook has only the volumes of its app, and what the app has passed to it ends with it: it must not make them
@@ -91,7 +94,7 @@ export class MountTargets {
     await this.#noteJoined(found, volumes);
     // Without mounts, only a container with a common namespace can have changed its /dev. Podman also keeps the image's
     // links there.
-    const hasTargets = this.#options.isPodman || hasOwn || existsSync(join(sharedDirectory, found.Id));
+    const hasTargets = this.#options.isPodman || hasAppMounts || existsSync(join(sharedDirectory, found.Id));
     return this.#inTurn(volumes, async () => {
       await this.#noteShared(found.Id, volumes);
       await this.#check(found, mounts, hasTargets);
@@ -108,6 +111,7 @@ export class MountTargets {
     return this.#inTurn(names, create);
   }
 
+  /** Runs `work` after all earlier work on any of these volumes has ended. */
   async #inTurn<T>(volumes: readonly string[], work: () => Promise<T>): Promise<T> {
     const turn = Promise.allSettled(volumes.flatMap((name) => this.#turns.get(name) ?? [])).then(work);
     for (const name of volumes) this.#turns.set(name, turn);
@@ -118,7 +122,10 @@ export class MountTargets {
     }
   }
 
-  /** Lists all that is mounted in a container: its volumes and paths, its tmpfs, and the files that Docker adds. */
+  /**
+   * Lists all that is mounted in a container: its volumes and paths, its tmpfs, and the files that Docker adds.
+   * `isGranted` marks a path of the machine that needed an operator's grant.
+   */
   #mountsOf({ HostConfig: host, Mounts: mounts }: Docker.ContainerInspectInfo): Mount[] {
     const own = [
       ...mounts.map(({ Destination: target, Name: name, Source: source }) => {
@@ -274,7 +281,10 @@ function unsafe(problem: string, oldRunc: string | undefined, remedy = 'Change t
   );
 }
 
-/** Takes the copy of /etc of a stopped container from the containers that its last run may have passed it to. */
+/**
+ * If a stopped container's copy of /etc is marked as shared, replaces its directories, so that other containers that
+ * still have them open can no longer change it.
+ */
 async function unshareEtcCopy(found: Docker.ContainerInspectInfo): Promise<void> {
   const copy = etcCopyOf(found);
   if (!copy?.Name || !existsSync(join(sharedDirectory, copy.Name))) return;
@@ -283,7 +293,10 @@ async function unshareEtcCopy(found: Docker.ContainerInspectInfo): Promise<void>
   });
 }
 
-/** Checks the files that Docker opens, and then those in the copy of /etc, which an old runc opens. */
+/**
+ * Returns why /etc/passwd or /etc/group of a container is unsafe to open, if it is. It checks the files that Docker
+ * opens, and then those in the copy of /etc, which an old runc opens.
+ */
 async function userFilesProblem(root: string, copy: string | undefined): Promise<string | undefined> {
   const problemWith = (etc: string): Promise<string | undefined> => {
     const locate = (path: string): string => (isWithin(path, '/etc') ? etc + path.slice('/etc'.length) : root + path);

@@ -130,7 +130,11 @@ export class ContainerMounts {
     return (this.#cleaned ??= Pins.removeAll(this.#prefix).catch((error: unknown) => this.#warn(error)));
   }
 
-  /** Calls `create` with the spec that Docker may get. Throws `policy_refused` and `process_failed`. */
+  /**
+   * Checks the volumes, paths and devices of a spec, and calls `create` with a spec that has their checked sources. A
+   * label records them for the same check at each start. A trial gets a private layer over each writable mount. Throws
+   * `policy_refused` and `process_failed`.
+   */
   forCreate<T>(spec: UnitSpec, create: (safe: UnitSpec) => Promise<T>): Promise<T> {
     const { container = {} } = spec;
     const volumes = spec.volumes.flatMap(withWholeVolume);
@@ -153,8 +157,9 @@ export class ContainerMounts {
     ];
     return this.#hold(spec.labels.instance, sources, async (checkedPaths) => {
       const scratch = await scratchAmong(sources);
-      const rest = [...checkedPaths];
-      const replaced = <Mount>(mounts: Mount[]): Mount[] => mounts.map((mount) => ({ ...mount, source: rest.shift() }));
+      const remainingPaths = [...checkedPaths];
+      const withCheckedSources = <Mount>(mounts: Mount[]): Mount[] =>
+        mounts.map((mount) => ({ ...mount, source: remainingPaths.shift() }));
       const isUnconfined = spec.sandbox.unconfined?.includes('mounts');
       // Also an empty list: otherwise the container would have the label of its image.
       const labels = {
@@ -163,8 +168,8 @@ export class ContainerMounts {
       };
       return create({
         ...spec,
-        volumes: replaced(volumes),
-        container: { ...container, devices: replaced(devices), labels },
+        volumes: withCheckedSources(volumes),
+        container: { ...container, devices: withCheckedSources(devices), labels },
       });
     });
   }
@@ -192,8 +197,9 @@ export class ContainerMounts {
   }
 
   /**
-   * Calls `start` for a container with these labels. `usedCopies`: its volumes and paths with data. Throws as
-   * `forCreate`, and `unit_broken` if only a new container is safe.
+   * Checks the mounts in a container's labels again, and calls `start` if they still have the sources of its creation.
+   * A directory that a boot has deleted is created again, unless it is among `usedCopies`, the volumes and paths with
+   * data. Throws as `forCreate`, and `unit_broken` if only a new container is safe.
    */
   async forStart(
     instance: string,
@@ -201,7 +207,7 @@ export class ContainerMounts {
     usedCopies: readonly string[],
     start: () => Promise<void>,
   ): Promise<void> {
-    const { given: before, sources } = mountedOf(labels);
+    const { given: pathsAtCreation, sources } = mountedOf(labels);
     const deleted = (await emptiedByBoot(labels)).filter((path) => !usedCopies.includes(path));
     // Any other directory that has vanished may have had data.
     const existing = sources.map((source) => ({
@@ -209,7 +215,7 @@ export class ContainerMounts {
       creates: source.kind !== 'volume' && deleted.includes(source.path),
     }));
     return this.#hold(instance, existing, (checkedPaths) => {
-      if (checkedPaths.every((source, at) => source === before[at])) return start();
+      if (checkedPaths.every((source, at) => source === pathsAtCreation[at])) return start();
       throw new PhotonError(
         'unit_broken',
         `could not start ${instance}: a path that it mounts has moved since its creation`,
@@ -222,7 +228,10 @@ export class ContainerMounts {
     return withLayers(this.#prefix + id, layers, use);
   }
 
-  /** Checks and pins the sources of an instance's mounts while `use` runs with their checked paths. */
+  /**
+   * Checks the sources of an instance's mounts, and calls `use` with the paths to give to Docker. Meanwhile they are
+   * pinned: bind-mounted where only root can replace them.
+   */
   async #hold<T>(instance: string, sources: readonly Source[], use: (paths: string[]) => Promise<T>): Promise<T> {
     await this.clean();
     const pins = new Pins(this.#prefix + instance);
@@ -238,7 +247,10 @@ export class ContainerMounts {
     }
   }
 
-  /** Returns the source for Docker. */
+  /**
+   * Checks one source of a mount, and returns what to give to Docker: a volume's name, a path that no app can replace,
+   * or else the path of a new pin (a bind mount of the checked file) with this `name`.
+   */
   async #check(source: Source, pins: Pins, name: string): Promise<string> {
     const { ceiling, volumes } = this.#options;
     if (source.kind === 'volume') {
@@ -251,10 +263,10 @@ export class ContainerMounts {
     return withHostPath(source, ceiling, async (found) => {
       if (source.isPrivate && (found.stats.isDirectory() || found.stats.isFile()))
         return pinPrivate(pins, name, source.path, found.held);
-      const isDevices = source.kind === 'device' && found.stats.isDirectory();
-      if (source.kind === 'device' && !isDevices && !(await isRealDevice(found))) throw noDevice(source);
-      if (found.isFixed && !isDevices) return normalizePath(source.path);
-      if (!isDevices) await pin(pins, name, found, source);
+      const isDeviceDirectory = source.kind === 'device' && found.stats.isDirectory();
+      if (source.kind === 'device' && !isDeviceDirectory && !(await isRealDevice(found))) throw noDevice(source);
+      if (found.isFixed && !isDeviceDirectory) return normalizePath(source.path);
+      if (!isDeviceDirectory) await pin(pins, name, found, source);
       else if ((await pinDevices(pins, name, found, source)) === 0) throw noDevice(source);
       return pins.pathOf(name);
     });
@@ -309,7 +321,10 @@ async function pinFile(
   });
 }
 
-/** Returns the source for Docker. Throws if the container would not see the files that its app sees. */
+/**
+ * Mounts `path` with a private layer that takes all writes, and returns that mount's path for Docker. Throws if the
+ * container would not see the files that its app sees.
+ */
 async function pinPrivate(pins: Pins, name: string, source: string, path: string | undefined): Promise<string> {
   const failed = (why: string): PhotonError =>
     new PhotonError('process_failed', `could not put a private layer over ${source}: ${why}`);

@@ -26,9 +26,13 @@ const attempts = 64;
 
 type Listed = Docker.NetworkInspectInfo;
 
-function bridgeOf(network: Pick<Listed, 'Id' | 'Options'>, here: ReadonlySet<string>): Pick<UnitNetwork, 'bridge'> {
+/** Returns the name of a network's bridge, if this machine has that interface. */
+function bridgeOf(
+  network: Pick<Listed, 'Id' | 'Options'>,
+  hostInterfaces: ReadonlySet<string>,
+): Pick<UnitNetwork, 'bridge'> {
   const bridge = bridgeNameOf(network);
-  return here.has(bridge) ? { bridge } : {};
+  return hostInterfaces.has(bridge) ? { bridge } : {};
 }
 
 /** Returns the name of a network's bridge. The engine derives it from the id, unless the network sets it. */
@@ -85,12 +89,12 @@ export class DockerNetworks implements NetworkStore {
     const name = networkName(clusterId, nodeId, hasIpv6 ? `${service}_ipv6` : service);
     const running = this.#making.get(name);
     if (running) return running;
-    const made = this.#ensure(name, service, hasIpv6, range).finally(() => {
+    const created = this.#ensure(name, service, hasIpv6, range).finally(() => {
       this.#making.delete(name);
       this.#recent?.forget();
     });
-    this.#making.set(name, made);
-    return made;
+    this.#making.set(name, created);
+    return created;
   }
 
   async list(): Promise<UnitNetwork[]> {
@@ -101,10 +105,12 @@ export class DockerNetworks implements NetworkStore {
     const networks = await this.#ours();
     // Only after the engine's answer: a new network would seem to have no bridge here, and its containers would get no
     // DNS server.
-    const here = await interfaceNames();
+    const hostInterfaces = await interfaceNames();
     for (const id of this.#leaving) if (!networks.some((network) => network.Id === id)) this.#leaving.delete(id);
     const staying = networks.filter(({ Id: id }) => !this.#leaving.has(id));
-    return staying.map((network) => this.#described(network, here)).filter((network) => network !== undefined);
+    return staying
+      .map((network) => this.#described(network, hostInterfaces))
+      .filter((network) => network !== undefined);
   }
 
   /** Removes one of this node's networks, if it exists, and notes which service has freed its subnet. */
@@ -133,17 +139,27 @@ export class DockerNetworks implements NetworkStore {
   }
 
   /** Converts a network of the engine. Returns undefined if it lacks a service's label or an IPv4 subnet. */
-  #described(network: Listed, here: ReadonlySet<string>): UnitNetwork | undefined {
+  #described(network: Listed, hostInterfaces: ReadonlySet<string>): UnitNetwork | undefined {
     const configs = network.IPAM?.Config ?? [];
     const config = configs.find(({ Subnet: cidr = '' }) => !cidr.includes(':'));
-    const six = configs.find(({ Subnet: cidr = '' }) => cidr.includes(':'));
+    const ipv6Config = configs.find(({ Subnet: cidr = '' }) => cidr.includes(':'));
     const service = network.Labels?.[labelNames.service];
     if (!config?.Subnet || !service) return undefined;
     const subnet = parseSubnet(config.Subnet);
     const gateway = config.Gateway ?? (subnet ? gatewayOf(subnet) : undefined);
     if (!gateway) return undefined;
-    const ipv6 = six?.Subnet && six.Gateway ? { ipv6: { subnet: six.Subnet, gateway: six.Gateway } } : {};
-    return { name: network.Name, service, subnet: config.Subnet, gateway, ...ipv6, ...bridgeOf(network, here) };
+    const ipv6 =
+      ipv6Config?.Subnet && ipv6Config.Gateway
+        ? { ipv6: { subnet: ipv6Config.Subnet, gateway: ipv6Config.Gateway } }
+        : {};
+    return {
+      name: network.Name,
+      service,
+      subnet: config.Subnet,
+      gateway,
+      ...ipv6,
+      ...bridgeOf(network, hostInterfaces),
+    };
   }
 
   async #existing(name: string): Promise<UnitNetwork | undefined> {
@@ -151,7 +167,10 @@ export class DockerNetworks implements NetworkStore {
     return found && this.#described(found, await interfaceNames());
   }
 
-  /** Returns the network of a service, and creates it in a free subnet if it is missing. */
+  /**
+   * Returns the network of a service, and creates it in a free subnet if it is missing. Subnets that other services
+   * have freed are tried last, because other nodes may still send those services' calls there.
+   */
   async #ensure(name: string, service: string, hasIpv6: boolean, range: string | undefined): Promise<UnitNetwork> {
     const { networkPrefix } = this.#options;
     const existing = await this.#existing(name);
@@ -174,14 +193,14 @@ export class DockerNetworks implements NetworkStore {
       if (tried++ === attempts) break;
       // The engine does not say which of the two subnets is in use.
       const ipv6 = hasIpv6 ? { ipv6: ipv6SubnetOf(`${name} ${tried}`) } : {};
-      const made = await this.#create({
+      const created = await this.#create({
         name,
         service,
         subnet: subnetText(subnet),
         gateway: gatewayOf(subnet),
         ...ipv6,
       });
-      if (made) return made;
+      if (created) return created;
     }
     throw new PhotonError('engine_failed', `no free subnet of /${networkPrefix} is left for service ${service}`, {
       where: `docker.network_pool ${this.#options.networkPool}`,
@@ -189,7 +208,10 @@ export class DockerNetworks implements NetworkStore {
     });
   }
 
-  /** Returns undefined if the engine reports that the subnet is in use, as when another agent has just taken it. */
+  /**
+   * Creates a network, or returns the existing one of that name. Returns undefined if the engine reports that the
+   * subnet is in use, as when another agent has just taken it.
+   */
   async #create(network: UnitNetwork): Promise<UnitNetwork | undefined> {
     const { clusterId, nodeId } = this.#options;
     const { ipv6, name, service } = network;
@@ -216,13 +238,13 @@ export class DockerNetworks implements NetworkStore {
       // After a flush that no agent has seen. The next attempt then succeeds.
       if (chainMissing.test(messageOf(error))) await restoreDockerChains().catch(() => undefined);
       const failure = engineError(error, `create network ${name}`);
-      throw ipv6 && failure.code === 'engine_failed' ? withoutIpv6(failure) : failure;
+      throw ipv6 && failure.code === 'engine_failed' ? withIpv6Advice(failure) : failure;
     }
   }
 }
 
 /** Adds advice to an error about IPv6: the engine's message names a file or a kernel module, but not what to do. */
-function withoutIpv6(failure: PhotonError): PhotonError {
+function withIpv6Advice(failure: PhotonError): PhotonError {
   const advice =
     'Check that the kernel of this node has IPv6 (no ipv6.disable=1 in /proc/cmdline), choose another node with placement, or remove run.ipv6';
   return new PhotonError(failure.code, failure.message, {

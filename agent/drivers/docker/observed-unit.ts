@@ -44,7 +44,10 @@ const healthStates = ['starting', 'healthy', 'unhealthy'] as const;
 const defaultMs = 30_000;
 const nanosPerMs = 1_000_000;
 
-/** Returns the health of a running container; undefined if it has no health check. */
+/**
+ * Returns the health of a running container; undefined if it has no health check. `note` is from the output of a passed
+ * check. `late` has the command that the agent may run itself during the start, if the engine would wait long.
+ */
 function healthOf({ State, Config }: Docker.ContainerInspectInfo): UnitHealth | undefined {
   const { Health: health, StartedAt } = State;
   const state = healthStates.find((state) => state === health?.Status);

@@ -44,7 +44,8 @@ export class DockerOldContainers implements OldContainers {
       return container.service === undefined ? [] : { project, service, successor: container.service };
     });
     await this.#options.secondWriters?.noteTakeover(containers, replaced);
-    for (const container of containers) await this.#change(container, 'no', container.name + takenOverSuffix);
+    for (const container of containers)
+      await this.#setRestartAndName(container, 'no', container.name + takenOverSuffix);
     for (const stage of stagesOf(containers).reverse())
       await Promise.all(
         stage.map(async (container) => {
@@ -60,8 +61,8 @@ export class DockerOldContainers implements OldContainers {
   }
 
   /**
-   * Hands a project back to Docker Compose: waits until its successors are gone, then starts its containers. Throws for
-   * those that fail.
+   * Hands a project back to Docker Compose: waits until the containers that replaced it are gone, then starts its
+   * containers stage by stage. Throws at the end if some have failed to start or have exited.
    */
   async start(containers: readonly OldContainer[], signal: AbortSignal): Promise<void> {
     const { clock, clusterId, nodeId } = this.#options;
@@ -80,10 +81,12 @@ export class DockerOldContainers implements OldContainers {
         problems.set(container, message);
       });
     for (const stage of stagesOf(containers)) {
-      const isNeeded = containers.some(
+      const hasDependents = containers.some(
         (other) => other.is_running && stage.every((container) => container.stage < other.stage),
       );
-      await Promise.all(stage.map((container) => attempt(container, () => this.#restore(container, isNeeded, signal))));
+      await Promise.all(
+        stage.map((container) => attempt(container, () => this.#restore(container, hasDependents, signal))),
+      );
     }
     await clock.sleep(settleMs, signal);
     for (const container of containers.filter((other) => other.is_running && !problems.has(other))) {
@@ -94,28 +97,28 @@ export class DockerOldContainers implements OldContainers {
   }
 
   /**
-   * Gives a container its name and restart policy back, and starts it if it ran. With `isNeeded`, waits for its health
+   * Gives a container its name and restart policy back, and starts it if it ran. With `hasDependents`, waits for its health
    * check.
    */
-  async #restore(container: OldContainer, isNeeded: boolean, signal: AbortSignal): Promise<void> {
+  async #restore(container: OldContainer, hasDependents: boolean, signal: AbortSignal): Promise<void> {
     const { clock } = this.#options;
     const listed = await this.#list();
     // A stopped container may have been pruned, and is not missed.
     if (!container.is_running && !listed.some(({ Id }) => Id === container.id)) return;
     requireOfCompose(container, listed);
-    await this.#change(container, container.restart, container.name);
+    await this.#setRestartAndName(container, container.restart, container.name);
     if (!container.is_running) return;
     if (!(await this.#inspect(container)).State.Running)
       await this.#docker
         .getContainer(container.id)
         .start()
         .catch(failedTo(`start container ${container.name}`));
-    const untilMs = clock.monotonic() + (isNeeded ? healthMs : 0);
+    const untilMs = clock.monotonic() + (hasDependents ? healthMs : 0);
     while (clock.monotonic() < untilMs && (await this.#inspect(container)).State.Health?.Status === 'starting')
       await clock.sleep(againMs, signal);
   }
 
-  async #change(oldContainer: OldContainer, restart: string, name: string): Promise<void> {
+  async #setRestartAndName(oldContainer: OldContainer, restart: string, name: string): Promise<void> {
     const found = await this.#inspect(oldContainer);
     const container = this.#docker.getContainer(oldContainer.id);
     const [policy, retries = 0] = restart.split(':');

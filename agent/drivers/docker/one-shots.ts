@@ -44,7 +44,7 @@ export class DockerOneShots implements OneShots {
   readonly #options: OneShotOptions;
   #starting = 0;
   /** The `order` of each container of `runBeside`, `runTrial`, `build` and `runAs`. */
-  readonly #beside = new Set<string | undefined>();
+  readonly #activeWithoutOrder = new Set<string | undefined>();
 
   constructor(options: OneShotOptions) {
     this.#options = options;
@@ -58,10 +58,10 @@ export class DockerOneShots implements OneShots {
   async describe(app: UnitSpec): ReturnType<OneShots['describe']> {
     const config = await this.#options.images.configOf(app.image ?? '');
     const entrypoint = (app.command ?? [config.Entrypoint ?? []].flat()).filter((word) => word !== '');
-    const usual = app.command?.join() ? [] : (config.Cmd ?? []);
+    const imageArgs = app.command?.join() ? [] : (config.Cmd ?? []);
     return {
       volumes: [...app.volumes, ...imageVolumesOf(app, config)],
-      command: [...entrypoint, ...(app.args?.length ? app.args : usual)],
+      command: [...entrypoint, ...(app.args?.length ? app.args : imageArgs)],
     };
   }
 
@@ -75,14 +75,14 @@ export class DockerOneShots implements OneShots {
       printed = Buffer.concat([printed, bytes]).subarray(-keptErrorBytes);
       return Promise.resolve();
     };
-    this.#beside.add(spec.order);
+    this.#activeWithoutOrder.add(spec.order);
     try {
       const { code, errors } = await this.run(spec, { output }, signal, async (container) => {
         changed = await changedIn(container);
       });
       return { exitCode: code, output: errors.trim() || printed.toString(), changed };
     } finally {
-      this.#beside.delete(spec.order);
+      this.#activeWithoutOrder.delete(spec.order);
     }
   }
 
@@ -92,7 +92,7 @@ export class DockerOneShots implements OneShots {
     const exited = new AbortController();
     let socket: Duplex | undefined;
     await remove();
-    this.#beside.add(spec.order);
+    this.#activeWithoutOrder.add(spec.order);
     try {
       const started = await this.#start(spec, this.#options);
       ({ socket } = started);
@@ -110,7 +110,7 @@ export class DockerOneShots implements OneShots {
       throw engineError(thrown, `run a trial of ${spec.labels.service}`);
     } finally {
       socket?.destroy();
-      this.#beside.delete(spec.order);
+      this.#activeWithoutOrder.delete(spec.order);
       await remove();
     }
   }
@@ -126,7 +126,7 @@ export class DockerOneShots implements OneShots {
     const repo = `${ownRepositories}building/${clusterId}`;
     const tag = spec.labels.instance;
     const name = `${repo}:${tag}`;
-    this.#beside.add(spec.order);
+    this.#activeWithoutOrder.add(spec.order);
     try {
       await images.remove([name]);
       return await this.run(spec, streams, signal, async (container) => {
@@ -139,7 +139,7 @@ export class DockerOneShots implements OneShots {
         await use(name);
       });
     } finally {
-      this.#beside.delete(spec.order);
+      this.#activeWithoutOrder.delete(spec.order);
       await images.remove([name]);
     }
   }
@@ -152,7 +152,7 @@ export class DockerOneShots implements OneShots {
     signal: AbortSignal,
   ): ReturnType<OneShots['run']> {
     const { docker } = this.#options;
-    this.#beside.add(spec.order);
+    this.#activeWithoutOrder.add(spec.order);
     try {
       return await this.run(spec, streams, signal, undefined, {
         create: async () =>
@@ -160,7 +160,7 @@ export class DockerOneShots implements OneShots {
         start: async (id) => void (await docker.getContainer(id).start()),
       });
     } finally {
-      this.#beside.delete(spec.order);
+      this.#activeWithoutOrder.delete(spec.order);
     }
   }
 
@@ -226,9 +226,10 @@ export class DockerOneShots implements OneShots {
     }
   }
 
+  /** Removes the containers of the selected orders, except running trials, builds and commands beside apps. */
   remove(isSelected: (orderId: string) => boolean): Promise<void> {
-    // No order has such a container, so the search for those of ended orders selects it.
-    return this.#remove((order) => !this.#beside.has(order) && isSelected(order));
+    // Those belong to no real order, so a search for the containers of ended orders would select them.
+    return this.#remove((order) => !this.#activeWithoutOrder.has(order) && isSelected(order));
   }
 
   /** Removes this node's containers of the selected orders. */

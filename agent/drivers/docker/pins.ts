@@ -80,7 +80,7 @@ export class Pins {
     await mountOverlay(`metacopy=on,${options}`, place).catch(() => mountOverlay(`userxattr,${options}`, place));
   }
 
-  /** Returns the path for a new pin. */
+  /** Returns the path for a new pin. The first call mounts the tmpfs that holds this container's pins. */
   async #placeFor(name: string): Promise<string> {
     if (!this.#isUsed) {
       this.#isUsed = true;
@@ -94,6 +94,7 @@ export class Pins {
     return place;
   }
 
+  /** Makes all pins visible to Docker at once, by a rename. */
   async publish(): Promise<void> {
     if (this.#isUsed) await rename(join(this.#directory, 'new'), this.pathOf(''));
   }
@@ -159,6 +160,7 @@ async function mountOverlay(options: string, place: string): Promise<void> {
   await runProgram('mount', [...asGiven, '--types', 'overlay', '--options', options, 'photoncloud', place], settings);
 }
 
+/** Unmounts a directory below `pinsDirectory` if it is a mount point, and removes it. */
 async function unmount(directory: string, mayHavePins = true): Promise<void> {
   const found = await stat(directory).catch(() => undefined);
   if (!found) return;

@@ -40,7 +40,7 @@ export class Pools {
     return [own, ...(await Promise.all(others))].flat();
   }
 
-  /** Returns the directory that a volume has in any mounted pool. */
+  /** Returns the pool and directory of a volume, if any mounted pool has it. */
   async find(volume: string): Promise<Place | undefined> {
     for (const pool of this.#paths.keys()) {
       const place = this.#placeOf(volume, pool);
@@ -73,7 +73,10 @@ export async function createPlace(place: Place): Promise<void> {
   await inDirectory(place.directory, true, () => Promise.resolve());
 }
 
-/** Returns its directory. Throws `mount_missing` if it or `needed` is missing. */
+/**
+ * Returns the directory of a volume in a pool. Throws `mount_missing` if the pool is not mounted, or the path `needed`
+ * is missing.
+ */
 export async function checkPlace(place: Place, needed = place.directory): Promise<string> {
   await checkPool(place.pool, poolPathOf(place));
   return inDirectory(needed, false, () => Promise.resolve(place.directory)).catch((error: PhotonError) => {

@@ -48,7 +48,10 @@ export class SecondWriters {
     return this.#writers;
   }
 
-  /** Notes what the successors of these containers have replaced: nothing after a hand-back. */
+  /**
+   * Records which Compose services the successors of these containers have replaced, in place of earlier entries.
+   * `replaced` is empty after the project was handed back to Docker Compose.
+   */
   async noteTakeover(
     containers: readonly Pick<OldContainer, 'service'>[],
     replaced: readonly TakenOver[],
@@ -77,7 +80,10 @@ export class SecondWriters {
     this.#retry?.cancel();
   }
 
-  /** Returns false if a kill has failed. */
+  /**
+   * Kills the containers of Docker Compose that run on the data of the services that have replaced them, and clears the
+   * problem of earlier failed kills whose container is no longer found. Returns false if a kill has failed.
+   */
   async #killAll(): Promise<boolean> {
     const { docker } = this.#options;
     await this.#load();
@@ -149,6 +155,7 @@ export class SecondWriters {
     onChange();
   }
 
+  /** Loads the saved takeovers and second writers, once. After a failure, the next call tries again. */
   #load(): Promise<void> {
     const { saved } = this.#options;
     return (this.#loaded ??= Promise.all([saved?.takenOver.after(undefined), saved?.writers.after(undefined)]).then(

@@ -20,6 +20,10 @@ export class StartQueue {
     this.#queue.concurrency = Math.max(1, count) * startsPerCpu;
   }
 
+  /**
+   * Calls `start` when the queue has room, and returns its result. After `maxTurnMs` it no longer counts against the
+   * limit.
+   */
   run<T>(start: () => Promise<T>): Promise<T> {
     const { promise, resolve, reject } = Promise.withResolvers<T>();
     void this.#queue.add(async () => {

@@ -43,8 +43,8 @@ export function* freeSubnets(pool: Subnet, prefix: number, used: readonly Subnet
 }
 
 /**
- * Returns the free subnets for a new bridge: first those of the node's range, then those of the pool. `last`: those of
- * the range that come after its others, in this order.
+ * Yields the free subnets for a new bridge: first those of the node's range, then those of the pool. Subnets of the
+ * range that are listed in `last` are yielded after its others, in that order.
  */
 export function* subnetsForBridge(
   {
@@ -56,11 +56,13 @@ export function* subnetsForBridge(
   used: readonly Subnet[],
   seed: string,
 ): Generator<Subnet> {
-  const own = parseSubnet(range ?? '');
+  const nodeRange = parseSubnet(range ?? '');
   // A route that covers the whole range counts: the controller has chosen the range without knowing this machine's
   // networks.
   const inRange =
-    own && own.prefix <= prefix ? [...freeSubnets(own, prefix, used.filter(reservesAddresses), seed)] : [];
+    nodeRange && nodeRange.prefix <= prefix
+      ? [...freeSubnets(nodeRange, prefix, used.filter(reservesAddresses), seed)]
+      : [];
   yield* inRange.sort((a, b) => last.indexOf(subnetText(a)) - last.indexOf(subnetText(b)));
   // Ignore routes that cover the whole pool, such as 10.0.0.0/8 of a VPN: no subnet would be left, and they do not use
   // these addresses.

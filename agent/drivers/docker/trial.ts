@@ -111,7 +111,7 @@ class NetworkTrial {
       if (code === 'engine_failed' || thrown instanceof ApiMismatch) return { refusal: message, advice: next };
       throw thrown;
     }
-    return this.#send(...(networks as [UnitNetwork, UnitNetwork]), range);
+    return this.#testCalls(...(networks as [UnitNetwork, UnitNetwork]), range);
   }
 
   async remove(): Promise<void> {
@@ -119,7 +119,7 @@ class NetworkTrial {
   }
 
   /** Starts an app and a caller in test containers, and reports which calls and DNS queries get through. */
-  async #send(appNetwork: UnitNetwork, callerNetwork: UnitNetwork, range: string | undefined): Promise<Trial> {
+  async #testCalls(appNetwork: UnitNetwork, callerNetwork: UnitNetwork, range: string | undefined): Promise<Trial> {
     const { data_dir: dataDir, mesh } = this.#config;
     const [image, outside] = await Promise.all([this.#emptyImage(), reachableHosts(this.#config)]);
     // Its labels make the agent look at the networks now.
@@ -138,6 +138,7 @@ class NetworkTrial {
     const caller = await this.#create(image, callerNetwork, [callerScript, JSON.stringify(input)]);
     await caller.start();
     const { StatusCode: code } = (await caller.wait({ abortSignal: this.#signal })) as { StatusCode: number };
+    // The caller exits with `resultBase` plus one bit for each of its four tests.
     if (code >> 4 !== resultBase >> 4 || !(await server.inspect()).State.Running)
       throw new PhotonError(
         'process_failed',
@@ -222,6 +223,7 @@ class NetworkTrial {
       });
   }
 
+  /** Polls `isDone` until it is true. Returns false after `patienceMs`. */
   async #until(isDone: () => Promise<boolean>): Promise<boolean> {
     for (
       const endMs = systemClock.monotonic() + patienceMs;

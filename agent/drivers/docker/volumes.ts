@@ -66,7 +66,10 @@ export class DockerVolumes implements VolumeStore {
       await this.#register(name, pool === defaultPool ? undefined : await this.#pools.create(name, pool));
   }
 
-  /** Gives Docker a volume again whose files are still in a pool, as after `docker volume rm` or a new installation. */
+  /**
+   * Registers a volume with Docker again if its files are still in a pool, as after `docker volume rm` or a new
+   * installation. If Docker knows the volume and its directory in the pool is missing, creates that.
+   */
   async adopt(name: string): Promise<void> {
     const place = await this.#pools.find(name);
     const found = await this.#inspect(name);
@@ -79,6 +82,10 @@ export class DockerVolumes implements VolumeStore {
       );
   }
 
+  /**
+   * Returns the identity of a volume's data, which is stored beside its directory; with `identifies`, a volume without
+   * one gets one. Returns undefined if the volume is missing, and `anyCopy` if the agent can't see its files.
+   */
   async identityOf(name: string, identifies: boolean): Promise<string | undefined> {
     const found = await this.#inspect(name);
     const place = found ? placeOf(found) : await this.#pools.find(name);
@@ -129,6 +136,10 @@ export class DockerVolumes implements VolumeStore {
     }
   }
 
+  /**
+   * Returns the names of the selected volumes that may have data of an app: all except those that are unchanged since
+   * their creation.
+   */
   async withData(isSelected: (name: string) => boolean): Promise<string[]> {
     const written: string[] = [];
     for (const { name, path } of await this.#select((volume) => isSelected(volume.name)))
@@ -137,8 +148,8 @@ export class DockerVolumes implements VolumeStore {
   }
 
   /**
-   * Calls `create`, which creates and fills the missing volumes, and marks those without a name of their own as
-   * unwritten.
+   * Calls `create`, which creates and fills the missing volumes. Each new one that only the image declares then gets a
+   * mark with a hash of its entries, by which `withData` can tell that no app has written to it.
    */
   async marking<T>(volumes: UnitSpec['volumes'], create: () => Promise<T>): Promise<T> {
     const names = volumes.map(({ source }) => source).filter((source) => volumePrefixOf(source) !== undefined);
@@ -271,6 +282,7 @@ async function mark(path: string): Promise<void> {
   if (fingerprint !== undefined) await writeFile(unwrittenMark(path), fingerprint);
 }
 
+/** Checks whether a volume's directory is unchanged since it was marked. Deletes the mark if it has changed. */
 async function isUnwritten(path: string): Promise<boolean> {
   const marked = await readFile(unwrittenMark(path), 'utf8').catch(() => undefined);
   if (marked === undefined) return false;

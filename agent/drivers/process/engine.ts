@@ -148,6 +148,7 @@ export class ProcessEngine implements Engine {
     return found?.process ? this.#starter.output(found.process.name) : { text: '', cut: false };
   }
 
+  /** Runs a health command with the user and environment of an instance's process. Returns undefined if it passes. */
   async check(instance: string, command: readonly string[], timeoutMs: number): Promise<CheckFailure | undefined> {
     const spec = await this.#files.readAs(this.#file(instance), parseUnit);
     if (!spec)
@@ -263,7 +264,7 @@ async function checkVolumesMounted(spec: UnitSpec): Promise<UnitSpec> {
 
 /** Converts the spec of a unit to that of a process, with its user and its environment. */
 async function processSpec(spec: UnitSpec, ownUids?: UidRange): Promise<ProcessSpec> {
-  const directory = spec.secrets?.mounts[0]?.source;
+  const secretFilesDirectory = spec.secrets?.mounts[0]?.source;
   const user = spec.user === undefined ? undefined : await resolveUser(spec.user);
   const [command = '', ...rest] = spec.command ?? [];
   return {
@@ -273,10 +274,10 @@ async function processSpec(spec: UnitSpec, ownUids?: UidRange): Promise<ProcessS
     env: {
       // Programs that read the credentials of systemd find the files there. A copy by systemd would not get new
       // versions.
-      ...(directory !== undefined && { CREDENTIALS_DIRECTORY: directory }),
+      ...(secretFilesDirectory !== undefined && { CREDENTIALS_DIRECTORY: secretFilesDirectory }),
       ...spec.env,
       ...(spec.publish ? { PORT: String(spec.publish.port) } : {}),
-      ...(directory !== undefined && { PHOTONCLOUD_SECRETS: directory }),
+      ...(secretFilesDirectory !== undefined && { PHOTONCLOUD_SECRETS: secretFilesDirectory }),
     },
     ...(spec.secrets && { secretVariables: spec.secrets.variables }),
     labels: { ...spec.labels },

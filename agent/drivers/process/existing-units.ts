@@ -156,7 +156,10 @@ export class ExistingUnits {
     return idPrefix + labels.instance;
   }
 
-  /** Starts the existing systemd unit of an instance. Throws if another instance controls it, or it cannot run. */
+  /**
+   * Starts the existing systemd unit that an instance has claimed, and saves the time of the start. Throws if another
+   * instance controls the unit, if it is missing or an alias, or if a port of the instance is in use.
+   */
   async #start(instance: string): Promise<void> {
     const claim = await this.#claim(instance);
     if (!claim)

@@ -40,6 +40,7 @@ export async function listProcesses(units: readonly Unit[]): Promise<number[][]>
   );
 }
 
+/** Finds the main process of a unit. */
 function leaderOf({ id, pid: main }: Unit, processes: readonly KernelProcess[]): KernelProcess | undefined {
   const isExisting = isExistingUnit(id);
   return processes.find(({ pid, startTime }) => (isExisting ? pid === main : id === `${pid}:${startTime}`));

@@ -108,7 +108,10 @@ function moduleEngine(processes: Engine, starter: LocalStarter): Engine {
   };
 }
 
-/** Gives each process wasmer, and its variables as the launcher expects them. */
+/**
+ * Wraps a starter so that each process gets the path of wasmer, a directory in memory for copies of its files
+ * (`COPIES`), and the module's variables with the launcher's prefix. A removal also deletes that directory.
+ */
 function withWasmer(starter: LocalStarter): ProcessStarter {
   return {
     start: async (spec, secretEnv = {}) => {
@@ -116,13 +119,13 @@ function withWasmer(starter: LocalStarter): ProcessStarter {
         PHOTONCLOUD_SECRETS: secretsDirectory,
         CREDENTIALS_DIRECTORY: secretsDirectory,
       };
-      const own = {
+      const launcherEnv = {
         PATH: defaultPath,
         RUNTIME: await findWasmer(),
         COPIES: `/dev/shm/photoncloud-module-${randomBytes(16).toString('hex')}`,
       };
       return starter.start(
-        { ...spec, env: { ...forModule({ ...spec.env, ...secrets }), ...own } },
+        { ...spec, env: { ...forModule({ ...spec.env, ...secrets }), ...launcherEnv } },
         forModule(secretEnv),
       );
     },

@@ -25,35 +25,40 @@ export class DirectorySizes {
   readonly #measure: typeof measureDirectory;
   readonly #turns = new PQueue({ concurrency: 1 });
   readonly #sizes = new Map<string, DirectorySize>();
-  readonly #open = new Map<string, Promise<void>>();
+  readonly #measuring = new Map<string, Promise<void>>();
 
   constructor(clock: Clock, measure = measureDirectory) {
     this.#clock = clock;
     this.#measure = measure;
   }
 
-  /** Returns the known sizes, after waiting at most this time for new ones. Forgets all other directories. */
+  /**
+   * Measures the directories whose size is unknown or outdated, waits up to `patienceMs` for that, and returns the
+   * known sizes. Forgets all other directories.
+   */
   async read(paths: readonly string[], patienceMs: number): Promise<ReadonlyMap<string, DirectorySize>> {
     for (const known of this.#sizes.keys()) if (!paths.includes(known)) this.#sizes.delete(known);
-    const open = paths.flatMap((path) => this.#renew(path) ?? []);
-    if (open.length > 0) {
+    const pending = paths.flatMap((path) => this.#measureIfOutdated(path) ?? []);
+    if (pending.length > 0) {
       const isDone = new AbortController();
       const late = this.#clock.sleep(patienceMs, isDone.signal).catch(() => undefined);
-      await Promise.race([late, Promise.all(open)]);
+      await Promise.race([late, Promise.all(pending)]);
       isDone.abort();
     }
     return this.#sizes;
   }
 
-  #renew(path: string): Promise<void> | undefined {
+  #measureIfOutdated(path: string): Promise<void> | undefined {
     const known = this.#sizes.get(path);
     if (known && !isOutdated(known, this.#clock.monotonic())) return undefined;
-    const open = this.#open.get(path) ?? this.#turns.add(() => this.#one(path)).finally(() => this.#open.delete(path));
-    this.#open.set(path, open);
-    return open;
+    const pending =
+      this.#measuring.get(path) ??
+      this.#turns.add(() => this.#measureAndCache(path)).finally(() => this.#measuring.delete(path));
+    this.#measuring.set(path, pending);
+    return pending;
   }
 
-  async #one(path: string): Promise<void> {
+  async #measureAndCache(path: string): Promise<void> {
     const startMs = this.#clock.monotonic();
     const bytes = await this.#measure(path).catch(() => undefined);
     const atMs = this.#clock.monotonic();

@@ -47,7 +47,10 @@ export class HistoryFile {
     this.#file = new SqliteFile({ path, schema, maxBytes, log });
   }
 
-  /** Records the minute that begins at this time. Rejects if the file can't be written. */
+  /**
+   * Adds the sums of the minute that begins at `atMs` to each resolution. If that minute was recorded before, it adds
+   * only the counts. Rejects if the file can't be written.
+   */
   add(atMs: number, series: readonly SeriesSums[]): Promise<void> {
     return this.#file.write((database) => {
       this.#makeRoom(database, atMs);
@@ -63,8 +66,9 @@ export class HistoryFile {
   }
 
   /**
-   * Reads the history of usage that a query selects: its sums for each step, and for each series. Rejects if the file
-   * can't be read, or the signal fires.
+   * Reads the history of usage that a query selects: `points` has its sums for each time step, and `series` the totals
+   * for each stack, service and route. An empty service means the node itself. Rejects if the file can't be read, or
+   * the signal fires.
    */
   async read(query: HistoryQuery, signal?: AbortSignal): Promise<NodeHistory> {
     const names = (['stack', 'service', 'route'] as const).filter((name) => query[name] !== undefined);
@@ -131,22 +135,22 @@ function measuredMinutes(database: DatabaseSync, stepMs: number, atMs: number): 
 }
 
 /**
- * Returns the requested step, or a longer one if that resolution has lost a part of the range that the hours still
- * have.
+ * Returns the finest resolution, at least as coarse as the requested one, that still covers the query's range. A
+ * resolution is incomplete if the hourly one has data in the range that it has already deleted.
  */
 function stepOf(database: DatabaseSync, { sinceMs, untilMs, ...query }: HistoryQuery): number {
   const anyHour = database.prepare('SELECT 1 FROM history WHERE step = ? AND at >= ? AND at < ? LIMIT 1');
   const isComplete = (stepMs: number): boolean => {
     const oldestMs = oldestOf(database, stepMs);
     if (oldestMs <= sinceMs) return true;
-    const edgeMs = floorTo(oldestMs, hourMs);
-    if (anyHour.get(hourMs, floorTo(sinceMs, hourMs), Math.min(untilMs, edgeMs))) return false;
-    if (untilMs <= edgeMs) return true;
+    const oldestHourMs = floorTo(oldestMs, hourMs);
+    if (anyHour.get(hourMs, floorTo(sinceMs, hourMs), Math.min(untilMs, oldestHourMs))) return false;
+    if (untilMs <= oldestHourMs) return true;
     // The hour of the oldest step has lost its first steps, unless the node began to measure then.
-    const kept = Array.from({ length: hourMs / stepMs }, (_, at) =>
-      measuredMinutes(database, stepMs, edgeMs + at * stepMs),
+    const minutesByStep = Array.from({ length: hourMs / stepMs }, (_, at) =>
+      measuredMinutes(database, stepMs, oldestHourMs + at * stepMs),
     );
-    return kept.reduce((sum, minutes) => sum + minutes) >= measuredMinutes(database, hourMs, edgeMs);
+    return minutesByStep.reduce((sum, minutes) => sum + minutes) >= measuredMinutes(database, hourMs, oldestHourMs);
   };
   return resolutions.find(({ stepMs }) => stepMs >= query.stepMs && isComplete(stepMs))?.stepMs ?? hourMs;
 }

@@ -51,6 +51,7 @@ export class UsageMeter implements Part {
     );
   }
 
+  /** Returns a measurement that is at most `everyMs` old. Concurrent callers share a new one. */
   async sample(): Promise<Sample> {
     if (this.#last && this.#options.clock.monotonic() - this.#last.atMs < everyMs) return this.#last;
     this.#open ??= this.#measure().finally(() => (this.#open = undefined));

@@ -59,7 +59,10 @@ export class NodeVolumes implements Part {
     );
   }
 
-  /** Lists the volumes and bind mounts of this node, with their sizes and marks. */
+  /**
+   * Lists the volumes and bind mounts of this node with their sizes, and with the marks that moves and restores have
+   * left on them, such as `outdated`. A marked volume is listed even if it is missing.
+   */
   async list(): Promise<NodeVolume[]> {
     const { clock, named, sizes } = this.#options;
     const marks = this.#orders?.marks;
@@ -80,12 +83,12 @@ export class NodeVolumes implements Part {
       .filter(({ name }) => !isTemporary(name))
       .slice(0, maxVolumes);
     const paths = found.flatMap(({ path }) => path ?? []);
-    const known = await sizes.read(paths, patienceMs);
+    const sizeByPath = await sizes.read(paths, patienceMs);
     // A size does not show this: it may be old, and a directory takes space itself.
     const empty = new Set<string>();
     for (const { isOwn, name, path } of found) if (isOwn && path && (await isEmptyDirectory(path))) empty.add(name);
     return found.map(({ isOwn, name, path = '', pool }) => {
-      const { atMs, bytes } = known.get(path) ?? { atMs: 0, bytes: undefined };
+      const { atMs, bytes } = sizeByPath.get(path) ?? { atMs: 0, bytes: undefined };
       const size = bytes !== undefined && {
         size_bytes: bytes,
         measured_at: timestamp(clock.now() + atMs - clock.monotonic()),
@@ -107,8 +110,9 @@ export class NodeVolumes implements Part {
   }
 
   /**
-   * Removes a volume as `VolumeStore.remove` does, and its mark. Of a directory it removes only the mark, once the
-   * directory is gone.
+   * Deletes a volume for a user, after it has written that to the audit log, and removes its mark. Of a bind mount it
+   * removes only the mark, once the directory is gone. Returns whether there was a volume or a mark. Throws `conflict`
+   * if an instance, a move or a restore uses it.
    */
   async remove(user: string, name: string): Promise<boolean> {
     const { named, report } = this.#options;

@@ -28,6 +28,7 @@ export function packetGuard(
   subnet: string,
   times = ownTimes,
 ): (packet: Buffer, sender: Pick<RemoteInfo, 'address' | 'port'>, read: () => void) => void {
+  // The time until which earlier reads have used up the budget.
   let paidAtMs = 0;
   return (packet, { address, port }, read) => {
     const nowMs = times.monotonic();

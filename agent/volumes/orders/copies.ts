@@ -53,10 +53,10 @@ export class Copies {
     const { source } = volume;
     if (!this.#options.isRoot) throw unusable(source, 'the agent is not root');
     if (source.startsWith('/')) return this.#withPath(volume, false, use);
-    const found = await this.#find(source);
+    const found = await this.#findNamedVolume(source);
     if (!found) return undefined;
     if (!found.isOwn) this.#requireGrant(volume, `volume:${source}`);
-    const real = await this.#named(source).directoryOf(source);
+    const real = await this.#volumeDirectories(source).directoryOf(source);
     if (real === undefined) throw unusable(source, 'it is no directory on the machine of the agent');
     // An interrupted `setAside` has renamed it.
     await replaceIfMissing(real);
@@ -76,14 +76,17 @@ export class Copies {
 
   /** Checks whether a copy is the volume of an image to which no app has written. */
   async hasOnlyImageFiles({ source }: OrderVolume): Promise<boolean> {
-    return !source.startsWith('/') && (await this.#named(source).withData((name) => name === source)).length === 0;
+    return (
+      !source.startsWith('/') &&
+      (await this.#volumeDirectories(source).withData((name) => name === source)).length === 0
+    );
   }
 
   /** Creates an empty copy, unless there is one. */
   async create(volume: OrderVolume): Promise<void> {
     const { pool, source } = volume;
     if (source.startsWith('/')) return this.#withPath(volume, true, async () => undefined);
-    await this.#named(source).create(source, pool);
+    await this.#volumeDirectories(source).create(source, pool);
     await this.checkOwn(volume);
   }
 
@@ -92,16 +95,16 @@ export class Copies {
    * this machine.
    */
   async checkOwn({ source }: Pick<OrderVolume, 'source'>): Promise<void> {
-    if (source.startsWith('/') || (await this.#find(source))?.isOwn !== false) return;
+    if (source.startsWith('/') || (await this.#findNamedVolume(source))?.isOwn !== false) return;
     throw new PhotonError('conflict', `the machine has a volume ${source} that this agent did not create`, {
       next: 'Choose another node',
     });
   }
 
   /**
-   * Makes the files of a copy a volume or directory of its own, `NAME.outdated-TIME`, and leaves the copy empty or
-   * missing. The caller must have marked the copy, and waited for `unused`. `order` may delete those files later,
-   * unless an earlier order has outdated them.
+   * Moves the files of this node's copy of a volume to a new volume or directory, `NAME.outdated-TIME`, and leaves the
+   * copy empty or missing. The caller must have marked the copy, and waited for `unused`. The new mark names the order
+   * that may delete those files later: this one, or an earlier one that has already marked the copy as outdated.
    */
   async setAside(volume: OrderVolume, order: string): Promise<void> {
     const { clock, marks } = this.#options;
@@ -123,8 +126,8 @@ export class Copies {
           `it can't be renamed to ${aside}: ${error.code === 'EBUSY' ? 'it is a mount point' : error.message}`,
         );
       });
-    const named = this.#named(source);
-    await named.create(aside, (await this.#find(source))?.pool);
+    const named = this.#volumeDirectories(source);
+    await named.create(aside, (await this.#findNamedVolume(source))?.pool);
     const [from, to] = await Promise.all([named.directoryOf(source), named.directoryOf(aside)]);
     if (from === undefined || to === undefined)
       throw unusable(source, 'it is no directory on the machine of the agent');
@@ -148,29 +151,31 @@ export class Copies {
       for (let sinceMs = clock.monotonic(); ; await clock.sleep(checkEveryMs, run.signal)) {
         const instances = usersOf(volume.source);
         if (instances?.length) run.report({ problem: `waits for the end of ${instances.join(', ')}` });
+        // Also waits while the instances are unknown. The time limit applies only to other programs.
         if (instances?.length !== 0) {
           sinceMs = clock.monotonic();
           continue;
         }
-        const user = await this.withDirectory(volume, processUsing);
-        if (user === undefined) break;
-        const problem = `${user} uses ${volume.source} on ${run.order.node_id}`;
+        const foreignProcess = await this.withDirectory(volume, processUsing);
+        if (foreignProcess === undefined) break;
+        const problem = `${foreignProcess} uses ${volume.source} on ${run.order.node_id}`;
         if (clock.monotonic() - sinceMs > foreignPatienceMs)
           throw new PhotonError('conflict', problem, { next: 'Stop it, and try again' });
         run.report({ problem });
       }
   }
 
-  async #find(name: string) {
+  async #findNamedVolume(name: string) {
     await this.#options.named?.adopt(name);
     return (await this.#options.named?.list(new Set([name])))?.find((volume) => volume.name === name);
   }
 
-  #named(source: string): VolumeDirectories {
+  #volumeDirectories(source: string): VolumeDirectories {
     if (this.#options.named) return this.#options.named;
     throw unusable(source, 'no enabled driver has named volumes');
   }
 
+  /** Throws `policy_refused` unless the service's grant, or a previous one, and the node's policy allow this access. */
   #requireGrant({ service }: OrderVolume, access: string): void {
     const { ceiling, grantOf } = this.#options;
     const grant = grantOf(service);

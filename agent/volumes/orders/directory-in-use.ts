@@ -13,12 +13,12 @@ interface Mount {
 }
 
 async function mountsOf(pid: number | string): Promise<Mount[]> {
-  const plain = (text = ''): string =>
+  const unescapeOctal = (text = ''): string =>
     text.replaceAll(/\\([0-7]{3})/g, (_, code: string) => String.fromCharCode(Number.parseInt(code, 8)));
   const lines = (await readFile(`/proc/${pid}/mountinfo`, 'utf8').catch(() => '')).split('\n').filter(Boolean);
   return lines
     .map((line) => line.split(' '))
-    .map(([, , device = '', root, point]) => ({ device, root: plain(root), point: plain(point) }));
+    .map(([, , device = '', root, point]) => ({ device, root: unescapeOctal(root), point: unescapeOctal(point) }));
 }
 
 /** Returns a mount point below a directory; undefined if it has none. */
@@ -29,26 +29,28 @@ export async function mountBelow(real: string): Promise<string | undefined> {
 /** Names a process that uses the directory; undefined if there is none. */
 export async function processUsing({ real }: { real: string }): Promise<string | undefined> {
   const pids = (await readdir('/proc')).filter((name) => /^\d+$/.test(name) && name !== String(process.pid));
-  const pid = (await withMount(pids, real)) ?? (await withOpenFile(pids, real));
+  const pid = (await findMountingProcess(pids, real)) ?? (await findProcessWithOpenFile(pids, real));
   if (pid === undefined) return undefined;
   return `process ${pid} (${(await readFile(`/proc/${pid}/comm`, 'utf8').catch(() => 'ended')).trim()})`;
 }
 
 /** Returns one of these processes that has mounted the directory, or a part of it, in its own mount namespace. */
-async function withMount(pids: readonly string[], real: string): Promise<string | undefined> {
-  const own = await mountsOf(process.pid);
-  const home = own
+async function findMountingProcess(pids: readonly string[], real: string): Promise<string | undefined> {
+  const ownMounts = await mountsOf(process.pid);
+  const containingMount = ownMounts
     .filter(({ point }) => isWithin(real, point))
     .sort((a, b) => a.point.length - b.point.length)
     .at(-1);
-  if (!home) return undefined;
-  const root = join(home.root, relative(home.point, real));
-  const isOfDirectory = (mount: Mount): boolean => mount.device === home.device && isWithin(mount.root, root);
-  const hostMounts = own.filter(isOfDirectory);
-  const spaces = await Promise.all(
+  if (!containingMount) return undefined;
+  const pathInFileSystem = join(containingMount.root, relative(containingMount.point, real));
+  const isOfDirectory = (mount: Mount): boolean =>
+    mount.device === containingMount.device && isWithin(mount.root, pathInFileSystem);
+  const hostMounts = ownMounts.filter(isOfDirectory);
+  const namespaces = await Promise.all(
     pids.map(async (pid) => [await readlink(`/proc/${pid}/ns/mnt`).catch(() => ''), pid] as const),
   );
-  for (const pid of new Map(spaces).values()) {
+  // The map leaves one process for each mount namespace.
+  for (const pid of new Map(namespaces).values()) {
     const found = (await mountsOf(pid)).filter(isOfDirectory);
     // Services of systemd have a copy of each mount of the machine, and monitors have them below another root.
     if (found.some(({ point }) => !hostMounts.some((mount) => point.endsWith(mount.point)))) return pid;
@@ -56,7 +58,8 @@ async function withMount(pids: readonly string[], real: string): Promise<string 
   return undefined;
 }
 
-async function withOpenFile(pids: readonly string[], real: string): Promise<string | undefined> {
+/** Returns one of these processes that has a file below the directory `real` open or mapped. */
+async function findProcessWithOpenFile(pids: readonly string[], real: string): Promise<string | undefined> {
   const directories = pids.flatMap((pid) => [`/proc/${pid}/fd`, `/proc/${pid}/map_files`]);
   const pattern = `${real.replaceAll(/[*?[\\]/g, '\\$&')}/*`;
   const { out } = await runTool('find', [...directories, '-maxdepth', '1', '-lname', pattern]);

@@ -45,7 +45,7 @@ interface Work {
 const reportEveryMs = 2000;
 const retryMs = { first: 500, most: 5000 };
 const maxProblemLength = 1000;
-const passing: ReadonlySet<ErrorCode> = new Set([
+const transientErrors: ReadonlySet<ErrorCode> = new Set([
   'api_unreachable',
   'engine_unreachable',
   'store_unreachable',
@@ -65,7 +65,7 @@ export class Orders implements Part {
   readonly #parse = oncePer((kv: KeyValue) => parseEntry(this.#options.clusterId, kv));
   #needsSweep = true;
   /** Of `holdBuildNetwork`. */
-  #holders = 0;
+  #buildNetworkHolders = 0;
 
   constructor(options: OrdersOptions) {
     this.#options = options;
@@ -107,7 +107,7 @@ export class Orders implements Part {
    * marked its copies.
    */
   marks(): MarkViews {
-    const due = this.#read().valid.filter(({ record }) => record.step === 'mark' && !this.#isOver(record));
+    const due = this.#readOrders().valid.filter(({ record }) => record.step === 'mark' && !this.#isOver(record));
     const sources = due.flatMap(({ record }) => record.volumes.map(({ source }) => source));
     const coming: MarkViews = new Map(sources.map((source) => [markName(source), { source, state: 'outdated' }]));
     return new Map([...coming, ...this.#options.marks.view()]);
@@ -116,14 +116,14 @@ export class Orders implements Part {
   /** Checks whether a build is ordered, or its container may still run. */
   hasBuilds(): boolean {
     const orders = [
-      ...this.#read().valid.map(({ record }) => record),
+      ...this.#readOrders().valid.map(({ record }) => record),
       ...[...this.#work.values()].map(({ order }) => order),
     ];
-    return this.#holders > 0 || orders.some(({ task }) => task === 'build');
+    return this.#buildNetworkHolders > 0 || orders.some(({ task }) => task === 'build');
   }
 
   #hold(change: number): void {
-    this.#holders += change;
+    this.#buildNetworkHolders += change;
     this.#options.onChange();
   }
 
@@ -134,23 +134,24 @@ export class Orders implements Part {
   follow(pass: PassResult): void {
     this.#pass = pass;
     if (pass.reading.trustLevel !== 'trusted') return;
-    const { ids, valid } = this.#read();
+    const { ids: storedIds, valid } = this.#readOrders();
     const before = this.#orders;
     this.#orders = new Map(valid.map(({ record }) => [record.order_id, record]));
-    this.#needsSweep ||= [...before.keys()].some((id) => !ids.has(id));
+    this.#needsSweep ||= [...before.keys()].some((id) => !storedIds.has(id));
     for (const [id, { order, stop }] of this.#work) {
       const current = this.#orders.get(id);
-      if (current ? !isSameWork(current, order) : !ids.has(id)) stop.abort();
+      // An order that is stored but invalid continues.
+      if (current ? !isSameWork(current, order) : !storedIds.has(id)) stop.abort();
     }
     const stopping = [...this.#work.values()].filter(({ stop }) => stop.signal.aborted);
-    const taken = new Set(stopping.flatMap(({ order }) => order.volumes.map(({ source }) => source)));
+    const busyVolumes = new Set(stopping.flatMap(({ order }) => order.volumes.map(({ source }) => source)));
     for (const { record: order } of valid.sort((a, b) => a.createRevision - b.createRevision)) {
       if (this.#isOver(order)) continue;
       const sources = order.volumes.map(({ source }) => source);
-      if (!this.#work.has(order.order_id) && !sources.some((source) => taken.has(source))) this.#begin(order);
-      for (const source of sources) taken.add(source);
+      if (!this.#work.has(order.order_id) && !sources.some((source) => busyVolumes.has(source))) this.#begin(order);
+      for (const source of sources) busyVolumes.add(source);
     }
-    if (this.#needsSweep && stopping.length === 0) this.#sweep(ids);
+    if (this.#needsSweep && stopping.length === 0) this.#sweep(storedIds);
   }
 
   async close(graceMs: number): Promise<void> {
@@ -162,7 +163,7 @@ export class Orders implements Part {
   }
 
   /** Returns the node's valid orders, and the ids of all, including invalid ones. */
-  #read(): { ids: Set<string>; valid: Entry<VolumeOrder>[] } {
+  #readOrders(): { ids: Set<string>; valid: Entry<VolumeOrder>[] } {
     const { clusterId, mirror, nodeId } = this.#options;
     const prefix = prefixOf(clusterId, 'volume-order', nodeId);
     const stored = [...mirror().entries(prefix)];
@@ -186,6 +187,10 @@ export class Orders implements Part {
         .catch((err: unknown) => this.#options.log.warn({ err }, 'could not remove the files of a deleted order'));
   }
 
+  /**
+   * Starts the step of an order. Its entry in `#work` stays until it has ended and was aborted, so that it runs only
+   * once.
+   */
   #begin(order: VolumeOrder): void {
     const stop = new AbortController();
     const work: Work = { order, stop, isOver: false, ended: Promise.resolve() };
@@ -209,11 +214,11 @@ export class Orders implements Part {
     let status: OrderStatus = { ...(step && { step }), state: 'running' };
     /** Resolves with the status in the store, or with undefined if that is unknown. */
     const write = async (): Promise<OrderStatus | undefined> => {
-      const isKept = (stored: OrderStatus): boolean =>
+      const needsNoWrite = (stored: OrderStatus): boolean =>
         stored.step === step && (isFinal(stored) || sameJson(stored, status));
       const next = { node_id: nodeId, order_id: id, status };
       const stored = await report
-        .update(async (before) => (before && isKept(before.status) ? undefined : next))
+        .update(async (before) => (before && needsNoWrite(before.status) ? undefined : next))
         .catch(() => undefined);
       return stored?.status.step === step ? stored?.status : undefined;
     };
@@ -221,7 +226,7 @@ export class Orders implements Part {
     for (; !stored; stored = await write()) await clock.sleep(retryMs.first, signal);
     if (!isFinal(stored)) {
       const ended = new AbortController();
-      const attempts = this.#attempts(work, (next) => (status = { ...(step && { step }), ...next })).finally(() =>
+      const attempts = this.#runWithRetries(work, (next) => (status = { ...(step && { step }), ...next })).finally(() =>
         ended.abort(),
       );
       attempts.catch(() => undefined);
@@ -241,7 +246,7 @@ export class Orders implements Part {
    * Runs the step of an order, and reports its status through `set`. It retries with growing pauses unless a failure is
    * final.
    */
-  async #attempts({ order, stop: { signal } }: Work, set: (status: OrderStatus) => void): Promise<void> {
+  async #runWithRetries({ order, stop: { signal } }: Work, set: (status: OrderStatus) => void): Promise<void> {
     let progress: Progress = {};
     const note = (state: OrderStatus['state'], next: Progress): void => {
       progress = next;
@@ -263,7 +268,7 @@ export class Orders implements Part {
         signal.throwIfAborted();
         const error = asPhotonError(thrown);
         const awaitsFiles = error.code === 'files_missing' && ++attemptsWithoutFiles < maxAttemptsWithoutFiles;
-        const isRetried = passing.has(error.code) || awaitsFiles || mustSucceed.has(order.step);
+        const isRetried = transientErrors.has(error.code) || awaitsFiles || mustSucceed.has(order.step);
         if (isRetried && progress.problem !== error.explain())
           this.#options.log.warn(
             { order: order.order_id, step: order.step, err: error },

@@ -30,7 +30,7 @@ const statusByCode: Partial<Record<ErrorCode, number>> = {
   timeout: 504,
 };
 
-/** Logs an unexpected exception. */
+/** Converts an error to the body of its response. An unexpected exception is logged, and its text is not sent. */
 export function apiErrorOf(thrown: unknown, { id }: Pick<FastifyRequest, 'id'>, log: Log): ApiError {
   const error = asPhotonError(fromFastify(thrown));
   const { advice, code, expected, facts, where } = error;

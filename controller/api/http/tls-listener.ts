@@ -76,8 +76,8 @@ export async function openListener(options: ListenerOptions): Promise<Listener> 
 }
 
 /**
- * Keeps the floating address in the certificate, and listens there once this machine has held it. That socket outlives
- * a move.
+ * Renews the certificate whenever the cluster's floating address changes, and also listens at that address. Binding is
+ * retried until this machine has the address; the socket then stays open even if the address moves to another machine.
  */
 function followFloatingAddress(
   { clock, floating }: ListenerOptions,
@@ -85,11 +85,11 @@ function followFloatingAddress(
   renew: () => void,
 ): { cancel(): void } {
   let current: { address: string | undefined; stop?: () => void } | undefined = { address: undefined };
-  const listen = async (own: NonNullable<typeof current>, address: string): Promise<void> => {
+  const listen = async (attempt: NonNullable<typeof current>, address: string): Promise<void> => {
     const stop = await listener.listenAlso(address).catch(() => undefined);
-    if (own !== current) return stop?.();
-    const retry = stop ? undefined : clock.after(floatingRetryMs, () => void listen(own, address));
-    own.stop = stop ?? (() => retry?.cancel());
+    if (attempt !== current) return stop?.();
+    const retry = stop ? undefined : clock.after(floatingRetryMs, () => void listen(attempt, address));
+    attempt.stop = stop ?? (() => retry?.cancel());
   };
   const follow = (): void => {
     const address = floating.current();
@@ -138,13 +138,15 @@ function credentialsOf({ authorities, clock, floating, listen, names, random }: 
   const issuer = issuerOf(authorities, clock.now());
   // A single name that an external CA may not certify makes its clients refuse the certificate. The cluster needs the
   // advertised ones.
-  const optional = ownNames(parseListen(listen).host).filter((name) => mayCertify(issuer, name));
-  const all = [
-    ...new Set([...optional, ...advertisedHosts(listen, names, floating.current()), floating.current() ?? []].flat()),
+  const certifiableNames = ownNames(parseListen(listen).host).filter((name) => mayCertify(issuer, name));
+  const subjectNames = [
+    ...new Set(
+      [...certifiableNames, ...advertisedHosts(listen, names, floating.current()), floating.current() ?? []].flat(),
+    ),
   ];
   const issued = issueServerCertificate(issuer, {
-    dns: all.filter((name) => isIP(name) === 0),
-    ips: all.filter((name) => isIP(name) !== 0),
+    dns: subjectNames.filter((name) => isIP(name) === 0),
+    ips: subjectNames.filter((name) => isIP(name) !== 0),
     publicKey: privateKey,
     now: clock.now(),
   });

@@ -92,18 +92,20 @@ function schemasOf(name: string, { properties: { input, progress, result } }: De
 /** Returns the schemas of all records and operations, with references as OpenAPI needs them. */
 function components(): Record<string, ApiSchema> {
   const all: Record<string, unknown> = { ...operationSchemas.$defs };
-  const titles: Record<string, string> = {};
+  const titleByFile: Record<string, string> = {};
   for (const { $defs, $id, $schema: _draft, examples: _examples, ...record } of openSchemas()) {
+    // A file has either shared definitions, or one record, which is named by its title.
     if ($defs) for (const [name, part] of Object.entries($defs)) all[pascal(name)] = part;
-    else all[(titles[$id] = record.title ?? '')] = record;
+    else all[(titleByFile[$id] = record.title ?? '')] = record;
   }
-  const byKind = Object.entries(kinds).map(([kind, { schema }]) => [kind, ref(titles[`${schema}.json`] ?? '')]);
+  const byKind = Object.entries(kinds).map(([kind, { schema }]) => [kind, ref(titleByFile[`${schema}.json`] ?? '')]);
   all['RecordByKind'] = { description: 'The record of each kind.', ...objectOf(Object.fromEntries(byKind)) };
   for (const [name, header] of Object.entries(operations)) Object.assign(all, schemasOf(name, header as Described));
+  // Copies the schemas, and points each `$ref` to its component.
   return JSON.parse(JSON.stringify(all), (key, value: unknown) => {
     if (key !== '$ref' || typeof value !== 'string') return value;
     const last = value.slice(value.lastIndexOf('/') + 1);
-    return ref(titles[last] ?? pascal(last)).$ref;
+    return ref(titleByFile[last] ?? pascal(last)).$ref;
   });
 }
 

@@ -98,11 +98,12 @@ export function renderPage({ components: { schemas, securitySchemes }, info, pat
       routes.filter(({ route }) => route.tags[0] === name),
       ({ line, route }) =>
         routeOf(line, route, (schema) => {
-          const own = nameIn(schema.$ref ?? '');
-          if (!['input', 'result'].some((part) => own.toLowerCase() === route.operationId.toLowerCase() + part))
+          const schemaName = nameIn(schema.$ref ?? '');
+          if (!['input', 'result'].some((part) => schemaName.toLowerCase() === route.operationId.toLowerCase() + part))
             return schema;
-          if (!schemas[own.replace(/Result$/, 'Line')] || own.endsWith('Input')) inlined.add(own);
-          return schemas[own] ?? schema;
+          // A result stays in the list of types if the operation's `…Line` type refers to it.
+          if (!schemas[schemaName.replace(/Result$/, 'Line')] || schemaName.endsWith('Input')) inlined.add(schemaName);
+          return schemas[schemaName] ?? schema;
         }),
     )}`;
   const groups = each(tags, group);

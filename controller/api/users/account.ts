@@ -55,8 +55,8 @@ export async function ownerOf(options: LoginOptions, request: FastifyRequest): P
 }
 
 /**
- * Gives a user a passkey or a password, and responds. After an invitation, that can log the user in. Throws as
- * `Credentials.create`.
+ * Gives a user a passkey or a password, and responds. With an invitation, `spent` is the write that uses it up, and the
+ * user is logged in if `wantsSession`. `backer` is the login that must still be valid. Throws as `Credentials.create`.
  */
 export async function addToAccount(
   options: LoginOptions,
@@ -79,7 +79,10 @@ function isInvited(secret: string | undefined): secret is string {
   return secret?.startsWith('photoncloud_invitation_') === true;
 }
 
-/** Finds the user whose account a request concerns, by its invitation or its login. Throws if it has neither. */
+/**
+ * Finds the user whose account a request concerns, by its invitation or its login. Only an invitation or a recent login
+ * may change the account. Throws if the invitation is invalid, or if the login is not that of an invited user.
+ */
 async function findOwner({ callers, clock, credentials }: LoginOptions, request: FastifyRequest): Promise<Owner> {
   const secret = callers.secretOf(request);
   if (isInvited(secret)) {

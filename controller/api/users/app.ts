@@ -54,7 +54,10 @@ export interface UserApi {
   close(): void;
 }
 
-/** A client of another release prints this error as it is, so it must explain an unknown operation by itself. */
+/**
+ * Returns the error for an unknown path. A client of another release prints it as it is, so it explains an unknown
+ * operation.
+ */
 function unknownPath({ method, url }: FastifyRequest): PhotonError {
   const isOperation = method === 'POST' && url.startsWith(operationsPrefix);
   if (isOperation) return unknownOperation(url.slice(0, maxEchoedLength));

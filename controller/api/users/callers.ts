@@ -78,7 +78,7 @@ export class Callers {
     this.#certificates = new ListedClients(options);
     this.#failures = new FailureLimit({ clock: options.clock, burst: 20, refillMs: 3000, maxAddresses: 4096 });
     this.#attempts = new FailureLimit({ clock: options.clock, burst: 60, refillMs: 1000, maxAddresses: 4096 });
-    this.#checks = repeat(options.clock, checkEveryMs, 'api_people', () => this.#check());
+    this.#checks = repeat(options.clock, checkEveryMs, 'api_people', () => this.#endOutdatedRequests());
   }
 
   /**
@@ -91,7 +91,7 @@ export class Callers {
     const credential = this.#credentialOf(request);
     if (credential?.type !== 'bearer') refuseCrossSite(request);
     const holder = await credential?.holder();
-    if (!credential || !holder) throw this.#unknown(request, credential);
+    if (!credential || !holder) throw this.#notLoggedInError(request, credential);
     if (ended.signal.aborted) throw new PhotonError('aborted', 'the connection has closed');
     const open = this.#open.get(credential.id) ?? { credential, responses: new Map() };
     if (open.responses.size >= maxOpen)
@@ -200,7 +200,10 @@ export class Callers {
     return { type: 'certificate', id, holder };
   }
 
-  #unknown(request: FastifyRequest, credential: Credential | undefined): HttpError {
+  /**
+   * Returns the error for a missing or rejected credential. A rejected one is audited, and counts as a failed login.
+   */
+  #notLoggedInError(request: FastifyRequest, credential: Credential | undefined): HttpError {
     const next = advise`Log in: ${commandFor('login', { url: 'URL' })}. For a pipeline, check PHOTONCLOUD_TOKEN, or ask an operator for a new token`;
     const what = credential?.type === 'certificate' ? 'certificate' : 'token or session';
     const error =
@@ -211,7 +214,8 @@ export class Callers {
       : new HttpError(401, 'api_denied', 'you are not logged in', { next });
   }
 
-  async #check(): Promise<void> {
+  /** Ends each open request whose credential is no longer accepted, or whose user or roles have changed. */
+  async #endOutdatedRequests(): Promise<void> {
     for (const { credential, responses } of this.#open.values()) {
       const admitted = [...responses];
       const [found] = await Promise.allSettled([credential.holder()]);

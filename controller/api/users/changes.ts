@@ -27,7 +27,7 @@ export function addChangesRoute(app: FastifyInstance, options: OperationsOptions
   };
   app.get(changesPath, { onRequest: callers.admit }, async (request, reply) => {
     const { signal, store } = contextFor(shared, callers.of(request));
-    const { kinds, seen } = readQuery(request);
+    const { kinds, seen: lastSeenRevision } = readQuery(request);
     const { revision: newest } = await store.get(keyOf(clusterId, 'cluster'));
     if (signal.aborted) return;
     const stream = new ResponseStream(reply, { type: 'text/event-stream', keepAlive: ':\n\n' }, clock);
@@ -42,8 +42,8 @@ export function addChangesRoute(app: FastifyInstance, options: OperationsOptions
       void stream.drained();
     };
     // A later revision is from a store that was restored since.
-    const isResumed = seen !== undefined && seen <= newest;
-    const start = isResumed ? seen : newest;
+    const isResumed = lastSeenRevision !== undefined && lastSeenRevision <= newest;
+    const start = isResumed ? lastSeenRevision : newest;
     stream.write('retry: 1000\n\n');
     send(isResumed ? 'changes' : 'reset', start, []);
     const watch = store.watch(prefix, start + 1, {

@@ -42,8 +42,8 @@ export class Computations {
   }
 
   /**
-   * Runs pure `work`, which may be ended anywhere and repeated. Throws `too_large`, and `aborted` if the user left
-   * during a long wait.
+   * Runs pure `work` on this thread, first with a brief time limit and, if that is exceeded, again with `maxMs`. So it
+   * may be interrupted anywhere. Throws `too_large` after that, and `aborted` if the user left during a long wait.
    */
   run<T>(principal: string, signal: AbortSignal, work: () => T, maxMs = this.#maxMs): Promise<T> {
     return this.#forUser(`run ${principal}`, signal, async (pause) => {
@@ -81,7 +81,7 @@ export class Computations {
     work: () => T,
     pauseOfUser: { ms: number },
   ): Promise<{ result: T } | undefined> {
-    return this.#inTurn(queue, async (pause) => {
+    return this.#enqueue(queue, async (pause) => {
       await new Promise(setImmediate);
       const beginMs = this.#clock.monotonic();
       try {
@@ -97,9 +97,10 @@ export class Computations {
     });
   }
 
+  /** Runs a step in one of a user's queues. Throws `aborted` instead if it has waited long and the client has left. */
   #forUser<T>(queue: string, signal: AbortSignal, step: Step<T>): Promise<T> {
     const askedMs = this.#clock.monotonic();
-    return this.#inTurn(queue, async (pause) => {
+    return this.#enqueue(queue, async (pause) => {
       // Its input no longer counts for the user, so such steps must not pile up.
       const isLeft = signal.aborted && this.#clock.monotonic() - askedMs > defaultMaxMs;
       if (isLeft) throw new PhotonError('aborted', 'the client has left');
@@ -108,15 +109,15 @@ export class Computations {
   }
 
   /** Runs a step after the previous one of its queue, and after that one's pause. */
-  #inTurn<T>(queue: string, step: Step<T>): Promise<T> {
+  #enqueue<T>(queue: string, step: Step<T>): Promise<T> {
     const pause = { ms: 0 };
     const result = Promise.resolve(this.#last.get(queue)).then(() => step(pause));
-    const rest = async (): Promise<void> => {
+    const pauseAndRelease = async (): Promise<void> => {
       if (pause.ms > 0) await this.#clock.sleep(Math.min(pause.ms, maxPauseMs));
-      if (this.#last.get(queue) === own) this.#last.delete(queue);
+      if (this.#last.get(queue) === queueTail) this.#last.delete(queue);
     };
-    const own = result.then(rest, rest);
-    this.#last.set(queue, own);
+    const queueTail = result.then(pauseAndRelease, pauseAndRelease);
+    this.#last.set(queue, queueTail);
     return result;
   }
 }

@@ -59,6 +59,7 @@ export async function runOnlyOnce(
       return undefined;
     },
   );
+  // The store is full, so the request runs without protection against a repetition.
   if (!claimed) return run();
   if ('earlier' in claimed) return earlierResult(clusterId, claimed.earlier, record);
   const { lease, revision } = claimed;
@@ -87,6 +88,7 @@ async function claim(
     [{ type: 'put', key, value: encodeRecord(record), lease }],
   );
   const oldest = kvs.sort((a, b) => b.createRevision - a.createRevision).slice(maxPerUser - 1);
+  // Each key has its own lease, whose revocation deletes it. After a failed claim, the new lease is unused.
   await Promise.allSettled(
     (succeeded ? oldest.map((kv) => kv.lease) : [lease]).map((leaseId) => store.leaseRevoke(leaseId)),
   );

@@ -84,11 +84,11 @@ function auditRefusal(
 
 /** Bounds the input of all open requests of a user, which stays in memory. */
 function limitBodies(callers: Callers): preParsingHookHandler {
-  const held = new Map<string, number>();
-  const add = (name: string, bytes: number): number => {
-    const sum = (held.get(name) ?? 0) + bytes;
-    if (sum > 0) held.set(name, sum);
-    else held.delete(name);
+  const bytesByAccount = new Map<string, number>();
+  const addBytes = (name: string, bytes: number): number => {
+    const sum = (bytesByAccount.get(name) ?? 0) + bytes;
+    if (sum > 0) bytesByAccount.set(name, sum);
+    else bytesByAccount.delete(name);
     return sum;
   };
   return (request, _reply, payload, done) => {
@@ -99,7 +99,7 @@ function limitBodies(callers: Callers): preParsingHookHandler {
       transform(chunk: Buffer, _encoding, next) {
         if (signal.aborted) return next();
         bytes += chunk.length;
-        if (add(account, chunk.length) <= 4 * maxBodyBytes) return next(null, chunk);
+        if (addBytes(account, chunk.length) <= 4 * maxBodyBytes) return next(null, chunk);
         next(
           Object.assign(new Error('your open requests have too much input; wait until one has ended'), {
             statusCode: 429,
@@ -108,7 +108,7 @@ function limitBodies(callers: Callers): preParsingHookHandler {
       },
     });
     signal.addEventListener('abort', () => {
-      add(account, -bytes);
+      addBytes(account, -bytes);
       counted.resume();
     });
     // After an error or a refusal, fastify no longer listens.
@@ -180,8 +180,8 @@ async function answer(
 }
 
 /**
- * Validates the input of an operation, runs it, and returns its result. With an idempotency key, a change runs only
- * once.
+ * Validates the input of an operation, runs it, and returns its result, or one page of it if the query asks. Refusals
+ * are audited. With an idempotency key, a change runs only once.
  */
 async function runOperation(
   name: OperationName,
@@ -203,7 +203,8 @@ async function runOperation(
       await giveWay();
     }
   };
-  // Not by the input, of which a user has any number of versions.
+  // If a user's large input has repeatedly killed the controller, further ones are refused ("frozen"). This counts by
+  // user, not by input, of which a user has any number of versions.
   const runUnlessFrozen = (within: UserContext): Promise<unknown> =>
     options.kills && isLarge(input)
       ? options.kills.unlessFrozen(`request ${accountOf(caller.holder)}`, 'large input of this user', () =>

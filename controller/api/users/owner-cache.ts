@@ -31,7 +31,11 @@ export class OwnerCache {
     this.#usage = new StoreUsage(options.clusterId, this.facts.owners);
   }
 
-  /** Makes a decision about records up to this revision, or by default about the present. Throws `store_*`. */
+  /**
+   * Runs an access check with the facts of which stack owns which record. If the check had to guess the owner of an
+   * unknown service, and the cache may be older than `revision`, it catches up and runs the check again. Throws
+   * `store_*`.
+   */
   async decide<T>(
     principal: Principal,
     decision: (facts: AccessFacts) => T,
@@ -42,7 +46,7 @@ export class OwnerCache {
     const { guesses } = this.facts.owners;
     const result = decision(this.facts);
     if (guesses === this.facts.owners.guesses || revision <= this.#revision) return result;
-    await (this.#nextCheck ??= this.#check());
+    await (this.#nextCheck ??= this.#catchUp());
     return decision(this.facts);
   }
 
@@ -52,7 +56,10 @@ export class OwnerCache {
     if (refusal) throw refusal;
   }
 
-  /** Runs a write of these changes, and counts them from its start. Throws as `checkShares`. */
+  /**
+   * Runs a write, unless its changes exceed a stack's share of the store: then it throws `too_large`. Growing records
+   * count from the start of the write, so that parallel writes can't exceed the share together. A failure undoes that.
+   */
   async withinShares<T>(
     principal: Principal,
     changes: readonly RecordChange[],
@@ -73,7 +80,7 @@ export class OwnerCache {
       hasFailed = !isWritten(result);
       return result;
     } finally {
-      if (hasFailed) for (const { key } of growing) this.#count(key);
+      if (hasFailed) for (const { key } of growing) this.#countAsMirrored(key);
     }
   }
 
@@ -92,17 +99,17 @@ export class OwnerCache {
       this.#mirror.onChange(({ changes, relisted }) => {
         // The store may have been restored.
         if (relisted) this.#revision = 0;
-        for (const { after, key } of changes) this.#take(key, after);
-        for (const { key } of changes) this.#count(key);
+        for (const { after, key } of changes) this.#updateOwner(key, after);
+        for (const { key } of changes) this.#countAsMirrored(key);
         // A new list lacks what was written and deleted since the last one.
-        if (relisted) for (const key of this.#expected) this.#count(key);
+        if (relisted) for (const key of this.#expected) this.#countAsMirrored(key);
       });
     }
     await this.#mirror.ready;
   }
 
   /** Reads the services that the mirror has not got yet. */
-  async #check(): Promise<void> {
+  async #catchUp(): Promise<void> {
     const { clusterId, store } = this.#options;
     // The streams of one event share the check. A later caller needs a later one.
     await new Promise(setImmediate);
@@ -111,12 +118,12 @@ export class OwnerCache {
     for (const { key, modRevision } of kvs) {
       const isBehind = (): boolean => (this.#mirror?.get(key)?.modRevision ?? 0) < modRevision;
       const kv = isBehind() ? (await store.get(key)).kv : undefined;
-      if (kv && isBehind()) this.#take(key, kv);
+      if (kv && isBehind()) this.#updateOwner(key, kv);
     }
     this.#revision = Math.max(this.#revision, revision);
   }
 
-  #take(key: string, kv: KeyValue | undefined): void {
+  #updateOwner(key: string, kv: KeyValue | undefined): void {
     const { clusterId, owners } = this.facts;
     const parsedKey = parseKey(clusterId, key);
     if (!parsedKey || !ownedKinds.some((kind) => kind === parsedKey.kind)) return;
@@ -126,7 +133,7 @@ export class OwnerCache {
   }
 
   /** Counts a key as the mirror has it. */
-  #count(key: string): void {
+  #countAsMirrored(key: string): void {
     this.#usage.set(key, this.#mirror?.get(key)?.value);
     this.#expected.delete(key);
   }

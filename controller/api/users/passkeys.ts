@@ -109,12 +109,13 @@ async function logIn(options: LoginOptions, request: FastifyRequest, reply: Fast
   if (!entry || !passkey || !current)
     throw refusal('this passkey was deleted, or its user was disabled or invited again');
   const timeOf = await challengeReader(options, 'login');
-  const lastMs = parseTimestamp(passkey.used_at ?? '') ?? 0;
-  let usedMs = 0;
+  const lastChallengeMs = parseTimestamp(passkey.used_at ?? '') ?? 0;
+  let challengeMs = 0;
   const result = await (await library())
     .verifyAuthenticationResponse({
       response: request.body as AuthenticationResponseJSON,
-      expectedChallenge: (challenge) => (usedMs = timeOf(challenge) ?? 0) > lastMs,
+      // Against replays, the challenge must be newer than the last one that this passkey has used.
+      expectedChallenge: (challenge) => (challengeMs = timeOf(challenge) ?? 0) > lastChallengeMs,
       // Not that of the request: a page at another port could get a signature, and state its own origin.
       expectedOrigin: passkey.origin,
       expectedRPID: new URL(passkey.origin).hostname,
@@ -129,10 +130,10 @@ async function logIn(options: LoginOptions, request: FastifyRequest, reply: Fast
     throw refusal(`this passkey's answer is invalid or too old. It logs in only at ${passkey.origin}`);
   const used = {
     ...entry.record,
-    passkey: { ...passkey, counter: result.authenticationInfo.newCounter, used_at: timestamp(usedMs) },
+    passkey: { ...passkey, counter: result.authenticationInfo.newCounter, used_at: timestamp(challengeMs) },
   };
-  const spent = { key: entry.key, expect: entry.modRevision, value: encodeRecord(used) };
-  return startSession(options, reply, { ...holderOfCredential(current), name: 'passkey' }, spent);
+  const markUsed = { key: entry.key, expect: entry.modRevision, value: encodeRecord(used) };
+  return startSession(options, reply, { ...holderOfCredential(current), name: 'passkey' }, markUsed);
 }
 
 function relyingParty(request: FastifyRequest): string {

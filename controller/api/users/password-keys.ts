@@ -77,7 +77,7 @@ export class PasswordKeys {
 
   /** Encrypts a seed for one login of a user. */
   encryptSeed(loginId: string, seed: string): string {
-    return encrypt(...this.#placeOf(loginId), Buffer.from(seed)).ciphertext;
+    return encrypt(...this.#encryptionContext(loginId), Buffer.from(seed)).ciphertext;
   }
 
   /**
@@ -86,14 +86,14 @@ export class PasswordKeys {
    */
   async stepOf(loginId: string, totp: string, code: string): Promise<number | undefined> {
     const { Secret, TOTP } = await import('otpauth');
-    const secret = Secret.fromBase32(decrypt(...this.#placeOf(loginId), totp).toString());
+    const secret = Secret.fromBase32(decrypt(...this.#encryptionContext(loginId), totp).toString());
     const token = code.replaceAll(' ', '');
     const timestamp = this.#options.clock.now();
     const offset = /^\d{6}$/.test(token) ? TOTP.validate({ token, secret, timestamp, window: 1 }) : null;
     return offset === null ? undefined : TOTP.counter({ timestamp }) + offset;
   }
 
-  #placeOf(loginId: string) {
+  #encryptionContext(loginId: string) {
     return [
       { id: 'login-key', key: this.#key },
       this.#options.clusterId,

@@ -27,17 +27,17 @@ import { addressOf } from './browser.ts';
 import { type LoginOptions, startSession, textIn } from './logins.ts';
 import { type Password, PasswordKeys } from './password-keys.ts';
 
-const conflicts = 8;
+const maxConflicts = 8;
 
 /** Adds the routes that log in with a password, for browsers and for the CLI, and the one that sets it. */
 export function addPasswordRoutes(app: FastifyInstance, options: LoginOptions): void {
   const open = { onRequest: options.callers.admitStranger };
   app.post(loginPaths.password, open, async (request, reply) => {
-    const { holder, spent } = await check(options, request);
+    const { holder, spent } = await checkLogin(options, request);
     await reply.send(await startSession(options, reply, { ...holder, name: 'password' }, spent));
   });
   app.post(loginPaths.passwordToken, open, async (request, reply) => {
-    const { holder, spent } = await check(options, request);
+    const { holder, spent } = await checkLogin(options, request);
     const { secret } = await options.credentials.create(
       { type: 'session', ...holder, name: 'password, for the CLI' },
       spent,
@@ -48,10 +48,11 @@ export function addPasswordRoutes(app: FastifyInstance, options: LoginOptions): 
 }
 
 /**
- * Checks a login. `spent` uses up its code, and fails if the password has changed meanwhile. Throws `api_denied`,
- * `too_many_requests`.
+ * Checks the name, the password and, if the user has TOTP, the code of a login. Returns the user, and the write
+ * (`spent`) that the caller must commit with the session: it uses up the code, and fails if the password has changed
+ * meanwhile. Throws `api_denied`, alike for all wrong inputs, and `too_many_requests`.
  */
-async function check(options: LoginOptions, request: FastifyRequest): Promise<{ holder: Holder; spent: Write }> {
+async function checkLogin(options: LoginOptions, request: FastifyRequest): Promise<{ holder: Holder; spent: Write }> {
   const { callers, credentials } = options;
   callers.countAttempt(request);
   const name = textIn(request, 'name').trim().toLowerCase();
@@ -63,10 +64,10 @@ async function check(options: LoginOptions, request: FastifyRequest): Promise<{ 
   const entry = await credentials.find('password', user?.login_id ?? '0');
   const stored = entry?.record.password;
   const hashes = hashesOf(keys, request, name);
-  const known = stored?.known_devices ?? [];
-  await countAttempt(options, budgetsOf(hashes, known));
-  const isRight = await keys.matches(password, stored, known.includes(hashes.known ?? ''));
-  const current = entry && isRight && (await credentials.current(entry.record));
+  const knownDevices = stored?.known_devices ?? [];
+  await countAttempt(options, budgetsOf(hashes, knownDevices));
+  const isRight = await keys.matches(password, stored, knownDevices.includes(hashes.known ?? ''));
+  const validCredential = entry && isRight && (await credentials.current(entry.record));
   const refusal = async (hasCountedCode = false): Promise<Error> => {
     if (!hasCountedCode) await writeDecoy(options);
     const next =
@@ -74,23 +75,25 @@ async function check(options: LoginOptions, request: FastifyRequest): Promise<{ 
     // An unknown name may be a password in the wrong field, so it is not audited.
     return callers.refusal(request, 'password', 'the name, the password or the code is wrong', next, user?.name);
   };
-  if (!entry || !stored || !current) throw await refusal();
-  const used = { ...stored, known_devices: withDevice(hashes, known) };
-  if (stored.totp === undefined) return { holder: holderOfCredential(current), spent: writeOf(entry, used) };
+  if (!entry || !stored || !validCredential) throw await refusal();
+  const updatedPassword = { ...stored, known_devices: withDevice(hashes, knownDevices) };
+  if (stored.totp === undefined)
+    return { holder: holderOfCredential(validCredential), spent: writeOf(entry, updatedPassword) };
+  // The code counts as wrong before it is checked. Undefined if there is no code, or it could not be counted.
   const modRevision = code === '' ? undefined : await countCode(options, entry, stored);
-  const step = await keys.stepOf(current.id, stored.totp, code);
-  if (modRevision === undefined || step === undefined || step <= (stored.totp_step ?? 0)) {
+  const totpStep = await keys.stepOf(validCredential.id, stored.totp, code);
+  if (modRevision === undefined || totpStep === undefined || totpStep <= (stored.totp_step ?? 0)) {
     // Not in the audit log: it would confirm a guessed password to each viewer.
     options.log.warn(
-      { user: current.user, remote: addressOf(request) },
+      { user: validCredential.user, remote: addressOf(request) },
       'refused a login with the right password and a wrong code',
     );
     throw await refusal(modRevision !== undefined);
   }
   // This also reverts the count of the right code.
   return {
-    holder: holderOfCredential(current),
-    spent: writeOf({ ...entry, modRevision }, { ...used, totp_step: step }),
+    holder: holderOfCredential(validCredential),
+    spent: writeOf({ ...entry, modRevision }, { ...updatedPassword, totp_step: totpStep }),
   };
 }
 
@@ -138,12 +141,13 @@ async function countAttempt({ clock, clusterId, store }: LoginOptions, budgets: 
     new PhotonError('too_many_requests', 'too many attempts to log in with this name, or from your address', {
       next: `Try again in ${Math.ceil(waitMs / 1000)} seconds, or log in with a passkey, or in a browser that you have used before`,
     });
-  for (let conflict = 0; conflict < conflicts; conflict++) {
+  for (let conflict = 0; conflict < maxConflicts; conflict++) {
     const writes: Write[] = [];
     for (const budget of budgets) {
       const key = keyOf(clusterId, 'login-budget', budget.id);
       const { kv } = await store.get(key);
       const next = spend(budget, parseRecord(clusterId, 'login-budget', kv)?.full_at, clock.now());
+      // A number is the time in ms until the budget allows another attempt.
       if (typeof next === 'number') throw tooMany(next);
       writes.push({ key, expect: kv?.modRevision ?? 0, value: encodeRecord({ budget: budget.id, full_at: next }) });
     }
@@ -170,13 +174,17 @@ async function setPassword(options: LoginOptions, request: FastifyRequest, reply
   const totp = await nextTotp(keys, owner.loginId, asked.totp, stored);
   const password = { salt: hash.salt, argon2id: hash.argon2id, known_devices: devices, ...totp };
   const fields = { type: 'password', id: owner.loginId, password } as const;
+  // The request has an invitation, which this uses up.
   if (owner.spent) return addToAccount(options, reply, owner, fields, !asked.no_session);
   const record = { ...fields, ...owner.holder, created_at: timestamp(options.clock.now()) };
   await credentials.savePassword(record, entry?.modRevision ?? 0, owner.proof);
   await reply.code(204).send();
 }
 
-/** Returns the fields for TOTP after a change. Throws `invalid_argument` if the code does not fit the new seed. */
+/**
+ * Returns the fields for TOTP after a change: `asked` is a new seed with its code, false to turn TOTP off, or undefined
+ * to keep the stored one. Throws `invalid_argument` if the code does not fit the new seed.
+ */
 async function nextTotp(
   keys: PasswordKeys,
   loginId: string,

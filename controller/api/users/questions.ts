@@ -36,7 +36,11 @@ export class Questions {
     );
   }
 
-  /** Returns the ports that a client offers in its header. */
+  /**
+   * Returns the functions with which an operation reaches the client's machine, limited to those that the header
+   * `offered` names. Each sends a question as a line of the response, and waits for the client's request with the
+   * answer.
+   */
   portsOf(
     offered: unknown,
     { credential, signal }: Caller,

@@ -46,16 +46,16 @@ export class AgentRelay {
     const asked = method === 'GET' || method === 'DELETE' ? parseRelayPath(url) : undefined;
     if (!asked)
       throw new PhotonError('not_found', 'known: GET and DELETE /v1/nodes/ID/… with a request that agents answer');
-    const gone = new AbortController();
-    response.once('close', () => gone.abort());
-    const own = await identityFor(asked.path, asked.nodeId);
+    const clientLeft = new AbortController();
+    response.once('close', () => clientLeft.abort());
+    const clientIdentity = await identityFor(asked.path, asked.nodeId);
     const server = await findAgent(this.#options, asked.nodeId, this.#options.clock.now());
     const { response: answer, socket } = await requestUpgrade(
       {
         server,
-        own,
+        own: clientIdentity,
         path: asked.path,
-        signal: gone.signal,
+        signal: clientLeft.signal,
         ...(method === 'DELETE' && { method, answerMs: deletionMs }),
       },
       upgradeOf(headers),
@@ -124,14 +124,14 @@ function upgradeOf(headers: IncomingHttpHeaders): OutgoingHttpHeaders {
 
 /** Connects the user with the agent, which has granted the change of the protocol. */
 async function connectBoth(
-  { socket: principal }: ServerResponse,
+  { socket: userSocket }: ServerResponse,
   { headers }: IncomingMessage,
   agent: Duplex,
 ): Promise<void> {
-  if (!principal) return void agent.destroy();
+  if (!userSocket) return void agent.destroy();
   // The pipeline adds several, as it begins and ends here.
-  principal.setMaxListeners(20);
+  userSocket.setMaxListeners(20);
   const granted = Object.entries(upgradeOf(headers)).map(([name, value]) => `${name}: ${String(value)}\r\n`);
-  principal.write(`HTTP/1.1 101 Switching Protocols\r\n${granted.join('')}\r\n`);
-  await pipeline(principal, agent, principal).catch(() => undefined);
+  userSocket.write(`HTTP/1.1 101 Switching Protocols\r\n${granted.join('')}\r\n`);
+  await pipeline(userSocket, agent, userSocket).catch(() => undefined);
 }

@@ -49,7 +49,9 @@ export interface AgentAccess extends RootAccess, Pick<OpContext, 'clock'> {
 type Asker = Pick<Caller, 'principal' | 'signal'>;
 
 /**
- * Returns the call of an agent's path; undefined if agents have no such path. `isFiltered`: the caller filters lists.
+ * Classifies a path of the agents' API for the access check: its function, and the stack, service or volume it
+ * concerns. Returns undefined for an unknown path. `isFiltered`: the controller removes from the answer what the user
+ * may not see.
  */
 function callOf(path: string, isFiltered: boolean): AgentCall | undefined {
   if (path === usagePath) return { function: 'usage', isFiltered };
@@ -61,8 +63,8 @@ function callOf(path: string, isFiltered: boolean): AgentCall | undefined {
     return history.stack
       ? { function: 'usage', stack: history.stack }
       : { function: 'usage', isFiltered: isFiltered && history.stack === undefined };
-  const measured = parseCallsPath(path) ?? parseOutdatedPath(path);
-  if (measured !== undefined) return { function: 'usage', service: measured };
+  const measuredService = parseCallsPath(path) ?? parseOutdatedPath(path);
+  if (measuredService !== undefined) return { function: 'usage', service: measuredService };
   if (parseDataPath(path) || path === externalNetworksPath) return { function: 'data' };
   const stack = parseProjectPath(path) ?? parseTraefikPath(path);
   if (stack !== undefined) return { function: 'project', stack };
@@ -85,20 +87,20 @@ function callOf(path: string, isFiltered: boolean): AgentCall | undefined {
       ? { function: 'catalog', isFiltered }
       : { function: 'git', stack: git.stack };
   const tunnel = parseTunnelPath(path);
-  const beside = tunnel ?? parseDebugPath(path);
-  if (beside) return { function: tunnel ? 'tunnel' : 'debug', service: beside.service };
+  const instanceTarget = tunnel ?? parseDebugPath(path);
+  if (instanceTarget) return { function: tunnel ? 'tunnel' : 'debug', service: instanceTarget.service };
   const logs = parseLogsPath(path);
-  const gone = parseGonePath(path);
-  if (logs?.service === ownPrograms || gone === ownPrograms) return { function: 'program_logs' };
+  const deletedInstancesOf = parseGonePath(path);
+  if (logs?.service === ownPrograms || deletedInstancesOf === ownPrograms) return { function: 'program_logs' };
   // Archived output has the stack of its time, whichever stack has the name now.
   if (logs?.query.archived) return { function: 'logs', stack: logs.query.stack };
   if (logs) return { function: 'logs', stack: logs.query.stack, service: logs.service, instance: logs.instanceId };
-  return gone === undefined ? undefined : { function: 'logs', isFiltered };
+  return deletedInstancesOf === undefined ? undefined : { function: 'logs', isFiltered };
 }
 
 /**
- * Returns the certificate with which the controller makes this one request for the user. Throws `api_denied` and
- * `not_found`.
+ * Checks that the user may request this path from an agent, and returns the certificate with which the controller does
+ * so. `isFiltered`: an operation asks, not the relay. Throws `api_denied`, audited for the relay, and `not_found`.
  */
 async function identityFor(
   access: AgentAccess,
@@ -112,7 +114,8 @@ async function identityFor(
   const { function: asked, service = '' } = call;
   const hasGrant =
     (asked === 'debug' || asked === 'tunnel') && (await store.get(keyOf(clusterId, 'grant', service))).kv !== undefined;
-  const refusesDeployers = asked === 'debug' && isDeployer(principal) && (await readRefusal(access, service, node));
+  const refusesDeployers =
+    asked === 'debug' && isDeployer(principal) && (await nodeRefusesDeployers(access, service, node));
   // Without a node, an operation has chosen the nodes by their policies.
   const target = asked === 'push' && node !== undefined ? await readRecord(access, 'node', [node]) : undefined;
   const refusesImages = !mayPushImages(principal, target?.policy?.deployers);
@@ -130,7 +133,7 @@ async function identityFor(
 }
 
 /** Checks whether a node refuses what a deployer runs in a service. Without a node, any node counts. */
-async function readRefusal(access: AgentAccess, service: string, node: string | undefined): Promise<boolean> {
+async function nodeRefusesDeployers(access: AgentAccess, service: string, node: string | undefined): Promise<boolean> {
   const [record, nodes] = await Promise.all([readRecord(access, 'service', [service]), readRecords(access, 'node')]);
   return nodes
     .filter(({ node_id: id }) => id === (node ?? id))

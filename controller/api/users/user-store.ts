@@ -102,9 +102,9 @@ class UserStore implements StackView {
   }
 
   async get(key: string): ReturnType<Store['get']> {
-    const isWhole = this.#readsAll(key);
+    const mayReadAll = this.#readsAll(key);
     const { kv, revision } = await this.#root.store.get(key);
-    return { kv: kv && !isWhole ? (await this.#shown([kv]))[0] : kv, revision };
+    return { kv: kv && !mayReadAll ? (await this.#visibleEntries([kv]))[0] : kv, revision };
   }
 
   /** Lists the keys below a prefix that the user may read. */
@@ -112,14 +112,14 @@ class UserStore implements StackView {
     prefix: string,
     { keysOnly = false, revision }: Parameters<Store['list']>[1] = {},
   ): ReturnType<Store['list']> {
-    const isWhole = this.#readsAll(prefix);
-    // The value can decide.
+    const mayReadAll = this.#readsAll(prefix);
+    // Whether the user may read a key can depend on its value.
     const found = await this.#root.store.list(prefix, {
-      keysOnly: keysOnly && isWhole,
+      keysOnly: keysOnly && mayReadAll,
       ...(revision !== undefined && { revision }),
     });
-    if (isWhole) return found;
-    const kvs = await this.#shown(found.kvs);
+    if (mayReadAll) return found;
+    const kvs = await this.#visibleEntries(found.kvs);
     return { kvs: keysOnly ? kvs.map((kv) => ({ ...kv, value: '' })) : kvs, revision: found.revision };
   }
 
@@ -163,7 +163,8 @@ class UserStore implements StackView {
   }
 
   /**
-   * Runs a transaction if the user may make its changes. It fails if a key that the decision used has changed since.
+   * Runs a transaction if the user may make its changes, else throws `store_denied`. It fails if a key that the access
+   * check read has changed since. The result has only values that the user may read.
    */
   async transact(guards: readonly Guard[], operations: readonly Operation[]): Promise<TransactionResult> {
     const { changes, current, revision } = await this.#authorize(guards, operations);
@@ -172,18 +173,19 @@ class UserStore implements StackView {
       return { succeeded: false, revision, current: new Map() };
     const guarded = new Set(guards.map(({ key }) => key));
     if (!guards.every((guard) => !current.has(guard.key) || holds(guard, current.get(guard.key))))
-      return { succeeded: false, revision, current: await this.#shownOf(current) };
-    // Holds as the guards of these keys do now.
-    const decided = [...current].map(([key, kv]) => ({ key, modRevision: kv?.modRevision ?? 0 }));
+      return { succeeded: false, revision, current: await this.#visibleByKey(current) };
+    // The caller's guards on these keys were checked above, so it is enough that the keys have not changed.
+    const unchangedGuards = [...current].map(([key, kv]) => ({ key, modRevision: kv?.modRevision ?? 0 }));
     const result = await this.#root.owners.withinShares(
       this.#principal,
       changes,
-      () => this.#root.store.transact([...guards.filter(({ key }) => !current.has(key)), ...decided], operations),
+      () =>
+        this.#root.store.transact([...guards.filter(({ key }) => !current.has(key)), ...unchangedGuards], operations),
       ({ succeeded }) => succeeded,
     );
     return {
       ...result,
-      current: await this.#shownOf(new Map([...result.current].filter(([key]) => guarded.has(key)))),
+      current: await this.#visibleByKey(new Map([...result.current].filter(([key]) => guarded.has(key)))),
     };
   }
 
@@ -199,25 +201,27 @@ class UserStore implements StackView {
         throw new PhotonError('too_many_requests', 'you have made too many changes in a short time', {
           next: 'Try again in a few minutes',
         });
-      const own = acts.map((act) => ({ ...act, actor: this.#principal.name }));
-      if (isStale) return { status: 'conflict', current: await this.#shownOf(current) };
+      const actsOfUser = acts.map((act) => ({ ...act, actor: this.#principal.name }));
+      if (isStale) return { status: 'conflict', current: await this.#visibleByKey(current) };
       const marked = isDeployer(this.#principal)
-        ? await Promise.all(writes.map((write) => this.#marked(write)))
+        ? await Promise.all(writes.map((write) => this.#withAuthorMark(write)))
         : writes;
       const outcome = await this.#root.owners.withinShares(
         this.#principal,
         changes,
-        () => this.#root.audit.commit({ ...group, writes: marked }, own),
+        () => this.#root.audit.commit({ ...group, writes: marked }, actsOfUser),
         ({ status }) => status === 'done',
       );
-      return outcome.status === 'conflict' ? { ...outcome, current: await this.#shownOf(outcome.current) } : outcome;
+      return outcome.status === 'conflict'
+        ? { ...outcome, current: await this.#visibleByKey(outcome.current) }
+        : outcome;
     } catch (thrown) {
       return { status: 'failed', error: asPhotonError(thrown) };
     }
   };
 
   /** Returns a deployer's write with the mark of its author. */
-  async #marked(write: Write): Promise<Write> {
+  async #withAuthorMark(write: Write): Promise<Write> {
     const { clusterId, store } = this.#root;
     const { expect, key, value: after } = write;
     if (after === undefined) return write;
@@ -232,6 +236,7 @@ class UserStore implements StackView {
     return true;
   }
 
+  /** Throws unless the user may make these writes, and they fit their stack's share of the store. Writes nothing. */
   async checkWrites(writes: readonly { key: string; value: string }[]): Promise<void> {
     const puts = writes.map(({ key, value }): Operation => ({ type: 'put', key, value }));
     const changes: RecordChange[] = [];
@@ -286,7 +291,7 @@ class UserStore implements StackView {
     };
   }
 
-  #shown(kvs: readonly KeyValue[]): Promise<KeyValue[]> {
+  #visibleEntries(kvs: readonly KeyValue[]): Promise<KeyValue[]> {
     const revision = kvs.reduce((newest, { modRevision }) => Math.max(newest, modRevision), 0);
     return this.#root.owners.decide(
       this.#principal,
@@ -302,14 +307,15 @@ class UserStore implements StackView {
     });
   }
 
-  async #shownOf(current: Current): Promise<Current> {
-    const shown = await this.#shown([...current.values()].flatMap((kv) => kv ?? []));
+  async #visibleByKey(current: Current): Promise<Current> {
+    const shown = await this.#visibleEntries([...current.values()].flatMap((kv) => kv ?? []));
     return new Map([...current.keys()].map((key) => [key, shown.find((kv) => kv.key === key)]));
   }
 
   /**
-   * Returns the records on which it decided; none if the role for the cluster was enough. `changes`: those that count
-   * for the share of a stack. Throws `store_denied`.
+   * Checks that the user may make these writes and comparisons, else throws `store_denied`. If the roles for the whole
+   * cluster are not enough, it reads the keys and decides by their content: `current` has them, read up to `revision`.
+   * `changes` are the writes that count towards a stack's share of the store.
    */
   async #authorize(
     guards: readonly Guard[],
@@ -355,6 +361,7 @@ class UserStore implements StackView {
     }
     if (refusal) throw refusal;
     if (operations.some(({ type }) => type === 'put'))
+      // If the store is almost full, this refuses the write of any user below operator.
       await (this.#reserve ??= keepReserve(this.#root.inspector, principal));
     // A deployer of the cluster could use any number of stacks.
     const counted = hasRole(principal, 'deployer') ? [] : operations.filter((operation) => operation.type === 'put');

@@ -48,12 +48,16 @@ export async function isSigned(
   );
 }
 
-/** Returns the route as a plugin, because it reads bodies of every type as bytes. */
+/**
+ * Returns the route for the webhooks of git hosts, as a plugin, because it reads bodies of every type as bytes. A
+ * signed request saves its time in the stack's status, which makes the leader poll the repository.
+ */
 export function webhookRoute(options: ClusterPorts & { vault: Vault }): FastifyPluginAsync {
   const { clock, vault } = options;
   const senders = new FailureLimit({ clock, burst: 60, refillMs: 500, maxAddresses: 4096 });
   const stacks = new FailureLimit({ clock, burst: 30, refillMs: 5000, maxAddresses: 4096 });
   const largeBodies = new FailureLimit({ clock, burst: 4, refillMs: 15_000, maxAddresses: 1 });
+  // Without a secret, a random one makes the check fail like a wrong signature: a stranger learns of no stack.
   const secretOf = async (stack: string): Promise<Buffer> => {
     const id = gitSecret(stack, 'webhook');
     const version = isServiceSecret({ scope: stack, name: 'any' }) ? await vault.current(id) : undefined;

@@ -43,7 +43,7 @@ export class ClientGate {
     this.#log = options.log;
     this.#clients = new ListedClients(options);
     this.#failures = new FailureLimit({ clock: options.clock, burst: 20, refillMs: 3000, maxAddresses: 4096 });
-    this.#checks = repeat(options.clock, checkEveryMs, 'api_clients', () => this.#check());
+    this.#checks = repeat(options.clock, checkEveryMs, 'api_clients', () => this.#closeUnacceptedRequests());
   }
 
   close(): void {
@@ -56,7 +56,10 @@ export class ClientGate {
       this.#log.warn({ remote, reason }, 'dropped an API connection');
   }
 
-  /** Answers the request with `work`, or refuses it. */
+  /**
+   * Runs `work` if the store lists the client's certificate, and otherwise refuses the request. An error of `work`
+   * becomes an error response.
+   */
   async admit(
     request: IncomingMessage,
     response: ServerResponse,
@@ -74,7 +77,7 @@ export class ClientGate {
       const client = leaf && (await this.#clients.find(fingerprintSha256(leaf)));
       // `work` would never learn that the connection has closed.
       if (request.socket.destroyed) return;
-      if (client) await this.#within(client, response, () => work(client));
+      if (client) await this.#runWithinLimit(client, response, () => work(client));
       else this.#refuseUnknown(request, response);
     } catch (thrown) {
       const error = asPhotonError(thrown);
@@ -84,7 +87,7 @@ export class ClientGate {
     }
   }
 
-  async #check(): Promise<void> {
+  async #closeUnacceptedRequests(): Promise<void> {
     for (const [fingerprint, open] of this.#open) {
       // While the store does not respond, nothing is known to have changed.
       const isAccepted = await this.#clients.find(fingerprint).then(
@@ -104,7 +107,7 @@ export class ClientGate {
   }
 
   /** Runs `work`, or responds 429 if this client has too many open requests. */
-  async #within(
+  async #runWithinLimit(
     { fingerprint_sha256: name }: ClientCertificate,
     response: ServerResponse,
     work: () => Promise<void>,

@@ -32,7 +32,10 @@ export class ListedClients {
     this.#options = options;
   }
 
-  /** Returns the record of a certificate; undefined if it is not accepted. Throws store_* if that is unknown. */
+  /**
+   * Returns the record of a certificate, cached for `freshMs`; undefined if it is not accepted. If the store fails,
+   * uses the outdated cache entry. Throws store_* if there is none, or if the store denies access.
+   */
   async find(fingerprint: string): Promise<ClientCertificate | undefined> {
     const { clock } = this.#options;
     let known = this.#known.get(fingerprint);

@@ -28,7 +28,10 @@ const retryMs = 1000;
 /** Longer than any run, also of a controller: the lease ends it. */
 const lifetimeMs = 3650 * 86_400_000;
 
-/** Creates and lists a certificate. Throws `store_denied` if this client of the store may not register certificates. */
+/**
+ * Creates a self-signed client certificate, and lists it in the store under a lease, so that agents accept it until
+ * `close`. Throws `store_denied` if this client of the store may not register certificates.
+ */
 export async function registerClient(options: ClientOptions): Promise<ClientIdentity> {
   const { clock, clusterId, role = 'operator', store, user } = options;
   const { privateKey, privateKeyPem } = generateKey();
@@ -40,6 +43,7 @@ export async function registerClient(options: ClientOptions): Promise<ClientIden
   const key = keyOf(clusterId, 'client-certificate', fingerprintSha256);
   const value = encodeRecord({ fingerprint_sha256: fingerprintSha256, user, role, expires_at: timestamp(notAfter) });
   const { promise: listed, resolve, reject } = Promise.withResolvers<void>();
+  // Writes the record under each new lease, and retries a failed write while that lease is current.
   const onHeld = (lease: string): void =>
     void store
       .transact([], [{ type: 'put', key, value, lease }])

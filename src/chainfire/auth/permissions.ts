@@ -17,18 +17,18 @@ export function permitRange(actor: Actor, { key, range_end: rangeEnd }: RangeReq
   permit(actor, 'read', key, rangeEnd);
 }
 
-export function permitPut(actor: Actor, { key, prev_kv: asksBefore, lease }: PutRequest, leases: Leases): void {
+export function permitPut(actor: Actor, { key, prev_kv: returnsPrevious, lease }: PutRequest, leases: Leases): void {
   permit(actor, 'write', key, oneKey);
-  if (asksBefore) permit(actor, 'read', key, oneKey);
+  if (returnsPrevious) permit(actor, 'read', key, oneKey);
   if (lease !== 0n) permitLease(actor, lease, leases);
 }
 
 export function permitDelete(
   actor: Actor,
-  { key, range_end: rangeEnd, prev_kv: asksBefore }: DeleteRangeRequest,
+  { key, range_end: rangeEnd, prev_kv: returnsPrevious }: DeleteRangeRequest,
 ): void {
   permit(actor, 'write', key, rangeEnd);
-  if (asksBefore) permit(actor, 'read', key, rangeEnd);
+  if (returnsPrevious) permit(actor, 'read', key, rangeEnd);
 }
 
 /**
@@ -43,6 +43,7 @@ export function permitLease(
   leases: Pick<Leases, 'keysOf'>,
   access: Access = 'write',
 ): void {
+  // The empty buffer sorts first. Each round finds a key of the lease, and skips the permitted range around it.
   for (let from: Buffer | undefined = oneKey; from; ) {
     const [key] = leases.keysOf(lease, from);
     if (!key) return;

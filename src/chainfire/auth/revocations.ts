@@ -69,15 +69,18 @@ export class Revocations {
     clearInterval(this.#timer);
   }
 
-  /** Returns whether a client's certificate is still valid. If it is revoked, this closes the socket. */
+  /**
+   * Returns true unless the certificate is revoked: by its fingerprint, or for an operator by a revocation of the user
+   * after the certificate was issued. If it is revoked, closes the socket and reports that once.
+   */
   #check(socket: TLSSocket, shown: Shown): boolean {
     const { clusterId, fingerprint, issuedAtMs, user } = shown;
-    const isLater = (record: RevokedCertificate): boolean =>
+    const isRevokedAfterIssue = (record: RevokedCertificate): boolean =>
       (parseTimestamp(record.revoked_at) ?? Infinity) >= issuedAtMs;
     const isRevoked =
       this.#hasRecord(clusterId, fingerprint, (record) => isRefused(record, Date.now())) ||
       // Any operator can write such a record. For a controller, it would also lock out root, which could delete it.
-      (isOperatorUser(user) && this.#hasRecord(clusterId, userFingerprint(user), isLater));
+      (isOperatorUser(user) && this.#hasRecord(clusterId, userFingerprint(user), isRevokedAfterIssue));
     if (!isRevoked) return true;
 
     socket.destroy();

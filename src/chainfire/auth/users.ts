@@ -32,7 +32,7 @@ const roleKey = (name: string): Buffer => Buffer.from(`role/${name}`);
 const enabledKey = Buffer.from('enabled');
 const revisionKey = Buffer.from('revision');
 
-const hashAside = promisify<string, string, number, Buffer>(scrypt);
+const scryptAsync = promisify<string, string, number, Buffer>(scrypt);
 
 export type Access = 'read' | 'write';
 
@@ -89,7 +89,7 @@ export class Users {
    */
   actor(token: string | undefined, names: readonly string[]): Actor {
     if (!this.enabled) return unrestricted;
-    const name = token === undefined ? names.find((name) => this.#data.auth.get(userKey(name))) : this.#userOf(token);
+    const name = token === undefined ? names.find((name) => this.#data.auth.get(userKey(name))) : this.#useToken(token);
     if (name === undefined) throw refused(token === undefined ? 'user_empty' : 'invalid_token');
     return this.actorNamed(name);
   }
@@ -102,7 +102,8 @@ export class Users {
     return known;
   }
 
-  #userOf(token: string): string | undefined {
+  /** Returns the user of a token, and extends the token's life. Returns undefined if it is unknown or has expired. */
+  #useToken(token: string): string | undefined {
     const found = this.#tokens.get(token);
     const now = this.#now();
     if (!found || found.until < now) return undefined;
@@ -112,14 +113,14 @@ export class Users {
 
   /** Returns a user's permissions, merged from those of its roles. */
   #actorOf(name: string): Actor {
-    const { roles } = this.#user(name);
+    const { roles } = this.#requireUser(name);
     const isRoot = roles.includes(root);
     const granted = roles.flatMap((role) => this.permissionsOf(role));
     const ranges = (access: Access): KeyRange[] => {
-      const other = access === 'read' ? permissionTypes.write : permissionTypes.read;
-      return joined(
+      const oppositeType = access === 'read' ? permissionTypes.write : permissionTypes.read;
+      return mergeRanges(
         granted.flatMap((permission) =>
-          permission.permType === other ? [] : (keyRange(permission.key, permission.range_end) ?? []),
+          permission.permType === oppositeType ? [] : (keyRange(permission.key, permission.range_end) ?? []),
         ),
       );
     };
@@ -134,7 +135,7 @@ export class Users {
     };
   }
 
-  /** Returns a token. */
+  /** Checks a user's password, and returns a new token. Throws `auth_failed`. Also removes the expired tokens. */
   async authenticate(name: string, password: string): Promise<string> {
     if (!this.enabled) throw refused('auth_not_enabled');
     // Clients ask with this name whether authentication is on. No user has it, so a fast refusal reveals nothing.
@@ -142,7 +143,7 @@ export class Users {
 
     const passwordOf = (): User['password'] => (this.#read(userKey(name)) as User | undefined)?.password;
     const stored = passwordOf();
-    const hash = await this.#tries.add(() => hashAside(password, stored?.salt ?? '', hashLength));
+    const hash = await this.#tries.add(() => scryptAsync(password, stored?.salt ?? '', hashLength));
     if (!stored || !timingSafeEqual(hash, Buffer.from(stored.hash, 'base64'))) throw refused('auth_failed');
     // The password may have changed in the meantime.
     if (passwordOf()?.hash !== stored.hash) throw refused('auth_failed');
@@ -159,11 +160,11 @@ export class Users {
     const found = this.#read(userKey(root)) as User | undefined;
     if (!found) throw refused('no_root_user');
     if (!found.roles.includes(root)) throw refused('no_root_role');
-    this.#changed(enabledKey, Buffer.from([1]));
+    this.#writeOrDelete(enabledKey, Buffer.from([1]));
   }
 
   disable(): void {
-    if (this.enabled) this.#changed(enabledKey, Buffer.from([0]));
+    if (this.enabled) this.#writeOrDelete(enabledKey, Buffer.from([0]));
     this.#tokens.clear();
   }
 
@@ -178,27 +179,27 @@ export class Users {
 
   deleteUser(name: string): void {
     if (this.enabled && name === root) throw refused('invalid_auth_management');
-    this.#user(name);
-    this.#changed(userKey(name), undefined);
-    this.#forget(name);
+    this.#requireUser(name);
+    this.#writeOrDelete(userKey(name), undefined);
+    this.#revokeTokensOf(name);
   }
 
   changePassword(name: string, password: string): void {
-    const user = this.#user(name);
+    const user = this.#requireUser(name);
     // A user that was added without a password never gets one.
     this.#write(userKey(name), { ...user, ...(user.password && { password: hashed(password) }) });
-    this.#forget(name);
+    this.#revokeTokensOf(name);
   }
 
   grantRole(name: string, role: string): void {
-    const user = this.#user(name);
-    if (role !== root) this.#role(role);
+    const user = this.#requireUser(name);
+    if (role !== root) this.#requireRole(role);
     if (!user.roles.includes(role)) this.#write(userKey(name), { ...user, roles: [...user.roles, role].sort() });
   }
 
   revokeRole(name: string, role: string): void {
     if (this.enabled && name === root && role === root) throw refused('invalid_auth_management');
-    const user = this.#user(name);
+    const user = this.#requireUser(name);
     if (!user.roles.includes(role)) throw refused('role_not_granted');
     this.#write(userKey(name), { ...user, roles: user.roles.filter((candidate) => candidate !== role) });
   }
@@ -211,24 +212,25 @@ export class Users {
 
   deleteRole(name: string): void {
     if (this.enabled && name === root) throw refused('invalid_auth_management');
-    this.#role(name);
-    this.#changed(roleKey(name), undefined);
+    this.#requireRole(name);
+    this.#writeOrDelete(roleKey(name), undefined);
     for (const user of this.users()) {
-      const record = this.#user(user);
+      const record = this.#requireUser(user);
       if (record.roles.includes(name))
         this.#write(userKey(user), { ...record, roles: record.roles.filter((role) => role !== name) });
     }
   }
 
+  /** Adds a permission to a role, in place of any previous one for the same range. */
   grantPermission(role: string, permission: Permission | undefined): void {
     if (!permission) throw refused('permission_not_given');
-    this.#role(role);
+    this.#requireRole(role);
     const others = this.permissionsOf(role).filter((candidate) => !isSameRange(candidate, permission));
     this.#writePermissions(role, [...others, permission]);
   }
 
   revokePermission(role: string, range: { key: Buffer; range_end: Buffer }): void {
-    this.#role(role);
+    this.#requireRole(role);
     const before = this.permissionsOf(role);
     const after = before.filter((permission) => !isSameRange(permission, range));
     if (after.length === before.length) throw refused('permission_not_granted');
@@ -246,11 +248,11 @@ export class Users {
   }
 
   rolesOf(user: string): string[] {
-    return this.#user(user).roles;
+    return this.#requireUser(user).roles;
   }
 
   permissionsOf(role: string): Permission[] {
-    return this.#role(role).permissions.map((text) => Permission.decode(Buffer.from(text, 'base64')));
+    return this.#requireRole(role).permissions.map((text) => Permission.decode(Buffer.from(text, 'base64')));
   }
 
   #names(prefix: string): string[] {
@@ -260,13 +262,13 @@ export class Users {
     );
   }
 
-  #user(name: string): User {
+  #requireUser(name: string): User {
     const found = this.#read(userKey(name)) as User | undefined;
     if (!found) throw refused('user_not_found');
     return found;
   }
 
-  #role(name: string): Role {
+  #requireRole(name: string): Role {
     const found = this.#read(roleKey(name)) as Role | undefined;
     if (found) return found;
     if (name === root) return { permissions: [] };
@@ -279,7 +281,7 @@ export class Users {
   }
 
   #write(key: Buffer, record: User | Role): void {
-    this.#changed(key, Buffer.from(JSON.stringify(record)));
+    this.#writeOrDelete(key, Buffer.from(JSON.stringify(record)));
   }
 
   #writePermissions(role: string, permissions: readonly Permission[]): void {
@@ -291,7 +293,8 @@ export class Users {
     });
   }
 
-  #changed(key: Buffer, value: Buffer | undefined): void {
+  /** Writes a key, or deletes it if there is no value. Raises the auth revision, and clears the cached permissions. */
+  #writeOrDelete(key: Buffer, value: Buffer | undefined): void {
     if (key.length > maxKeyBytes) throw refused('key_too_long');
     void (value ? this.#data.auth.put(key, value) : this.#data.auth.remove(key));
     const revision = Buffer.alloc(4);
@@ -300,7 +303,7 @@ export class Users {
     this.#actors.clear();
   }
 
-  #forget(name: string): void {
+  #revokeTokensOf(name: string): void {
     for (const [token, { user }] of this.#tokens) if (user === name) this.#tokens.delete(token);
   }
 }
@@ -308,8 +311,8 @@ export class Users {
 const unrestricted: Actor = { name: '', isRoot: true, isManager: true, may: () => true, rangeAround: () => everything };
 
 /**
- * Checks whether the range contains all keys of a cluster. If it begins before all clusters, it contains all of them or
- * none.
+ * Checks whether the range contains all keys of the cluster in which it begins. If it begins before all clusters, it
+ * contains all of them or none, so the made-up name `any` serves as the test.
  */
 const hasCluster = (range: KeyRange): boolean =>
   covers(range, below(clusterPrefix(clusterIn(range.from.toString()) ?? 'any')));
@@ -323,7 +326,7 @@ const isSameRange = (left: { key: Buffer; range_end: Buffer }, right: { key: Buf
   left.key.equals(right.key) && left.range_end.equals(right.range_end);
 
 /** Merges adjacent ranges: a request may span several granted ranges. */
-function joined(ranges: KeyRange[]): KeyRange[] {
+function mergeRanges(ranges: KeyRange[]): KeyRange[] {
   const all: KeyRange[] = [];
   for (const range of ranges.sort((left, right) => left.from.compare(right.from))) {
     const last = all.at(-1);

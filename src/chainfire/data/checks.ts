@@ -48,6 +48,7 @@ export function checkTransaction(request: TxnRequest, remainingOps = maxOps): vo
     else if (op.request_txn) checkTransaction(op.request_txn, remainingOps - ops);
     else throw refused('key_not_found');
   }
+  // The remaining checks cover nested transactions too, so only the outermost call runs them.
   if (remainingOps !== maxOps) return;
   if (opsIn(request) > maxNestedOps) throw refused('too_many_ops');
   checkOnce(request.success);
@@ -62,7 +63,10 @@ interface Touched {
   deleted: KeyRange[];
 }
 
-/** Refuses a transaction that puts a key twice, or puts and deletes it, in branches that can run together. */
+/**
+ * Throws `duplicate_key` if these operations put a key twice, or put and delete it, in branches that can run together.
+ * Returns the keys that they put and the ranges that they delete, nested transactions included.
+ */
 function checkOnce(ops: readonly RequestOp[]): Touched {
   const puts = new Set<string>();
   // etcd ignores deletions that reach to the end of all keys, so such a transaction deletes, then puts. Chainfire does
@@ -71,8 +75,8 @@ function checkOnce(ops: readonly RequestOp[]): Touched {
     const range = request && keyRange(request.key, request.range_end);
     return range?.to ? [range] : [];
   });
-  const add = (key: string, alternative?: ReadonlySet<string>): void => {
-    if (puts.has(key) && !alternative?.has(key)) throw refused('duplicate_key');
+  const addPut = (key: string, putsOfOtherBranch?: ReadonlySet<string>): void => {
+    if (puts.has(key) && !putsOfOtherBranch?.has(key)) throw refused('duplicate_key');
     const bytes = Buffer.from(key, 'latin1');
     if (deleted.some((range) => holds(range, bytes))) throw refused('duplicate_key');
     puts.add(key);
@@ -81,11 +85,11 @@ function checkOnce(ops: readonly RequestOp[]): Touched {
     if (!inner) continue;
     const success = checkOnce(inner.success);
     const failure = checkOnce(inner.failure);
-    for (const key of success.puts) add(key);
+    for (const key of success.puts) addPut(key);
     // Only one of the two branches runs.
-    for (const key of failure.puts) add(key, success.puts);
+    for (const key of failure.puts) addPut(key, success.puts);
     deleted.push(...success.deleted, ...failure.deleted);
   }
-  for (const { request_put: put } of ops) if (put) add(put.key.toString('latin1'));
+  for (const { request_put: put } of ops) if (put) addPut(put.key.toString('latin1'));
   return { puts, deleted };
 }

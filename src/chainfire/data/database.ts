@@ -73,18 +73,18 @@ export async function openDatabase(dir: string): Promise<Data> {
   const lock = await lockDirectory(dir, 'chainfire.socket');
   if (!lock) throw directoryInUse(dir);
   const file = join(dir, fileName);
-  const copy = `${file}.new`;
+  const compactedCopy = `${file}.new`;
   const reserve = new Reserve(`${file}.reserve`);
   try {
     // Remains if the process is killed during `shrink`.
-    rmSync(copy, { force: true });
+    rmSync(compactedCopy, { force: true });
     checkFile(file);
     const opened = openTrees(file);
-    const own = randomBytes(16);
-    const begin = ({ root, meta }: Opened): void =>
-      reserve.use(() => root.transactionSync(() => void meta.put(ownerKey, own)));
+    const ownerId = randomBytes(16);
+    const claimOwnership = ({ root, meta }: Opened): void =>
+      reserve.use(() => root.transactionSync(() => void meta.put(ownerKey, ownerId)));
     reserve.use(() => opened.root.transactionSync(() => checkFormat(opened.meta, file)));
-    begin(opened);
+    claimOwnership(opened);
     const data: Data = {
       ...opened,
       file,
@@ -92,24 +92,24 @@ export async function openDatabase(dir: string): Promise<Data> {
       usedBytes: () => treeNames.reduce((sum, name) => sum + bytesOf(data[name]), 0),
       deletionBytes: () => 2 * bytesOf(data.live),
       checkOwner: () => {
-        if (!data.meta.get(ownerKey)?.equals(own)) throw directoryInUse(dir);
+        if (!data.meta.get(ownerKey)?.equals(ownerId)) throw directoryInUse(dir);
       },
       shrink: async () => {
         try {
-          await data.root.backup(copy, true);
+          await data.root.backup(compactedCopy, true);
         } catch (thrown) {
-          rmSync(copy, { force: true });
+          rmSync(compactedCopy, { force: true });
           throw thrown;
         }
         await data.root.flushed;
         // If nothing is left to write, this takes no turn of the event loop, so no request reads while the database is
         // closed.
         await data.root.close();
-        flush(copy);
-        renameSync(copy, file);
+        flush(compactedCopy);
+        renameSync(compactedCopy, file);
         flush(dir);
         Object.assign(data, openTrees(file));
-        begin(data);
+        claimOwnership(data);
       },
       close: async () => {
         await data.root.close();
@@ -159,10 +159,11 @@ const formatKey = Buffer.from('format');
 const metaEnd = Buffer.from('/meta');
 
 /**
- * Upgrades the format of the file when a put gives a cluster in it this program's format. Call it within the
+ * Raises the file's format to this program's if the put writes a cluster record with that format. Call it within the
  * transaction of each put.
  */
 export function followFormat({ meta }: Pick<Data, 'meta'>, key: Buffer, value: Buffer): void {
+  // A cheap test first: the key of a cluster record ends with `/meta`.
   if (key.length < metaEnd.length || metaEnd.compare(key, key.length - metaEnd.length) !== 0) return;
   if (kindOfKey(key.toString()) === 'cluster' && formatIn(value.toString()) === formatVersion)
     void meta.put(formatKey, Buffer.from([formatVersion]));

@@ -29,7 +29,10 @@ export class Reserve {
     this.#bytes = existsSync(file) ? statSync(file).size : 0;
   }
 
-  /** Grows the reserve if it is smaller than `bytes`. Returns false if the disk has no room. */
+  /**
+   * Grows the reserve file towards `bytes` plus some spare room, by at most `pieceBytes` for each call. Returns false
+   * if the disk has no room.
+   */
   grow(bytes: number): boolean {
     const missing = bytes - this.#bytes;
     if (missing <= 0) return true;
@@ -47,7 +50,7 @@ export class Reserve {
     }
   }
 
-  /** Returns whether there was a reserve. */
+  /** Deletes the reserve file to free its disk space. Returns whether there was a reserve. */
   release(): boolean {
     const hadSome = this.#bytes > 0;
     rmSync(this.#file, { force: true });

@@ -35,24 +35,31 @@ const noPage = 2n ** 64n - 1n;
 /** About 400 MB. */
 const maxPages = 100_000;
 
-/** Throws PhotonError `invalid_config`. */
+/**
+ * Checks an existing LMDB file: both meta pages, its length, and the pages that the newer meta page leads to. Throws
+ * PhotonError `invalid_config` if it is damaged.
+ */
 export function checkFile(file: string): void {
   if (!existsSync(file)) return;
-  const opened = openSync(file, 'r');
+  const fd = openSync(file, 'r');
   try {
-    const first = headAt(opened, 0);
+    const first = headAt(fd, 0);
     const pageSize = first?.readUInt32LE(head.pageSize) ?? 0;
-    const both = [first, headAt(opened, pageSize)].filter((page) => page?.readUInt32LE(head.magic) === magic);
-    const newest = both.reduce((left, right) => (transactionOf(right) > transactionOf(left) ? right : left), both[0]);
-    if (!newest || both.length < 2) throw damaged(file, 'its header is damaged');
-    const pages = Number(newest.readBigUInt64LE(head.lastPage)) + 1;
-    const { size } = fstatSync(opened);
-    if (size < pages * pageSize) throw damaged(file, `it has ${size} of ${pages * pageSize} bytes: the end is missing`);
+    const validMetaPages = [first, headAt(fd, pageSize)].filter((page) => page?.readUInt32LE(head.magic) === magic);
+    const newest = validMetaPages.reduce(
+      (left, right) => (transactionOf(right) > transactionOf(left) ? right : left),
+      validMetaPages[0],
+    );
+    if (!newest || validMetaPages.length < 2) throw damaged(file, 'its header is damaged');
+    const pageCount = Number(newest.readBigUInt64LE(head.lastPage)) + 1;
+    const { size } = fstatSync(fd);
+    if (size < pageCount * pageSize)
+      throw damaged(file, `it has ${size} of ${pageCount * pageSize} bytes: the end is missing`);
     const roots = [head.freeRoot, head.mainRoot].map((at) => newest.readBigUInt64LE(at));
-    const wrong = new Pages(opened, pageSize, pages).firstDamaged(roots);
-    if (wrong !== undefined) throw damaged(file, `it is damaged at byte ${wrong * pageSize}`);
+    const damagedPage = new Pages(fd, pageSize, pageCount).firstDamaged(roots);
+    if (damagedPage !== undefined) throw damaged(file, `it is damaged at byte ${damagedPage * pageSize}`);
   } finally {
-    closeSync(opened);
+    closeSync(fd);
   }
 }
 
@@ -115,7 +122,9 @@ class Pages {
     return true;
   }
 
-  /** Adds the pages that a node of a leaf refers to. Most nodes refer to none. */
+  /**
+   * Queues the subtree or overflow page that a leaf's node refers to, if any. Returns false if the node is truncated.
+   */
   #addOfLeaf(start: number): boolean {
     const bytes = this.#bytes;
     const flags = bytes.readUInt16LE(start + node.flags);

@@ -98,7 +98,10 @@ export class History {
     return found && readHead(found);
   }
 
-  /** Returns the first keys of a range, at most `limit`, as they were before `end`. */
+  /**
+   * Reads the first keys of a range as they were before the history position `end`, and returns them with the unread
+   * rest of the range. Reads up to `limit` existing keys and, for a position in the past, up to `limit` deleted ones.
+   */
   page(range: KeyRange, end: Place, limit: number): Page {
     const { live, gone } = this.#trees;
     if (end.revision <= this.cleaned) throw refused('compacted');
@@ -147,7 +150,7 @@ export class History {
     return bytes && readLinks(bytes);
   }
 
-  /** Counts the first keys of a range. */
+  /** Counts a first part of the keys that a range had before `end`, and returns the uncounted rest of the range. */
   count(range: KeyRange, end: Place): Count {
     if (range.isSingleKey || end.revision <= this.#newest) {
       const { found, rest } = this.page(range, end, pageKeys);
@@ -196,7 +199,7 @@ export class History {
     for (const { key, value } of this.#trees.history.getRange(bounds)) yield { ...readPlace(key), ...readEntry(value) };
   }
 
-  /** Returns a hash of all entries up to a revision. */
+  /** Computes a CRC-32 of all entries up to a revision. Yields between steps, so that other requests can run. */
   *hash(upTo: number): Steps<number> {
     const pace = new Pace();
     let sum = 0;
@@ -216,16 +219,18 @@ export class History {
 
   // ---------------------------------------------------------------- writing
 
-  /** Returns the version that it replaces. */
+  /**
+   * Writes a new version of a key at this history position. Returns the version that it replaces, if the key exists.
+   */
   put(place: Place, key: Buffer, value: Buffer, lease: bigint): Version | undefined {
     const { live, gone } = this.#trees;
     const found = live.get(key);
     const previous = found && readHead(found);
-    const deleted = previous ? undefined : gone.get(key);
-    const before = previous ?? (deleted ? readNewest(deleted) : noPlace);
+    const tombstone = previous ? undefined : gone.get(key);
+    const previousEntry = previous ?? (tombstone ? readNewest(tombstone) : noPlace);
     const head = {
       ...place,
-      depth: before.depth + 1,
+      depth: previousEntry.depth + 1,
       created: previous?.created ?? place.revision,
       version: (previous?.version ?? 0) + 1,
       lease,
@@ -238,9 +243,9 @@ export class History {
       version: head.version,
       lease,
     };
-    this.#add(place, false, before, kv);
+    this.#add(place, false, previousEntry, kv);
     void live.put(key, headBytes(head));
-    if (deleted) void gone.remove(key);
+    if (tombstone) void gone.remove(key);
     return previous && { key, ...previous };
   }
 
@@ -251,6 +256,9 @@ export class History {
     void gone.put(key, deletionBytes({ ...place, depth: before.depth + 1 }));
   }
 
+  /**
+   * Appends an entry to the history, linked to the key's previous entry `before`, and counts it for its node's share.
+   */
   #add(place: Place, isDelete: boolean, before: Newest, kv: Draft<KeyValue> & { key: Buffer }): void {
     const bytes = entryBytes(isDelete, { before, jump: this.#jumpFrom(before) }, kv);
     this.#newest = place.revision;
@@ -268,8 +276,9 @@ export class History {
   }
 
   /**
-   * Returns the place that the entry after `before` jumps to: the entry whose depth is this depth with the last 1 bit
-   * cleared. A search among n entries reads about (log n)² of them, and a write reads one on average.
+   * Returns the skip link for the entry that follows `before`, as in a Fenwick tree: an entry is the key's n-th (its
+   * depth), and links to the one whose depth is n with the last 1 bit cleared. Undefined if it needs no link. A search
+   * among n entries reads about (log n)² of them, and a write reads one on average.
    */
   #jumpFrom(before: Newest): Place | undefined {
     const depth = before.depth + 1;
@@ -285,8 +294,9 @@ export class History {
   }
 
   /**
-   * Removes the last entries, at most `limit`, of a change that was interrupted. Calls `moveKey` for each key with its
-   * current and its previous lease. Returns whether there may be more.
+   * Removes the last entries, at most `limit`, of an interrupted change (revision + 1), and restores each key's
+   * previous state in the indexes `live` (existing keys) and `gone` (deleted keys). Calls `moveKey` with each key's
+   * current and previous lease. Returns whether there may be more.
    */
   undoSome(limit: number, moveKey: (key: Buffer, from: bigint, to: bigint) => void): boolean {
     const { history, live, gone } = this.#trees;
@@ -296,15 +306,16 @@ export class History {
     for (const { key: place, value } of found) {
       const entry = readEntry(value);
       const { key } = KeyValue.decode(entry.kv);
-      const head = live.get(key);
-      const { depth } = readNewest((head ?? gone.get(key)) as Buffer);
-      const newest = { ...entry.before, depth: Math.max(0, depth - 1) };
-      const before = this.before(entry);
-      const previous = before && !before.isDelete ? headOf(newest, before) : undefined;
-      void (previous ? live.put(key, headBytes(previous)) : live.remove(key));
-      void (before?.isDelete ? gone.put(key, deletionBytes(newest)) : gone.remove(key));
+      const currentHead = live.get(key);
+      const { depth } = readNewest((currentHead ?? gone.get(key)) as Buffer);
+      const restoredPosition = { ...entry.before, depth: Math.max(0, depth - 1) };
+      const previousEntry = this.before(entry);
+      const previousHead =
+        previousEntry && !previousEntry.isDelete ? headOf(restoredPosition, previousEntry) : undefined;
+      void (previousHead ? live.put(key, headBytes(previousHead)) : live.remove(key));
+      void (previousEntry?.isDelete ? gone.put(key, deletionBytes(restoredPosition)) : gone.remove(key));
       this.#remove(place);
-      moveKey(key, head ? readHead(head).lease : 0n, previous?.lease ?? 0n);
+      moveKey(key, currentHead ? readHead(currentHead).lease : 0n, previousHead?.lease ?? 0n);
     }
     return found.length === limit;
   }

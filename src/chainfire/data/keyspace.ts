@@ -111,12 +111,12 @@ export class Keyspace {
   range(request: RangeRequest): PartialAnswer<Draft<RangeResponse>> {
     this.#checkRevision(request);
     const change = new Change(this.history);
-    return begun(this.#range(request, change), change);
+    return finishChange(this.#range(request, change), change);
   }
 
   put(request: PutRequest): Draft<PutResponse> {
     this.#checkLease(request);
-    this.#checkKept(request);
+    this.#checkKeyExistsIfKept(request);
     const change = new Change(this.history);
     const answer = this.#put(request, change);
     change.finish();
@@ -125,18 +125,19 @@ export class Keyspace {
 
   *deleteRange(request: DeleteRangeRequest): Steps<PartialAnswer<Draft<DeleteRangeResponse>>> {
     const change = new Change(this.history);
-    return begun(yield* this.#deleteRange(request, change), change);
+    return finishChange(yield* this.#deleteRange(request, change), change);
   }
 
   *transact(request: TxnRequest): Steps<PartialAnswer<Draft<TxnResponse>>> {
     const change = new Change(this.history);
+    // For each transaction, nested ones too: whether it takes its success branch.
     const path = new Map<TxnRequest, boolean>();
-    yield* this.#choose(request, path, change);
+    yield* this.#chooseBranches(request, path, change);
     this.#checkOps(request, path);
-    return begun(yield* this.#run(request, path, change), change);
+    return finishChange(yield* this.#run(request, path, change), change);
   }
 
-  /** Deletes the keys of a lease. */
+  /** Deletes the keys of a lease in one revision, page by page, and yields if a step has taken long enough. */
   *deleteKeysOf(lease: bigint): Steps<void> {
     const change = new Change(this.history);
     for (let from: Buffer | undefined = noBytes; from; ) {
@@ -146,6 +147,7 @@ export class Keyspace {
         if (head) this.#delete({ key, ...head }, change);
       }
       const last: Buffer | undefined = keys.length === pageKeys ? keys.at(-1) : undefined;
+      // The next page starts at the smallest key after the last one.
       from = last && Buffer.concat([last, Buffer.from([0])]);
       if (from && change.pace.spend(deletionReads * keys.length)) yield;
     }
@@ -160,8 +162,8 @@ export class Keyspace {
   // ---------------------------------------------------------------- ranges
 
   /**
-   * Starts to read a range within a request, and returns its response, which may be filled later. If a range takes more
-   * than one step, it and all ranges after it are read later: reading needs no transaction.
+   * Starts to read a range, and returns its response. If that takes more than one step, or an earlier range of the
+   * request did, the reading is queued in `change.rest` and fills the response later, outside the transaction.
    */
   #range(request: RangeRequest, change: Change): Draft<RangeResponse> {
     const answer: Draft<RangeResponse> = { header: { revision: change.revision } };
@@ -179,7 +181,7 @@ export class Keyspace {
 
   // ---------------------------------------------------------------- changes
 
-  #checkKept({ key, ignore_value: keepsValue, ignore_lease: keepsLease }: PutRequest): void {
+  #checkKeyExistsIfKept({ key, ignore_value: keepsValue, ignore_lease: keepsLease }: PutRequest): void {
     if ((keepsValue || keepsLease) && !this.history.head(key)) throw refused('key_not_found');
   }
 
@@ -191,39 +193,39 @@ export class Keyspace {
   #put(request: PutRequest, change: Change): Draft<PutResponse> {
     const { history } = this;
     const { key } = request;
-    const asked = request.ignore_value || request.ignore_lease || request.prev_kv ? history.head(key) : undefined;
-    const before = asked && history.kv(asked);
-    const value = request.ignore_value && before ? KeyValue.decode(before).value : request.value;
-    const lease = request.ignore_lease && asked ? asked.lease : request.lease;
+    const currentHead = request.ignore_value || request.ignore_lease || request.prev_kv ? history.head(key) : undefined;
+    const previousKv = currentHead && history.kv(currentHead);
+    const value = request.ignore_value && previousKv ? KeyValue.decode(previousKv).value : request.value;
+    const lease = request.ignore_lease && currentHead ? currentHead.lease : request.lease;
     const previous = history.put(change.next(), key, value, lease);
     this.#onPut?.(key, value);
     const previousLease = previous?.lease ?? 0n;
     if (previousLease !== lease) this.#leases.moveKey(key, previousLease, lease);
-    return { header: { revision: change.revision }, ...(request.prev_kv && before && { prev_kv: before }) };
+    return { header: { revision: change.revision }, ...(request.prev_kv && previousKv && { prev_kv: previousKv }) };
   }
 
   /** Deletes the keys of a range in steps, and returns the response. */
   *#deleteRange(request: DeleteRangeRequest, change: Change): Steps<Draft<DeleteRangeResponse>> {
     const { history } = this;
     const { pace } = change;
-    const before = request.prev_kv ? new Kvs(history, DeleteRangeResponse.fields.prev_kvs, pace) : undefined;
+    const previousKvs = request.prev_kv ? new Kvs(history, DeleteRangeResponse.fields.prev_kvs, pace) : undefined;
     let deleted = 0;
-    let isLong = false;
+    let hasYielded = false;
     for (let rest = keyRange(request.key, request.range_end); rest; ) {
       const page: Page = history.page(rest, newest, pageKeys);
       for (const { key, value } of page.found) {
-        const isOver = before?.add(placeOfHead(value));
+        const isStepOver = previousKvs?.add(placeOfHead(value));
         this.#delete({ key, ...readHead(value) }, change);
         deleted++;
-        if (!isOver && !pace.spend(deletionReads)) continue;
-        isLong = true;
+        if (!isStepOver && !pace.spend(deletionReads)) continue;
+        hasYielded = true;
         yield;
       }
       rest = page.rest;
     }
-    // The KeyValues that were not collected are read while the response is sent.
-    if (before && isLong) change.rest.push(nothing());
-    return { header: { revision: change.revision }, deleted, prev_kvs: before ?? [] };
+    // An empty step makes this a long response, whose KeyValues are read from the history while it is sent.
+    if (previousKvs && hasYielded) change.rest.push(nothing());
+    return { header: { revision: change.revision }, deleted, prev_kvs: previousKvs ?? [] };
   }
 
   #delete(version: Version, change: Change): void {
@@ -234,11 +236,12 @@ export class Keyspace {
   // ---------------------------------------------------------------- transactions
 
   /** Records which branch each transaction takes, nested ones included. */
-  *#choose(request: TxnRequest, path: Map<TxnRequest, boolean>, change: Change): Steps<void> {
+  *#chooseBranches(request: TxnRequest, path: Map<TxnRequest, boolean>, change: Change): Steps<void> {
     let succeeded = true;
     for (const compare of request.compare) succeeded &&= yield* this.#isTrue(compare, change);
     path.set(request, succeeded);
-    for (const { request_txn: inner } of chosenOps(request, path)) if (inner) yield* this.#choose(inner, path, change);
+    for (const { request_txn: inner } of chosenOps(request, path))
+      if (inner) yield* this.#chooseBranches(inner, path, change);
   }
 
   /** Checks in steps whether a comparison holds for all keys of its range. */
@@ -286,7 +289,7 @@ export class Keyspace {
     for (const { request_range: range, request_put: put, request_txn: inner } of chosenOps(request, path)) {
       if (range) this.#checkRevision(range);
       if (put) {
-        this.#checkKept(put);
+        this.#checkKeyExistsIfKept(put);
         this.#checkLease(put);
       }
       if (inner) this.#checkOps(inner, path);
@@ -295,11 +298,11 @@ export class Keyspace {
 
   *#run(request: TxnRequest, path: Map<TxnRequest, boolean>, change: Change): Steps<Draft<TxnResponse>> {
     const responses: Draft<ResponseOp>[] = [];
-    for (const op of chosenOps(request, path)) responses.push(yield* this.#do(op, path, change));
+    for (const op of chosenOps(request, path)) responses.push(yield* this.#runOp(op, path, change));
     return { header: { revision: change.revision }, succeeded: path.get(request) ?? false, responses };
   }
 
-  *#do(op: RequestOp, path: Map<TxnRequest, boolean>, change: Change): Steps<Draft<ResponseOp>> {
+  *#runOp(op: RequestOp, path: Map<TxnRequest, boolean>, change: Change): Steps<Draft<ResponseOp>> {
     if (op.request_range) return { response_range: this.#range(op.request_range, change) };
     if (op.request_put) return { response_put: this.#put(op.request_put, change) };
     if (op.request_delete_range)
@@ -312,7 +315,7 @@ export class Keyspace {
 const chosenOps = (request: TxnRequest, path: Map<TxnRequest, boolean>): RequestOp[] =>
   path.get(request) ? request.success : request.failure;
 
-function begun<T>(answer: T, change: Change): PartialAnswer<T> {
+function finishChange<T>(answer: T, change: Change): PartialAnswer<T> {
   change.finish();
   return { answer, rest: change.rest, revision: change.oldest };
 }
@@ -323,7 +326,7 @@ function firstOf<T>(all: Iterable<T>, limit: number): T[] {
   return found;
 }
 
-/** Yields no steps, for a range whose contents are complete. */
+/** Yields no steps. A response with any entry in `rest` is sent as a long one. */
 function* nothing(): Steps<void> {}
 
 function* fill(answer: object, steps: Steps<object>): Steps<void> {

@@ -30,7 +30,10 @@ export class Kvs extends EncodedList {
     this.#pace = pace;
   }
 
-  /** Adds the entry with this key in the history. Returns whether the step should end. */
+  /**
+   * Adds the history entry at `place`. Once the response is too large for memory, only the places are kept, and the
+   * entries are read again later. Returns whether the current step has used up its budget.
+   */
   add(place: Buffer): boolean {
     const at = this.length++ * placeLength;
     if (at === this.#places.length) this.#places = Buffer.concat([this.#places], 2 * at);
@@ -41,7 +44,7 @@ export class Kvs extends EncodedList {
     return this.#pace.spend(1, bytes);
   }
 
-  /** Returns the entry's size in the response. */
+  /** Copies an entry's KeyValue to `to`, if given; with `keys_only`, without its value. Returns its encoded size. */
   #copy(place: Buffer, to: Elements | undefined): number {
     const entry = this.#history.entry(place);
     if (!entry) throw refused('compacted');
@@ -64,6 +67,7 @@ export class Kvs extends EncodedList {
     return this.#gathered?.pieces() ?? this.#readAgain();
   }
 
+  /** Reads the entries from the history again, and yields them in buffers of about `pieceBytes`. */
   *#readAgain(): Generator<Buffer, void, void> {
     let piece = new Elements(this.#field);
     for (let at = 0; at < this.length; at++) {

@@ -63,7 +63,7 @@ export class Leases implements LeaseIndex {
     this.reload();
   }
 
-  /** Reads the leases from the database. */
+  /** Reads the leases from the database. Those already in memory keep their expiry time. */
   reload(): void {
     const known = this.#leases;
     this.#leases = new Map();
@@ -122,6 +122,7 @@ export class Leases implements LeaseIndex {
 
   // ---------------------------------------------------------------- within a write transaction
 
+  /** Creates a lease, and returns its TTL, which is at least `minTtlS`. An empty `owner` has no limit of leases. */
   grant(id: bigint, ttlS: number, owner = ''): number {
     if (ttlS > maxTtlS) throw refused('lease_too_long');
     if (this.#leases.has(id)) throw refused('lease_exists');
@@ -129,7 +130,7 @@ export class Leases implements LeaseIndex {
     const grantedS = Math.max(minTtlS, ttlS);
     const lease = { grantedS, expiresAt: this.#now() + grantedS * 1000, owner };
     this.#leases.set(id, lease);
-    this.#note(id, lease);
+    this.#save(id, lease);
     return grantedS;
   }
 
@@ -141,11 +142,11 @@ export class Leases implements LeaseIndex {
 
   /** Lets all leases of a user expire now. */
   expireAllOf(owner: string): void {
-    for (const [id, { grantedS, owner: its }] of this.#leases) {
-      if (its !== owner) continue;
+    for (const [id, { grantedS, owner: leaseOwner }] of this.#leases) {
+      if (leaseOwner !== owner) continue;
       const expired = { grantedS, expiresAt: this.#now(), owner };
       this.#leases.set(id, expired);
-      this.#note(id, expired);
+      this.#save(id, expired);
     }
   }
 
@@ -155,6 +156,7 @@ export class Leases implements LeaseIndex {
     void this.#trees.leases.remove(idBytes(id));
   }
 
+  /** Moves a key from one lease to another in the index. The id 0 means no lease. */
   moveKey(key: Buffer, from: bigint, to: bigint): void {
     if (from !== 0n) void this.#trees.attached.remove(Buffer.concat([idBytes(from), key]));
     if (to !== 0n) void this.#trees.attached.put(Buffer.concat([idBytes(to), key]), nothing);
@@ -162,10 +164,13 @@ export class Leases implements LeaseIndex {
 
   /** Saves the remaining time of each lease for a restart. */
   noteAll(): void {
-    for (const [id, lease] of this.#leases) this.#note(id, lease);
+    for (const [id, lease] of this.#leases) this.#save(id, lease);
   }
 
-  #note(id: bigint, lease: Lease): void {
+  /**
+   * Writes a lease: 6 bytes each of granted and remaining seconds, then the owner. If kept alive, the full TTL remains.
+   */
+  #save(id: bigint, lease: Lease): void {
     const times = Buffer.allocUnsafe(timesLength);
     times.writeUIntBE(lease.grantedS, 0, 6);
     times.writeUIntBE(lease.isKept ? lease.grantedS : this.#leftS(lease), 6, 6);

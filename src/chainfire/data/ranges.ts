@@ -46,8 +46,8 @@ export function* readRange(
   const kvs = new Kvs(history, RangeResponse.fields.kvs, pace, request.keys_only);
   const isInOrder =
     request.sort_target === sortTargets.key && request.sort_order !== sortOrders.descend && !isFiltered(request);
-  const found = { history, range, end, kvs, pace };
-  return { ...(yield* isInOrder ? first(found, request) : chosen(found, request)), kvs };
+  const reading = { history, range, end, kvs, pace };
+  return { ...(yield* isInOrder ? addInKeyOrder(reading, request) : addSorted(reading, request)), kvs };
 }
 
 function* countOf(history: History, range: KeyRange, end: Place): Steps<number> {
@@ -62,7 +62,7 @@ function* countOf(history: History, range: KeyRange, end: Place): Steps<number> 
 }
 
 /** Adds the first keys of a range, in key order. */
-function* first({ history, range, end, kvs, pace }: Reading, { limit }: RangeRequest): Steps<Extent> {
+function* addInKeyOrder({ history, range, end, kvs, pace }: Reading, { limit }: RangeRequest): Steps<Extent> {
   const maxKeys = limit > 0 ? limit : Number.POSITIVE_INFINITY;
   let rest: KeyRange | undefined = range;
   while (rest && kvs.length < maxKeys) {
@@ -76,7 +76,7 @@ function* first({ history, range, end, kvs, pace }: Reading, { limit }: RangeReq
 }
 
 /** Adds the keys that match the request's filters, in the requested order. */
-function* chosen({ history, range, end, kvs, pace }: Reading, request: RangeRequest): Steps<Extent> {
+function* addSorted({ history, range, end, kvs, pace }: Reading, request: RangeRequest): Steps<Extent> {
   const { sort_order: order, sort_target: target, limit } = request;
   const maxKeys = limit > 0 ? limit : Number.POSITIVE_INFINITY;
   const fits = filterOf(request);
@@ -110,8 +110,8 @@ function isFiltered(request: RangeRequest): boolean {
 }
 
 function filterOf(request: RangeRequest): (head: Head) => boolean {
-  const within = (value: number, min: number, maxKeys: number): boolean =>
-    (min === 0 || value >= min) && (maxKeys === 0 || value <= maxKeys);
+  const within = (value: number, min: number, max: number): boolean =>
+    (min === 0 || value >= min) && (max === 0 || value <= max);
   return ({ revision, created }) =>
     within(revision, request.min_mod_revision, request.max_mod_revision) &&
     within(created, request.min_create_revision, request.max_create_revision);
@@ -134,12 +134,17 @@ function sortKey(
   return target === sortTargets.mod ? head.revision : position;
 }
 
+/** Returns the comparator for sorting. `by` has only the start of a value: if two starts tie, it reads both values. */
 function comparison(history: History, order: number): (left: Candidate, right: Candidate) => number {
-  const way = order === sortOrders.descend ? -1 : 1;
+  const direction = order === sortOrders.descend ? -1 : 1;
   return (left, right) => {
-    if (typeof left.by === 'number' || typeof right.by === 'number') return way * (Number(left.by) - Number(right.by));
-    const isCut = left.by.length === comparedBytes;
-    return way * (left.by.compare(right.by) || (isCut ? valueOf(history, left).compare(valueOf(history, right)) : 0));
+    if (typeof left.by === 'number' || typeof right.by === 'number')
+      return direction * (Number(left.by) - Number(right.by));
+    const isTruncated = left.by.length === comparedBytes;
+    return (
+      direction *
+      (left.by.compare(right.by) || (isTruncated ? valueOf(history, left).compare(valueOf(history, right)) : 0))
+    );
   };
 }
 

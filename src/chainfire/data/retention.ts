@@ -12,7 +12,10 @@ export class RetentionPolicy {
     this.#keep = keep;
   }
 
-  /** Notes the newest revision, and returns the revision up to which the store may compact, or 0. Call it regularly. */
+  /**
+   * Notes the current revision, and returns the revision up to which the store may compact; 0 if none. For a retention
+   * by time, that is the newest noted revision that is old enough. Call it regularly.
+   */
   note(atMs: number, revision: number): number {
     if ('revisions' in this.#keep) return Math.max(0, revision - this.#keep.revisions);
     this.#marks.push({ atMs, revision });

@@ -116,56 +116,60 @@ export class Writes {
 
   /** Takes the next writes. Each client has the same share, and those with few writes come first. */
   #takeSome(): Job[] {
-    const clients = [...Map.groupBy(this.#waiting, ({ client }) => client).values()];
-    if (clients.length === 1) return this.#waiting.splice(0, maxAtOnce);
-    const share = Math.ceil(maxAtOnce / clients.length);
-    const taken = clients.sort((client, other) => client.length - other.length).flatMap((jobs) => jobs.slice(0, share));
-    const all = new Set(taken);
-    this.#waiting = this.#waiting.filter((job) => !all.has(job));
+    const jobsByClient = [...Map.groupBy(this.#waiting, ({ client }) => client).values()];
+    if (jobsByClient.length === 1) return this.#waiting.splice(0, maxAtOnce);
+    const share = Math.ceil(maxAtOnce / jobsByClient.length);
+    const taken = jobsByClient
+      .sort((client, other) => client.length - other.length)
+      .flatMap((jobs) => jobs.slice(0, share));
+    const takenSet = new Set(taken);
+    this.#waiting = this.#waiting.filter((job) => !takenSet.has(job));
     return taken;
   }
 
+  /** Commits these writes for up to `maxMs`, and puts those that remain back at the front of the queue. */
   #transact(all: readonly Job[]): void {
     const until = performance.now() + maxMs;
     let jobs = all;
-    do jobs = this.#try(jobs, until);
+    do jobs = this.#tryTransaction(jobs, until);
     while (jobs.length > 0 && !this.#isUnfinished && performance.now() < until);
     this.#waiting.unshift(...jobs);
   }
 
   /**
-   * Returns the writes that remain: if one fails inside, the others have to run again; if one is long, the others wait
-   * for it.
+   * Runs writes in one transaction until the time `until`, or until one needs further steps, and then responds to them.
+   * Returns the writes that still have to run. If one throws, the transaction is rolled back, and only that write
+   * fails; if the commit itself fails, all do. If `onFailure` returns no error, all are retried.
    */
-  #try(jobs: readonly Job[], until: number): readonly Job[] {
-    const answers: (() => void)[] = [];
-    let current: Job | undefined;
+  #tryTransaction(jobs: readonly Job[], until: number): readonly Job[] {
+    const responders: (() => void)[] = [];
+    let runningJob: Job | undefined;
     let unfinished: Unfinished | undefined;
     let handled = 0;
     try {
       this.#commit(() => {
         for (const job of jobs) {
           if (handled > 0 && performance.now() > until) break;
-          current = job;
+          runningJob = job;
           handled++;
           const steps = job.run();
-          const answer = firstStep(job, steps);
-          if (answer) answers.push(answer);
+          const respond = firstStep(job, steps);
+          if (respond) responders.push(respond);
           else {
             unfinished = { job, steps };
             break;
           }
         }
-        current = undefined;
+        runningJob = undefined;
       });
     } catch (thrown) {
       const error = this.#options.onFailure(thrown);
       if (!error) return jobs;
-      for (const job of current ? [current] : jobs) job.failed(error);
-      return current ? jobs.filter((job) => job !== current) : [];
+      for (const job of runningJob ? [runningJob] : jobs) job.failed(error);
+      return runningJob ? jobs.filter((job) => job !== runningJob) : [];
     }
     this.#options.onDurable();
-    for (const answer of answers) answer();
+    for (const respond of responders) respond();
     if (unfinished) void this.#finish(unfinished);
     return jobs.slice(handled);
   }
@@ -194,7 +198,10 @@ export class Writes {
     this.#schedule();
   }
 
-  /** Returns a function that answers the write, or undefined if it failed. */
+  /**
+   * Runs the remaining steps of a write, each in its own transaction, and returns a function that responds to it. After
+   * an error it undoes the earlier steps, fails or requeues the write, and returns undefined.
+   */
   async #doRest({ job, steps }: Unfinished): Promise<(() => void) | undefined> {
     try {
       for (;;) {
@@ -213,7 +220,10 @@ export class Writes {
   }
 }
 
-/** Returns a function that answers the write, or undefined if it has more steps. */
+/**
+ * Runs the first step of a write. Returns a function that responds with its result or refusal; undefined if it has more
+ * steps.
+ */
 function firstStep({ done, failed }: Job, steps: Stepper): (() => void) | undefined {
   try {
     const step = steps.next();

@@ -36,7 +36,10 @@ export class ListWriter extends protobuf.BufferWriter {
   readonly #gaps: { at: number; list: EncodedList }[] = [];
   #gapBytes = 0;
 
-  /** Writes a field of bytes. A large encoded list is not copied: a gap marks its place. */
+  /**
+   * Writes a field of bytes. An EncodedList is copied if it is small; otherwise a gap marks its place for
+   * `finishParts`. Its size counts one byte less, because the list overwrites the tag that protobufjs has written.
+   */
   override bytes(value: Uint8Array | string | EncodedList): protobuf.Writer {
     if (!(value instanceof EncodedList)) return super.bytes(value);
     const isCopied = value.isInMemory && value.bytes <= copiedBytes;
@@ -91,7 +94,7 @@ export class Elements extends EncodedList {
     this.#tag = field.id * 8 + protobuf.types.basic.bytes;
   }
 
-  /** Copies `source`, starting at `start`. */
+  /** Appends one element: its tag, its length as a varint, and the bytes of `source` from `start` on. */
   add(source: Buffer, start: number): void {
     const length = source.length - start;
     const last = this.#withRoom(length + 6);
@@ -107,6 +110,9 @@ export class Elements extends EncodedList {
     this.length++;
   }
 
+  /**
+   * Returns the current buffer if it has room, or else starts a new one: four times as large up to 1 MiB, or as needed.
+   */
   #withRoom(needed: number): Buffer {
     const last = this.#last;
     if (last && last.length - this.#at >= needed) return last;

@@ -190,8 +190,8 @@ export function encoded<T>(type: Message<T>, value: Draft<T>): Buffer {
 }
 
 /**
- * Encodes a message after gRPC's prefix of five bytes. `length`: of the message alone, which may exceed what the prefix
- * can hold.
+ * Encodes a message after gRPC's 5-byte prefix (compression flag and length), in parts. The returned `length` is that
+ * of the message alone, and may exceed what the prefix can hold.
  */
 export function framed<T>(type: Message<T>, value: Draft<T>): { length: number; parts: Part[] } {
   const writer = new ListWriter();

@@ -123,25 +123,31 @@ export function printAuditHint({ terminal }: Context, actor: string): void {
   );
 }
 
-/** Prints what a user or a token has created: first what has ended with it, then what stays. */
+/** Prints what the user or token `name` had created: first what was revoked with it, then the access that remains. */
 export function printRemaining(context: Context, name: string, remaining: RemainingAccess): void {
-  const { certificate, ended_invitations: invitations, ended_tokens: ended, tokens, users } = remaining;
-  const list = (heading: string, names: string[]): void => {
+  const {
+    certificate,
+    ended_invitations: invitations,
+    ended_tokens: revokedTokens,
+    tokens: pipelineTokens,
+    users,
+  } = remaining;
+  const printNames = (heading: string, names: string[]): void => {
     if (names.length > 0) context.terminal.out(`${heading}: ${visible(names.join(', '))}\n`);
   };
-  list(`The tokens that ${name} has created are revoked`, ended);
-  list(`The open invitations from ${name} are revoked. Invite these users again`, invitations);
-  list(`${name} has invited these users, and so could have set their logins`, users);
+  printNames(`The tokens that ${name} has created are revoked`, revokedTokens);
+  printNames(`The open invitations from ${name} are revoked. Invite these users again`, invitations);
+  printNames(`${name} has invited these users, and so could have set their logins`, users);
   const { out } = context.terminal;
   if (certificate !== undefined)
     out(
       `Its certificate for the store stays valid. To revoke it: ${commandLine('storeCredentials', { name: visible(certificate), revoke: true })}\n`,
     );
-  if (tokens.length === 0) return;
+  if (pipelineTokens.length === 0) return;
   out(
     `${name} has created these tokens of pipelines, which stay valid. To revoke one: ${commandLine('revokeApiToken', { id: 'ID' })}\n`,
   );
-  printList(context, tokens);
+  printList(context, pipelineTokens);
 }
 
 /** Prints a login link or an invitation, and the other addresses at which it works. */

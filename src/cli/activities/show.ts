@@ -19,16 +19,20 @@ const stops: Partial<Record<ActivityId['kind'], string>> = {
 /** Shows the progress and the outcome of an activity, and returns the exit code. Without `timeoutMs`, waits forever. */
 export async function showActivity(context: Context, id: ActivityId, timeoutMs?: number): Promise<number> {
   const { ops, terminal } = context;
-  const stop = stops[id.kind];
+  const machinesStoppedText = stops[id.kind];
   const limitMs =
-    timeoutMs !== undefined && stop !== undefined ? Math.min(timeoutMs + rebootMarginMs, forEverMs) : timeoutMs;
+    timeoutMs !== undefined && machinesStoppedText !== undefined
+      ? Math.min(timeoutMs + rebootMarginMs, forEverMs)
+      : timeoutMs;
   const result = await followWait(context, ops.followActivity({ ...id, timeoutMs: limitMs }), timeoutMs ?? forEverMs);
 
   for (const line of result.activity?.failure?.output ?? []) terminal.err(`${visible(line)}\n`);
   await printFailedOutput(context, result);
   if (result.code === exitCodes.interrupted)
     terminal.err(`To follow it: ${commandLine('followActivity', { kind: activityIdText(id) })}\n`);
-  else if (result.code !== exitCodes.done && stop !== undefined)
-    terminal.err(`${stop}. If one is still off, check its console. To continue, name the same nodes again.\n`);
+  else if (result.code !== exitCodes.done && machinesStoppedText !== undefined)
+    terminal.err(
+      `${machinesStoppedText}. If one is still off, check its console. To continue, name the same nodes again.\n`,
+    );
   return result.code;
 }

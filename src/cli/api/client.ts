@@ -64,6 +64,7 @@ export class ApiClient {
     };
   }
 
+  /** Runs a request for a node's agent through the first controller that responds, which passes it on. */
   #relay<R>(nodeId: string, path: string, signal: AbortSignal, ask: (request: AgentRequest) => Promise<R>): Promise<R> {
     const { headers, own } = this.#connection;
     return this.#connection.withServer(signal, ({ ca, url }) => {
@@ -75,12 +76,13 @@ export class ApiClient {
   }
 
   /**
-   * Runs an operation at a controller, and yields its events. After a lost connection it waits, and resumes if the
-   * operation can.
+   * Runs an operation at a controller, yields its progress events, and returns its result. If no controller responds
+   * and `resumption.again` exists, retries each second: that gives the missed events and the new input, or the result.
+   * `resumption.pass` may change or drop each event.
    */
-  async *#run(first: Call, resumption: AnyResumption): AsyncGenerator<unknown, unknown> {
+  async *#run(call: Call, resumption: AnyResumption): AsyncGenerator<unknown, unknown> {
     const { clock, terminal } = this.#options;
-    const { signal } = first;
+    const { signal } = call;
     const state = { hasBegun: false, isLost: false };
     const pass = (event: unknown): unknown => {
       if (state.isLost) terminal.err('a controller responds again\n');
@@ -89,10 +91,10 @@ export class ApiClient {
     };
     for (let isFirst = true; ; isFirst = false) {
       try {
-        const again = isFirst ? undefined : await resumption.again?.();
-        if (again && 'result' in again) return again.result;
-        for (const event of again?.missed ?? []) yield resumption.pass?.(event);
-        return yield* this.#atAnyController({ ...first, input: again?.input ?? resumption.input ?? first.input }, pass);
+        const resumed = isFirst ? undefined : await resumption.again?.();
+        if (resumed && 'result' in resumed) return resumed.result;
+        for (const event of resumed?.missed ?? []) yield resumption.pass?.(event);
+        return yield* this.#atAnyController({ ...call, input: resumed?.input ?? resumption.input ?? call.input }, pass);
       } catch (thrown) {
         if (signal.aborted) return resumption.interrupted();
         if (!resumption.again || !isUnanswered(thrown) || (!state.hasBegun && !(thrown instanceof NoAnswer)))
@@ -104,15 +106,19 @@ export class ApiClient {
     }
   }
 
-  /** Tries the next controller only if the caller has seen no event. */
+  /**
+   * Sends an operation to each controller in order, with one idempotency key, and yields its events through `pass`.
+   * Tries the next one only if this one lacks the operation, or has not responded and sent no event. If all fail,
+   * throws the first error.
+   */
   async *#atAnyController(call: Call, pass: (event: unknown) => unknown): AsyncGenerator<unknown, unknown> {
-    const key = this.#options.random.hex(16);
+    const idempotencyKey = this.#options.random.hex(16);
     const path = operationPath(call.name);
     // A change that fails at a controller without the store is not sent to another.
     if (operationRules[call.name].changes) await this.#options.probed;
-    let first: unknown;
+    let firstError: unknown;
     for (const server of this.#connection.servers) {
-      const request = this.#request(server, call, key);
+      const request = this.#request(server, call, idempotencyKey);
       let hasEvents = false;
       try {
         for (let next = await request.next(); ; next = await request.next()) {
@@ -124,38 +130,38 @@ export class ApiClient {
       } catch (thrown) {
         // During an upgrade, another controller may have the operation.
         if (isUnknownOperation(thrown, path)) {
-          first ??= unknownOperation(path);
+          firstError ??= unknownOperation(path);
           continue;
         }
 
         // After an error of the store, a change may have been written.
         const mayRepeat = operationRules[call.name].changes ? thrown instanceof NoAnswer : isUnanswered(thrown);
         if (call.signal.aborted || hasEvents || !mayRepeat) throw thrown;
-        first ??= thrown;
+        firstError ??= thrown;
       } finally {
         await request.return(undefined);
       }
     }
-    throw first;
+    throw firstError;
   }
 
   /** Sends an operation to one controller, answers its questions, yields its progress, and returns its result. */
   async *#request(
     server: Server,
     { input, name, ports, ...call }: Call,
-    key: string,
+    idempotencyKey: string,
   ): AsyncGenerator<unknown, unknown> {
     const connection = this.#connection;
-    const ended = new AbortController();
-    const signal = AbortSignal.any([call.signal, ended.signal]);
+    const answerFailure = new AbortController();
+    const signal = AbortSignal.any([call.signal, answerFailure.signal]);
     const answers = new Answers({ name, input, ports }, this.channels);
     const answer = async (id: string, question: Question): Promise<void> => {
       const body = await answers.answer(question, signal);
       // A controller takes only one answer for each question, so the request is safe to repeat.
       await connection.json(server, { path: answerPath(id), body, headers: { 'idempotency-key': id }, signal });
     };
-    const headers = { 'idempotency-key': key, [portsHeader]: Object.keys(ports).join() };
-    let last: OperationLine | undefined;
+    const headers = { 'idempotency-key': idempotencyKey, [portsHeader]: Object.keys(ports).join() };
+    let finalLine: OperationLine | undefined;
     try {
       // To the end of the response, so that its connection serves the next request.
       for await (const line of connection.lines<OperationLine>(server, {
@@ -165,17 +171,18 @@ export class ApiClient {
         signal,
       })) {
         if ('progress' in line) yield line.progress;
-        else if ('question' in line) answer(line.id, line.question).catch((thrown: unknown) => ended.abort(thrown));
-        else last = line;
+        else if ('question' in line)
+          answer(line.id, line.question).catch((thrown: unknown) => answerFailure.abort(thrown));
+        else finalLine = line;
       }
     } catch (thrown) {
-      throw ended.signal.aborted ? ended.signal.reason : thrown;
+      throw answerFailure.signal.aborted ? answerFailure.signal.reason : thrown;
     } finally {
       await answers.close();
     }
-    if (last && 'result' in last) return last.result ?? undefined;
-    throw last && 'error' in last
-      ? fromApiError(last.error)
+    if (finalLine && 'result' in finalLine) return finalLine.result ?? undefined;
+    throw finalLine && 'error' in finalLine
+      ? fromApiError(finalLine.error)
       : new NoAnswer(server.url, new Error('the response has ended early'));
   }
 }

@@ -94,7 +94,10 @@ export class Connection {
     return this.#servers;
   }
 
-  /** Starts with the server that has answered, so that no request waits for a lost one again. */
+  /**
+   * Sets the servers to try: first the one that last responded (`answered`), then the user's URLs, then the cluster's
+   * other controllers. A URL that only the user has named uses `ca_pem`; the others use the cluster's roots.
+   */
   learn({ answered, ca_pem: ca, controllers = [], roots_pem: roots, urls }: Login & Partial<SavedLogin>): void {
     const all = new Set([answered ?? [], urls, controllers].flat());
     // A host name may have a public certificate, and a controller beside it has none.
@@ -140,22 +143,23 @@ export class Connection {
       ...request,
       headers: { ...request.headers, accept: mediaTypes.lines },
     });
-    const watch = () => systemClock.deadline(this.#silenceMs, () => response.destroy(timeoutError(this.#silenceMs)));
-    let rest = '';
-    let inTime = watch();
+    const startTimeout = () =>
+      systemClock.deadline(this.#silenceMs, () => response.destroy(timeoutError(this.#silenceMs)));
+    let incompleteLine = '';
+    let cancelTimeout = startTimeout();
     try {
       for await (const text of response.setEncoding('utf8') as AsyncIterable<string>) {
-        inTime();
+        cancelTimeout();
         const [first = '', ...others] = text.split('\n');
-        const lines = [rest + first, ...others];
-        rest = lines.pop() ?? '';
+        const lines = [incompleteLine + first, ...others];
+        incompleteLine = lines.pop() ?? '';
         for (const line of lines) if (line !== '') yield JSON.parse(line) as T;
-        inTime = watch();
+        cancelTimeout = startTimeout();
       }
     } catch (thrown) {
       throw new NoAnswer(server.url, thrown);
     } finally {
-      inTime();
+      cancelTimeout();
     }
   }
 
@@ -208,7 +212,10 @@ export function readText(file: string): string {
   }
 }
 
-/** Rebuilds the error that the operation has thrown. An internal one of the controller is none of this program. */
+/**
+ * Rebuilds the error that the operation has thrown. An unknown or `internal` code becomes `process_failed`, as it is no
+ * bug of this program.
+ */
 export function fromApiError(error: ApiError): PhotonError {
   const { code, detail, expected, grant_needed: grant, path: where } = error;
   if (grant)

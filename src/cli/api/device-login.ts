@@ -6,7 +6,10 @@ import type { LoginHost } from './logins.ts';
 import { visible } from '#platform/terminal.ts';
 import type { Connection } from './connection.ts';
 
-/** Returns the secret of a session; undefined if the cluster has no provider. */
+/**
+ * Logs in by OAuth's device flow: prints a URL and a code, and polls until the user has confirmed it. Returns the
+ * session token; undefined if the cluster has no OIDC provider. Throws `timeout` when the code expires.
+ */
 export async function logInByDevice(
   connection: Connection,
   { signal, terminal }: LoginHost,

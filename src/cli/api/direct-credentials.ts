@@ -25,18 +25,18 @@ export function credentialOperations(
   userAt: () => UserIdentityOptions,
   hasPassword: boolean,
 ): Partial<Operations> {
-  const run = (operation: Operation) => async (input: unknown) => {
+  const withLogins = (operation: Operation) => async (input: unknown) => {
     const holder = await holderOf(userAt(), hasPassword);
     const logins = { credentials: new Credentials(context), holder, urls: () => controllerApis(context) };
     return operation({ ...context, logins }, input as never);
   };
-  const own = Object.fromEntries(
-    Object.entries({ ...operations, ...users }).map(([name, operation]) => [name, run(operation)]),
+  const directOperations = Object.fromEntries(
+    Object.entries({ ...operations, ...users }).map(([name, operation]) => [name, withLogins(operation)]),
   );
   return {
-    ...own,
+    ...directOperations,
     canI: async (input: CanIInput) => {
-      if (!Object.hasOwn(own, operationName(input.operation))) return canI(context, input);
+      if (!Object.hasOwn(directOperations, operationName(input.operation))) return canI(context, input);
       const { roles, user } = await holderOf(userAt(), hasPassword);
       return canI({ ...context, principal: { name: user, roles } }, input);
     },

@@ -35,25 +35,29 @@ export type LoginFlags = GlobalFlags & { user?: string; tokenFile?: string; caFi
 /** Logs in to the API at an address or with an invitation link, and saves the login as the current context. */
 export async function logIn(address: string, flags: LoginFlags, host: LoginHost): Promise<number> {
   const { env, signal, terminal } = host;
-  const link = invitationIn(address) && URL.parse(address);
-  const urls = parseApiUrls(link ? link.origin : address);
+  const invitationUrl = invitationIn(address) && URL.parse(address);
+  const urls = parseApiUrls(invitationUrl ? invitationUrl.origin : address);
   const server =
     (await withNamedCa(urls, flags, env)) ??
     (await askForCa(urls, (url) => confirmedCa(url, timeoutOf(flags, env), host)));
-  const entered = link ? parseToken(address) : await credentialOf(server, flags, host);
-  const invitation = 'token' in entered ? invitationIn(entered.token) : undefined;
+  const enteredCredential = invitationUrl ? parseToken(address) : await credentialOf(server, flags, host);
+  const invitation = 'token' in enteredCredential ? invitationIn(enteredCredential.token) : undefined;
   const newLogin = {
     ...server,
-    credential: invitation ? await acceptInvitation(server, invitation, flags, host) : entered,
+    credential: invitation ? await acceptInvitation(server, invitation, flags, host) : enteredCredential,
   };
   const connection = new Connection(newLogin, timeoutOf(flags, env));
   const login = await completeLogin(connection, newLogin, signal).finally(() => connection.close());
   const url = login.answered;
   const name = flags.context ?? login.cluster_id;
-  const before = await findLogin(env, name);
+  const existingLogin = await findLogin(env, name);
   // A server chooses the id of its cluster, and must not take the context of another.
-  if (flags.context === undefined && before && ![...before.urls, ...before.controllers].includes(url))
-    throw new PhotonError('already_exists', `the context ${name} leads to ${before.urls.join()}`, {
+  if (
+    flags.context === undefined &&
+    existingLogin &&
+    ![...existingLogin.urls, ...existingLogin.controllers].includes(url)
+  )
+    throw new PhotonError('already_exists', `the context ${name} leads to ${existingLogin.urls.join()}`, {
       next: 'Choose a name with --context NAME',
     });
   await saveLogin(env, name, login);

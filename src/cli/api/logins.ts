@@ -120,8 +120,8 @@ const overSsh: Readonly<Record<string, string>> = {
 };
 
 /**
- * Throws `invalid_argument` if the user has chosen an API, and has no direct access to the same cluster. `command`:
- * its words.
+ * Guards a command that needs the store itself. Throws `invalid_argument` if the user has chosen an API, unless the
+ * configuration for direct access names the same cluster as that context. `command` is its name, as in `node add`.
  */
 export async function refuseOtherCluster(command: string, flags: GlobalFlags, env: Environment): Promise<void> {
   const chosen = await chooseApi(flags, env);

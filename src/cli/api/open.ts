@@ -80,7 +80,10 @@ export function parseToken(text: string): { token: string } {
   });
 }
 
-/** Asks for the cluster's controllers and CAs, which also checks the credential. */
+/**
+ * Asks the API for the cluster's id, controllers and root CAs, and returns the login with these. This also checks the
+ * credential. `answered` is the URL that has responded.
+ */
 export async function completeLogin(
   connection: Connection,
   login: Login & Partial<SavedLogin>,
@@ -93,35 +96,39 @@ export async function completeLogin(
     readCertificates(pem).map((certificate) => fingerprintSha256(certificate));
   const roots = fingerprintsOf(access.roots_pem);
   // The cluster's own CA is followed through a rotation.
-  const isOwn = fingerprintsOf(login.ca_pem).some((fingerprint) => roots.includes(fingerprint));
+  const usesClusterCa = fingerprintsOf(login.ca_pem).some((fingerprint) => roots.includes(fingerprint));
   const { cluster_id, controllers, roots_pem } = access;
   const answered = connection.servers[0]?.url ?? '';
-  return { ...login, answered, cluster_id, controllers, roots_pem, ...(isOwn && { ca_pem: roots_pem }) };
+  return { ...login, answered, cluster_id, controllers, roots_pem, ...(usesClusterCa && { ca_pem: roots_pem }) };
 }
 
-/** Opens the context of a login or a URL. The caller must call `close`. */
+/**
+ * Connects to the API of a saved context or of PHOTONCLOUD_URL, and returns the context for a command. A saved login is
+ * refreshed in the background. The caller must call `close`.
+ */
 export async function openApi(
   chosen: { context: string } | { url: string },
   flags: GlobalFlags,
   { env, signal, terminal }: Host,
 ): Promise<Context & { close: () => Promise<void> }> {
   const saved = 'context' in chosen ? { name: chosen.context, login: await readLogin(env, chosen.context) } : undefined;
-  const given = saved?.login ?? (await loginOfEnvironment(flags, env));
-  if (!given.credential)
+  const initialLogin = saved?.login ?? (await loginOfEnvironment(flags, env));
+  if (!initialLogin.credential)
     throw new PhotonError('api_denied', 'you have logged out', {
-      next: `Log in: ${commandLine('login', { url: given.urls.join(), context: saved?.name })}`,
+      next: `Log in: ${commandLine('login', { url: initialLogin.urls.join(), context: saved?.name })}`,
     });
-  const connection = new Connection(given, timeoutOf(flags, env));
+  const connection = new Connection(initialLogin, timeoutOf(flags, env));
   const closed = new AbortController();
-  const learned = completeLogin(connection, given, AbortSignal.any([signal, closed.signal]));
-  // With a saved login it runs beside the command, and delays only a change.
-  const saving = learned
+  const refreshedLogin = completeLogin(connection, initialLogin, AbortSignal.any([signal, closed.signal]));
+  // With a saved login, the refresh runs beside the command; only an operation that changes something waits for it.
+  const saving = refreshedLogin
     .then((login) => (saved ? update(env, saved.name, saved.login, login) : undefined))
     .catch(() => undefined);
-  const login = saved?.login ?? (await learned.catch((thrown: unknown) => explainMissingCa(given, thrown)));
+  const login =
+    saved?.login ?? (await refreshedLogin.catch((thrown: unknown) => explainMissingCa(initialLogin, thrown)));
   connection.learn(login);
-  const outside = { clock: systemClock, random: systemRandom, signal, terminal };
-  const { channels, ops } = new ApiClient(connection, { ...outside, probed: learned.catch(() => undefined) });
+  const ports = { clock: systemClock, random: systemRandom, signal, terminal };
+  const { channels, ops } = new ApiClient(connection, { ...ports, probed: refreshedLogin.catch(() => undefined) });
   const close = (): Promise<void> => {
     closed.abort();
     connection.close();
@@ -129,7 +136,7 @@ export async function openApi(
   };
   const openAgents = () => Promise.resolve(channels);
   return {
-    ...outside,
+    ...ports,
     ops,
     openAgents,
     clusterId: login.cluster_id,
@@ -146,6 +153,7 @@ async function loginOfEnvironment(flags: GlobalFlags, env: Environment): Promise
   return { credential: parseToken(token), ...((await withNamedCa(urls, flags, env)) ?? { urls }) };
 }
 
+/** Rethrows an error; with advice on naming the CA, if the server is untrusted and the user has named none. */
 function explainMissingCa({ ca_pem: ca }: Login, thrown: unknown): never {
   if (ca !== undefined || !(thrown instanceof PhotonError) || !isUntrusted(thrown.cause)) throw thrown;
   throw new PhotonError('invalid_config', `this machine does not trust the certificate of ${thrown.where}`, {

@@ -28,6 +28,7 @@ type Resume<N extends OperationName> = (
   outside: Outside,
 ) => Resumption<InputOf<N>, ProgressOf<N>, ResultOf<N>>;
 
+/** Returns the resumption of an operation that is never resumed, and that throws `aborted` after an interrupt. */
 export function once(): Pick<Resumption<never, never, never>, 'interrupted'> {
   return {
     interrupted: () => {
@@ -36,6 +37,7 @@ export function once(): Pick<Resumption<never, never, never>, 'interrupted'> {
   };
 }
 
+/** Returns the resumption of a wait: it continues with the time that is left, or ends as `timed_out`. */
 function wait<Input extends { timeoutMs?: number | undefined }>(input: Input, { clock }: Outside) {
   const untilMs = clock.monotonic() + (input.timeoutMs ?? Infinity);
   return {
@@ -60,14 +62,15 @@ const watchRecords: Resume<'watchRecords'> = (input, { ops }) => {
     again: async () => {
       isResumed = known.size > 0;
       const present = new Set((await ops.listRecords({ kind: input.kind, ids: input.ids })).map(({ key }) => key));
-      const gone = [...known.values()].filter(({ key }) => !present.has(key));
-      return { input, missed: gone.map(({ id, key, kind }) => ({ type: 'deleted', kind, id, key })) };
+      const deletedMeanwhile = [...known.values()].filter(({ key }) => !present.has(key));
+      return { input, missed: deletedMeanwhile.map(({ id, key, kind }) => ({ type: 'deleted', kind, id, key })) };
     },
     pass: (event) => {
       if (event.type === 'store') return event;
       const before = known.get(event.key);
       if (event.type === 'deleted') known.delete(event.key);
       else known.set(event.key, event);
+      // A resumed watch lists all records as `present` again: pass on only those that differ.
       if (event.type !== 'present' || !isResumed) return event;
       return before && contentOf(before) === contentOf(event)
         ? undefined
@@ -93,13 +96,13 @@ const followEvents: Resume<'followEvents'> = (input) => {
 /** Resumes the output of a job after a lost connection: it follows the same run, and skips what was already shown. */
 const followJobOutput: Resume<'followJobOutput'> = (input) => {
   /** By task and attempt. */
-  const shown = new Map<string, string>();
+  const shownByAttempt = new Map<string, string>();
   let run = undefined as string | undefined;
-  let repeated = new Set<string>();
+  let attemptsToDeduplicate = new Set<string>();
   return {
     interrupted: () => undefined,
     again: () => {
-      repeated = new Set(shown.keys());
+      attemptsToDeduplicate = new Set(shownByAttempt.keys());
       return Promise.resolve({ input: { ...input, run: run ?? input.run } });
     },
     pass: (event) => {
@@ -109,11 +112,12 @@ const followJobOutput: Resume<'followJobOutput'> = (input) => {
         run = `${event.run.service}/${event.run.run_id}`;
         return event;
       }
-      const name = `${event.task}/${event.attempt}`;
-      const before = shown.get(name) ?? '';
-      const fresh = repeated.delete(name) ? { ...event, ...newOutput(before, event.text) } : event;
-      shown.set(name, (before + fresh.text).slice(-65_536));
-      return fresh;
+      const attemptKey = `${event.task}/${event.attempt}`;
+      const before = shownByAttempt.get(attemptKey) ?? '';
+      // After a reconnect, the first event of an attempt may repeat output that was shown.
+      const unseen = attemptsToDeduplicate.delete(attemptKey) ? { ...event, ...newOutput(before, event.text) } : event;
+      shownByAttempt.set(attemptKey, (before + unseen.text).slice(-65_536));
+      return unseen;
     },
   };
 };
@@ -126,17 +130,17 @@ const readLogs: Resume<'readLogs'> = (input, { clock }) => {
   // For an instance without a line so far, a tail would cut what it has written meanwhile.
   const withoutTail = { tail: undefined, since: timestamp(clock.now()) };
   // A duration would count from the time of the next attempt.
-  const fixed = {
+  const resumableInput = {
     ...input,
     after,
     ...(input.since !== undefined && { since: timestamp(parseTime(input.since, clock.now())) }),
   };
   return {
     interrupted,
-    input: fixed,
+    input: resumableInput,
     again: () => {
-      const hasTail = input.tail === 0 || (input.tail !== undefined && Object.keys(after).length > 0);
-      return Promise.resolve({ input: { ...fixed, ...(hasTail && withoutTail) } });
+      const dropsTail = input.tail === 0 || (input.tail !== undefined && Object.keys(after).length > 0);
+      return Promise.resolve({ input: { ...resumableInput, ...(dropsTail && withoutTail) } });
     },
     pass: (event) => {
       if (event.type !== 'line') return event;
@@ -148,8 +152,8 @@ const readLogs: Resume<'readLogs'> = (input, { clock }) => {
 };
 
 /**
- * Resumes the wait for an activity after a lost connection. With several rows, the timeout holds for each, so it counts
- * from the end of the previous row.
+ * Resumes the wait for an activity after a lost connection. An activity has a row for each part, such as each machine
+ * of a reboot. The timeout holds for each row, so it starts again when a row is done.
  */
 const followActivity: Resume<'followActivity'> = (input, outside) => {
   let rowWait = wait(input, outside);

@@ -39,7 +39,10 @@ export async function attach(
   throw new PhotonError('api_unreachable', `the connection to ${instance.node_id} closed, which stopped the command`);
 }
 
-/** Returns the exit code; undefined if the connection ended before. */
+/**
+ * Sends a request over the websocket of a debug session, and then connects it to stdin, stdout and stderr. Returns the
+ * command's exit code; undefined if the connection ended before.
+ */
 export async function converse(
   channel: WebSocket,
   request: DebugRequest,
@@ -61,6 +64,7 @@ export async function converse(
   sendInput(stdin, send).catch(() => undefined);
   try {
     for await (const data of stream as AsyncIterable<Buffer | string>) {
+      // A text message ends the session. A binary one is output, whose first byte names the stream.
       if (typeof data === 'string') return exitCodeIn(data);
       const target = data[0] === outputStreams.stderr ? stderr : stdout;
       if (!target.write(data.subarray(1))) await once(target, 'drain');

@@ -54,8 +54,8 @@ export function addExecCommand(program: Command, { env, streams }: { env: Enviro
 export function commandOptions<Arguments extends unknown[]>(command: Command<Arguments>, env: Environment) {
   const addVariable = (text: string, before: string[] | undefined): string[] => {
     if (/^(=|$)/.test(text)) throw new InvalidArgumentError('Expected NAME=VALUE, or NAME.');
-    const own = Object.hasOwn(env, text) ? [`${text}=${env[text]}`] : [];
-    return [...(before ?? []), ...(text.includes('=') ? [text] : own)];
+    const fromLocalEnvironment = Object.hasOwn(env, text) ? [`${text}=${env[text]}`] : [];
+    return [...(before ?? []), ...(text.includes('=') ? [text] : fromLocalEnvironment)];
   };
   return command
     .option(

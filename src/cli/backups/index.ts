@@ -96,9 +96,9 @@ async function showEach(
 ): Promise<number> {
   let code: number = exitCodes.done;
   for (const name of names) {
-    const ended = await showActivity(context, { kind, name });
-    if (ended === exitCodes.interrupted) return ended;
-    code ||= ended;
+    const activityCode = await showActivity(context, { kind, name });
+    if (activityCode === exitCodes.interrupted) return activityCode;
+    code ||= activityCode;
   }
   return code;
 }
@@ -178,6 +178,7 @@ function snapshotTable(found: readonly ListedBackups[], nowMs: number): string[]
   return [['ID', 'SLOT', 'TIME', 'CONTENT', 'SIZE', 'TARGET', 'CHECKED'], ...rows];
 }
 
+/** Describes the last restore test of a backup: failed, readable, verified (its databases have opened too), or `no`. */
 function checkOf(backup: ListedBackups['snapshots'][number], nowMs: number): string {
   const { failed_at: failedAt, readable_at: readableAt, verified_at: verifiedAt } = backup;
   if (failedAt !== undefined) return `failed ${ageOf(failedAt, nowMs)} ago`;

@@ -77,7 +77,10 @@ export function addTargetCommands(parent: Command, stdin: () => Promise<Uint8Arr
     .run((context, name, { force }) => remove(context, name, force));
 }
 
-/** Asks for the keys of a target, or takes them from `input`. Throws `invalid_argument` for a wrong location. */
+/**
+ * Returns the keys of a backup target: for S3 from a prompt or else from `input`, for SFTP only from `input` without a
+ * terminal. Returns none for a directory, or for incomplete input. Throws `invalid_argument` for a wrong location.
+ */
 export async function readKeys(
   { terminal: { ask } }: Pick<Context, 'terminal'>,
   newStorage: NewStorage,

@@ -118,7 +118,7 @@ async function ask(
   const variables = { ...presets };
   if (!terminal.ask) return {};
   const needsHost = hosts === undefined && routes.length > 0;
-  const named = needsHost
+  const chosenHosts = needsHost
     ? [parseHostFlag((await terminal.ask(`host name of the app (${withoutDns}): `)).trim())]
     : hosts;
   for (const { is_required: isRequired, name } of missing.filter(
@@ -127,9 +127,10 @@ async function ask(
     const value = await terminal.ask(`${name} (${isRequired ? 'required' : 'may stay empty'}): `, true);
     if (value !== '') variables[name] = value;
   }
-  return { hosts: named, variables };
+  return { hosts: chosenHosts, variables };
 }
 
+/** Deploys an app from its template, or previews that with `--dry-run`. Returns the exit code. */
 async function run(context: Context, appInput: AppInput, { dryRun, ...flags }: Flags): Promise<number> {
   const { ops, terminal } = progressContext(context);
   const input = { ...appInput, seed: context.random.hex(32) };

@@ -41,7 +41,10 @@ export interface Generation {
   rootKey: string | undefined;
 }
 
-/** Returns a generation that is newer than all in the store: the latest of the CA directory, or a new one. */
+/**
+ * Returns a CA generation that expires later than all `known` ones of the store. Reuses the latest of the CA directory
+ * if it does, as after an interrupted run (`found`); otherwise creates and saves a new one.
+ */
 export async function nextGeneration(
   { clusterId, clock }: Context,
   { caDir, rootOut, passphrase }: CaOptions,
@@ -77,8 +80,9 @@ export async function nextGeneration(
 }
 
 /**
- * Returns the generation for the answer of an external PKI: that of an interrupted run, or a new one. `names`: those of
- * the API. Throws `invalid_argument` before it writes.
+ * Returns the CA generation for the certificate that an external PKI has signed (`files`): the one that an interrupted
+ * run has saved, or a new one. `names` are the API's host names. Throws `invalid_argument` before it writes, as for a
+ * CA that is among the `known` ones.
  */
 export async function signedGeneration(
   { clusterId, clock }: Context,
@@ -123,10 +127,12 @@ export async function recordGeneration<T>(
   }
 }
 
+/** Checks whether a failed write may still have reached the store, as after a timeout. */
 const isUnsure = (thrown: unknown): boolean => thrown instanceof PhotonError && thrown.class === 'retryable';
 
 /**
- * Records a generation and the first master key. A cluster that has lost only its CA keeps the master key that it has.
+ * Calls `write` to store a CA generation, with the id of the first master key unless the cluster has one. Reuses the
+ * only key file in the CA directory, or else creates a key, whose file is removed if the write certainly fails.
  */
 export function recordFirstKeys<T>(
   { clusterId, store }: DirectContext,
@@ -137,9 +143,9 @@ export function recordFirstKeys<T>(
   return recordGeneration(generation, async (facts) => {
     if ((await store.get(keyOf(clusterId, 'master-keys'))).kv) return write(facts);
     const files = new MasterKeyFiles(caDir, passphrase);
-    const [found, ...more] = await files.ids();
-    if (found !== undefined && more.length === 0)
-      return write({ ...facts, master_key_id: (await files.read(found)).id });
+    const [existingKeyId, ...otherKeyIds] = await files.ids();
+    if (existingKeyId !== undefined && otherKeyIds.length === 0)
+      return write({ ...facts, master_key_id: (await files.read(existingKeyId)).id });
     const key = masterKeyOf();
     await files.save(key);
     return write({ ...facts, master_key_id: key.id }).catch(async (thrown: unknown) => {

@@ -71,11 +71,11 @@ async function ask({ ops }: Context, records: Records): Promise<string[]> {
   return (await ops.listRecords({ kind: records })).map(({ id }) => id);
 }
 
-/** Reads the ids of records, from their keys alone if those are enough. */
+/** Reads the ids of records from the store. Stacks and jobs need the values of services; all others only the keys. */
 async function read(store: StoreContext['store'], clusterId: string, records: Records): Promise<string[]> {
-  const isWhole = records === 'job' || records === 'stack';
-  const kind = isWhole ? 'service' : records;
-  const { kvs } = await store.list(prefixOf(clusterId, kind), { keysOnly: !isWhole });
+  const needsValues = records === 'job' || records === 'stack';
+  const kind = needsValues ? 'service' : records;
+  const { kvs } = await store.list(prefixOf(clusterId, kind), { keysOnly: !needsValues });
   const serviceIn = (kv: (typeof kvs)[number]): Service | undefined => parseRecord(clusterId, 'service', kv);
   if (records === 'stack') return [...new Set(kvs.flatMap((kv) => serviceIn(kv)?.stack ?? []))];
   const keys = (records === 'job' ? kvs.filter((kv) => serviceIn(kv)?.kind === 'job') : kvs).map(({ key }) =>
@@ -89,13 +89,13 @@ async function read(store: StoreContext['store'], clusterId: string, records: Re
 }
 
 /**
- * Returns the lines of the file if it is new enough, else those that `load` returns. After a failure, the old ones
- * count as new.
+ * Returns the lines of the cache file if it is recent, or else calls `load` and saves its lines. If `load` fails, saves
+ * the old lines again, so that the next completion does not wait either.
  */
 async function cached(file: string, load: () => Promise<string[]>): Promise<string[]> {
-  const written = statSync(file, { throwIfNoEntry: false })?.mtimeMs;
-  const cached = written === undefined ? [] : readFileSync(file, 'utf8').split('\n').filter(Boolean);
-  if (written !== undefined && Math.abs(systemClock.now() - written) < freshMs) return cached;
+  const writtenAtMs = statSync(file, { throwIfNoEntry: false })?.mtimeMs;
+  const cached = writtenAtMs === undefined ? [] : readFileSync(file, 'utf8').split('\n').filter(Boolean);
+  if (writtenAtMs !== undefined && Math.abs(systemClock.now() - writtenAtMs) < freshMs) return cached;
   const lines = await load().catch(() => cached);
   try {
     makeDirectory(dirname(file));

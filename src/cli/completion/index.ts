@@ -58,7 +58,7 @@ function continueAlias(program: Command, words: readonly string[]): Continuation
   return { ...continuation, start: continuation.start.slice(prefix.length) };
 }
 
-/** Completes long lists one part at a time, as shells complete paths. */
+/** Cuts an id after the first slash beyond the `typed` characters, so that ids complete part by part, like paths. */
 function upToSlash(id: string, typed: number): string {
   const end = id.indexOf('/', typed);
   return end < 0 ? id : id.slice(0, end + 1);

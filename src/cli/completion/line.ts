@@ -67,11 +67,13 @@ export function continuationOf(program: Command, line: readonly string[]): Conti
   const before = line.slice(0, -1);
   const word = (line.at(-1) ?? '').replace(/^["']/, '');
   const last = before.at(-1) ?? '';
+  // After an option that takes a value, the word is that value.
   const option = last.startsWith('-') ? optionOf(parse(program, before.slice(0, -1)).command, last) : undefined;
   if (option && takesValue(option)) return valueOf(valueName(option), option.argChoices, word);
 
   const { command, operands } = parse(program, before);
   if (word.startsWith('-')) {
+    // The word is an option's name, or `--name=` with the start of its value.
     const [start = '', name = ''] = /^(--[^=]+)=/.exec(word) ?? [];
     const assigned = optionOf(command, name);
     if (!assigned) return { start: '', words: optionsOf(command) };
@@ -86,7 +88,7 @@ export function continuationOf(program: Command, line: readonly string[]): Conti
   return valueOf(argument.name(), isActivityKind ? activityKinds : argument.argChoices, word);
 }
 
-/** Follows the subcommands as commander does. */
+/** Parses the words as commander does, and returns the deepest subcommand that they name, with its operands. */
 function parse(program: Command, words: readonly string[]): { command: Command; operands: string[] } {
   let command = program;
   let { operands, unknown } = program.parseOptions([...words]);
@@ -136,6 +138,7 @@ function commandsOf(command: Command): Word[] {
     .map((command) => ({ text: command.name(), help: command.summary() }));
 }
 
+/** Returns the completions for the value of an option or argument: its choices, or by its name paths or records. */
 function valueOf(name: string, choices: readonly string[] | undefined, word: string): Continuation {
   if (choices) return { start: '', words: choices.map((text) => ({ text })) };
   const found = paths[name];
@@ -147,6 +150,7 @@ const referenceToKind = (name = ''): Reference | undefined => {
   return kind && only(isJobName(name) ? 'job' : kind, kind);
 };
 
+/** Returns which record ids can complete `word`: those of KIND after an allowed `KIND/`, else those of `plain`. */
 function referenceTo(reference: Reference | undefined, word: string): Continuation {
   const { plain = [], prefixed, words = [] } = reference ?? { prefixed: [] };
   const [start = '', name = ''] = /^([^/]+)\//.exec(word) ?? [];

@@ -34,12 +34,12 @@ export const subcommand = (parent: Command, name: string | undefined): Command |
 
 /** Returns the positions of the words that are no options and no values of options, up to the first unknown option. */
 function leadingWords(program: Command, args: readonly string[]): number[] {
-  const found: number[] = [];
+  const positions: number[] = [];
   let command = program;
   for (let at = 0; at < args.length; at++) {
     const word = args[at] ?? '';
     if (!/^-./.test(word)) {
-      found.push(at);
+      positions.push(at);
       command = subcommand(command, word) ?? command;
       continue;
     }
@@ -49,12 +49,13 @@ function leadingWords(program: Command, args: readonly string[]): number[] {
     const flags = flagsIn(name);
     const options = flags.map((flag) => known.find(({ long, short }) => [long, short].includes(flag)));
     if (!options[0]) break;
-    const valued = options.findIndex(
+    const indexOfFlagWithValue = options.findIndex(
       (option) => option?.required || (option?.optional && !args[at + 1]?.startsWith('-')),
     );
-    if (valued === flags.length - 1 && value === undefined) at++;
+    // Skips the next word if it is the value of this option.
+    if (indexOfFlagWithValue === flags.length - 1 && value === undefined) at++;
   }
-  return found;
+  return positions;
 }
 
 /** Returns the deepest command that the words name, and how many words that takes. */

@@ -32,14 +32,14 @@ function withCluster({ code, message, where, next, cause }: PhotonError, cluster
 /** Returns an error if the client certificate belongs to another cluster. */
 async function foreignCertificate({ certFile }: StoreOptions, clusterId: string): Promise<PhotonError | undefined> {
   if (certFile === undefined) return undefined;
-  const own = clusterOf(new X509Certificate(await readFile(certFile)));
-  if (own === undefined || own === clusterId) return undefined;
+  const certificateCluster = clusterOf(new X509Certificate(await readFile(certFile)));
+  if (certificateCluster === undefined || certificateCluster === clusterId) return undefined;
   return new PhotonError(
     'invalid_argument',
-    `the client certificate is for cluster ${own}, and gives no access to cluster ${clusterId}`,
+    `the client certificate is for cluster ${certificateCluster}, and gives no access to cluster ${clusterId}`,
     {
       where: certFile,
-      next: `Check the cluster id: --cluster ${own}`,
+      next: `Check the cluster id: --cluster ${certificateCluster}`,
     },
   );
 }
@@ -51,17 +51,17 @@ async function foreignCertificate({ certFile }: StoreOptions, clusterId: string)
 async function wrongHandshake(connection: StoreOptions): Promise<PhotonError | undefined> {
   const identity = await identityOf(connection);
   for (const endpoint of connection.endpoints) {
-    const secure = endpoint.replace(/^http:/, 'https:');
-    const { answer } = await testHandshake(secure, identity);
+    const httpsEndpoint = endpoint.replace(/^http:/, 'https:');
+    const { answer } = await testHandshake(httpsEndpoint, identity);
     const mistake = (message: string, next: string) =>
       new PhotonError('invalid_argument', message, { where: endpoint, next });
     if (answer === 'none') continue;
-    if (endpoint !== secure)
+    if (endpoint !== httpsEndpoint)
       return answer === 'plain'
         ? undefined
         : mistake(
             'the store uses TLS, but the endpoint is http',
-            `Use ${secure} with --ca-file, --cert-file and --key-file; ${makeFiles}`,
+            `Use ${httpsEndpoint} with --ca-file, --cert-file and --key-file; ${makeFiles}`,
           );
     if (answer === 'plain')
       return mistake(

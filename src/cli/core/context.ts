@@ -39,18 +39,18 @@ export interface DirectContext extends InstallContext, StoreContext, AgentsConte
   over(connection: StoreOptions, exceptions?: FormatExceptions): DirectContext;
 }
 
-/** Limits the duration of each call. Watches have no limit. */
+/** Wraps a store so that each call but a watch fails after `timeoutMs`. Its errors name the endpoints, with advice. */
 export function limitStore(store: Store, endpoints: readonly string[], timeoutMs: number, clock: Clock): Store {
   const where = endpoints.join(', ');
   const hint =
     endpoints.length > 1
       ? `Most of its members must run. To see which ones do: ${commandLine('listControlPlane')}`
       : 'Check that the store runs and that --endpoints names it';
-  const silence = (): PhotonError =>
+  const timeoutError = (): PhotonError =>
     new PhotonError('store_timeout', `the store did not respond within ${timeoutMs / 1000} s`, { where, next: hint });
-  const limited = async <T>(call: Promise<T>): Promise<T> => {
+  const withTimeout = async <T>(call: Promise<T>): Promise<T> => {
     const { promise, reject } = Promise.withResolvers<never>();
-    const timer = clock.after(timeoutMs, () => reject(silence()));
+    const timer = clock.after(timeoutMs, () => reject(timeoutError()));
     try {
       return await Promise.race([call, promise]);
     } catch (thrown) {
@@ -64,15 +64,15 @@ export function limitStore(store: Store, endpoints: readonly string[], timeoutMs
     }
   };
   return {
-    get: (key) => limited(store.get(key)),
-    list: (prefix, options) => limited(store.list(prefix, options)),
-    transact: (guards, operations) => limited(store.transact(guards, operations)),
+    get: (key) => withTimeout(store.get(key)),
+    list: (prefix, options) => withTimeout(store.list(prefix, options)),
+    transact: (guards, operations) => withTimeout(store.transact(guards, operations)),
     watch: (prefix, fromRevision, handlers) => store.watch(prefix, fromRevision, handlers),
-    leaseGrant: (ttlS) => limited(store.leaseGrant(ttlS)),
-    leaseKeepAlive: (lease) => limited(store.leaseKeepAlive(lease)),
-    leaseTimeToLive: (lease) => limited(store.leaseTimeToLive(lease)),
-    leaseRevoke: (lease) => limited(store.leaseRevoke(lease)),
-    compact: (revision) => limited(store.compact(revision)),
+    leaseGrant: (ttlS) => withTimeout(store.leaseGrant(ttlS)),
+    leaseKeepAlive: (lease) => withTimeout(store.leaseKeepAlive(lease)),
+    leaseTimeToLive: (lease) => withTimeout(store.leaseTimeToLive(lease)),
+    leaseRevoke: (lease) => withTimeout(store.leaseRevoke(lease)),
+    compact: (revision) => withTimeout(store.compact(revision)),
     close: () => store.close(),
   };
 }

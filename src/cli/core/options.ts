@@ -66,13 +66,13 @@ export async function resolveSettings(flags: GlobalFlags, env: Environment, own?
     username: flags.username ?? env['PHOTONCLOUD_USERNAME'],
     password_file: flags.passwordFile ?? env['PHOTONCLOUD_PASSWORD_FILE'],
   };
-  const overlaid = Object.fromEntries(Object.entries(fromFlags).filter(([, value]) => value !== undefined));
-  const named: FileSettings = { ...fromFile, ...overlaid };
-  if (file === undefined && own === undefined && named.endpoints === undefined && named.cluster_id === undefined)
+  const definedFlags = Object.fromEntries(Object.entries(fromFlags).filter(([, value]) => value !== undefined));
+  const explicit: FileSettings = { ...fromFile, ...definedFlags };
+  if (file === undefined && own === undefined && explicit.endpoints === undefined && explicit.cluster_id === undefined)
     checkReadable(env);
-  const isOwn =
-    own !== undefined && named.endpoints === undefined && (named.cluster_id ?? own.cluster_id) === own.cluster_id;
-  const merged: FileSettings = { endpoints: ['http://127.0.0.1:2379'], ...(isOwn && own), ...named };
+  const usesAgentStore =
+    own !== undefined && explicit.endpoints === undefined && (explicit.cluster_id ?? own.cluster_id) === own.cluster_id;
+  const merged: FileSettings = { endpoints: ['http://127.0.0.1:2379'], ...(usesAgentStore && own), ...explicit };
   checkConfig({ cluster: merged }, 'flags and environment', validate);
   const { environment: _environment, endpoints: checked = [], ...rest } = merged;
   if ((rest.cert_file === undefined) !== (rest.key_file === undefined)) {

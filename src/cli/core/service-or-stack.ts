@@ -48,6 +48,10 @@ export async function completeSubject(context: Context, name: string, { orNode =
   return stack === undefined ? service : `stack/${stack}`;
 }
 
+/**
+ * Decides whether a name means a service or a stack. If both exist, takes the service and prints a note. For a change,
+ * throws instead if the name is only the short name of a service in another stack.
+ */
 function choose(
   { terminal }: Context,
   name: string,

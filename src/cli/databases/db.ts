@@ -103,10 +103,10 @@ function addShell(db: Command, env: Environment, streams: Streams): void {
         throw new PhotonError('not_found', `${name} has no database ${database}`, {
           next: `To list them: ${commandLine('listDatabases')}`,
         });
-      const [primary, second] = server.members?.filter(({ role }) => role === 'primary') ?? [];
+      const [primary, secondPrimary] = server.members?.filter(({ role }) => role === 'primary') ?? [];
       const next = `To see why: ${commandLine('explainSubject', { subject: name })}`;
       if (server.members && !primary) throw new PhotonError('not_found', `${name} has no known primary`, { next });
-      if (second)
+      if (secondPrimary)
         throw new PhotonError('conflict', `two members of ${name} report that they are the primary`, { next });
       const [instance] = await context.ops.findRunningInstances({
         subject: primary ? `${name}/${primary.instance_id}` : name,
@@ -201,6 +201,7 @@ function addChanges(db: Command): void {
   db.command('upgrade <server> <image>')
     .addOption(trustFlag())
     .runOnService(async (context, server, image, { trust }) => {
+      // Without a request id, the server runs this image already.
       const { request_id: id, ...started } = await context.ops.startDatabaseUpgrade({ server, image, trust });
       if (id !== undefined)
         progressContext(context).terminal.out(`${server} stops until its data is dumped and loaded\n`);
@@ -209,11 +210,11 @@ function addChanges(db: Command): void {
       if (code !== exitCodes.done) return code;
       const volume = id === undefined ? undefined : await readPreviousVolume(context, server);
       const { members } = (await context.ops.listDatabases()).find((database) => database.server === server) ?? {};
-      const kept = volume === undefined ? ' already' : `; ${describePreviousData(volume, members?.length)}`;
+      const suffix = volume === undefined ? ' already' : `; ${describePreviousData(volume, members?.length)}`;
       printText(
         context,
         { server, image: started.image, previous_volume: volume },
-        () => `${server} runs ${started.image}${visible(kept)}\n`,
+        () => `${server} runs ${started.image}${visible(suffix)}\n`,
       );
       return exitCodes.done;
     });
@@ -231,6 +232,7 @@ async function readPreviousVolume(context: Context, server: string): Promise<str
   return listed?.valid ? (listed.record as unknown as DatabaseChange).upgrade?.previous_volume : undefined;
 }
 
+/** Returns the note about the previous database that a restore has kept under another name; empty if there is none. */
 function keptTextOf({ restore, server }: ListedServer): string {
   if (restore?.kept_as === undefined) return '';
   const { database, kept_as: kept } = restore;

@@ -55,8 +55,8 @@ export async function dev({ dir: named, flags, terminal, signal }: DevOptions): 
     ]);
     await machine.untilListening('photoncloud-chainfire', ports.store);
     terminal.out(`store       ${store}\n`);
-    const reached = ['--endpoints', store, '--cluster', clusterId];
-    const ctl: Ctl = (args, input) => machine.run('photoncloud-ctl', [...reached, ...args], input);
+    const storeFlags = ['--endpoints', store, '--cluster', clusterId];
+    const ctl: Ctl = (args, input) => machine.run('photoncloud-ctl', [...storeFlags, ...args], input);
     if (!existsSync(config))
       await ctl([
         'cluster',
@@ -69,7 +69,7 @@ export async function dev({ dir: named, flags, terminal, signal }: DevOptions): 
         config,
       ]);
     await givePorts(ctl, ports);
-    await machine.start('photoncloud-controller', [...reached, ...controllerFlags(dir, ports)]);
+    await machine.start('photoncloud-controller', [...storeFlags, ...controllerFlags(dir, ports)]);
     await machine.untilListening('photoncloud-controller', ports.api);
     terminal.out(`controller  https://${host}:${ports.api}\n`);
     if (!existsSync(agentConfig)) await join(machine, dir, ports, ctl);
@@ -77,9 +77,9 @@ export async function dev({ dir: named, flags, terminal, signal }: DevOptions): 
     await machine.untilListening('photoncloud-agent', ports.agentHealth);
     terminal.out(`agent       node ${nodeId}, ${await driversIn(agentConfig)}\n`);
     terminal.out(`routes      ${await routesIn(agentConfig)}\n`);
-    // The journal would keep a link.
-    const mayPrint = terminal.interactive || !process.env['JOURNAL_STREAM'];
-    const link = mayPrint ? await ctl(['cluster', 'dashboard']).catch(() => undefined) : undefined;
+    // The link is a secret, which must not end up in the systemd journal.
+    const mayPrintLoginLink = terminal.interactive || !process.env['JOURNAL_STREAM'];
+    const link = mayPrintLoginLink ? await ctl(['cluster', 'dashboard']).catch(() => undefined) : undefined;
     terminal.out(`dashboard   ${link?.trim() ?? `to get a link, run ${commandLine('createLoginLink')}`}\n`);
     terminal.out(
       `logs        ${dir}/*.log\n\nIn another shell:\n${unsetOthers()}  export PHOTONCLOUD_CONFIG=${config}\n  ${commandLine('clusterStatus')}\n\nIt runs until Ctrl-C.\n`,
@@ -121,7 +121,7 @@ function refuseFlags(flags: GlobalFlags): void {
   });
 }
 
-/** Creates the directory and takes it over. An error of the file system gets advice. */
+/** Creates the directory, and stops the processes of an earlier run in it. Returns their number. */
 async function takeOver(dir: string, machine: Machine): Promise<number> {
   try {
     makeDirectory(dir);
@@ -169,29 +169,37 @@ function controllerFlags(dir: string, ports: Ports): string[] {
 
 /** Joins the node to the cluster and writes the agent's configuration. */
 async function join(machine: Machine, dir: string, ports: Ports, ctl: Ctl): Promise<void> {
-  const asked = await ctl(['node', 'token', 'create', '--node', nodeId, '--replace', '-o', 'json']);
-  const { token = '', ca_fingerprint: fingerprint = '' } = JSON.parse(asked) as Record<string, string>;
-  const made = path.join(dir, 'node-agent.new.toml');
-  const places = ['--config', made, '--data-dir', path.join(dir, 'node'), '--ip', host, '--no-start'];
+  const tokenJson = await ctl(['node', 'token', 'create', '--node', nodeId, '--replace', '-o', 'json']);
+  const { token = '', ca_fingerprint: fingerprint = '' } = JSON.parse(tokenJson) as Record<string, string>;
+  const generatedConfig = path.join(dir, 'node-agent.new.toml');
+  const joinFlags = ['--config', generatedConfig, '--data-dir', path.join(dir, 'node'), '--ip', host, '--no-start'];
   const api = `https://${host}:${ports.api}`;
-  await rm(made, { force: true });
-  await machine.run('photoncloud-agent', ['join', api, '--token', token, '--ca-fingerprint', fingerprint, ...places]);
+  await rm(generatedConfig, { force: true });
+  await machine.run('photoncloud-agent', [
+    'join',
+    api,
+    '--token',
+    token,
+    '--ca-fingerprint',
+    fingerprint,
+    ...joinFlags,
+  ]);
   // Programs, and the directory of the cluster, may be the operator's own. Without root, everything runs as the
   // operator.
   const isRoot = process.getuid?.() === 0;
-  const users = isRoot ? '\n[process]\nuser = "root"\n' : '';
+  const processSection = isRoot ? '\n[process]\nuser = "root"\n' : '';
   const caddy = `${isRoot ? 'user = "root"\n' : ''}admin = "http://${host}:${ports.caddyAdmin}"\nlisten = ["${host}:${ports.routes}"]\n`;
-  // Containers need it to call services by name. Without them, no rules should stay behind.
-  const hasFilter =
+  // Containers need nftables rules to call services by name. Without Docker, no rules should stay behind.
+  const usesNftables =
     isRoot &&
-    (await hasDocker(made)) &&
+    (await hasDocker(generatedConfig)) &&
     (await runTool('nft', ['list', 'tables']).catch(() => undefined))?.status === 0;
-  const text = (await readFile(made, 'utf8'))
+  const text = (await readFile(generatedConfig, 'utf8'))
     .replace('mode = "managed"\n', (mode) => mode + caddy)
-    .replace('[mesh]\n', (mesh) => `${mesh}packet_filter = ${hasFilter}\n${isRoot ? 'user = "root"\n' : ''}`);
-  const health = `\n[health]\nlisten = "${host}:${ports.agentHealth}"\n\n[agent_api]\nlisten = "${host}:9102"\n`;
-  await diskFiles.write(path.join(dir, 'node-agent.toml'), text + health + users, 0o600);
-  await rm(made);
+    .replace('[mesh]\n', (mesh) => `${mesh}packet_filter = ${usesNftables}\n${isRoot ? 'user = "root"\n' : ''}`);
+  const listenSections = `\n[health]\nlisten = "${host}:${ports.agentHealth}"\n\n[agent_api]\nlisten = "${host}:9102"\n`;
+  await diskFiles.write(path.join(dir, 'node-agent.toml'), text + listenSections + processSection, 0o600);
+  await rm(generatedConfig);
 }
 
 async function hasDocker(agentConfig: string): Promise<boolean> {

@@ -82,8 +82,8 @@ async function reserveBlock(before: PortRange | undefined): Promise<{ first: num
 }
 
 /**
- * Chooses the programs' ports. Only the first block gets the usual ones: two clusters that start at once would both
- * find them free.
+ * Chooses a port for each daemon from the block that starts at `first`. Only the lowest block gets the usual ports, if
+ * they are free: two clusters that start at once would both find them free.
  */
 async function choosePorts(first: number): Promise<ProgramPorts> {
   const ports = { ...usualPorts };

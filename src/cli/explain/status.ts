@@ -37,13 +37,13 @@ function versionsText({ format, versions }: ClusterStatus): string {
   const texts = versions.map((version) =>
     versions.length > 1 ? `${version.version} (${names(version.programs)})` : version.version,
   );
-  const isUnfinished =
+  const canRaiseFormat =
     format !== null &&
     format >= oldestFormat &&
     format < formatVersion &&
     versions.length === 1 &&
     versions[0]?.version === version;
-  const next = isUnfinished ? `. To raise it: ${commandLine('finishUpgrade')}` : '';
+  const next = canRaiseFormat ? `. To raise it: ${commandLine('finishUpgrade')}` : '';
   return visible([...texts, `format ${format ?? 'unknown'}${next}`].join('; '));
 }
 
@@ -71,12 +71,12 @@ async function renderTables(context: Context, status: ClusterStatus): Promise<st
 function printStatus({ clusterId, terminal }: Context, status: ClusterStatus, tables: readonly string[]): void {
   const { meta, environment, leader, revision, counts, findings } = status;
   const { colour, out } = terminal;
-  const troubles = {
+  const metaProblems = {
     invalid: ` has an invalid meta record: ${adviceOn('invalid_meta').text}`,
     missing: ` has no meta record: ${adviceOn('no_meta').text}`,
     unsupported: ' has an unsupported format: this overview may be wrong',
   };
-  out(`cluster    ${clusterId}${meta === 'valid' ? ` (${environment})` : paint(troubles[meta], 'bad', colour)}\n`);
+  out(`cluster    ${clusterId}${meta === 'valid' ? ` (${environment})` : paint(metaProblems[meta], 'bad', colour)}\n`);
   out(`leader     ${leader === null ? paint('none: no controller leads', 'bad', colour) : visible(leader)}\n`);
   if (status.floating) out(`address    ${describeFloating(status.floating)}\n`);
   out(`nodes      ${counts.nodes_active} active of ${counts.nodes}, ${count(counts.agents_alive, 'agent')} alive\n`);

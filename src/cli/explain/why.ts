@@ -80,10 +80,11 @@ function whenText(when: string, nowMs: number): string {
   return at > nowMs ? `in ${age(at - nowMs)}` : 'now';
 }
 
+/** Formats an event as one line. It names the event's record only if that is not the explained one (`kind`, `id`). */
 function eventText(event: Event, kind: string, id: string, nowMs: number): string {
-  const own = event.kind === kind && id.replace('/', '.').endsWith(event.id);
+  const isAboutSubject = event.kind === kind && id.replace('/', '.').endsWith(event.id);
   // The count covers all events with this reason; the message is that of the latest one.
   const count = event.count > 1 ? ` (${event.count} times), the last` : '';
   const cause = event.cause === undefined ? '' : ` [${event.cause}]`;
-  return `${ageOf(event.last_at, nowMs)} ago  ${own ? '' : `${event.kind}/${event.id} `}${event.reason}${count}: ${event.message}${cause}`;
+  return `${ageOf(event.last_at, nowMs)} ago  ${isAboutSubject ? '' : `${event.kind}/${event.id} `}${event.reason}${count}: ${event.message}${cause}`;
 }

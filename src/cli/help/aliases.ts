@@ -120,12 +120,14 @@ export function expandAliases(program: Command, args: readonly string[]): readon
   return replaceArgument(program, replaceOption(renamed, alias), alias);
 }
 
+/** Removes the alias's previous option from the arguments, or renames it if the alias has a current one. */
 function replaceOption(args: readonly string[], { currentOption, previousOption }: Alias): readonly string[] {
   if (previousOption === undefined) return args;
   if (currentOption === undefined) return args.filter((word) => word !== previousOption);
   return args.map((word) => (optionIn(word) === previousOption ? word.replace(previousOption, currentOption) : word));
 }
 
+/** Rewrites the first operand by the alias's pattern, if it has one: with `stack/*`, `shop` becomes `stack/shop`. */
 function replaceArgument(program: Command, typedArgs: readonly string[], { argumentForm }: Alias): readonly string[] {
   if (argumentForm === undefined) return typedArgs;
 

@@ -24,8 +24,8 @@ const indented = (text: string, indent: number): string => text.replaceAll(/^/gm
 
 function overview(): string {
   const rows = Object.entries({ ...topics, connection: { summary: 'connect from a laptop or a CI pipeline' } });
-  const kinds = (isOwn: boolean): string =>
-    wrap(allKinds.filter((kind) => isOperatorKind(kind) === isOwn).join(', '), 2);
+  const kinds = (isWrittenByUsers: boolean): string =>
+    wrap(allKinds.filter((kind) => isOperatorKind(kind) === isWrittenByUsers).join(', '), 2);
   return [
     `How to write a setting: ${programName} explain TOPIC\n${rows.map(([name, { summary }]) => `  ${name.padEnd(22)} ${summary}\n`).join('')}`,
     `The fields of a record: ${programName} explain KIND[.FIELD]\nKinds that users write:\n${kinds(true)}Other kinds, for \`get\`:\n${kinds(false)}`,
@@ -36,18 +36,22 @@ function overview(): string {
 export function explain(subject: string): string {
   const name = subject.toLowerCase();
   if (name === 'connection') return connectionHelp;
-  const [, topic] = Object.entries(topics).find(([own, { aliases = [] }]) => [own, ...aliases].includes(name)) ?? [];
+  const [, topic] =
+    Object.entries(topics).find(([topicName, { aliases = [] }]) => [topicName, ...aliases].includes(name)) ?? [];
   if (topic) return topicText(topic);
   const [first = '', ...fields] = name.replaceAll('[]', '').split('.');
   const kind = findKind(first);
   if (kind) return fieldText(kind, schemaOf(kind), fields);
   const serviceField = pathsIn(schemaOf('service'), 'service').find((path) => path.endsWith(`.${name}`));
-  const near =
+  const suggestion =
     serviceField ??
-    nearest(first, [...Object.entries(topics).flatMap(([own, { aliases = [] }]) => [own, ...aliases]), ...allKinds]);
+    nearest(first, [
+      ...Object.entries(topics).flatMap(([topicName, { aliases = [] }]) => [topicName, ...aliases]),
+      ...allKinds,
+    ]);
   throw new PhotonError(
     'invalid_argument',
-    `${JSON.stringify(subject)} is no topic and no kind of record${near ? `; did you mean ${near}?` : ''}`,
+    `${JSON.stringify(subject)} is no topic and no kind of record${suggestion ? `; did you mean ${suggestion}?` : ''}`,
     {
       next: `To list them: ${programName} explain`,
     },

@@ -144,14 +144,17 @@ function listedHabitOf(words: readonly string[]): [length: number, Habit] | unde
   return listed && [listed.parts.length, listed.habit];
 }
 
-/** Returns the habit that the words begin with, even `ls` or `rm` in any group, and the number of its words. */
+/**
+ * Returns the habit (a command of Docker or kubectl) that the words begin with, and the number of its words. Beyond the
+ * table, `ls` in any group runs its `list`, and a verb such as `rm` suggests the group's own verb for removal.
+ */
 function habitOf(program: Command, words: readonly string[]): [length: number, Habit] | undefined {
   const listed = listedHabitOf(words);
   if (listed) return listed;
   const { command, depth } = commandOf(program, words);
-  const own = words.slice(0, depth).join(' ');
+  const groupName = words.slice(0, depth).join(' ');
   const word = words[depth] ?? '';
-  if (word === 'ls' && subcommand(command, 'list')) return [depth + 1, { runs: `${own} list` }];
+  if (word === 'ls' && subcommand(command, 'list')) return [depth + 1, { runs: `${groupName} list` }];
   const removal =
     depth > 0 && removals.includes(word)
       ? command.commands.find((command) => removals.includes(command.name()))
@@ -160,9 +163,11 @@ function habitOf(program: Command, words: readonly string[]): [length: number, H
     removal && [
       depth + 1,
       use(
-        [own, removal.name(), ...removal.registeredArguments.map((argument) => argument.name().toUpperCase())].join(
-          ' ',
-        ),
+        [
+          groupName,
+          removal.name(),
+          ...removal.registeredArguments.map((argument) => argument.name().toUpperCase()),
+        ].join(' '),
       ),
     ]
   );
@@ -196,7 +201,8 @@ function refuseUnknown(group: Command, own: readonly string[], word: string | un
 }
 
 /**
- * Returns the arguments in our words of today. Throws `invalid_argument` with our command for a habit that does not run.
+ * Rewrites a command line into our commands: aliases, `help X`, kubectl's `pod/ID`, and habits from Docker and kubectl.
+ * Throws `invalid_argument` with the right command for a habit that is only suggested and not run.
  */
 export function translateHabits(program: Command, typedArgs: readonly string[]): readonly string[] {
   // A habit such as `image ls` may begin with the word of an alias.
@@ -271,14 +277,10 @@ export function optionHint(command: Command, words: string, error: string): stri
     return 'To confirm, use --yes.\n';
   const [, hint] =
     Object.entries(optionHints).find(([key]) => {
-      const at = key.lastIndexOf(' ');
-      return (
-        ['*', words].includes(key.slice(0, at)) &&
-        key
-          .slice(at + 1)
-          .split('|')
-          .includes(flag)
-      );
+      const lastSpace = key.lastIndexOf(' ');
+      const hintCommand = key.slice(0, lastSpace);
+      const hintFlags = key.slice(lastSpace + 1).split('|');
+      return ['*', words].includes(hintCommand) && hintFlags.includes(flag);
     }) ?? [];
   return hint === undefined ? '' : `${hint}\n`;
 }

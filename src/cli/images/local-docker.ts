@@ -28,7 +28,7 @@ export class LocalDocker {
     this.#signal = signal;
   }
 
-  /** Returns the id of the image. `print` gets Docker's output. Throws `process_failed`. */
+  /** Runs `docker build`, and returns the id of the image. `print` gets Docker's output. Throws `process_failed`. */
   async build({ args, dockerfile, image }: ImageBuild, print: (text: string) => void): Promise<string> {
     print(`building ${image}\n`);
     const child = this.#start(dockerProgram, ['build', ...args], dockerfile);
@@ -66,13 +66,13 @@ export class LocalDocker {
       this.#start(dockerProgram, ['image', 'inspect', name]),
       next,
     );
-    const [{ Architecture: arch, Id: own }] = JSON.parse(text) as [{ Id: string; Architecture?: string }];
+    const [{ Architecture: arch, Id: dockerId }] = JSON.parse(text) as [{ Id: string; Architecture?: string }];
     const open = (): Promise<SavedImage> => {
-      const saved = this.#saved.get(own) ?? this.#save(own, name);
-      this.#saved.set(own, saved);
+      const saved = this.#saved.get(dockerId) ?? this.#save(dockerId, name);
+      this.#saved.set(dockerId, saved);
       return saved;
     };
-    return { id: hasOtherIds ? (await open()).id : own, name, arch: arch || undefined, open };
+    return { id: hasOtherIds ? (await open()).id : dockerId, name, arch: arch || undefined, open };
   };
 
   async close(): Promise<void> {
@@ -96,6 +96,7 @@ export class LocalDocker {
     return child;
   }
 
+  /** Resolves with the exit code of a child, or the name of its signal. Rejects if it can't start, or is aborted. */
   #ended(child: ChildProcessWithoutNullStreams): Promise<number | string> {
     const { spawnfile: program } = child;
     return new Promise((resolve, reject) => {
@@ -118,7 +119,7 @@ export class LocalDocker {
   }
 }
 
-/** Closes it after `use`. */
+/** Calls `use` with this machine's Docker, and then deletes its temporary files. */
 export async function withLocalDocker<R>(
   env: Environment,
   signal: AbortSignal,

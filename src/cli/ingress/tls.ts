@@ -27,6 +27,6 @@ function cellsOf(
       : state === 'pending'
         ? ''
         : (problems[0]?.message ?? '');
-  const shownState = state === 'expired' || state === 'failed' ? ({ text: state, tone: 'bad' } as const) : state;
-  return [host, node, tls, shownState, expiresAt === undefined ? '' : untilOf(expiresAt, nowMs), issuer, problem];
+  const stateCell = state === 'expired' || state === 'failed' ? ({ text: state, tone: 'bad' } as const) : state;
+  return [host, node, tls, stateCell, expiresAt === undefined ? '' : untilOf(expiresAt, nowMs), issuer, problem];
 }

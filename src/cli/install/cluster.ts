@@ -81,7 +81,10 @@ function ipAddress(text: string): string {
   throw new InvalidArgumentError('Expected an IPv4 address.');
 }
 
-/** Prints which nodes use the new address and what to do next, and returns the exit code. */
+/**
+ * Prints which nodes use the first machine's new address, and the next steps. After a restore, also prints whether the
+ * cluster stays frozen, and why. Returns a failure if a node could not be reconnected.
+ */
 function printReconnected(context: DirectContext, { ip, isRestore, result, stepOnNode }: Reconnected): number {
   const { err, out } = context.terminal;
   // Before the steps, which a user must not begin yet.

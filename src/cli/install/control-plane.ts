@@ -55,13 +55,13 @@ export async function showChange(context: DirectContext, change: Promise<Control
 }
 
 /**
- * Prints the members, and returns the exit code. `plane` is undefined after a failed check, which the operator has
- * seen.
+ * Prints the members of the control plane, and which losses it survives. Returns a failure without a quorum, or if
+ * `plane` is undefined: a check has then failed, and printed why.
  */
 function printMembers(context: DirectContext, plane: ControlPlane | undefined): number {
   if (!plane) return exitCodes.failed;
   const { terminal } = context;
-  const { members, single_points: points, tolerated_losses: tolerance } = plane;
+  const { members, single_points: singlePoints, tolerated_losses: toleratedLosses } = plane;
   printResult(context, plane, () => {
     const cells = members.map((member) => [
       member.ip,
@@ -71,10 +71,11 @@ function printMembers(context: DirectContext, plane: ControlPlane | undefined): 
       member.controller,
     ]);
     terminal.out(renderTable(['ADDRESS', 'NODE', 'STORE', 'STATE', 'CONTROLLER'], cells, terminal.colour));
-    const survives = tolerance > 0 ? `The store survives the loss of ${count(tolerance, 'machine')}.\n` : '';
+    const survives =
+      toleratedLosses > 0 ? `The store survives the loss of ${count(toleratedLosses, 'machine')}.\n` : '';
     terminal.out(
-      `\n${points ? survives + describeSinglePoints(points) : 'The store has no quorum: apps continue, changes wait.\n'}`,
+      `\n${singlePoints ? survives + describeSinglePoints(singlePoints) : 'The store has no quorum: apps continue, changes wait.\n'}`,
     );
   });
-  return tolerance < 0 ? exitCodes.failed : exitCodes.done;
+  return toleratedLosses < 0 ? exitCodes.failed : exitCodes.done;
 }

@@ -142,8 +142,8 @@ async function writeRecords(
 }
 
 /**
- * Creates the cluster in a store that only its own clients can use. If etcd lacks the certificates for that, only
- * prepares them.
+ * Creates the cluster in a store with TLS, turns on the store's access control, and returns the exit code. If etcd's
+ * members lack certificates, only prepares their files, and fails. With `storeDir`, creates an embedded store first.
  */
 async function initSecured(context: DirectContext, options: InitOptions, record: ClusterMeta): Promise<number> {
   const { caDir, passphrase, writeConfig, storeDir, out } = options;
@@ -157,30 +157,34 @@ async function initSecured(context: DirectContext, options: InitOptions, record:
     import('#cli/store/secure.ts'),
   ]);
   const generation = await nextGeneration(context, options, []);
-  const source = { dir: caDir, passphrase };
+  const caSource = { dir: caDir, passphrase };
   // Configured credentials are of another cluster.
-  const own: DirectContext = {
+  const contextWithoutCredentials: DirectContext = {
     ...context,
     configFile,
     connection: { endpoints, ...(connection.tls && { tls: connection.tls }) },
   };
   const create = (): Promise<number> =>
-    asAdministrator(own, source, async (administrator) => {
+    asAdministrator(contextWithoutCredentials, caSource, async (administrator) => {
       const { admin, access, storeCa, members } = administrator;
       if (!admin || !access || members.some((member) => tlsProblems(member, storeCa).length > 0)) {
         printGeneration(progressContext(context), generation);
-        await prepareMembers(own, administrator, { out, memberDir: undefined, dryRun: false });
+        await prepareMembers(contextWithoutCredentials, administrator, { out, memberDir: undefined, dryRun: false });
         return exitCodes.failed;
       }
       await refuseExisting(admin);
       await writeRecords(admin, options, record);
-      const { checked, configFile: written } = await turnRightsOn(own, { ...administrator, admin, access });
+      const { checked, configFile: writtenConfigFile } = await turnRightsOn(contextWithoutCredentials, {
+        ...administrator,
+        admin,
+        access,
+      });
       for (const text of checked.wrong) terminal.err(`${text}\n`);
-      printCluster(context, record, { generation, configFile: written });
+      printCluster(context, record, { generation, configFile: writtenConfigFile });
       return checked.wrong.length === 0 ? exitCodes.done : exitCodes.failed;
     });
   if (storeDir === undefined) return create();
-  const code = await withNewStore(own, source, storeDir, create);
+  const code = await withNewStore(contextWithoutCredentials, caSource, storeDir, create);
   terminal.err(`To start the store: photoncloud-chainfire ${storeFlags(storeDir, endpoints.join()).join(' ')}\n`);
   return code;
 }

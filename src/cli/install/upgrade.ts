@@ -20,7 +20,9 @@ export function addUpgradeCommand(cluster: Command, env: Environment): void {
     )
     .option('--ssh-user <name>', 'user on machines that node add did not add')
     .runDirect(async (context, files, { finish, rollback, sshUser }) => {
-      if (files.length > 0 === (finish ?? rollback ?? false))
+      const hasPackages = files.length > 0;
+      const hasModeFlag = finish ?? rollback ?? false;
+      if (hasPackages === hasModeFlag)
         throw new PhotonError('invalid_argument', 'upgrade needs either packages, or --rollback, or --finish');
       const commands = await import('#install/upgrade/upgrade.ts');
       const run = { ...context, env, sshUser };

@@ -59,18 +59,19 @@ async function run(
 ): Promise<number> {
   const id = context.random.hex(3);
   const printer = new LogPrinter(context);
-  const ended = await withConsent(context, { allowHostAccess, isUnreviewed: true }, (consent) =>
+  const result = await withConsent(context, { allowHostAccess, isUnreviewed: true }, (consent) =>
     follow(context.ops.runOnce({ ...input, ...consent, id }, ports), (event) => {
       // There is one instance: its lines need no prefix.
       if (event.type === 'warning') printWarnings(context, { warnings: [event.message] });
       else if (event.type !== 'instance') printer.print(event);
     }),
   );
-  if (typeof ended === 'number') return ended;
-  if (!ended && context.signal.aborted) return exitCodes.interrupted;
-  if (!ended)
+  // A number is the exit code of an attached command; otherwise the result is the record of the run.
+  if (typeof result === 'number') return result;
+  if (!result && context.signal.aborted) return exitCodes.interrupted;
+  if (!result)
     throw new PhotonError('not_found', 'the job of this command was deleted, or has lost its grant or its connection');
-  if (ended.exit_code === undefined && ended.message !== undefined)
-    printWarnings(context, { warnings: [ended.message] });
-  return exitCodeOfRun(ended);
+  if (result.exit_code === undefined && result.message !== undefined)
+    printWarnings(context, { warnings: [result.message] });
+  return exitCodeOfRun(result);
 }

@@ -74,6 +74,7 @@ const otherSequence = /\u001b(?:\[[0-?]*[ -/]*[@-~]|\][^\u0007\u001b]*(?:\u0007|
 export function safe(text: string, hasColour: boolean): string {
   const parts = text.split(colourSequence);
   const shown = parts.map((part, at) => {
+    // `split` puts the captured colour sequences at the odd positions.
     if (at % 2 === 1) return hasColour ? part : '';
     return part.replaceAll(otherSequence, '').split('\t').map(visible).join('\t');
   });

@@ -44,6 +44,7 @@ async function followLogs(context: Context, query: OutputQuery): Promise<void> {
   });
 }
 
+/** Prints a task's output, with `[TASK]` before each line if several tasks are shown. `missed` adds a note of a gap. */
 function printOutput(
   { terminal }: Context,
   query: OutputQuery,

@@ -37,6 +37,7 @@ export function addMeshCommands(network: Command, env: Environment): void {
   }
 }
 
+/** Prints a service's endpoints, with the measurements (`ways`) of each caller on this machine. */
 async function meshEndpoints(context: Context, service: string, options: AgentOptions): Promise<void> {
   const views = await askSidecars<EndpointsView>(await dataDirOf(context, options), `/endpoints?service=${service}`);
   const known = views.find(({ exists }) => exists) ?? views[0];

@@ -89,16 +89,16 @@ export function addNodeCommands(parent: Command, env: Environment, join: () => P
 /** Sets the labels `NAME=VALUE` of a node, and removes those given as `NAME-`. */
 async function label(context: Context, node: string, words: readonly string[]): Promise<void> {
   const set = words.filter((word) => word.includes('=')).map((word) => word.split(/=(.*)/s, 2) as [string, string]);
-  const others = words.filter((word) => !word.includes('='));
-  const unclear = others.find((word) => !word.endsWith('-'));
-  if (unclear !== undefined)
-    throw new PhotonError('invalid_argument', `${JSON.stringify(unclear)} is no label`, {
+  const removals = words.filter((word) => !word.includes('='));
+  const invalidWord = removals.find((word) => !word.endsWith('-'));
+  if (invalidWord !== undefined)
+    throw new PhotonError('invalid_argument', `${JSON.stringify(invalidWord)} is no label`, {
       expected: 'NAME=VALUE, or NAME- to remove it',
     });
   const result = await context.ops.labelNode({
     node,
     set: Object.fromEntries(set),
-    remove: others.map((word) => word.slice(0, -1)),
+    remove: removals.map((word) => word.slice(0, -1)),
   });
   printChange(context, result, { done: 'labelled', already: 'has these labels already' });
 }

@@ -7,7 +7,10 @@ import { ageOf } from './columns.ts';
 /** Says how to get data out of a volume that no service mounts. */
 export const readingAdvice = `To copy files from it, see: ${commandLine('explainTopic', { topic: 'restore-files' })}\n`;
 
-/** Returns the age and the content of the newest backup, and the age of the newest checked one with its result. */
+/**
+ * Returns three table cells: the age of the newest backup, its content, and the result of the restore tests, such as
+ * `failed; earlier one verified, 2d old`.
+ */
 export function backupCells(ages: BackupAges, nowMs: number): [string, string, string] {
   const { backup_at: last, backup_content: content, readable_backup_at: readable, verified_backup_at: verified } = ages;
   const checked =

@@ -96,9 +96,9 @@ export function untilOf(timestamp: string, nowMs: number): Cell {
 
 /** Returns the later heartbeat of the instance and its node: agents do not write unchanged instances again. */
 export function heartbeatOf(instance: t.ServiceInstance, node: t.Node | undefined): string | undefined {
-  const own = parseTimestamp(instance.last_heartbeat ?? '') ?? Number.NEGATIVE_INFINITY;
-  const nodes = parseTimestamp(node?.last_heartbeat ?? '') ?? Number.NEGATIVE_INFINITY;
-  return nodes > own ? node?.last_heartbeat : instance.last_heartbeat;
+  const instanceMs = parseTimestamp(instance.last_heartbeat ?? '') ?? Number.NEGATIVE_INFINITY;
+  const nodeMs = parseTimestamp(node?.last_heartbeat ?? '') ?? Number.NEGATIVE_INFINITY;
+  return nodeMs > instanceMs ? node?.last_heartbeat : instance.last_heartbeat;
 }
 
 export function labelsText(labels: t.Labels | undefined): string {
@@ -115,7 +115,10 @@ export function readyCell(service: t.Service, status: t.ServiceStatus | undefine
   };
 }
 
-/** Returns the most urgent problem of a service, else the state of its rollout. */
+/**
+ * Returns the STATUS cell of a service: its most urgent problem, else the state of its rollout or its readiness. `held`
+ * is an instance that waits for an operator's decision about its data.
+ */
 export function statusText(status: t.ServiceStatus | undefined, failedRun?: t.JobRun, held?: t.ServiceInstance): Cell {
   if (!status) return { text: 'waiting for a controller', tone: 'warn' };
   if (held) return { text: `${held.reason_code}: waits for a decision; see why ${held.service}`, tone: 'bad' };

@@ -22,8 +22,8 @@ interface Result {
 export const enforcementFlag = () => timeoutFlag('how long to wait until the nodes enforce it', defaultWait);
 
 /**
- * Waits for the revocations in these results, and returns the exit code. A node that does not enforce them fails the
- * command only if it has deployed no service, and changed nothing else.
+ * Waits until the nodes enforce the loss of access in these results, and returns the exit code. If the command has also
+ * changed a service or anything else, a node that lags behind is only a warning; otherwise it is a failure.
  */
 export function finishRevocation(
   context: Context,

@@ -43,20 +43,34 @@ export function printRequests(
   isUnreviewed = false,
 ): void {
   for (const request of requests) {
-    const { access, executes, granted, later_revisions: isLater, placement, secrets = [], service } = request;
+    const {
+      access,
+      executes,
+      granted,
+      later_revisions: coversLaterRevisions,
+      placement,
+      secrets = [],
+      service,
+    } = request;
     const { run } = executes;
-    const where = [
+    const nodeSelection = [
       ...(placement?.roles ?? []).map((role) => `the role ${role}`),
       ...(placement?.constraints ?? []),
     ].join(', ');
     const program = run?.image ?? run?.unit ?? run?.command?.join(' ');
-    const holds = isLater ? 'every image and command that a deployer chooses' : `${program} with these settings`;
+    const grantScope = coversLaterRevisions
+      ? 'every image and command that a deployer chooses'
+      : `${program} with these settings`;
     const lines = [
       `service/${service} asks for access to the machine:`,
       ...access.map(
         (access) => `  - ${describeHostAccess(access)}${granted.includes(access) ? ' (granted before)' : ''}`,
       ),
-      ...(run ? [`  A grant would hold for ${holds}, on ${where === '' ? 'every node' : `nodes with ${where}`}.`] : []),
+      ...(run
+        ? [
+            `  A grant would hold for ${grantScope}, on ${nodeSelection === '' ? 'every node' : `nodes with ${nodeSelection}`}.`,
+          ]
+        : []),
       ...secrets.map((secret) => `  ${describeSecret(secret)}`),
       ...(run && listsSpec(request, isUnreviewed) ? yamlLines(executes).map((line) => `    ${line}`) : []),
     ];
@@ -64,6 +78,7 @@ export function printRequests(
   }
 }
 
+/** Checks whether to print a request's whole spec: if it comes from the store, and the operator has not seen it. */
 function listsSpec(request: AccessRequest, isUnreviewed: boolean): boolean {
   return (isUnreviewed || request.is_stored === true) && !request.is_seen;
 }
@@ -122,7 +137,9 @@ async function withValues({ ops }: Context, request: AccessRequest, isUnreviewed
 export type ConsentFlags = GrantFlags & { isUnreviewed?: boolean; isOwn?: boolean };
 
 /**
- * Runs an operation. If it needs a grant, prints the requests, and runs it again when the operator has confirmed them.
+ * Runs an operation. If it needs a grant of host access, prints the requests, and runs it again once the operator has
+ * confirmed them, at a prompt or by `--allow-host-access`. With `isOwn`, that flag covers only the user's own files:
+ * stored input, which a deployer may have set, needs the prompt.
  */
 export async function withConsent<R>(
   context: Context,
@@ -134,8 +151,9 @@ export async function withConsent<R>(
     return await operation({ laterRevisions });
   } catch (thrown) {
     if (!(thrown instanceof GrantNeeded)) throw thrown;
-    const isOfDeployer = isOwn === true && thrown.mayGrant && thrown.requests.some((request) => request.is_stored);
-    if (isOfDeployer && !terminal.ask)
+    const mayHaveDeployerInput =
+      isOwn === true && thrown.mayGrant && thrown.requests.some((request) => request.is_stored);
+    if (mayHaveDeployerInput && !terminal.ask)
       throw new PhotonError(
         'invalid_argument',
         'this needs a grant, and uses kept files or variables that a deployer may have set; nothing was written',
@@ -143,7 +161,7 @@ export async function withConsent<R>(
           next: `Run the command in a terminal to check them. For variables, you can also set each yourself: ${commandLine('setStackVariable', { stack: 'STACK', name: 'NAME' })}`,
         },
       );
-    const allowHostAccess = hasFlag && !isOfDeployer;
+    const allowHostAccess = hasFlag && !mayHaveDeployerInput;
     // A variable such as LD_PRELOAD decides what executes. With the flag the operator has decided, and a pipeline would
     // log the values.
     const needsValues = thrown.mayGrant && !allowHostAccess;

@@ -72,8 +72,8 @@ export function printUrls(
 }
 
 /**
- * Runs an operation on compose files and prints its progress. Undefined if it refused a key: its findings are the error
- * message. `isRepeated`: what comes before the plan was printed already.
+ * Runs an operation on compose files, and prints its progress. Returns undefined if it has refused a compose key: the
+ * printed findings explain that. `isRepeated` skips the events before the plan, which a first run has printed.
  */
 export async function followCompose<R>(
   terminal: Terminal,
@@ -81,11 +81,11 @@ export async function followCompose<R>(
   isRepeated = false,
 ): Promise<R | undefined> {
   let isRefused = false;
-  let isNew = !isRepeated;
+  let shouldPrint = !isRepeated;
   return follow(operation, (event) => {
     isRefused ||= event.type === 'finding' && event.effect === 'refused';
-    isNew ||= event.type === 'planned';
-    if (isNew) printStackEvent(terminal, event);
+    shouldPrint ||= event.type === 'planned';
+    if (shouldPrint) printStackEvent(terminal, event);
   }).catch((thrown: unknown) => {
     if (isRefused && thrown instanceof PhotonError) return undefined;
     throw thrown;

@@ -24,7 +24,7 @@ const shownKinds: Partial<Record<Kind, Kind[]>> = {
 const awaitsDecision = (instance: RecordByKind['instance']): boolean =>
   desiredOf(instance) === 'running' && (isHeldForDatabase(instance) || missingCopies(instance).length > 0);
 
-/** Returns the view that these records give; those of other kinds are ignored. */
+/** Collects what table cells need from other records, such as the statuses of services and which agents are alive. */
 export function viewOf(nowMs: number, records: readonly ListedRecord[] = []): View {
   const byId = <K extends Kind>(kind: K): Map<string, RecordByKind[K]> =>
     new Map(
@@ -92,6 +92,7 @@ export async function printRecords(context: Context, kind: Kind, records: readon
 /** Prints a table as `printRecords` does, for kinds whose documents have all that it shows. */
 export function printDocuments(context: Context, kind: Kind, documents: readonly object[]): Promise<void> {
   const records = documents.map((record) => {
+    // Only the document of an invalid record has its store key, from which its row takes the ids.
     const key = 'invalid' in record && 'problems' in record && 'key' in record ? String(record.key) : undefined;
     return {
       id: Object.values(parseKey(context.clusterId, key ?? '')?.ids ?? {}).join('/'),

@@ -85,10 +85,10 @@ class Board {
   readonly #terminal: Terminal;
   readonly #clock: Clock;
   readonly #startedMs: number;
-  #shown: string[] = [];
-  #whole: string[] = [];
-  #printed: string[] = [];
-  #drawn = 0;
+  #fittedLines: string[] = [];
+  #fullLines: string[] = [];
+  #changeKeys: string[] = [];
+  #drawnLineCount = 0;
 
   constructor(terminal: Terminal, clock: Clock) {
     this.#terminal = terminal;
@@ -97,41 +97,43 @@ class Board {
   }
 
   /** Shows the progress of each row: redrawn on a terminal, otherwise as a new line for each change. */
-  show(all: readonly (Progress & { name: string })[]): void {
-    const width = Math.max(...all.map(({ name }) => name.length));
+  show(rows: readonly (Progress & { name: string })[]): void {
+    const width = Math.max(...rows.map(({ name }) => name.length));
     const { interactive, colour, columns } = this.#terminal;
     const linesOf = (describe: (progress: Progress) => string): string[] =>
-      all.map((row) => {
+      rows.map((row) => {
         const tone = row.state === 'done' ? 'good' : row.state === 'failed' ? 'bad' : 'warn';
         return `${row.name.padEnd(width)}  ${paint(describe(row), tone, colour)}`;
       });
-    const before = this.#printed;
+    const previousKeys = this.#changeKeys;
     // A wrapped line takes two rows of the terminal, and the cursor would return to the wrong one.
-    this.#shown = linesOf(({ share, text }) => cut(`${barOf(share)}${visible(text)}`, columns - width - 3));
-    this.#whole = linesOf(({ text }) => visible(text));
-    // A log gets a line for each twentieth of a copy, not for each new figure.
-    this.#printed = all.map(({ share, text }) =>
+    this.#fittedLines = linesOf(({ share, text }) => cut(`${barOf(share)}${visible(text)}`, columns - width - 3));
+    this.#fullLines = linesOf(({ text }) => visible(text));
+    // Without a terminal, a row is printed if its key changes. Keys omit sizes and times, and keep the bar's 20 steps.
+    this.#changeKeys = rows.map(({ share, text }) =>
       share === undefined ? text : barOf(share) + text.replaceAll(/(?<![\d.])[\d.]+ (\w*B|s)\b/g, ''),
     );
     if (interactive) this.redraw();
     else
-      for (const [at, line] of this.#whole.entries())
-        if (this.#printed[at] !== before[at]) this.#terminal.out(`${line}\n`);
+      for (const [at, line] of this.#fullLines.entries())
+        if (this.#changeKeys[at] !== previousKeys[at]) this.#terminal.out(`${line}\n`);
   }
 
   /** Draws the last lines again with the current waiting time. */
   redraw(): void {
-    const up = this.#drawn > 0 ? `\u001b[${this.#drawn}A` : '';
+    const up = this.#drawnLineCount > 0 ? `\u001b[${this.#drawnLineCount}A` : '';
     const elapsed = age(this.#clock.monotonic() - this.#startedMs);
     this.#terminal.out(
-      `${up}${[...this.#shown, paint(`waited ${elapsed}`, 'dim', this.#terminal.colour)].map((line) => `\u001b[2K${line}\n`).join('')}`,
+      `${up}${[...this.#fittedLines, paint(`waited ${elapsed}`, 'dim', this.#terminal.colour)].map((line) => `\u001b[2K${line}\n`).join('')}`,
     );
-    this.#drawn = this.#shown.length + 1;
+    this.#drawnLineCount = this.#fittedLines.length + 1;
   }
 
   /** Replaces the drawn lines with whole ones: the end of a line often has the cause. */
   close(): void {
-    if (this.#drawn > 0)
-      this.#terminal.out(`\u001b[${this.#drawn}A\u001b[0J${this.#whole.map((line) => `${line}\n`).join('')}`);
+    if (this.#drawnLineCount > 0)
+      this.#terminal.out(
+        `\u001b[${this.#drawnLineCount}A\u001b[0J${this.#fullLines.map((line) => `${line}\n`).join('')}`,
+      );
   }
 }

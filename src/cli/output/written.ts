@@ -90,7 +90,10 @@ export function printChanges(terminal: Terminal, changes: readonly PlannedChange
 
 const isOfStack = (changes: readonly PlannedChange[]): boolean => changes.some(({ compose }) => compose);
 
-/** Prints the services of a compose file and their new databases, without the records that follow from them. */
+/**
+ * Prints the changes to the services of a compose file and their new databases, without the records that follow from
+ * them. `showsNewKeys` also lists the compose keys of new services.
+ */
 function printStackChanges(terminal: Terminal, changes: readonly PlannedChange[], showsNewKeys: boolean): void {
   for (const { action, compose, summary = [], title } of changes) {
     if (title !== undefined && action !== 'unchanged') printSubject(terminal, action, title, []);

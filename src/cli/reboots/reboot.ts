@@ -62,7 +62,8 @@ async function start(context: Context, verb: Verb, names: string[], flags: Reboo
   const { all, dryRun, ifRequired, wait, yes } = flags;
   const { noun, question } = verbs[verb];
   const { ops, terminal } = context;
-  if (all === names.length > 0)
+  const hasNames = names.length > 0;
+  if (all === hasNames)
     throw new PhotonError('invalid_argument', 'which nodes?', { expected: 'either names of nodes, or --all' });
   const plan = await ops.previewReboot({
     ...(!all && { nodes: names }),

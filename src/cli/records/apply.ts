@@ -74,6 +74,10 @@ function findUsageProblem(
   return force || expect !== undefined ? '--expect and --force need KIND' : undefined;
 }
 
+/**
+ * Prints the written records, and returns the exit code. With `timeoutMs`, waits for their services, and after a change
+ * of the cluster's record also for its floating address.
+ */
 async function finishApply(context: Context, written: readonly Written[], timeoutMs?: number): Promise<number> {
   printWritten(context, written);
   const code = await finishWrite(context, written, timeoutMs);

@@ -33,13 +33,17 @@ export function addEditCommand(program: Command, env: Environment): void {
     });
 }
 
-/** Opens a record in the user's editor, and writes it if the text has changed. */
+/**
+ * Opens a record in the user's editor, and writes it if the text has changed. After an error, the edited file stays.
+ * Then waits until the nodes enforce any loss of access, and for the cluster's record until its floating address is
+ * set.
+ */
 async function edit(context: Context, target: EditTarget, flags: GrantFlags, editor: string): Promise<number> {
-  const { base, document, text: broken, ...record } = await context.ops.readForEdit(target);
+  const { base, document, text: invalidText, ...record } = await context.ops.readForEdit(target);
   const dir = await mkdtemp(join(tmpdir(), 'photoncloud-edit-'));
-  // A controller chooses both, and the text.
+  // The id and the kind come from the controller, so they must not lead out of the directory.
   const file = join(dir, `${(record.id || record.kind).replaceAll('/', '-')}.yaml`);
-  const before = broken ?? renderData('yaml', document);
+  const before = invalidText ?? renderData('yaml', document);
   await writeFile(file, before, { mode: 0o600 });
   let result: Edited;
   try {

@@ -114,7 +114,7 @@ function addValueCommands(secrets: Command, host: SecretHost): void {
       });
   command('encrypt').run(async (context, name, source, { args }) => {
     const content = await readContent(context, host, { ...source, args, name });
-    // The ciphertext has the limit of a value, and is a little longer.
+    // The ciphertext must fit the size limit of a value, and is a little longer than the plaintext.
     const largest = maxSecretBytes - 1024;
     if (content.value.length > largest)
       throw new PhotonError('too_large', `the value has ${content.value.length} bytes`, {

@@ -90,8 +90,9 @@ export function packLocal(
 }
 
 /**
- * Returns the variables of the cluster. Every deployer of the stack can read what a deployment takes from this machine,
- * so the user must confirm all that it takes only because of their variables. Throws `invalid_argument` otherwise.
+ * Returns the stack's variables from the cluster. If values that a deployer may have set make the deployment take
+ * further files or variables from this machine, asks the user first, as every deployer could then read those. Throws
+ * `invalid_argument` unless the user confirms.
  */
 export async function confirmedVariables(
   { ops, terminal }: Context,
@@ -101,16 +102,18 @@ export async function confirmedVariables(
 ): Promise<Record<string, string>> {
   const stored = await ops.readStackVariables({ stack });
   const { values } = stored;
-  const names = setByDeployers(stored);
-  if (names.length === 0) return values;
-  const trusted = Object.fromEntries(Object.entries(values).filter(([name]) => !names.includes(name)));
-  const own = new Set(packLocal(flags, env, stack, trusted).taken);
-  const chosen = packLocal(flags, env, stack, values).taken.filter((name) => !own.has(name));
-  if (chosen.length === 0) return values;
+  const deployerVariables = setByDeployers(stored);
+  if (deployerVariables.length === 0) return values;
+  const trusted = Object.fromEntries(Object.entries(values).filter(([name]) => !deployerVariables.includes(name)));
+  const takenAnyway = new Set(packLocal(flags, env, stack, trusted).taken);
+  const takenForDeployers = packLocal(flags, env, stack, values).taken.filter((name) => !takenAnyway.has(name));
+  if (takenForDeployers.length === 0) return values;
   const lines = [
-    `A deployer may have set ${names.join(', ')} in the cluster. With these values, the deployment also takes from this machine:`,
+    `A deployer may have set ${deployerVariables.join(', ')} in the cluster. With these values, the deployment also takes from this machine:`,
   ];
-  terminal.err([...lines, ...chosen.map((name) => `  - ${name}`)].map((line) => `${visible(line)}\n`).join(''));
+  terminal.err(
+    [...lines, ...takenForDeployers.map((name) => `  - ${name}`)].map((line) => `${visible(line)}\n`).join(''),
+  );
   if (await confirm(terminal, 'Let every deployer of the stack read this?')) return values;
   throw new PhotonError(
     'invalid_argument',
@@ -122,8 +125,8 @@ export async function confirmedVariables(
 }
 
 /**
- * Collects the bundle. Throws as `packLocal`. The bundle's conversion reports all other problems. `build` builds an
- * image, and returns its id.
+ * Packs the compose files with what they use from this machine, builds their images if `build` is given, and adds the
+ * volumes that each image declares, from the local Docker or its registry. Throws as `packLocal`.
  */
 export async function collectBundle(
   flags: ComposeFlags,

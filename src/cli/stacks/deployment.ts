@@ -24,36 +24,40 @@ export async function preview(context: Context, diff: ReturnType<Operations['dif
   return finishDryRun(result);
 }
 
-/** Runs an operation that deploys, and with `timeoutMs` waits for its services. Returns the exit code. */
+/**
+ * Runs an operation that deploys, and asks for any grant that it needs. With `timeoutMs`, waits for the takeover and
+ * the services, and then prints a stack's published ports and URLs. Returns the exit code.
+ */
 export async function deploy(
   context: Context,
   stack: string | undefined,
   run: (consent: Consent) => AsyncGenerator<ChangeEvent, Written[]>,
   { isTakeover, timeoutMs, ...flags }: ConsentFlags & { isTakeover?: boolean; timeoutMs: number | undefined },
 ): Promise<number> {
-  const shown = progressContext(context);
+  const progress = progressContext(context);
   // If this fails, the deployment reports the cause.
   const urlsBefore = stack === undefined ? [] : await context.ops.stackUrls({ stack }).catch(() => []);
   const deployed = await withConsent(context, flags, (consent) =>
-    followCompose(shown.terminal, run(consent), consent.confirmed !== undefined),
+    followCompose(progress.terminal, run(consent), consent.confirmed !== undefined),
   );
   if (!deployed) return exitCodes.invalid;
   printResult(context, deployed, () => undefined);
   const code = exitCodeOf(deployed) || (await warnIfUnenforced(context, deployed));
   if (code !== exitCodes.done || timeoutMs === undefined || deployed.length === 0) return code;
   if (isTakeover && stack !== undefined) {
-    const taken = await showActivity(context, { kind: 'takeover', name: stack });
-    if (taken !== exitCodes.done) return taken;
+    const takeoverCode = await showActivity(context, { kind: 'takeover', name: stack });
+    if (takeoverCode !== exitCodes.done) return takeoverCode;
   }
-  const ended = await showWaitWithOutput(context, context.ops.waitDeployed({ deployed, timeoutMs }), timeoutMs);
-  if (stack === undefined) return ended;
-  if (ended !== exitCodes.done && ended !== exitCodes.failed && ended !== exitCodes.timedOut) return ended;
+  const waitCode = await showWaitWithOutput(context, context.ops.waitDeployed({ deployed, timeoutMs }), timeoutMs);
+  if (stack === undefined) return waitCode;
+  if (waitCode !== exitCodes.done && waitCode !== exitCodes.failed && waitCode !== exitCodes.timedOut) return waitCode;
   // The stack may have been deleted meanwhile, and the wait has already explained the failure.
   const states = await follow(context.ops.stackStatus({ stack }), () => undefined).catch(() => []);
   // If all are ready after a failure, the stack is as before.
-  if (ended === exitCodes.done || states.some(({ state }) => state !== 'ready')) printPublished(shown.terminal, states);
-  if (ended !== exitCodes.done) return ended;
-  printUnproven(shown.terminal, states);
-  printUrls(shown.terminal, stack, await context.ops.stackUrls({ stack }), urlsBefore);
-  return ended;
+  if (waitCode === exitCodes.done || states.some(({ state }) => state !== 'ready'))
+    printPublished(progress.terminal, states);
+  if (waitCode !== exitCodes.done) return waitCode;
+  printUnproven(progress.terminal, states);
+  printUrls(progress.terminal, stack, await context.ops.stackUrls({ stack }), urlsBefore);
+  return waitCode;
 }

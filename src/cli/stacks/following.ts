@@ -124,7 +124,7 @@ export async function showCommit(
   const { clock, ops } = context;
   const { terminal } = progressContext(context);
   const untilMs = clock.monotonic() + wait;
-  const show = (untilBuild: boolean) =>
+  const waitForCommit = ({ untilBuild }: { untilBuild: boolean }) =>
     followWait(
       context,
       ops.waitCommit({
@@ -135,12 +135,12 @@ export async function showCommit(
       }),
       wait,
     );
-  let ended = await show(true);
-  if (ended.outcome === 'done' && ended.attempt?.has_build_log) {
-    await printBuild(context, stack, { ...request, commit: ended.attempt.commit }, untilMs);
-    ended = await show(false);
+  let waitResult = await waitForCommit({ untilBuild: true });
+  if (waitResult.outcome === 'done' && waitResult.attempt?.has_build_log) {
+    await printBuild(context, stack, { ...request, commit: waitResult.attempt.commit }, untilMs);
+    waitResult = await waitForCommit({ untilBuild: false });
   }
-  const { attempt, code, outcome } = ended;
+  const { attempt, code, outcome } = waitResult;
   printResult(context, attempt ?? null, () => undefined);
   if (attempt?.notes_version !== undefined) await printCommitNotes(context, stack);
   if (outcome === 'failed' && (attempt?.state === 'failed' || attempt?.state === 'needs_grant')) {
@@ -166,7 +166,10 @@ export async function printCommitNotes({ ops, terminal }: Context, stack: string
   for (const note of notes) terminal.err(`${visible(note)}\n`);
 }
 
-/** Prints the log of a build, for which the builder may not be ready yet. The wait reports every failure. */
+/**
+ * Prints the log of a commit's build until `untilMs`. Retries while the build has not begun, and prints the saved log
+ * if it has already ended. Failures of the log are ignored: the caller's wait reports the outcome.
+ */
 async function printBuild(
   context: Context,
   stack: string,
@@ -177,14 +180,14 @@ async function printBuild(
   const late = new AbortController();
   const timer = clock.after(untilMs - clock.monotonic(), () => late.abort());
   const signal = AbortSignal.any([context.signal, late.signal]);
-  const print = (running: boolean) =>
+  const print = ({ running }: { running: boolean }) =>
     follow(ops.buildLog({ stack, commit: request.commit, follow: true, running }, { signal }), ({ text }) =>
       terminal.out(`${visible(text)}\n`),
     ).then(() => undefined, asPhotonError);
   // Until the build has begun, the builder's log of this commit is that of an earlier attempt.
-  while ((await print(true))?.code === 'not_found' && !signal.aborted) {
+  while ((await print({ running: true }))?.code === 'not_found' && !signal.aborted) {
     const { attempt, outcome } = await follow(ops.waitCommit({ stack, ...request, timeoutMs: 1000 }), () => undefined);
-    if (attempt?.commit === request.commit && attempt.state !== 'building') await print(false);
+    if (attempt?.commit === request.commit && attempt.state !== 'building') await print({ running: false });
     if (outcome !== 'timed_out' || attempt?.state !== 'building') break;
   }
   timer.cancel();

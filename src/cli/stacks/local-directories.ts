@@ -76,15 +76,17 @@ async function* read(path: string): AsyncGenerator<Uint8Array> {
 }
 
 /**
- * Checks whether a path is missing; false if it may be on a disk of the table that is not mounted, also behind a link.
+ * Checks whether a path is certainly missing. Returns false if it may be on a disk that fstab (`table`) lists but that
+ * is not mounted, even behind a symlink.
  */
 export async function isMissing(path: string, table?: string): Promise<boolean> {
-  let above = path;
-  while (await isAbsent(above)) above = dirname(above);
+  let existingAncestor = path;
+  while (await isAbsent(existingAncestor)) existingAncestor = dirname(existingAncestor);
   try {
     return (
-      above !== path &&
-      (await unmountedDiskOf([join(await realpath(above), relative(above, path))], table)) === undefined
+      existingAncestor !== path &&
+      (await unmountedDiskOf([join(await realpath(existingAncestor), relative(existingAncestor, path))], table)) ===
+        undefined
     );
   } catch {
     return false;
@@ -98,6 +100,7 @@ function isAbsent(path: string): Promise<boolean> {
   );
 }
 
+/** Returns the SHA-256 and the size of a path's tar archive. Throws if that is larger than `maxArchiveBytes`. */
 async function measure(path: string): ReturnType<LocalDirectories['measure']> {
   const hash = createHash('sha256');
   let bytes = 0;
@@ -109,6 +112,7 @@ async function measure(path: string): ReturnType<LocalDirectories['measure']> {
   return { sha256: hash.digest('hex'), bytes };
 }
 
+/** Returns the names of this machine's running containers that mount this path, or a part of it, writable. */
 async function writersOf(path: string, env: Environment): Promise<string[]> {
   type Container = { Names: string[]; Mounts: { Source: string; RW: boolean }[] | null };
   const containers = (await askLocalDocker<Container[]>('/containers/json', env)) ?? [];

@@ -22,6 +22,7 @@ export function withNeededBuild(
   );
 }
 
+/** Returns the id of the latest request to deploy a stack from its git repository, if there is one. */
 async function readRequest({ ops }: Context, stack: string): Promise<string | undefined> {
   const found = (await ops.listRecords({ kind: 'stack' })).find(({ id }) => id === stack);
   return (found?.record as Partial<Stack> | undefined)?.source?.git?.request;

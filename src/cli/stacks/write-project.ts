@@ -10,8 +10,9 @@ import { isWithin } from '#model/core/path.ts';
 import { unpack } from '#cli/apps/cp/unpack.ts';
 
 /**
- * Returns where Docker Compose must run, and what the project lacks. Throws `invalid_argument` unless `target` is
- * missing or empty.
+ * Writes the files and archives of an exported stack into `target`, without anything that would make a git repository.
+ * Returns the directory in which to run Docker Compose, and warnings about what is left out. Throws `invalid_argument`
+ * unless `target` is missing or empty.
  */
 export async function writeProject(
   target: string,

@@ -45,8 +45,9 @@ export interface CredentialOptions {
 }
 
 /**
- * Runs `store credentials`. Throws `unsupported` if the store does not accept the cluster's certificates, and as
- * `refuseRevokedName`.
+ * Runs `store credentials`: lists the store's users, revokes one, or grants it a role and saves a new certificate.
+ * Deletes the user's logins that need more than the resulting role. Throws `unsupported` if the store does not accept
+ * the cluster's certificates, and `conflict` if etcd would accept revoked certificates of this name again.
  */
 export function storeCredentials(context: DirectContext, options: CredentialOptions): Promise<number> {
   const { clusterId, terminal } = context;
@@ -65,7 +66,7 @@ export function storeCredentials(context: DirectContext, options: CredentialOpti
     if (revoke) {
       await access.revoke(client);
       // For the message. Once the certificates are revoked, a controller deletes these logins too.
-      const ended = await loginsBeyond(admin, user, undefined);
+      const endedLogins = await loginsBeyond(admin, user, undefined);
       await revokeCertificates(admin, user, storeCa.lastExpiry());
       await retryOnConflict(async () => {
         for (const login of await loginsBeyond(admin, user, undefined))
@@ -74,7 +75,7 @@ export function storeCredentials(context: DirectContext, options: CredentialOpti
       // A certificate has its time in whole seconds, and the next one must be later than the revocation.
       await context.clock.sleep(1000);
       printResult(context, { user, revoked: true }, () => terminal.out(`${user} no longer has access to the store\n`));
-      noteInvitations(context, ended);
+      noteInvitations(context, endedLogins);
       return exitCodes.done;
     }
     const currentRole = async () => (await access.operators(user)).find((candidate) => candidate.user === user)?.role;
@@ -89,16 +90,16 @@ export function storeCredentials(context: DirectContext, options: CredentialOpti
       );
     if (!isEmbedded(await access.members()) && !(await access.hasUser(user))) await refuseRevokedName(admin, user);
     await access.grant(client);
-    const granted = await currentRole();
+    const grantedRole = await currentRole();
     const issued = storeCa.client(client, lifetimeMs);
-    const ended = await retryOnConflict(async () => {
-      const logins = granted ? await loginsBeyond(admin, user, granted) : [];
-      const listed = granted ? await listings(admin, { user, role: granted }, issued) : [];
+    const endedLogins = await retryOnConflict(async () => {
+      const logins = grantedRole ? await loginsBeyond(admin, user, grantedRole) : [];
+      const certificateUpdates = grantedRole ? await certificateWrites(admin, { user, role: grantedRole }, issued) : [];
       // The logins first: after a failure, the command finds them again by the previous role of the certificates.
-      const writes = [...logins.map(deletionOf), ...listed];
+      const writes = [...logins.map(deletionOf), ...certificateUpdates];
       while (writes.length > maxWrites) await commitAudited(admin, { writes: writes.splice(0, maxWrites) }, []);
       await commitAudited(admin, { writes }, [
-        { action: 'access_granted', subject: `person/${user}`, ...(granted && { reason: granted }) },
+        { action: 'access_granted', subject: `person/${user}`, ...(grantedRole && { reason: grantedRole }) },
       ]);
       return logins;
     });
@@ -110,10 +111,10 @@ export function storeCredentials(context: DirectContext, options: CredentialOpti
       caFile: foreignCa,
     });
     const until = timestamp(issued.notAfter);
-    printResult(context, { user, role: granted, config_file: written, expires_at: until }, () =>
-      terminal.out(`${user} has the role ${granted} until ${until}: ${programName} --config ${written}\n`),
+    printResult(context, { user, role: grantedRole, config_file: written, expires_at: until }, () =>
+      terminal.out(`${user} has the role ${grantedRole} until ${until}: ${programName} --config ${written}\n`),
     );
-    noteInvitations(context, ended);
+    noteInvitations(context, endedLogins);
     return exitCodes.done;
   });
 }
@@ -122,7 +123,11 @@ export function storeCredentials(context: DirectContext, options: CredentialOpti
  * Returns the records that make agents accept the new certificate, and the user's earlier ones, with the current
  * role.
  */
-async function listings(context: DirectContext, { role, user }: StoreOperator, issued: Issued): Promise<Write[]> {
+async function certificateWrites(
+  context: DirectContext,
+  { role, user }: StoreOperator,
+  issued: Issued,
+): Promise<Write[]> {
   const fingerprint = fingerprintSha256(issued.cert);
   const record = { fingerprint_sha256: fingerprint, user, role, expires_at: timestamp(issued.notAfter) };
   const earlier = (await certificatesOf(context, user)).filter((entry) => entry.record.role !== role);
@@ -153,21 +158,20 @@ async function revokeCertificates(context: DirectContext, user: string, lastMs: 
   });
 
   const fingerprint = userFingerprint(user);
-  const revocationWrite = {
+  const nameRevocation = {
     key: keyOf(clusterId, 'revoked-certificate', fingerprint),
     value: encodeRecord(revocationOf(fingerprint, timestamp(lastMs))),
     expect: modRevisionOf(await readOne(context, 'revoked-certificate', [fingerprint])),
   };
-  await commitAudited(context, { writes: [revocationWrite] }, [
-    { action: 'access_revoked', subject: `person/${user}` },
-  ]);
+  await commitAudited(context, { writes: [nameRevocation] }, [{ action: 'access_revoked', subject: `person/${user}` }]);
 
   await retryOnConflict(async () => {
     for (const { key, modRevision, record } of await certificatesOf(context, user)) {
       const revoked = isExpired(record, clock.now())
         ? []
         : [revocationOf(record.fingerprint_sha256, record.expires_at)];
-      const writes = [{ key, expect: modRevision }, ...(await revocationWrites(context, revoked))];
+      const deletion = { key, expect: modRevision };
+      const writes = [deletion, ...(await revocationWrites(context, revoked))];
       await commitAudited(context, { writes }, []);
     }
   });
@@ -190,8 +194,8 @@ async function certificatesOf(context: DirectContext, user: string): Promise<Ent
 }
 
 /**
- * Returns the user's sessions, links and invitations that need more than the role `kept`: a certificate without a
- * record would not end them.
+ * Returns the user's sessions, login links and invitations that need more than the role `kept`, which is undefined if
+ * the user loses all access. The caller must delete them: a certificate without a record would not end them.
  */
 async function loginsBeyond(
   context: DirectContext,

@@ -34,21 +34,21 @@ export interface SecureOptions {
 }
 
 /** Name of a test client in a cluster without nodes. */
-const nobody = 'photoncloud-check';
+const testNodeName = 'photoncloud-check';
 
 /** Takes the next step of `store secure`: it prepares the members that lack TLS, or else sets the access rights. */
 export function secureStore(context: DirectContext, options: SecureOptions): Promise<number> {
   return asAdministrator(context, options.ca, async (administrator) => {
     const { storeCa, members, admin, access } = administrator;
     if (!admin || !access) return prepareMembers(context, { storeCa, members }, options);
-    const isOn = await access.isOn();
+    const isAuthOn = await access.isOn();
     // With authentication on, an unreachable member does not prevent a repair of permissions.
-    const lacking = members.filter(
-      (member) => !(isOn && member.anonymous.answer === 'none') && tlsProblems(member, storeCa).length > 0,
+    const membersWithoutTls = members.filter(
+      (member) => !(isAuthOn && member.anonymous.answer === 'none') && tlsProblems(member, storeCa).length > 0,
     );
-    if (lacking.length === 0)
-      return setRights(context, { ...administrator, admin, access }, { isOn, dryRun: options.dryRun });
-    if (isOn && !options.dryRun) {
+    if (membersWithoutTls.length === 0)
+      return setRights(context, { ...administrator, admin, access }, { isOn: isAuthOn, dryRun: options.dryRun });
+    if (isAuthOn && !options.dryRun) {
       await access.apply(await access.plan(clientsOf(await nodesOf(admin))));
       // The new files may be from a CA that the operator's configuration does not trust yet.
       await renewOperatorCredentials(context, administrator);
@@ -59,7 +59,10 @@ export function secureStore(context: DirectContext, options: SecureOptions): Pro
 
 // ---------------------------------------------------------------- members of etcd
 
-/** Writes the files that members lack, and prints what to do with them. */
+/**
+ * Writes the TLS files for each store member with a TLS problem, and prints where to copy them and which flags to set.
+ * A dry run only prints.
+ */
 export async function prepareMembers(
   context: DirectContext,
   { storeCa, members, access }: Pick<Administrator, 'storeCa' | 'members' | 'access'>,
@@ -67,27 +70,27 @@ export async function prepareMembers(
 ): Promise<number> {
   const { terminal } = context;
   // A store that accepts no certificate of the cluster can't be asked. The embedded store takes etcd's flags too.
-  const name = access ? nameOfStore(await access.members()) : undefined;
+  const storeName = access ? nameOfStore(await access.members()) : undefined;
   // The embedded store finds its files itself.
-  const memberDir = named ?? ((name ?? 'etcd') === 'etcd' ? '/etc/etcd/tls' : undefined);
+  const memberDir = named ?? ((storeName ?? 'etcd') === 'etcd' ? '/etc/etcd/tls' : undefined);
   const place = memberDir ?? `${storeFilesDir} in its --data-dir`;
-  const lacking = members
+  const membersWithoutTls = members
     .map((member) => ({ member, lacks: tlsProblems(member, storeCa) }))
     .filter(({ lacks }) => lacks.length > 0);
-  const instructions = lacking.map(({ member, lacks }) => ({
+  const instructions = membersWithoutTls.map(({ member, lacks }) => ({
     endpoint: member.endpoint,
     lacks,
     files: `${out}/${member.host}`,
     flags: flagsFor(member, memberDir),
   }));
   if (!dryRun)
-    for (const host of new Set(lacking.map(({ member }) => member.host)))
+    for (const host of new Set(membersWithoutTls.map(({ member }) => member.host)))
       await writeMemberFiles(join(out, host), host, storeCa);
   printResult(context, { secured: false, members: instructions }, () => {
     for (const { endpoint, lacks, files, flags } of instructions) {
-      terminal.out(`${name ?? 'the store'} at ${endpoint} ${lacks.join(', and ')}\n`);
+      terminal.out(`${storeName ?? 'the store'} at ${endpoint} ${lacks.join(', and ')}\n`);
       terminal.out(
-        `  ${dryRun ? 'would write' : 'copy'} ${files}/${dryRun ? ', to be copied' : ''} to ${place} on its machine, readable only by ${name ?? 'the store'}, and set these flags:\n`,
+        `  ${dryRun ? 'would write' : 'copy'} ${files}/${dryRun ? ', to be copied' : ''} to ${place} on its machine, readable only by ${storeName ?? 'the store'}, and set these flags:\n`,
       );
       for (const flag of flags) terminal.out(`    ${flag}\n`);
     }
@@ -104,7 +107,7 @@ export async function prepareMembers(
 
 // ---------------------------------------------------------------- users, roles, permissions
 
-type Full = Required<Administrator>;
+type ConnectedAdministrator = Required<Administrator>;
 
 async function nodesOf(context: InstallContext): Promise<NodeClient[]> {
   return (await listKind(context, 'node')).map((found) => ({
@@ -121,8 +124,11 @@ interface PlannedRights {
   facts: StoreFacts & { count: number };
 }
 
-/** Plans the users and roles that secure the store. Throws if the endpoints leave out a member. */
-async function planRights({ admin, access }: Full, isOn: boolean): Promise<PlannedRights> {
+/**
+ * Plans the users and roles that secure the store. `isOn`: authentication is on already. If it is off, throws if the
+ * endpoints leave out a member.
+ */
+async function planRights({ admin, access }: ConnectedAdministrator, isOn: boolean): Promise<PlannedRights> {
   const { endpoints } = admin;
   const nodes = await nodesOf(admin);
   const steps = await access.plan(clientsOf(nodes));
@@ -141,7 +147,7 @@ async function planRights({ admin, access }: Full, isOn: boolean): Promise<Plann
 
 async function setRights(
   context: DirectContext,
-  administrator: Full,
+  administrator: ConnectedAdministrator,
   { isOn, dryRun }: { isOn: boolean; dryRun: boolean },
 ): Promise<number> {
   const planned = await planRights(administrator, isOn);
@@ -150,14 +156,14 @@ async function setRights(
 }
 
 /** Gives each client its permissions, gives the operator a certificate, and turns authentication on. */
-export async function turnRightsOn(context: DirectContext, administrator: Full): Promise<Secured> {
+export async function turnRightsOn(context: DirectContext, administrator: ConnectedAdministrator): Promise<Secured> {
   return applyRights(context, administrator, await planRights(administrator, await administrator.access.isOn()));
 }
 
 /** Applies the planned permissions, turns authentication on, audits that, and tests the result. */
 async function applyRights(
   context: DirectContext,
-  administrator: Full,
+  administrator: ConnectedAdministrator,
   { isOn, steps, nodes, facts }: PlannedRights,
 ): Promise<Secured> {
   const { admin, access } = administrator;
@@ -175,28 +181,29 @@ async function applyRights(
 
 /** Tests the store's permissions as a node, a sidecar and an operator. Without a node, it grants a temporary one. */
 async function checkAll(
-  { admin, access, storeCa, foreignCa }: Full,
+  { admin, access, storeCa, foreignCa }: ConnectedAdministrator,
   existing: NodeClient | undefined,
 ): Promise<Checked> {
   const { clusterId, endpoints } = admin;
-  const node: NodeClient = existing ?? { kind: 'node', name: nobody };
+  const node: NodeClient = existing ?? { kind: 'node', name: testNodeName };
   const clients: StoreClient[] = [node, { kind: 'mesh' }, { kind: 'operator' }];
   if (!existing) await access.grant(node);
   try {
-    const all: Checked = { count: 0, wrong: [] };
+    const total: Checked = { count: 0, wrong: [] };
+    const lifetimeMs = 3_600_000;
     for (const client of clients) {
-      const issued = storeCa.client(client, 3_600_000);
-      const view = admin.over({
+      const issued = storeCa.client(client, lifetimeMs);
+      const asClient = admin.over({
         endpoints,
         identity: () => issued,
         ...(foreignCa !== undefined && { caFile: foreignCa }),
       });
-      const { count, wrong } = await checkRights(clusterId, client, view.store);
-      await view.store.close();
-      all.count += count;
-      all.wrong.push(...wrong);
+      const { count, wrong } = await checkRights(clusterId, client, asClient.store);
+      await asClient.store.close();
+      total.count += count;
+      total.wrong.push(...wrong);
     }
-    return all;
+    return total;
   } finally {
     if (!existing) await access.revoke(node);
   }
@@ -289,6 +296,7 @@ function describeSecured(
   terminal.out(`\nLimits of access control in ${store}:\n`);
   for (const [at, { message, next }] of limits.entries()) {
     terminal.out(`  - ${message}\n`);
+    // Consecutive limits with the same advice print it once, after the last of them.
     if (next !== undefined && limits[at + 1]?.next !== next) terminal.out(`    → ${next}\n`);
   }
 }

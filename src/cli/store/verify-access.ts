@@ -7,9 +7,9 @@ import { idFields, keyOf } from '#model/core/keys.ts';
 import { type Kind, kinds } from '#model/core/kinds.ts';
 import { isAllowed, type StoreClient, storeRoles, storeUser } from '#plan/access/access-roles.ts';
 
-const atOnce = 16;
+const concurrency = 16;
 const attempts = 5;
-const other = 'photoncloud-check';
+const foreignId = 'photoncloud-check';
 
 interface Access {
   key: string;
@@ -23,8 +23,8 @@ interface Access {
 function accessesOf(clusterId: string, client: StoreClient): Access[] {
   const own = client.kind === 'node' ? [client.name] : [];
   const keys = (Object.keys(kinds) as Kind[]).flatMap((kind) =>
-    [other, ...own].map((nodeId) =>
-      keyOf(clusterId, kind, ...idFields(kind).map((field) => (field === 'node_id' ? nodeId : other))),
+    [foreignId, ...own].map((nodeId) =>
+      keyOf(clusterId, kind, ...idFields(kind).map((field) => (field === 'node_id' ? nodeId : foreignId))),
     ),
   );
   const roles = storeRoles(clusterId, client);
@@ -39,13 +39,17 @@ export interface Checked {
   wrong: string[];
 }
 
-/** Tests each access of a client. `store`: connected with its certificate. */
+/**
+ * Tests the read and write permissions of a client, and describes those that differ from what it needs. `store` must be
+ * connected with the client's certificate.
+ */
 export async function checkRights(clusterId: string, client: StoreClient, store: Store): Promise<Checked> {
   const accesses = accessesOf(clusterId, client);
   const wrong: string[] = [];
+  // The workers share this iterator, so each access is tested once.
   const queue = accesses.values();
   await Promise.all(
-    Array.from({ length: atOnce }, async () => {
+    Array.from({ length: concurrency }, async () => {
       for (const { key, write, expected } of queue) {
         if ((await isAccepted(store, key, write)) === expected) continue;
         const verb = write ? 'write' : 'read';

@@ -26,10 +26,10 @@ function valueOf(rawValue: string, earlier: ReadonlyMap<string, string>, context
   const text = rawValue.trim();
   const quote = /^(['"])([^]*)\1$/.exec(text);
   if (quote?.[1] === "'") return (quote[2] ?? '').replaceAll("\\'", "'");
-  const plain = quote?.[2]?.replaceAll(/\\([^])/g, (all, letter: string) => escapes[letter] ?? all);
+  const doubleQuoted = quote?.[2]?.replaceAll(/\\([^])/g, (all, letter: string) => escapes[letter] ?? all);
   const variables = overlay(context.variables, earlier);
   // As for Compose, only a space after a value starts a comment: `A= # b` has the value `# b`.
-  const template = plain ?? text.replace(/ #.*/s, '').trim();
+  const template = doubleQuoted ?? text.replace(/ #.*/s, '').trim();
   let isValid = true;
   const refuse = (why: string): void => {
     isValid = false;

@@ -57,30 +57,30 @@ const maxLength = 1_000_000;
 
 /** Replaces `$NAME`, `${…}` and `$$` in a text, as Docker Compose does. */
 export function interpolate(text: string, context: Interpolation, depth = 0): string {
-  const simple = /\$|[A-Za-z_]\w*/y;
+  const dollarOrName = /\$|[A-Za-z_]\w*/y;
   let result = '';
   let at = 0;
-  for (let found = text.indexOf('$'); found >= 0; found = text.indexOf('$', at)) {
+  for (let dollarAt = text.indexOf('$'); dollarAt >= 0; dollarAt = text.indexOf('$', at)) {
     if (result.length > maxLength) {
       context.refuse('it is too long with the values of its variables');
       return '';
     }
-    result += text.slice(at, found);
-    if (text[found + 1] === '{') {
-      const end = closingBrace(text, found);
+    result += text.slice(at, dollarAt);
+    if (text[dollarAt + 1] === '{') {
+      const end = closingBrace(text, dollarAt);
       if (end < 0) {
         // The rest may be a password.
         context.refuse('"${" has no closing brace');
         return result;
       }
-      result += expand(text.slice(found + 2, end), context, depth);
+      result += expand(text.slice(dollarAt + 2, end), context, depth);
       at = end + 1;
       continue;
     }
-    simple.lastIndex = found + 1;
-    const [name = ''] = simple.exec(text) ?? [];
+    dollarOrName.lastIndex = dollarAt + 1;
+    const [name = ''] = dollarOrName.exec(text) ?? [];
     result += name === '$' || name === '' ? '$' : valueOf(name, context);
-    at = found + 1 + name.length;
+    at = dollarAt + 1 + name.length;
   }
   return result + text.slice(at);
 }

@@ -74,9 +74,9 @@ export class Loader {
 
   /** Returns the top-level `name` of the last file that has one. */
   projectName({ directory, files, from, variables }: Application): string {
-    const quiet = new Loader(this.#files, () => undefined);
+    const silentLoader = new Loader(this.#files, () => undefined);
     const names = files
-      .flatMap((file) => quiet.#documents(file, from, directory, variables))
+      .flatMap((file) => silentLoader.#documents(file, from, directory, variables))
       .map((document) => textOf(fieldsOf(document).get('name')));
     return names.findLast(Boolean) ?? '';
   }
@@ -152,10 +152,12 @@ export class Loader {
     const from = entry.source.directory;
     const fields = fieldsOf(entry);
     const files = itemsOf(fields.get('path') ?? entry).map(textOf);
-    const [first = ''] = files.map((file) => this.#files.resolve(from, file));
-    const own = fields.get('project_directory');
-    const directory = own ? this.#files.resolve(from, textOf(own)) : this.#files.resolve(first, '..');
-    const isCircle = trail.includes(first);
+    const [firstPath = ''] = files.map((file) => this.#files.resolve(from, file));
+    const projectDirectory = fields.get('project_directory');
+    const directory = projectDirectory
+      ? this.#files.resolve(from, textOf(projectDirectory))
+      : this.#files.resolve(firstPath, '..');
+    const isCircle = trail.includes(firstPath);
     if (isCircle || trail.length >= maxChainLength || ++this.#included > maxIncluded) {
       this.#report(
         'refused',
@@ -170,43 +172,46 @@ export class Loader {
       envFiles.length > 0
         ? this.variables(envFiles, from, variables)
         : this.variables(['.env'], directory, variables, false);
-    return without(this.load({ files, from, directory, variables: known }, [...trail, first]), 'name');
+    return without(this.load({ files, from, directory, variables: known }, [...trail, firstPath]), 'name');
   }
 
-  /** Merges a service with the service that it extends. `services`: the services of its file. */
+  /**
+   * Merges a service with the service that it extends, recursively. `services` are those of its file. `trail` lists the
+   * services on the way here, to refuse a cycle or too long a chain.
+   */
   #extend(
     service: Part,
     services: ReadonlyMap<string, Part>,
     variables: Variables,
     trail: readonly string[] = [],
   ): Part {
-    const link = fieldsOf(service).get('extends');
-    if (!link) return service;
-    const { directory } = link.source;
+    const extendsKey = fieldsOf(service).get('extends');
+    if (!extendsKey) return service;
+    const { directory } = extendsKey.source;
     const own = without(service, 'extends');
-    const name = textOf(fieldsOf(link).get('service') ?? link);
-    const file = textOf(fieldsOf(link).get('file'));
+    const name = textOf(fieldsOf(extendsKey).get('service') ?? extendsKey);
+    const file = textOf(fieldsOf(extendsKey).get('file'));
     const path = file && this.#files.resolve(directory, file);
-    const step = `${path || link.source.file} ${name}`;
+    const step = `${path || extendsKey.source.file} ${name}`;
     const isCircle = trail.includes(step);
     if (isCircle || trail.length >= maxChainLength) {
       this.#report(
         'refused',
-        link,
+        extendsKey,
         'extends',
         isCircle ? `${name} extends itself` : 'too many services extend each other',
       );
       return own;
     }
-    const others = path
+    const candidates = path
       ? new Map(
           this.#documents(file, directory, this.#files.resolve(path, '..'), variables).flatMap((document) => [
             ...fieldsOf(fieldsOf(document).get('services')),
           ]),
         )
       : services;
-    const base = others.get(name);
-    if (!base) this.#report('refused', link, 'extends', `there is no service ${name}${file && ` in ${file}`}`);
-    return base ? merge(this.#extend(base, others, variables, [...trail, step]), own, ['services', name]) : own;
+    const base = candidates.get(name);
+    if (!base) this.#report('refused', extendsKey, 'extends', `there is no service ${name}${file && ` in ${file}`}`);
+    return base ? merge(this.#extend(base, candidates, variables, [...trail, step]), own, ['services', name]) : own;
   }
 }

@@ -62,20 +62,23 @@ class Reader {
     this.#expand = expand;
   }
 
-  /** Converts a YAML node to a part. Throws RangeError if the file has too many values. */
+  /**
+   * Converts a YAML node to a value with its source line, and resolves aliases. Throws RangeError if the file has too
+   * many values, where an alias counts as all the values of its anchor, or if they are nested too deeply.
+   */
   read(node: Node | null, line: number, depth = 0): Part {
-    const before = this.#size++;
-    const known = isAlias(node) ? this.#anchors.get(node.source) : undefined;
-    this.#size += known?.size ?? 0;
+    const sizeBefore = this.#size++;
+    const anchored = isAlias(node) ? this.#anchors.get(node.source) : undefined;
+    this.#size += anchored?.size ?? 0;
     if (this.#size > maxValues || depth > maxNested) throw new RangeError('too many values');
-    if (known) return { ...known.part, line };
+    if (anchored) return { ...anchored.part, line };
     const at = { source: this.#source, line };
     const variables = isScalar(node) && typeof node.value === 'string' ? variablesIn(node.value) : [];
     const facts = { ...(node?.tag?.startsWith('!') && { tag: node.tag }), ...(variables.length > 0 && { variables }) };
     const part: Part = { ...at, value: this.#valueOf(node, at, depth), ...facts };
     if (typeof part.value === 'string') this.#size += Math.floor(part.value.length / charactersPerValue);
     const anchor = isAlias(node) ? undefined : node?.anchor;
-    if (anchor !== undefined) this.#anchors.set(anchor, { part, size: this.#size - before });
+    if (anchor !== undefined) this.#anchors.set(anchor, { part, size: this.#size - sizeBefore });
     return part;
   }
 

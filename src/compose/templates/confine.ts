@@ -6,16 +6,16 @@ import { invalidTemplate } from './template.ts';
 
 const servicesOf = (document: Part): Part[] => [...fieldsOf(fieldsOf(document).get('services')).values()];
 
-function hasOwnKey(part: Part): boolean {
+function hasPhotoncloudKey(part: Part): boolean {
   return isList(part)
-    ? part.value.some(hasOwnKey)
-    : [...fieldsOf(part)].some(([key, part]) => key.startsWith('x-photoncloud') || hasOwnKey(part));
+    ? part.value.some(hasPhotoncloudKey)
+    : [...fieldsOf(part)].some(([key, part]) => key.startsWith('x-photoncloud') || hasPhotoncloudKey(part));
 }
 
 /** Throws `invalid_argument` for keys that a template may not have. */
 export function refuseUnconfined(documents: readonly Part[]): void {
   const services = documents.flatMap(servicesOf).map(fieldsOf);
-  if (documents.some(hasOwnKey)) throw invalidTemplate('its compose file has x-photoncloud');
+  if (documents.some(hasPhotoncloudKey)) throw invalidTemplate('its compose file has x-photoncloud');
   if (
     documents.some((document) => fieldsOf(document).has('include')) ||
     services.some((keys) => fieldsOf(keys.get('extends')).has('file'))

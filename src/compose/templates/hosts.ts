@@ -11,9 +11,9 @@ import type { Domain, Template } from './template.ts';
 /** The host names of one installation. */
 export class Hosts {
   readonly #template: Template;
-  readonly #given: readonly AddedRoute[];
+  readonly #userRoutes: readonly AddedRoute[];
   /** The variable that has the app's own host name. */
-  readonly #main: string | undefined;
+  readonly #mainVariable: string | undefined;
   /** Returns the scheme that a host name gets by default. */
   readonly schemeOf: (host: string) => string;
 
@@ -27,38 +27,47 @@ export class Hosts {
         expected: 'one HOST, and others as HOST=SERVICE:PORT',
       });
     this.#template = template;
-    this.#given = addedRoutes;
+    this.#userRoutes = addedRoutes;
     this.schemeOf = (host) => (defaultTls(host, acme) === 'off' ? 'http' : 'https');
     const names = [...template.variables].flatMap(([name, text]) => (text === '${domain}' ? name : []));
     const routed = template.domains.flatMap(({ host }) => names.filter((name) => host.includes(`\${${name}}`)));
-    this.#main = routed.find((name) => /^(main|app|front|dashboard|web)/i.test(name)) ?? routed[0] ?? names[0];
+    this.#mainVariable = routed.find((name) => /^(main|app|front|dashboard|web)/i.test(name)) ?? routed[0] ?? names[0];
   }
 
   /** Returns the host name of a variable, or that of the app. Throws `invalid_argument` if the user has given none. */
   hostOf(variable?: string): string {
-    const own = this.#template.domains.flatMap((domain) =>
-      domain.host === `\${${variable ?? this.#main}}` ? (this.#givenFor(domain) ?? []) : [],
+    const routesOfVariable = this.#template.domains.flatMap((domain) =>
+      domain.host === `\${${variable ?? this.#mainVariable}}` ? (this.#userRouteFor(domain) ?? []) : [],
     );
-    const app = this.#given.find(({ service }) => service === undefined);
-    if (variable !== undefined && variable !== this.#main)
-      return own[0]?.host ?? this.#below(variable.replace(/_?(domain|host(name)?|url)/i, ''));
-    const { host } = app ?? own[0] ?? this.#given[0] ?? {};
+    const appRoute = this.#userRoutes.find(({ service }) => service === undefined);
+    if (variable !== undefined && variable !== this.#mainVariable)
+      return routesOfVariable[0]?.host ?? this.#subdomain(variable.replace(/_?(domain|host(name)?|url)/i, ''));
+    const { host } = appRoute ?? routesOfVariable[0] ?? this.#userRoutes[0] ?? {};
     if (host !== undefined) return host;
     throw new PhotonError('invalid_argument', 'the app needs a host name', { next: `Add --host HOST; ${withoutDns}` });
   }
 
-  /** Returns the routes of the template's domains, and those that the user has added. `expand` expands a host. */
+  /**
+   * Returns the routes of the template's domains, and those that the user has added. Each domain gets the first host
+   * name that is free for its path, and is or lies below one that the user has given. `expand` replaces the variables
+   * in a host name.
+   */
   routes(expand: (host: string) => string): AddedRoute[] {
     const routes: AddedRoute[] = [];
     for (const domain of this.#template.domains) {
       const { isStripped, path, port, service } = domain;
-      const own = expand(domain.host).replace(/^https?:\/\//, '');
-      const names = [this.#givenFor(domain)?.host ?? own, this.#below(service), this.#below(`${service}-${port}`)];
-      const host = names.find(
-        (name) => this.#isGiven(name) && !routes.some((route) => route.host === name && (route.path ?? '/') === path),
+      const templateHost = expand(domain.host).replace(/^https?:\/\//, '');
+      const candidates = [
+        this.#userRouteFor(domain)?.host ?? templateHost,
+        this.#subdomain(service),
+        this.#subdomain(`${service}-${port}`),
+      ];
+      const host = candidates.find(
+        (name) =>
+          this.#isUnderUserHost(name) && !routes.some((route) => route.host === name && (route.path ?? '/') === path),
       );
       if (host === undefined) continue;
-      if (isNumericHost(host) && !this.#given.some((route) => route.host === host))
+      if (isNumericHost(host) && !this.#userRoutes.some((route) => route.host === host))
         throw new PhotonError(
           'invalid_argument',
           `${service}:${port} needs a host name of its own, and an IP address has none below it`,
@@ -70,20 +79,24 @@ export class Hosts {
     }
     const isUsed = ({ host, service }: AddedRoute): boolean =>
       service === undefined || routes.some((route) => route.host === host && route.service === service);
-    return [...routes, ...this.#given.filter((route) => !isUsed(route))];
+    return [...routes, ...this.#userRoutes.filter((route) => !isUsed(route))];
   }
 
-  #givenFor(domain: Domain): AddedRoute | undefined {
+  /**
+   * Returns the user's route for a domain's service and port. A route without a port means the service's first domain.
+   */
+  #userRouteFor(domain: Domain): AddedRoute | undefined {
     const { port: first } = this.#template.domains.find(({ service }) => service === domain.service) ?? domain;
-    return this.#given.find(({ port = first, service }) => service === domain.service && port === domain.port);
+    return this.#userRoutes.find(({ port = first, service }) => service === domain.service && port === domain.port);
   }
 
-  #below(words: string): string {
+  /** Returns a name below the app's host name. For `.local`, which allows only one label, it joins them with a dash. */
+  #subdomain(words: string): string {
     return `${labelOf(words) || 'app'}${this.hostOf().endsWith('.local') ? '-' : '.'}${this.hostOf()}`;
   }
 
-  #isGiven(name: string): boolean {
+  #isUnderUserHost(name: string): boolean {
     const isBelow = (host: string): boolean => name.endsWith(`${host.endsWith('.local') ? '-' : '.'}${host}`);
-    return isHostName(name) && this.#given.some(({ host }) => name === host || isBelow(host));
+    return isHostName(name) && this.#userRoutes.some(({ host }) => name === host || isBelow(host));
   }
 }

@@ -15,8 +15,8 @@ type Texts = Readonly<Record<string, string>>;
 export const nameOf = (path: string): string => relativePath(directory, path);
 
 /**
- * Returns the files with the changes of both sides since `base`. Throws `conflict` if both changed the same lines,
- * unless one is preferred.
+ * Merges the user's changes (`own`) and the template's changes since `base`, file by file. If both changed the same
+ * lines, the side `prefer` wins; without it, this throws `conflict`.
  */
 export function mergeFiles(versions: Record<Side | 'base', Texts>, prefer: Side | undefined): Record<string, string> {
   const conflicts: string[] = [];

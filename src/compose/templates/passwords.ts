@@ -26,8 +26,9 @@ function passwordsOf({ env, variables }: Template, compose: string): (readonly [
 }
 
 /**
- * Returns the pattern of a password's places. `isWhole`: it matches all uses. `isSafe`: they are only one, or those of
- * a database server and its clients.
+ * Finds where a password occurs in a template's lines. The pattern `place` matches it in an assignment or a URL.
+ * `isWhole`: the pattern matches every line that uses it. `isSafe`: no outside party is likely to know it, because it
+ * has one use, or only a few by a database server and its clients.
  */
 function placesOf(
   name: string,
@@ -49,9 +50,9 @@ function placesOf(
 }
 
 /**
- * Parses a template, with a generated value for each password that can be replaced. `fixed`: the names of the others.
- * The app's data has the passwords of its installation, so one stays generated if `known` has its value, and stays as
- * it is if the `previous` files have it.
+ * Parses a template, and replaces each hard-coded password by a generated value if that is safe. `fixed` names those
+ * that remain. An installed app's data has its passwords, so one stays generated if `known` has its value, and stays
+ * hard-coded if `previous`, the text of the installed files, has it.
  */
 export function replacePasswords(
   { compose, toml }: TemplateTexts,
@@ -63,31 +64,34 @@ export function replacePasswords(
     .split('\n')
     .filter((line) => /^\s*[^\s#]/.test(line) && mayHavePassword.test(line));
   // A hash or a signed token would no longer fit its password.
-  const hasDerived = /\$(argon2|2[aby]\$)|eyJhbGci/.test(compose + toml);
-  const isKnown = (name: string): boolean => Object.hasOwn(known, `generated_${name}`);
+  const hasHashOrToken = /\$(argon2|2[aby]\$)|eyJhbGci/.test(compose + toml);
+  const wasGenerated = (name: string): boolean => Object.hasOwn(known, `generated_${name}`);
   // The first name of a password gives its variable the name.
-  const passwords = passwordsOf(original, compose).sort(([a], [b]) => Number(isKnown(b)) - Number(isKnown(a)));
-  const helpers = new Map<string, string>();
-  const partial: string[] = [];
+  const passwords = passwordsOf(original, compose).sort(
+    ([a], [b]) => Number(wasGenerated(b)) - Number(wasGenerated(a)),
+  );
+  const generatorByName = new Map<string, string>();
+  const partlyReplaced: string[] = [];
   for (const [name, value] of passwords.slice(0, 200)) {
-    if (helpers.has(name) || (original.variables.get(name) ?? value) !== value || value.length > 200) continue;
+    if (generatorByName.has(name) || (original.variables.get(name) ?? value) !== value || value.length > 200) continue;
     const { isSafe, isWhole, place } = placesOf(name, value, lines);
     // The previous files have the value of a variable without its name.
     const isInUse = original.variables.has(name) ? previous.includes(value) : previous.search(place) >= 0;
-    const isComplete = isWhole && !hasDerived;
-    if (!(isKnown(name) || (isComplete && isSafe && !isInUse)) || `${compose}\n${toml}`.search(place) < 0) continue;
-    if (!isComplete) partial.push(name);
+    const isComplete = isWhole && !hasHashOrToken;
+    if (!(wasGenerated(name) || (isComplete && isSafe && !isInUse)) || `${compose}\n${toml}`.search(place) < 0)
+      continue;
+    if (!isComplete) partlyReplaced.push(name);
     // The app may require a key of 32 bytes, or each kind of character.
     const helper = /^[\w+/-]{43}=$/.test(value) ? 'base64' : /[A-Z]/.test(value) ? 'mixedPassword' : 'password';
-    helpers.set(name, `\${${helper}:32}`);
+    generatorByName.set(name, `\${${helper}:32}`);
     compose = compose.replaceAll(place, () => `\${generated_${name}}`);
     toml = toml.replaceAll(place, () => `\${${name}}`);
   }
   const replaced = parseTemplate(toml);
-  const template = { ...replaced, variables: new Map([...replaced.variables, ...helpers]) };
+  const template = { ...replaced, variables: new Map([...replaced.variables, ...generatorByName]) };
   return {
     template,
     compose,
-    fixed: [...new Set([...passwordsOf(template, compose).map(([name]) => name), ...partial])],
+    fixed: [...new Set([...passwordsOf(template, compose).map(([name]) => name), ...partlyReplaced])],
   };
 }

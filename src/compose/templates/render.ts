@@ -67,12 +67,16 @@ export interface Rendered {
 const composeFile = 'docker-compose.yml';
 const isolationFile = 'compose.isolation.yaml';
 
-/** Renders a template, and merges the user's changes into it. Throws `invalid_argument`, and as `mergeFiles`. */
+/**
+ * Turns a catalog's template into a compose bundle with routes and generated passwords, and summarizes what the app
+ * needs. For an update, it merges the user's edits into the new files. Throws `invalid_argument` for an unusable
+ * template, and `conflict` if the user and the template have changed the same lines.
+ */
 export function renderTemplate(input: RenderInput): Rendered {
   const { known, stack } = input;
   const previous = input.previous?.isDeleted ? undefined : input.previous;
-  const installed = Object.values(input.previous?.bundle.template_files ?? {}).join('\n');
-  const { compose: plain, fixed, template } = replacePasswords(input.template, known, installed);
+  const installedTemplateText = Object.values(input.previous?.bundle.template_files ?? {}).join('\n');
+  const { compose: plain, fixed, template } = replacePasswords(input.template, known, installedTemplateText);
   const hosts = new Hosts(template, input.hosts, input.acme);
   const { diverging, taken } = sharedValuesOf(template, input, new Expander(template.variables, input, hosts));
   const expander = new Expander(template.variables, { ...input, known: { ...taken, ...known } }, hosts);
@@ -98,8 +102,8 @@ export function renderTemplate(input: RenderInput): Rendered {
     ...Object.fromEntries(mounts),
   };
   const values = { ...known, ...expander.values };
-  const base = filled(previous?.bundle.template_files ?? {}, values);
-  const unedited = filled(templateFiles, values);
+  const base = withGeneratedValues(previous?.bundle.template_files ?? {}, values);
+  const unedited = withGeneratedValues(templateFiles, values);
   const texts = mergeFiles(
     { base, own: previous ? textsOf(previous.bundle) : {}, template: unedited },
     previous?.prefer,
@@ -107,10 +111,10 @@ export function renderTemplate(input: RenderInput): Rendered {
   const bundle = { ...routed, files: filesOf(texts), template_files: templateFiles };
   const conversion = convertPacked(bundle, { stack, clusterVariables: values });
   refuseCopies(templateFiles, texts, conversion);
-  const isOfMachine = (access: string): boolean => !isWithin(parseAccess(access).value, root);
+  const isOutsideTemplate = (access: string): boolean => !isWithin(parseAccess(access).value, root);
   const access = conversion.services.map(({ name, run = {} }) => ({
     service: name,
-    access: hostAccessOf(run).filter(isOfMachine),
+    access: hostAccessOf(run).filter(isOutsideTemplate),
   }));
   const summary = {
     images: imagesOf(conversion),
@@ -161,7 +165,7 @@ function textsOf({ files }: ComposeBundle): Record<string, string> {
 }
 
 /** Puts the generated values into the mounted files. In the others, the conversion does that. */
-function filled(
+function withGeneratedValues(
   texts: Readonly<Record<string, string>>,
   values: Readonly<Record<string, string>>,
 ): Record<string, string> {
@@ -198,9 +202,9 @@ function envFileOf({ env }: Template, expander: Expander): string {
 }
 
 /**
- * Looks up the variables of the cluster that replace a line `NAME=${variable}`. `taken`: their values, for the
- * variables that would be generated now. `diverging`: the names of the others, if the template uses that variable
- * elsewhere too.
+ * Handles the lines `NAME=${variable}` of a template's `.env` whose NAME the user has set in the cluster. `taken` has
+ * the user's value for each variable that would be generated now, so that all its uses agree. `diverging` lists each
+ * NAME whose variable keeps another value, and is used elsewhere in the template too.
  */
 function sharedValuesOf({ env, variables }: Template, { known, template }: RenderInput, expander: Expander) {
   const taken: Record<string, string> = {};

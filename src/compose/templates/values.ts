@@ -54,7 +54,7 @@ export class Expander {
   readonly #sources: Sources;
   readonly #hosts: Hosts;
   readonly #expanded = new Map<string, string>();
-  readonly #open = new Set<string>();
+  readonly #inProgress = new Set<string>();
   #characters = 0;
 
   constructor(variables: ReadonlyMap<string, string>, sources: Sources, hosts: Hosts) {
@@ -66,13 +66,14 @@ export class Expander {
   }
 
   /**
-   * Expands a text; unknown names stay, for Docker Compose or the app. `owner` names its generated values. Throws
+   * Replaces the variables and helpers in a text, and adapts the URLs around host names. Unknown names stay, for Docker
+   * Compose or the app. Generated values become references such as `${generated_OWNER}`, named after `owner`. Throws
    * `invalid_argument`.
    */
   expand(text: string, owner: string): string {
-    const around = /(https?:\/\/)?([a-z0-9.-]{0,63})\uE000([a-z0-9.-]+)\uE000(:\d)?/g;
+    const markedHost = /(https?:\/\/)?([a-z0-9.-]{0,63})\uE000([a-z0-9.-]+)\uE000(:\d)?/g;
     return this.#replace(text, owner).replaceAll(
-      around,
+      markedHost,
       (_all, scheme: string | undefined, before: string, host: string, port = '') => {
         // `api-example.org` would be another owner's domain. A name on the local network has only one label.
         const name = (host.endsWith('.local') ? before.replaceAll('.', '-') : before.replace(/-$/, '.')) + host;
@@ -87,9 +88,12 @@ export class Expander {
     return text.replaceAll(hostMark, '').replaceAll(reference, (all, name: string) => {
       // The format prefers a helper to a variable of its name, which is meant to have one value only if it is generated
       // too.
-      const isOwn = this.#variables.get(name)?.includes('${') === true;
+      const isComputedVariable = this.#variables.get(name)?.includes('${') === true;
       const value =
-        (isOwn ? this.#variable(name) : undefined) ?? this.#helper(name, owner) ?? this.#variable(name) ?? all;
+        (isComputedVariable ? this.#variable(name) : undefined) ??
+        this.#helper(name, owner) ??
+        this.#variable(name) ??
+        all;
       if ((this.#characters += value.length) > maxCharacters)
         throw invalidTemplate('it is too large with the values of its variables');
       return value;
@@ -99,16 +103,19 @@ export class Expander {
   /** Returns the expanded value of a variable; undefined if there is none, or it refers to itself. */
   #variable(name: string): string | undefined {
     const text = this.#variables.get(name);
-    if (text === undefined || this.#open.has(name) || this.#expanded.has(name)) return this.#expanded.get(name);
-    if (this.#open.add(name).size > maxChainLength)
+    if (text === undefined || this.#inProgress.has(name) || this.#expanded.has(name)) return this.#expanded.get(name);
+    if (this.#inProgress.add(name).size > maxChainLength)
       throw invalidTemplate('too many of its variables refer to each other');
     const value = text === '${domain}' ? hostMark + this.#hosts.hostOf(name) + hostMark : this.#replace(text, name);
-    this.#open.delete(name);
+    this.#inProgress.delete(name);
     this.#expanded.set(name, value);
     return value;
   }
 
-  /** Returns the text for a helper; undefined for any other name. */
+  /**
+   * Evaluates a helper call such as `password:32`. A generated value is saved in `values`, and the result is a
+   * reference to it. Returns undefined if there is no such helper.
+   */
   #helper(call: string, owner: string): string | undefined {
     if (call === 'domain') return hostMark + this.#hosts.hostOf() + hostMark;
     const [, helper = '', argument] = /^(\w+)(?::([^-?+].*))?$/.exec(call) ?? [];
@@ -119,9 +126,9 @@ export class Expander {
     }
     const generate = this.#generator(helper, argument);
     if (!generate) return undefined;
-    const first = `generated_${owner.replaceAll(/\W+/g, '_').slice(0, 100)}`;
-    let name = first;
-    for (let number = 2; name in this.values; number++) name = `${first}_${number}`;
+    const baseName = `generated_${owner.replaceAll(/\W+/g, '_').slice(0, 100)}`;
+    let name = baseName;
+    for (let number = 2; name in this.values; number++) name = `${baseName}_${number}`;
     if (Object.keys(this.values).length >= 200) throw invalidTemplate('it generates more than 200 values');
     const bytes = (outputLength: number): Buffer =>
       createHash('shake256', { outputLength }).update(`${name} ${this.#sources.seed}`).digest();

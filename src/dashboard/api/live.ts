@@ -19,6 +19,9 @@ const silenceMs = 40_000;
 const outdated = new Set<Query>();
 let timer: ReturnType<typeof setTimeout> | undefined;
 
+/**
+ * Refetches the outdated queries that are idle and were not fetched just now, and schedules itself again for the rest.
+ */
 function refresh(): void {
   // An answer that is on its way may be older than the change.
   const idle = new Set(
@@ -50,36 +53,36 @@ export function noteChanges(notices?: readonly ChangeNotice[]): void {
 /** Reads the server's stream of changes, and passes them on until it ends or stays silent for too long. */
 async function readChanges(stop: AbortSignal, onOpen: () => void): Promise<void> {
   const silence = new AbortController();
-  const watchdog = () => setTimeout(() => silence.abort(), silenceMs);
-  let alarm = watchdog();
+  const startSilenceTimer = () => setTimeout(() => silence.abort(), silenceMs);
+  let silenceTimer = startSilenceTimer();
   try {
     const response = await send(changesPath, { signal: AbortSignal.any([stop, silence.signal]) });
     onOpen();
     noteChanges();
     let event = '';
     await readLines(response, (line) => {
-      clearTimeout(alarm);
-      alarm = watchdog();
+      clearTimeout(silenceTimer);
+      silenceTimer = startSilenceTimer();
       const [, field, value = ''] = /^(event|data): ?(.*)/s.exec(line) ?? [];
       if (field === 'event') event = value;
       if (field === 'data') noteChanges(event === 'changes' ? (JSON.parse(value) as ChangeNotice[]) : undefined);
     });
   } finally {
-    clearTimeout(alarm);
+    clearTimeout(silenceTimer);
   }
 }
 
 export type Connection = 'connecting' | 'live' | 'disconnected';
 
-/** Keeps the stream open while the component is shown. */
+/** Follows the stream of changes while the component is shown, and reconnects. Returns the state of the connection. */
 export function useLiveUpdates(): Connection {
   const [connection, setConnection] = useState<Connection>('connecting');
   useEffect(() => {
     const stop = new AbortController();
-    let grace: ReturnType<typeof setTimeout> | undefined;
+    let disconnectTimer: ReturnType<typeof setTimeout> | undefined;
     const onOpen = (): void => {
-      clearTimeout(grace);
-      grace = undefined;
+      clearTimeout(disconnectTimer);
+      disconnectTimer = undefined;
       setConnection('live');
     };
     void (async () => {
@@ -88,7 +91,7 @@ export function useLiveUpdates(): Connection {
           if (statusOf(error) === 401) void queries.invalidateQueries({ queryKey: ['whoAmI'] });
         });
         setConnection((last) => (last === 'live' ? 'connecting' : last));
-        grace ??= setTimeout(() => setConnection('disconnected'), graceMs);
+        disconnectTimer ??= setTimeout(() => setConnection('disconnected'), graceMs);
         await new Promise((resolve) => setTimeout(resolve, retryMs));
       }
     })();

@@ -12,7 +12,10 @@ import { Empty, Loaded, Notice, Page } from '#dashboard/ui/layout.tsx';
 import { Table } from '#dashboard/ui/table.tsx';
 import { count, Output, Paragraph, printable, wordsOf } from '#dashboard/ui/text.tsx';
 
-/** Shows the action for the advised command in the address, and first asks for its placeholders. */
+/**
+ * Shows the page for a command that a problem advises, which the URL's query names. It asks for each placeholder, such
+ * as NODE, and then offers the action. If another page has the action, it redirects there.
+ */
 export function Advice() {
   const [search] = useSearchParams();
   const [, navigate] = useLocation();
@@ -190,6 +193,7 @@ function Edit({ action: { command, input } }: Offer) {
   );
 }
 
+/** Compares two JSON values recursively, and returns each differing value with its path, such as `$.run.image`. */
 function differencesOf(before: unknown, after: unknown, path = '$'): Difference[] {
   if (JSON.stringify(before) === JSON.stringify(after)) return [];
   if (![before, after].every((value) => typeof value === 'object' && value !== null)) return [{ path, before, after }];

@@ -62,15 +62,15 @@ export function History({ subject, children }: { subject?: string; children?: Re
   const problems = useOperation('listPastProblems', { ...range, subject, limit }, live);
   const events = useOperation('listEvents', { ...range, subject, limit, notable }, live);
   const hasGap = events.data?.some(({ mark }) => mark === 'gap');
-  const calm = hasGap
+  const noProblemsText = hasGap
     ? 'No problems were recorded, but the history of this time has a gap'
     : 'No problems were recorded in this time';
-  const others = [...search].filter(([name]) => name !== 'routine');
+  const otherParameters = [...search].filter(([name]) => name !== 'routine');
   const routine = (
     <CheckField
       label="Show routine events"
       checked={!notable}
-      onChange={(on) => setSearch(on ? [...others, ['routine', '1']] : others)}
+      onChange={(on) => setSearch(on ? [...otherParameters, ['routine', '1']] : otherParameters)}
     />
   );
   return (
@@ -79,7 +79,9 @@ export function History({ subject, children }: { subject?: string; children?: Re
       {children}
       <Section title="Past problems" note={problems.data?.length || undefined}>
         <Loaded query={problems}>
-          {(found) => <List first={5} empty={calm} items={found} show={(problem) => <PastProblem {...problem} />} />}
+          {(found) => (
+            <List first={5} empty={noProblemsText} items={found} show={(problem) => <PastProblem {...problem} />} />
+          )}
         </Loaded>
       </Section>
       <Section title="What happened" actions={routine}>
@@ -94,8 +96,8 @@ export function History({ subject, children }: { subject?: string; children?: Re
 }
 
 /**
- * Shows the latest notable events of a week, with one entry for each crash loop. With `only`, it shows nothing if there
- * is none.
+ * Shows the last six notable events of the past week, with one entry for each crash loop. With `only`, it shows the
+ * last three of that type, such as `crash`, or nothing if there is none.
  */
 export function Recent({ title, subject, only }: { title: string; subject?: string; only?: Listed['mark'] }) {
   const events = useOperation('listEvents', { since: '7d', subject, limit: 300, notable: true, grouped: true }, live);

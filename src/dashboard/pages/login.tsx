@@ -88,8 +88,8 @@ function useProviderReturn(run: (steps: () => Promise<void>) => void): void {
 }
 
 /**
- * Takes the token from the address. Returns it instead of using it if that could replace a session: any member can send
- * a link.
+ * Handles a login link, whose token is in the URL's fragment. Without a session, it logs in through `run`. Otherwise it
+ * returns the token, so that the user can confirm: any member can send a link that would replace the session.
  */
 function useLink(run: (steps: () => Promise<void>) => void): { token?: string; isChecking?: boolean } {
   const [link, setLink] = useState({});

@@ -122,7 +122,7 @@ const intents = [
   },
 ] as const;
 
-/** Shows a button for each intent that the node does not have now. */
+/** Shows the buttons Uncordon, Cordon and Drain, except the one for the state that is already requested. */
 function NodeActions({ node: { node_id: node, intent: before = 'active' } }: { node: NodeRecord }) {
   return intents
     .filter(({ after }) => after !== before)
@@ -229,7 +229,7 @@ function Gauges({ usage: { cpu_millicores: cpu, memory_bytes: memory, resources,
 /** Lists the instances on a node, with their usage. */
 function Instances({ node }: { node: string }) {
   const instances = useRecords('instance');
-  const own = instances.data?.filter(({ node_id: id }) => id === node) ?? [];
+  const onNode = instances.data?.filter(({ node_id: id }) => id === node) ?? [];
   const { data: usage } = useOperation('listUsage', { subject: 'instances', node }, measured);
   const usages = new Map(usage?.map((row) => [`${row.service}/${row.instance_id}`, row]));
   const keyOf = ({ service, instance_id: id }: RecordOf<'instance'>): string => `${service}/${id}`;
@@ -237,13 +237,13 @@ function Instances({ node }: { node: string }) {
     <Amount of={resource} value={usages.get(keyOf(instance))?.[resource]} />
   );
   return (
-    <Section title="Instances" note={own.length || undefined}>
+    <Section title="Instances" note={onNode.length || undefined}>
       <Loaded query={instances}>
         {() => (
           <Table
             label="instances"
             first={10}
-            rows={own.toSorted((a, b) => Number(b.state === 'unhealthy') - Number(a.state === 'unhealthy'))}
+            rows={onNode.toSorted((a, b) => Number(b.state === 'unhealthy') - Number(a.state === 'unhealthy'))}
             keyOf={keyOf}
             textOf={(instance) => `${keyOf(instance)} ${instance.state}`}
             columns={[

@@ -107,22 +107,23 @@ function Stacks({ services }: { services: readonly ServiceSummary[] }) {
   return (
     <Section title="Stacks" note={stacks.length} actions={actions}>
       <div className="stacks">
-        {stacks.slice(0, limit).map(([stack, own]) => (
+        {stacks.slice(0, limit).map(([stack, stackServices]) => (
           <Link key={stack} href={`/stacks/${stack}`} className="card padded column">
             <span className="row">
               <strong className="grow">{stack}</strong>
-              {own[0] && <ServiceStatus service={own[0]} />}
+              {stackServices[0] && <ServiceStatus service={stackServices[0]} />}
             </span>
             <small className="muted clipped">
-              {own.flatMap(({ urls = [] }) => urls).sort((a, b) => a.length - b.length)[0] ?? 'No domain'}
+              {stackServices.flatMap(({ urls = [] }) => urls).sort((a, b) => a.length - b.length)[0] ?? 'No domain'}
             </small>
             <span className="marks">
-              {own.slice(0, maxMarks).map((service) => (
+              {stackServices.slice(0, maxMarks).map((service) => (
                 <i key={service.service} className={stateOf(service).tone} />
               ))}
             </span>
             <small className="muted">
-              {own.filter((service) => stateOf(service).tone === 'good').length} of {count(own.length, 'service')} ready
+              {stackServices.filter((service) => stateOf(service).tone === 'good').length} of{' '}
+              {count(stackServices.length, 'service')} ready
             </small>
           </Link>
         ))}

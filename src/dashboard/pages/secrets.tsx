@@ -121,6 +121,7 @@ function Show({ secret, version }: { secret: Named; version: string }) {
   );
 }
 
+/** Shows a secret's value as text, or in base64 if it has control characters or is not UTF-8. */
 function Value({ base64 }: { base64: string }) {
   const text = new TextDecoder('utf-8', { ignoreBOM: true }).decode(
     Uint8Array.from(atob(base64), (character) => character.charCodeAt(0)),
@@ -136,7 +137,10 @@ function Value({ base64 }: { base64: string }) {
 
 const blank = { name: '', stack: '', value: '' };
 
-/** Creates a secret, or gives the `existing` one a new version. */
+/**
+ * Shows the action that creates a secret, or gives the `existing` one a new version. `users` are the services that use
+ * it.
+ */
 function Write({ existing, users = [] }: { existing?: Named; users?: readonly string[] }) {
   const { bind, reset, values: fields } = useFields(blank);
   const secret = existing ?? { name: fields.name, ...(fields.stack !== '' && { stack: fields.stack }) };

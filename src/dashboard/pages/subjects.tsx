@@ -67,12 +67,13 @@ export function useIsSilent(node: string): boolean | undefined {
   );
 }
 
-const unsure = (isSilent: boolean | undefined) =>
+const unknownStatus = (isSilent: boolean | undefined) =>
   isSilent ? <Status tone="warn">Unknown</Status> : <Status tone="idle">…</Status>;
 
+/** Shows the state of a node. An active one is shown as unknown while its agent does not report. */
 export function NodeStatus({ node: { intent, node_id: id, state = 'pending' } }: { node: RecordOf<'node'> }) {
   const isSilent = useIsSilent(id);
-  if (isSilent !== false && state === 'active') return unsure(isSilent);
+  if (isSilent !== false && state === 'active') return unknownStatus(isSilent);
   if (state === 'active' && intent === 'cordoned') return <Status tone="idle">Cordoned</Status>;
   return <Status tone={nodeTones[state]}>{wordsOf(state)}</Status>;
 }
@@ -86,9 +87,10 @@ export const instanceTones: Record<RecordOf<'instance'>['state'], Tone> = {
   gone: 'idle',
 };
 
+/** Shows the state of an instance. A ready one is shown as unknown while its agent does not report. */
 export function InstanceStatus({ instance: { node_id: node, state } }: { instance: RecordOf<'instance'> }) {
   const isSilent = useIsSilent(node);
-  if (isSilent !== false && state === 'ready') return unsure(isSilent);
+  if (isSilent !== false && state === 'ready') return unknownStatus(isSilent);
   return <Status tone={instanceTones[state]}>{wordsOf(state)}</Status>;
 }
 

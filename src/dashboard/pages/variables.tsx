@@ -34,18 +34,18 @@ interface VariablesProps {
 
 /** Shows a table of environment variables, with actions to change them. Hidden values are read only on request. */
 export function Variables({ title, note, owner, variables, version, reveal }: VariablesProps) {
-  const shown = useMutation({ mutationFn: reveal, gcTime: 0 });
-  const { reset: hide } = shown;
+  const revealed = useMutation({ mutationFn: reveal, gcTime: 0 });
+  const { reset: hide } = revealed;
   useEffect(hide, [hide, version]);
   const hasSecrets =
     useMay('stackVariables', owner.stack) && variables.some(({ allows, value }) => allows && value === undefined);
   const valueOf = ({ name, value }: Variable) =>
-    value ?? (shown.data && Object.hasOwn(shown.data, name) ? shown.data[name] : undefined);
+    value ?? (revealed.data && Object.hasOwn(revealed.data, name) ? revealed.data[name] : undefined);
   const actions = (
     <div className="row">
       {hasSecrets && (
-        <QuietButton onClick={() => (shown.data ? hide() : shown.mutate())}>
-          {shown.data ? 'Hide' : 'Show'} the values
+        <QuietButton onClick={() => (revealed.data ? hide() : revealed.mutate())}>
+          {revealed.data ? 'Hide' : 'Show'} the values
         </QuietButton>
       )}
       <Change owner={owner} label="Add a variable" />
@@ -53,7 +53,7 @@ export function Variables({ title, note, owner, variables, version, reveal }: Va
   );
   return (
     <Section title={title} note={note} actions={actions}>
-      {shown.error && <Failure error={shown.error} />}
+      {revealed.error && <Failure error={revealed.error} />}
       <Table
         label="variables"
         rows={variables}

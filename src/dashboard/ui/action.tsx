@@ -87,8 +87,9 @@ function checkWritten(result: unknown): void {
 }
 
 /**
- * Returns the state of an action's dialog: its dry run, the call itself, and the host access that the user must
- * confirm.
+ * Returns the state of an action's dialog: its `dryRun`, the call itself (`change`), and the `requests` for host access
+ * with the `values` of their environment variables. `isAsked`: the dialog offers to grant them. `isExplained`: the call
+ * was refused for lack of that grant, so its error need not be shown.
  */
 function useConfirmation<N extends OperationName>({
   operation,
@@ -115,19 +116,23 @@ function useConfirmation<N extends OperationName>({
   const dryRun = useDryRun(operation, isIncomplete ? undefined : input, {
     isWriting: change.isPending || change.isSuccess,
   });
-  const needed = change.error instanceof RequestError ? change.error.problem.grant_needed : undefined;
-  const requests = (needed?.requests as AccessRequest[] | undefined) ?? dryRun?.preview?.host_access ?? [];
-  const mayGrant = useMay('addGrant') && needed?.may_grant !== false;
+  const grantRefusal = change.error instanceof RequestError ? change.error.problem.grant_needed : undefined;
+  const requests = (grantRefusal?.requests as AccessRequest[] | undefined) ?? dryRun?.preview?.host_access ?? [];
+  const mayGrant = useMay('addGrant') && grantRefusal?.may_grant !== false;
   // Other operations, such as a restart, take no confirmation: their error says how to grant.
   const isAsked = mayGrant && requests.length > 0 && (dryRun !== undefined || granting.has(operation));
-  const isOwn = (request: AccessRequest): boolean => !request.is_stored && operationsWithOwnFiles.has(operation);
-  const values = useValues(isAsked ? requests.filter((request) => !isOwn(request)) : [], needed !== undefined);
-  return { dryRun, change, requests, values, isAsked, isExplained: isAsked && needed !== undefined };
+  const isFromUsersFiles = (request: AccessRequest): boolean =>
+    !request.is_stored && operationsWithOwnFiles.has(operation);
+  const values = useValues(
+    isAsked ? requests.filter((request) => !isFromUsersFiles(request)) : [],
+    grantRefusal !== undefined,
+  );
+  return { dryRun, change, requests, values, isAsked, isExplained: isAsked && grantRefusal !== undefined };
 }
 
 /**
- * Reads the environment variables of these requests, by their id: one such as LD_PRELOAD decides what executes.
- * Undefined if they have none.
+ * Returns the query for the environment variables of these requests for host access, as lines with the request's id;
+ * undefined if they have none. The user must see them, as one such as LD_PRELOAD decides what executes.
  */
 function useValues(requests: readonly AccessRequest[], isRefused: boolean) {
   const uses = requests.flatMap(({ executes, id, stack }) =>
@@ -193,13 +198,13 @@ function Confirmation<N extends OperationName>(props: ActionProps<N>) {
   const { label, title, changes, command, look, isIncomplete, children, showError, showResult, onDone, onClose } =
     props;
   const { dryRun, change, requests, values, isAsked, isExplained } = useConfirmation(props);
-  const [agreed, setAgreed] = useState('');
+  const [agreedIds, setAgreedIds] = useState('');
   const dialog = useRef<HTMLDialogElement>(null);
   const titleId = useId();
   useEffect(() => dialog.current?.showModal(), []);
   // Without the values, the button only asks the controller for them.
-  const ids = isAsked && values?.isSuccess !== false ? requests.map(({ id }) => id) : [];
-  const isAgreed = ids.length === 0 || agreed === ids.join();
+  const requestIdsToGrant = isAsked && values?.isSuccess !== false ? requests.map(({ id }) => id) : [];
+  const isAgreed = requestIdsToGrant.length === 0 || agreedIds === requestIdsToGrant.join();
   const isReady = !isIncomplete && !change.isPending && !values?.isPending && isAgreed && dryRun?.hasPassed !== false;
   const onSuccess = (result: ResultOf<N>): void => {
     if (!showResult?.(result)) dialog.current?.close();
@@ -215,7 +220,7 @@ function Confirmation<N extends OperationName>(props: ActionProps<N>) {
       <form
         onSubmit={(event) => {
           event.preventDefault();
-          if (isReady && !change.isSuccess) change.mutate(ids, { onSuccess });
+          if (isReady && !change.isSuccess) change.mutate(requestIdsToGrant, { onSuccess });
         }}
       >
         <h2 id={titleId}>{title}</h2>
@@ -231,12 +236,12 @@ function Confirmation<N extends OperationName>(props: ActionProps<N>) {
               </Outcome>
             )}
             <Requests label={label} requests={requests} values={values} isExplained={isExplained} />
-            {ids.length > 0 && (
+            {requestIdsToGrant.length > 0 && (
               <label className="row">
                 <input
                   type="checkbox"
                   checked={isAgreed}
-                  onChange={({ target }) => setAgreed(target.checked ? ids.join() : '')}
+                  onChange={({ target }) => setAgreedIds(target.checked ? requestIdsToGrant.join() : '')}
                 />
                 Grant this host access
               </label>

@@ -85,6 +85,7 @@ function explanation({ subject }: CommandInput<'explainSubject'>): Target | unde
   return kind === 'service' ? page(`check ${name}`, `/services/${name}`) : undefined;
 }
 
+/** Returns the page with the logs of the command's first subject: a node, a service or an instance. */
 function logs({ previous, subjects: [subject = ''] }: CommandInput<'readLogs'>): Target | undefined {
   const [kind, name] = splitSubject(subject);
   if (kind === 'node') return page(`open the logs of the node ${name}`, `/nodes/${name}/logs`);
@@ -101,6 +102,10 @@ function checks({ topics: [topic] = [] }: CommandInput<'diagnoseCluster'>): Targ
   return hasPage ? page('check the cluster', `/checks/${topic}`) : undefined;
 }
 
+/**
+ * Returns the dashboard's equivalent of an advised `delete`: the operation for an instance or a forced deletion, and
+ * otherwise the service's page. Returns undefined for other kinds of records.
+ */
 function deletion({ force, ids = [], kind }: CommandInput<'deleteRecords'>): Target | undefined {
   const remove = (label: string, note: string) =>
     run(`${label} ${ids.join(', ')}`, 'deleteRecords', { kind, ids, force }, note);
@@ -116,6 +121,10 @@ function deletion({ force, ids = [], kind }: CommandInput<'deleteRecords'>): Tar
   return force ? remove('delete the service', 'it stops, even if others need it') : servicePage({ service: first });
 }
 
+/**
+ * Returns the dashboard's equivalent of an advised `db create`. With replicas and `wait`, the advice is to update the
+ * members of an existing server; otherwise it leads to the page of databases.
+ */
 function databaseCreation({ image, name, replicas, stack, wait }: CommandInput<'createDatabaseServer'>): Target {
   if (replicas === undefined) return databases();
   if (!wait) return page('open a database server, and select Add replicas', '/databases');
@@ -341,8 +350,8 @@ export type Offer = Target & {
 };
 
 /**
- * Returns what the dashboard has for an action; undefined if it needs a terminal. The action may come from an address,
- * so its name and its input are checked, and its command is rendered again.
+ * Returns the dashboard's equivalent of an advised command, such as a page or an operation; undefined if it needs a
+ * terminal. The action may come from a URL, so its name and input are checked, and its command is rendered again.
  */
 export function offerFor({ input, name }: Pick<AdviceAction, 'name' | 'input'>): Offer | undefined {
   const action = checkedAction(name, input);

@@ -47,6 +47,9 @@ const withoutHashes = (value: unknown): string | undefined =>
     .replaceAll(/sha256:[0-9a-f]{64}/g, 'a built image')
     .replaceAll(/(?<=^|")[0-9a-f]{16,}(?="|$)/g, '…');
 
+/**
+ * Returns the row for a changed field, without hashes. If only hashes differ, it says just added, removed or changed.
+ */
 function fieldRow(difference: Difference): Row {
   const label = difference.path.replace(/^\$\.?/, '').replace(/^run\.pinned_image$/, 'image of the tag') || 'record';
   const before = withoutHashes(difference.before);
@@ -71,36 +74,42 @@ function secretRows(fields: ReadonlyMap<string, Difference>, hasVariables: boole
   });
 }
 
-/** Returns the rows for the differences of one record: first its environment variables. */
+/**
+ * Turns the differences of one record into rows for a user: first its environment variables, then its secrets, then all
+ * other fields. The values of variables that are stored in a secret stay hidden.
+ */
 export function rowsOf(differences: readonly Difference[]): Row[] {
   const variables = new Map<string, Row>();
-  const entries = new Map<string, { fields: Map<string, Difference>; hasVariables: boolean }>();
+  const secretEntries = new Map<string, { fields: Map<string, Difference>; hasVariables: boolean }>();
   const others: Row[] = [];
   const all = differences.flatMap(split);
   const hasImage = all.some(({ path }) => path === '$.run.image');
   for (const difference of all.filter(({ path }) => !hasImage || path !== '$.run.pinned_image')) {
-    const [, at, field = ''] = /^\$\.run\.secrets\[(\d+)\]\.(.+)/.exec(difference.path) ?? [];
-    const [, name] = /^\$\.run\.(?:env|secrets\[\d+\]\.variables)(?:\.|\[")(.+?)(?:"\])?$/.exec(difference.path) ?? [];
-    const label = `environment variable ${name}`;
-    if (at !== undefined) {
-      const entry = entries.get(at) ?? { fields: new Map<string, Difference>(), hasVariables: false };
-      entries.set(at, entry);
-      if (name === undefined) entry.fields.set(field, difference);
+    const [, secretIndex, field = ''] = /^\$\.run\.secrets\[(\d+)\]\.(.+)/.exec(difference.path) ?? [];
+    const [, variableName] =
+      /^\$\.run\.(?:env|secrets\[\d+\]\.variables)(?:\.|\[")(.+?)(?:"\])?$/.exec(difference.path) ?? [];
+    const label = `environment variable ${variableName}`;
+    if (secretIndex !== undefined) {
+      const entry = secretEntries.get(secretIndex) ?? { fields: new Map<string, Difference>(), hasVariables: false };
+      secretEntries.set(secretIndex, entry);
+      if (variableName === undefined) entry.fields.set(field, difference);
       else entry.hasVariables = true;
-      if (name !== undefined && !variables.has(name))
-        variables.set(name, { label, words: `${verbOf(difference)}; the value is hidden` });
-    } else if (name === undefined) others.push(fieldRow(difference));
-    else variables.set(name, { label, before: textOf(difference.before), after: textOf(difference.after) });
+      if (variableName !== undefined && !variables.has(variableName))
+        variables.set(variableName, { label, words: `${verbOf(difference)}; the value is hidden` });
+    } else if (variableName === undefined) others.push(fieldRow(difference));
+    else variables.set(variableName, { label, before: textOf(difference.before), after: textOf(difference.after) });
   }
-  const secrets = [...entries.values()].flatMap(({ fields, hasVariables }) => secretRows(fields, hasVariables));
+  const allSecretRows = [...secretEntries.values()].flatMap(({ fields, hasVariables }) =>
+    secretRows(fields, hasVariables),
+  );
   // An entry that has only moved in the list is no change.
   const unlessIn = (side: 'before' | 'after', text: string | undefined) =>
-    secrets.some((secret) => secret[side] === text) ? undefined : text;
-  const changed = secrets.flatMap((secret): Row[] => {
+    allSecretRows.some((secret) => secret[side] === text) ? undefined : text;
+  const changedSecretRows = allSecretRows.flatMap((secret): Row[] => {
     if (secret.label !== 'secret') return [secret];
     const before = unlessIn('after', secret.before);
     const after = unlessIn('before', secret.after);
     return (before ?? after) ? [{ ...secret, before, after }] : [];
   });
-  return [...variables.values(), ...changed, ...others];
+  return [...variables.values(), ...changedSecretRows, ...others];
 }

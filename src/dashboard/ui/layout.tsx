@@ -144,8 +144,9 @@ export function Failure({ error }: { error: Error }) {
 }
 
 /**
- * Shows the result of a query, or that it is loading or has failed. The last result, and a dialog in it, outlast a
- * failure of the controller. Without a connection, the frame has the warning.
+ * Shows the result of a query, or that it is loading or has failed. After a server error or without a connection
+ * (status 0), the last result stays, so that a dialog in it stays open. A lost connection gets no error here, as the
+ * page's frame has a warning.
  */
 export function Loaded<T>({
   query: { data, error },

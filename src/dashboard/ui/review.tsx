@@ -43,8 +43,9 @@ export function useSettled(text: string): string {
 export type DryRun = NonNullable<ReturnType<typeof useDryRun>>;
 
 /**
- * Runs the dry run of an operation; undefined if it has none, or without an input. `preview` is that of exactly this
- * input.
+ * Runs the dry run of an operation once the user has stopped typing. Returns undefined if the operation has none, or
+ * without an input. `events` and `preview` are only ever those of the current input, and `hasPassed` says that it was
+ * not refused. A confirmation passes `dialog`: the dry run then pauses while the real call runs.
  */
 export function useDryRun<N extends OperationName>(
   operation: N,
@@ -57,15 +58,15 @@ export function useDryRun<N extends OperationName>(
     ...(name === operation && { dryRun: true }),
     ...(dialog && name !== 'diffDocuments' && { showValues: true }),
   };
-  const text = name && input ? JSON.stringify({ ...input, ...options }) : '';
-  const settled = useSettled(text);
+  const inputJson = name && input ? JSON.stringify({ ...input, ...options }) : '';
+  const debouncedJson = useSettled(inputJson);
   const query = useQuery({
-    queryKey: ['dryRun', name, settled, dialog !== undefined],
+    queryKey: ['dryRun', name, debouncedJson, dialog !== undefined],
     // The findings explain a refusal, so it is a part of the response.
     async queryFn({ signal }) {
       const events: StackEvent[] = [];
       const onProgress = (event: StackEvent) => events.push(event);
-      const result = await call(name as 'diffStack', JSON.parse(settled), { signal, onProgress }).catch(
+      const result = await call(name as 'diffStack', JSON.parse(debouncedJson), { signal, onProgress }).catch(
         (error: Error) => error,
       );
       // The deployment creates the deploy key, and then says what the repository needs.
@@ -76,15 +77,15 @@ export function useDryRun<N extends OperationName>(
         : result;
       return { events, outcome };
     },
-    enabled: settled !== '' && !dialog?.isWriting,
+    enabled: debouncedJson !== '' && !dialog?.isWriting,
     // A user must not confirm a difference that a colleague's change has made wrong.
     meta: { watch: dialog ? ['stack', 'service', 'catalog'] : [] },
     refetchInterval: false,
     placeholderData: keepPreviousData,
     gcTime: 0,
   });
-  if (text === '') return undefined;
-  const isCurrent = settled === text && !query.isPlaceholderData && query.isFetchedAfterMount;
+  if (inputJson === '') return undefined;
+  const isCurrent = debouncedJson === inputJson && !query.isPlaceholderData && query.isFetchedAfterMount;
   const { events = [], outcome } = (isCurrent && query.data) || {};
   const preview = outcome instanceof Error ? undefined : outcome;
   return {

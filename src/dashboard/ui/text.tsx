@@ -26,6 +26,7 @@ const units = [
   [60, 'min'],
 ] as const;
 
+/** Formats a time relative to now, such as `5 min ago` or `in 2 d`. Returns an invalid time unchanged. */
 function distanceOf(at: string): string {
   const seconds = (Date.now() - Date.parse(at)) / 1000;
   const unit = units.find(([size]) => Math.abs(seconds) >= size);
@@ -74,10 +75,14 @@ interface SentenceProps {
   actions?: readonly AdviceAction[] | undefined;
 }
 
-/** Shows a text of the API as a sentence. The words in backticks are code. */
+/**
+ * Shows a text of the API as a sentence. Words in backticks are code. Each command of `actions` becomes a link to its
+ * equivalent in the dashboard, or is marked as needing a terminal.
+ */
 export function Sentence({ text, actions }: SentenceProps) {
   const parts = splitText(text, actions);
   const offers = parts.map(({ action }) => action && offerFor(action));
+  // A link needs no "run" before it.
   const shown = parts.map((part, at) => printable(offers[at + 1] ? part.text.replace(/\b[Rr]un:? $/, '') : part.text));
   const capital = (words: string): string => words.replace(/^[a-z](?=[a-z]*,? )/, (first) => first.toUpperCase());
   return parts.map(({ action, isCode }, at) => {

@@ -30,7 +30,8 @@ export interface CaPlace {
 }
 
 /**
- * Writes a backup to a file, and with `target` also saves it there. `read_command` then prints it without the cluster.
+ * Writes a backup of the cluster to a file: here if `place` has a CA directory, or else through a controller's machine.
+ * With `target`, it also uploads the file, and returns the command that reads it there without the cluster.
  */
 export async function backUp(
   context: InstallContext,
@@ -69,9 +70,12 @@ async function writeAndSend(
 async function controllerNodes(context: InstallContext): Promise<[Node, ...Node[]]> {
   const apis = (await readRecords(context, 'controller')).flatMap(({ api }) => api);
   const nodes: Node[] = [];
-  for (const node of await verifiedNodes(context))
-    if (apis.some((api) => new URL(api).hostname === node.ip))
-      nodes[(await isOwnAddress(node.ip)) ? 'unshift' : 'push'](node);
+  for (const node of await verifiedNodes(context)) {
+    if (!apis.some((api) => new URL(api).hostname === node.ip)) continue;
+    if (await isOwnAddress(node.ip)) nodes.unshift(node);
+    else nodes.push(node);
+  }
+
   const [first, ...others] = nodes;
   if (first) return [first, ...others];
   throw new PhotonError('not_found', 'no node runs a controller', {
@@ -106,7 +110,10 @@ async function fetchBackup(
   }
 }
 
-/** Gives all controllers a new recovery key. Only `show` gets its private half. */
+/**
+ * Creates a new recovery key, and saves the keys derived from it in the given CA directory, or else on the machines of
+ * all controllers. The recovery key itself is only passed to `show`.
+ */
 export async function replaceRecoveryKey(
   context: InstallContext,
   { ca, env, sshUser }: CaPlace,

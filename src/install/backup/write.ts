@@ -101,9 +101,9 @@ export async function writeBackup(admin: Admin, ca: CaSource, file: string): Pro
 async function placeOfWriter(admin: Admin): Promise<BackupHead['wireguard']> {
   const range = wireguardRangeOf(await readRecord(admin, 'cluster', []));
   if (range === undefined) return undefined;
-  const own = Object.values(networkInterfaces()).flatMap((all) => all ?? []);
+  const ownAddresses = Object.values(networkInterfaces()).flatMap((all) => all ?? []);
   const nodes = (await readRecords(admin, 'node')).flatMap(({ ip, machine_id: id }) => (id ? [[id, ip] as const] : []));
-  const address = own.find((address) => isInRange(range, address.address))?.address ?? firstAddressOf(range);
+  const address = ownAddresses.find((address) => isInRange(range, address.address))?.address ?? firstAddressOf(range);
   return { range, address, nodes: Object.fromEntries(nodes) };
 }
 

@@ -59,7 +59,9 @@ export interface ControlPlane {
 }
 
 /**
- * Adds these machines, and updates all members. Returns undefined, and changes nothing, if a machine fails its checks.
+ * Adds the named machines to the control plane, one at a time, and updates all members. An embedded store moves to etcd
+ * first. With `options.ingress`, the named machines also become ingress nodes. Returns the new control plane;
+ * undefined, with nothing changed, if a machine fails its checks.
  */
 export async function addMembers(
   context: InstallContext & Destinations,
@@ -71,40 +73,44 @@ export async function addMembers(
   const uploads: string[] = [];
   try {
     const members = await listMembers(context.connection);
-    const named: string[] = [];
-    for (const name of names) named.push(await machines.addressOf(name));
-    const joining = planAdd(members, named);
+    const namedAddresses: string[] = [];
+    for (const name of names) namedAddresses.push(await machines.addressOf(name));
+    const joining = planAdd(members, namedAddresses);
     const voters = addressesOf(votersOf(members));
-    const moving = addressesOf(members.filter(({ isEmbedded }) => isEmbedded));
-    for (const ip of [...moving, ...joining]) if (!isIPv4(ip) || !(await machines.nodeAt(ip))) throw noNode(ip);
+    const embeddedMembers = addressesOf(members.filter(({ isEmbedded }) => isEmbedded));
+    for (const ip of [...embeddedMembers, ...joining])
+      if (!isIPv4(ip) || !(await machines.nodeAt(ip))) throw noNode(ip);
     for (const ip of [...voters, ...joining]) await machines.shell(ip);
-    for (const ip of options.etcd === undefined ? [] : [...moving, ...joining]) {
+    for (const ip of options.etcd === undefined ? [] : [...embeddedMembers, ...joining]) {
       uploads.push(ip);
       machines.say(ip, `copying ${options.etcd}`);
       const script = `set -e; rm -f ${etcdPaths.upload}; cat >${etcdPaths.upload}; chmod 755 ${etcdPaths.upload}; sync ${etcdPaths.upload}`;
       await (await machines.shell(ip)).run(script, createReadStream(options.etcd ?? ''));
     }
+
+    // The operator has given the etcd program, so the steps use the uploaded file.
     const isGiven = options.etcd !== undefined;
-    const serving = options.ingress ? named : [];
-    const ingress = await checkIngress(machines, serving, voters);
+    const ingressAddresses = options.ingress ? namedAddresses : [];
+    const newIngressNodes = await checkIngress(machines, ingressAddresses, voters);
     const checked = await Promise.all(
-      [...moving, ...joining].map(async (ip) => ({
+      [...embeddedMembers, ...joining].map(async (ip) => ({
         ...(await machines.step(ip, addressesOf(members), 'check', { isGiven })),
         ip,
       })),
     );
-    if (hasFailure(context, [...checked, ...ingress])) return undefined;
+    if (hasFailure(context, [...checked, ...newIngressNodes])) return undefined;
     const versions = checked.map(({ version }) => /^\d+\.\d+\.\d+$/.exec(version ?? '')?.[0] ?? '0.0.0');
     printTroubles(context.terminal, checkVersions(versions, members));
-    await confirmPackages(context, ingress, options.yes === true);
+    await confirmPackages(context, newIngressNodes, options.yes === true);
+
     const shared = await readShared(machines, voters);
-    await Promise.all(ingress.map((ingressNode) => addIngress(context, machines, ingressNode, voters)));
-    for (const ip of serving) await untilServing(context, machines, ip);
-    for (const ip of moving) {
+    await Promise.all(newIngressNodes.map((ingressNode) => addIngress(context, machines, ingressNode, voters)));
+    for (const ip of ingressAddresses) await untilServing(context, machines, ip);
+    for (const ip of embeddedMembers) {
       machines.say(ip, 'moving the store to etcd; apps continue, changes wait');
       await machines.step(ip, voters, 'move', { isGiven });
     }
-    return await report(context, await joinAll(machines, { voters, joining, shared, isGiven }));
+    return await awaitControlPlane(context, await joinAll(machines, { voters, joining, shared, isGiven }));
   } finally {
     for (const ip of uploads) await (await machines.shell(ip)).run(`rm -f ${etcdPaths.upload}`).catch(() => undefined);
     await machines.close();
@@ -117,7 +123,7 @@ export function checkEtcdFile(file: string | undefined): void {
   throw new PhotonError('invalid_argument', 'this file does not exist', { where: file, expected: 'the program etcd' });
 }
 
-/** Prints the troubles of machines, and returns whether one is a failure. */
+/** Prints the warnings and failures from the checks of machines, and returns whether there is a failure. */
 function hasFailure({ terminal }: InstallContext, checked: readonly { ip: string; troubles: Trouble[] }[]): boolean {
   const troubles = checked.flatMap(({ ip, troubles }) =>
     troubles.map((trouble) => ({ ...trouble, message: `${ip}: ${trouble.message}` })),
@@ -132,7 +138,10 @@ function hasFailure({ terminal }: InstallContext, checked: readonly { ip: string
   return true;
 }
 
-/** Merges the shared files of all members: after `cert rotate-ca`, only one has the newest CA. */
+/**
+ * Reads the CA's files and the controller's settings from all members, and merges them: after `cert rotate-ca`, only
+ * one has the newest CA. Of other files with the same name, the newest wins.
+ */
 async function readShared(machines: Machines, members: readonly string[]): Promise<Shared> {
   const all = await Promise.all(members.map((ip) => machines.step(ip, members, 'share', {})));
   const generations = Object.fromEntries(all.flatMap((shared) => Object.entries(shared.generations)));
@@ -146,7 +155,10 @@ async function readShared(machines: Machines, members: readonly string[]): Promi
   };
 }
 
-/** Returns the members. After a failure, those that have joined still get their controllers. */
+/**
+ * Joins the machines to etcd one at a time, then updates or starts the controller of each member, and returns the
+ * members' addresses. If a join fails, it still updates the members so far, and then throws.
+ */
 async function joinAll(
   machines: Machines,
   {
@@ -207,7 +219,7 @@ export async function removeMachine(
       machines.say(ip, `could not delete the CA's keys: ${asPhotonError(thrown).describe()}`);
       terminal.err(`If the machine returns, run this command again. ${ifDiskIsStolen}\n`);
     }
-    return await report(context, healthy);
+    return await awaitControlPlane(context, healthy);
   } finally {
     await machines.close();
   }
@@ -250,7 +262,7 @@ async function expel(machines: Machines, { ip, isMember, staying, healthy }: Rem
 export async function removeDeadMember(context: InstallContext, machines: Machines, removal: Removal): Promise<void> {
   await expel(machines, removal);
   machines.say(removal.ip, `unless it was erased, the old disk still has the CA's keys. ${ifDiskIsStolen}`);
-  await report(context, removal.healthy);
+  await awaitControlPlane(context, removal.healthy);
 }
 
 const rotation = 'docs/guides/control-plane.md#replace-the-ca';
@@ -262,20 +274,23 @@ export async function controllerHosts(context: InstallContext): Promise<string[]
 }
 
 /** Waits for the controllers of the `running` members, and lists the members. */
-async function report(context: InstallContext, running: readonly string[]): Promise<ControlPlane> {
+async function awaitControlPlane(context: InstallContext, running: readonly string[]): Promise<ControlPlane> {
   // After a change of the CA or of the members, the operator's connection may no longer work.
-  return closingAfter(context.over({ ...context.connection, endpoints: running.map(clientUrl) }), async (now) => {
-    await controllerHosts(now).catch((thrown: unknown) => {
-      const next = `The change is complete. If the CA was replaced, get a new certificate: ${rotation}`;
-      throw new PhotonError('store_unreachable', asPhotonError(thrown).describe(), { next });
-    });
-    await insist(context.signal, 'the controllers', async () => {
-      const hosts = await controllerHosts(now);
-      return running.every((ip) => hosts.includes(ip)) || undefined;
-    });
-    await context.learnEndpoints?.(now);
-    return readControlPlane(now);
-  });
+  return closingAfter(
+    context.over({ ...context.connection, endpoints: running.map(clientUrl) }),
+    async (reconnected) => {
+      await controllerHosts(reconnected).catch((thrown: unknown) => {
+        const next = `The change is complete. If the CA was replaced, get a new certificate: ${rotation}`;
+        throw new PhotonError('store_unreachable', asPhotonError(thrown).describe(), { next });
+      });
+      await insist(context.signal, 'the controllers', async () => {
+        const hosts = await controllerHosts(reconnected);
+        return running.every((ip) => hosts.includes(ip)) || undefined;
+      });
+      await context.learnEndpoints?.(reconnected);
+      return readControlPlane(reconnected);
+    },
+  );
 }
 
 /**
@@ -284,18 +299,19 @@ async function report(context: InstallContext, running: readonly string[]): Prom
  */
 export async function readControlPlane(context: InstallContext): Promise<ControlPlane> {
   const members = await listMembers(context.connection);
-  const tolerance = toleranceOf(members);
-  const [nodes, hosts] =
-    tolerance < 0 ? [[], undefined] : await Promise.all([verifiedNodes(context), controllerHosts(context)]);
+  const toleratedLosses = toleranceOf(members);
+  // A negative tolerance means that the store has no quorum, so that no records can be read.
+  const [nodes, controllerAddresses] =
+    toleratedLosses < 0 ? [[], undefined] : await Promise.all([verifiedNodes(context), controllerHosts(context)]);
   const rows = members.map(({ ip, isEmbedded, state, version }) => ({
     ip,
     node_id: nodes.find((node) => node.ip === ip)?.node_id,
     store: isEmbedded ? 'embedded' : 'etcd',
     version: isEmbedded ? undefined : version,
     state,
-    controller: hosts ? (hosts.includes(ip) ? 'running' : 'missing') : 'unknown',
+    controller: controllerAddresses ? (controllerAddresses.includes(ip) ? 'running' : 'missing') : 'unknown',
   }));
   const voters = votersOf(members).map((member) => ({ hosts: [member.ip], isHealthy: isHealthy(member) }));
-  const points = tolerance >= 0 && { single_points: await readSinglePoints(context, { value: voters }) };
-  return { members: rows, tolerated_losses: tolerance, ...points };
+  const points = toleratedLosses >= 0 && { single_points: await readSinglePoints(context, { value: voters }) };
+  return { members: rows, tolerated_losses: toleratedLosses, ...points };
 }

@@ -20,7 +20,10 @@ export interface NewIngress {
   troubles: Trouble[];
 }
 
-/** Checks those of the machines that are nodes without the role. Changes nothing. */
+/**
+ * Checks whether each of these machines can become an ingress node, and returns its problems and missing packages.
+ * Skips a machine that is no node, or has the role already. Changes nothing.
+ */
 export async function checkIngress(
   machines: Machines,
   ips: readonly string[],

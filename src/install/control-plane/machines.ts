@@ -39,7 +39,10 @@ export class Machines {
     return (await this.#readNodes()).find((node) => node.ip === ip);
   }
 
-  /** Returns the address of a machine. Throws `invalid_argument` if the name leads to no node, and as `openShell`. */
+  /**
+   * Returns the IP address for an address, a node id or an SSH destination, and remembers the destination for `shell`.
+   * Throws `invalid_argument` if the name leads to no node, and `process_failed` if SSH fails.
+   */
   async addressOf(name: string): Promise<string> {
     checkDestination(name);
     if (isIPv4(name)) return name;
@@ -53,14 +56,17 @@ export class Machines {
     if (named) return named.ip;
     const shell = await openShell(this.#context, name);
     this.#shells.set(name, shell);
-    const said = await machineIdOf(shell);
-    const node = nodes.find(({ machine_id: id }) => id === said);
+    const machineId = await machineIdOf(shell);
+    const node = nodes.find(({ machine_id: id }) => id === machineId);
     if (!node) throw noNode(name);
     this.#destinations.set(node.ip, name);
     return node.ip;
   }
 
-  /** Connects once. ssh and sudo may ask questions, so the first call for each machine must run alone. */
+  /**
+   * Returns the root shell of a machine, and opens it at the first call. ssh and sudo may ask questions, so the first
+   * call for each machine must run alone.
+   */
   async shell(ip: string): Promise<RootShell> {
     const destination = this.#destinations.get(ip);
     const shell =

@@ -81,7 +81,10 @@ export const namesIn = ({ generations, others }: Shared): string[] => [
 ];
 export const isPlainName = (name: string): boolean => /^\w[\w.-]*$/.test(name);
 
-/** Adds the generations that this machine lacks, and replaces the other files. */
+/**
+ * Writes the other members' CA files to this machine: the CA generations and the passphrase that it lacks, and each
+ * other file that differs. They are staged in `incomingKeys`, and get the controller's user as their owner.
+ */
 export async function writeCa({ generations, others, passphrase }: Shared): Promise<void> {
   await rm(incomingKeys, { recursive: true, force: true });
   for (const [id, files] of Object.entries(generations))
@@ -132,8 +135,8 @@ export async function findEtcd(isGiven: boolean): Promise<string | undefined> {
 }
 
 /**
- * Opens the firewall, creates the users, and puts the program in place. Keeps the data of an earlier member under
- * another name.
+ * Prepares this machine to run etcd: opens the firewall, creates the users, and installs the program, which the
+ * operator has uploaded if `isGiven`. Keeps the data of an earlier member under another name.
  */
 export async function prepareMember(isGiven: boolean): Promise<void> {
   const release = await requireRelease();

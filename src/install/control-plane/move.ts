@@ -27,7 +27,7 @@ import { etcd, idsOf, settingsOf, withStore, writeCertificates, writeEtcdSetting
 import type { InstallContext } from '#install/context.ts';
 
 const embedded = unitPrograms['photoncloud-chainfire'];
-const unfinished = `${etcdPaths.data}.new`;
+const newDataDir = `${etcdPaths.data}.new`;
 
 /** Resolves when the first endpoint has a leader. */
 export async function untilHealthy(signal: AbortSignal, options: StoreOptions, endpoint: string): Promise<void> {
@@ -52,9 +52,9 @@ export function moveStore(context: InstallContext, ip: string): Promise<void> {
     await systemctl('stop', 'photoncloud-controller', 'photoncloud-chainfire');
     try {
       await copyOffline(admin, settings, storeCa.roots());
-      await diskFiles.rename(unfinished, etcdPaths.data);
+      await diskFiles.rename(newDataDir, etcdPaths.data);
     } finally {
-      await rm(unfinished, { recursive: true, force: true });
+      await rm(newDataDir, { recursive: true, force: true });
     }
     await writeEtcdSettings(settings);
     try {
@@ -69,7 +69,10 @@ export function moveStore(context: InstallContext, ip: string): Promise<void> {
   });
 }
 
-/** Runs both stores on loopback. Until its permissions are on, etcd trusts only a CA that exists in this process. */
+/**
+ * Copies all keys and permissions from the stopped embedded store into a new etcd data directory. It runs both stores
+ * on loopback for that. Until its permissions are on, etcd trusts only a temporary CA that exists in this process.
+ */
 async function copyOffline(
   { clock, clusterId, connection, signal }: InstallContext,
   settings: Record<string, string>,
@@ -91,14 +94,14 @@ async function copyOffline(
   const source: StoreOptions = { endpoints: [from], ...(connection.identity && { identity: connection.identity }) };
   const target: StoreOptions = { endpoints: [to], identity: () => identity };
   const ids = await idsOf(etcd.user);
-  const trusted = join(unfinished, 'ca.crt');
-  await rm(unfinished, { recursive: true, force: true });
-  makeDirectory(unfinished);
+  const trusted = join(newDataDir, 'ca.crt');
+  await rm(newDataDir, { recursive: true, force: true });
+  makeDirectory(newDataDir);
   await diskFiles.write(trusted, root.certPem, 0o644);
-  await chown(unfinished, ids.uid, ids.gid);
+  await chown(newDataDir, ids.uid, ids.gid);
   const env = {
     ...settings,
-    ETCD_DATA_DIR: unfinished,
+    ETCD_DATA_DIR: newDataDir,
     ETCD_LISTEN_CLIENT_URLS: to,
     ETCD_TRUSTED_CA_FILE: trusted,
     ETCD_INITIAL_CLUSTER_STATE: 'new',
@@ -125,7 +128,7 @@ async function copyOffline(
   await rm(trusted);
 }
 
-/** Starts a store. `ended` resolves with the end of its output. */
+/** Starts a store as a child process. When it exits, `ended` resolves with an error that has its last output. */
 function startStore(
   program: string,
   args: string[],
@@ -146,8 +149,8 @@ function startStore(
 }
 
 /**
- * Keeps its data under another name, without the unit, the settings and the certificate that it needs to start. Can be
- * repeated.
+ * Removes the embedded store's unit, settings and certificate, so that it cannot start again, and keeps its data under
+ * another name. Can be repeated.
  */
 export async function retireEmbeddedStore(): Promise<void> {
   if (!existsSync(installPaths.store)) return;

@@ -71,6 +71,7 @@ export async function replaceNode(
   const { machine, stage } = await readReplacement(context, name, members);
   const { isMember, labels, nodeId, roles } = machine;
 
+  // `stage` is how far an earlier, interrupted run has come.
   const responding = stage === 'removed' ? [] : await probe(context, machine, members, options.sshUser);
   // If the new machine of an earlier run has died too, it is replaced in turn.
   const hasSuccessor = stage === 'joined' && host !== undefined && responding.length > 0;

@@ -70,7 +70,10 @@ async function retry(signal: AbortSignal, change: () => Promise<void>): Promise<
   await insist(signal, 'etcd', () => change().then(() => true));
 }
 
-/** Checks whether this machine can become a member of etcd, and returns the version of its etcd. */
+/**
+ * Checks whether this machine can become a member of etcd. Returns its warnings and failures, and the version of its
+ * etcd program if that runs. `isGiven`: the operator has uploaded the program.
+ */
 async function check(_: Here, { isGiven }: WithEtcd): Promise<{ troubles: Trouble[]; version?: string }> {
   const troubles = [...(await files.planOwnMember()).troubles, ...memberTroubles(await readOwnMesh())];
   const program = await files.findEtcd(isGiven);
@@ -102,6 +105,9 @@ async function prepareIngress(_: Here, _input: object): Promise<string[]> {
   return changes.map(describeMachineChange);
 }
 
+/**
+ * Returns the CA's files and the controller's settings of this machine. Throws if it runs no store that we have set up.
+ */
 function share(_: Here, _input: object): Promise<files.Shared> {
   if (existsSync(files.etcd.settings) || existsSync(unitPrograms['photoncloud-chainfire'].settings))
     return files.readShared();
@@ -126,7 +132,10 @@ function refuseEmbeddedStore(): void {
     throw new PhotonError('conflict', `this machine has an embedded store: ${installPaths.store}`);
 }
 
-/** Makes this machine a member of etcd. After a failure, it is no member, and has no key of the CA. */
+/**
+ * Makes this machine a member of etcd: writes the CA's files from `shared`, joins as a learner, and waits for its
+ * promotion. After a failure, it removes the member and the CA's keys again, unless it may still be a member.
+ */
 async function joinEtcd(here: Here, { isGiven, shared }: WithEtcd & { shared: files.Shared }): Promise<void> {
   const { context, ip } = here;
   const hasVote = async (admin: InstallContext): Promise<boolean> =>
@@ -164,7 +173,10 @@ async function joinEtcd(here: Here, { isGiven, shared }: WithEtcd & { shared: fi
   }
 }
 
-/** Waits until this machine's etcd is promoted from learner to member. Throws with its last log lines if that fails. */
+/**
+ * Promotes this machine's etcd from learner to member, with retries. Throws with its last log lines if that times out,
+ * or if systemd restarts etcd five times.
+ */
 async function untilPromoted({ connection, signal }: InstallContext, ip: string): Promise<void> {
   const failed = async (why: string): Promise<PhotonError> => {
     const journal = await tryTool('journalctl', '--output=cat', '--lines=2', '--identifier=photoncloud-etcd');
@@ -190,14 +202,16 @@ async function untilPromoted({ connection, signal }: InstallContext, ip: string)
  */
 const outdatedMark = (program: UnitProgram): string => `/run/${program}.outdated`;
 
+/** Starts a program's unit, or restarts it if it is marked as running with outdated files. */
 async function startCurrent(program: UnitProgram): Promise<void> {
   await startUnit(program, existsSync(outdatedMark(program)) ? 'restart' : 'start');
   await rm(outdatedMark(program), { force: true });
 }
 
 /**
- * Gives the controller the addresses of all `members`. With `shared`, also brings the CA and all certificates up to
- * date.
+ * Points this member's configuration and controller at all `members`, and starts or restarts the controller. With
+ * `shared`, the files of the other members, it also updates the CA and all certificates, and creates missing controller
+ * settings. Does nothing on a machine without etcd.
  */
 async function update(
   here: Here,
@@ -278,8 +292,9 @@ function expel({ context }: Here, { member }: { member: string }): Promise<void>
 }
 
 /**
- * Leaves the control plane. `known`: what members' CA directories have. Returns other CA keys, which stay: each may be
- * the only copy.
+ * Removes this machine's controller and etcd, with their data, settings and root's credentials. Of the CA directory it
+ * deletes only the entries in `known`, which the other members have too. Returns the paths of the CA's files that stay:
+ * each may be the only copy.
  */
 async function leave({ context }: Here, { known }: { known: readonly string[] }): Promise<string[]> {
   refuseEmbeddedStore();

@@ -91,7 +91,10 @@ export async function addNodes(
 
 const isIngress = ({ roles }: NewNodeOptions): boolean => roles?.includes('ingress') === true;
 
-/** Examines a machine over SSH before it is added, and chooses its release and its node id. */
+/**
+ * Checks over SSH whether a machine can be added, and chooses its node id and its release: one of the `given` packages,
+ * or else this program's `own`. `others` are the machines that this command has already checked. Changes nothing.
+ */
 async function examine(
   context: InstallContext,
   shell: RootShell,

@@ -28,17 +28,18 @@ const place = { caDir: installPaths.ca };
 
 /**
  * Returns the CA that a new cluster gets from `--signed-ca`; otherwise undefined. Writes nothing. Throws
- * `invalid_argument`.
+ * `invalid_argument` if a signing request is open but unanswered, or if the flags would have no effect because the
+ * cluster exists.
  */
 export async function readExternalCa(
   { caCsr, signedCa }: ExternalCaFlags,
   { clusterId, ip, mesh }: InstallRequest,
   createsCluster: boolean,
 ): Promise<Authorities | undefined> {
-  const answer = signedCa && (await readAnswer(signedCa));
+  const signedCertificates = signedCa && (await readAnswer(signedCa));
   if (createsCluster) {
-    if (answer)
-      return acceptAnswer(place, answer, {
+    if (signedCertificates)
+      return acceptAnswer(place, signedCertificates, {
         clusterId,
         names: mesh ? apiInMesh(mesh.place).names : [ip],
         now: Date.now(),
@@ -47,8 +48,8 @@ export async function readExternalCa(
     return undefined;
   }
   // The same command continues an interrupted installation.
-  if (answer ? await hasAnswer(place, answer) : caCsr === undefined) return undefined;
-  const flag = answer ? '--signed-ca' : '--ca-csr';
+  if (signedCertificates ? await hasAnswer(place, signedCertificates) : caCsr === undefined) return undefined;
+  const flag = signedCertificates ? '--signed-ca' : '--ca-csr';
   throw new PhotonError(
     'invalid_argument',
     `${flag} would have no effect: the cluster ${clusterId} exists, and has a CA`,

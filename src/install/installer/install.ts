@@ -116,12 +116,12 @@ export async function install(host: InstallHost, options: InstallOptions): Promi
   requireSystemd(release);
   requireRoot();
   const backup = await openBackup(host, options);
-  const continues = backup && (await readUnfinished(backup));
-  if (continues) terminal.err('continuing the restore; this machine keeps its store\n');
+  const unfinishedRestore = backup && (await readUnfinished(backup));
+  if (unfinishedRestore) terminal.err('continuing the restore; this machine keeps its store\n');
   const facts = await readMachine();
   const user = await findSudoUser(host.env);
   const cluster = await clusterOf(options, backup?.head);
-  const backupAt = continues ? undefined : backup?.head.created_at;
+  const backupAt = unfinishedRestore ? undefined : backup?.head.created_at;
   const run: Installation = {
     ...options,
     ...cluster,
@@ -134,7 +134,7 @@ export async function install(host: InstallHost, options: InstallOptions): Promi
     isIngress: options.ingress,
   };
   const files = await readClusterFiles(run);
-  if (run.drill && (continues ?? files).hasJoined)
+  if (run.drill && (unfinishedRestore ?? files).hasJoined)
     throw new PhotonError('invalid_argument', 'this machine is a node of a cluster', {
       next: 'Use a new machine for a drill',
     });
@@ -170,25 +170,25 @@ export async function install(host: InstallHost, options: InstallOptions): Promi
       'the settings of the cluster',
       async () => (await checkFlags(host, options)) || undefined,
     );
-  const restored = backup ? await restoreRest(run, backup, !!continues) : exitCodes.done;
-  if (restored !== exitCodes.done) return restored;
+  const restoreExitCode = backup ? await restoreRest(run, backup, !!unfinishedRestore) : exitCodes.done;
+  if (restoreExitCode !== exitCodes.done) return restoreExitCode;
   const code = await finish(run);
   if (backup && code === exitCodes.done && !(await isFrozen(host))) await saveUnfinished(undefined);
   return code;
 }
 
 /**
- * Checks the flags, and throws as `refuseInstallFlags`. Returns false if neither the store nor the agent's files have
- * the settings.
+ * Throws if a flag that only applies to a new cluster contradicts the existing one's settings. Reads these from the
+ * store, or else from the agent's files. Returns false if neither has them, so that nothing could be checked.
  */
 async function checkFlags(host: InstallHost, flags: CreationFlags): Promise<boolean> {
   if (!hasCreationFlags(flags)) return true;
-  const ask = async (): Promise<KnownSettings> => {
+  const readFromStore = async (): Promise<KnownSettings> => {
     const [meta, node] = await Promise.all([readMeta(host), ownNode(host)]);
     return { meta, ingressId: node?.roles?.includes('ingress') ? node.node_id : undefined };
   };
-  const asked = existsSync(installPaths.config) ? await ask().catch(() => undefined) : undefined;
-  const { ingressId, meta } = asked ?? (await knownSettings());
+  const fromStore = existsSync(installPaths.config) ? await readFromStore().catch(() => undefined) : undefined;
+  const { ingressId, meta } = fromStore ?? (await knownSettings());
   if (meta) refuseInstallFlags(flags, meta, ingressId);
   return meta !== undefined;
 }
@@ -197,17 +197,18 @@ async function checkFlags(host: InstallHost, flags: CreationFlags): Promise<bool
  * Restores the services and their volumes if the operator asks for that, or did in an earlier run. Returns the exit
  * code.
  */
-async function restoreRest(run: Installation, backup: FoundBackup, continues: boolean): Promise<number> {
+async function restoreRest(run: Installation, backup: FoundBackup, isRerun: boolean): Promise<number> {
   const { drill = false, host, isIngress } = run;
   const isLossRecorded = !!(await readUnfinished(backup))?.isLossRecorded;
+  // `loss`: the operator confirms that all previous machines are off. Without a mode, no new restore begins.
   const mode = drill
     ? 'drill'
     : run.machinesAreOff || (!isLossRecorded && (await areMachinesOff(run)))
       ? 'loss'
       : undefined;
-  if (!mode && !continues) return exitCodes.done;
+  if (!mode && !isRerun) return exitCodes.done;
   const { node_id: nodeId } = await insist(host.signal, 'the record of this node', () => ownNode(host));
-  if (continues) await checkRerun(host, nodeId, { backupAt: backup.head.created_at, isLossRecorded, mode });
+  if (isRerun) await checkRerun(host, nodeId, { backupAt: backup.head.created_at, isLossRecorded, mode });
   return mode || isLossRecorded ? restoreServices(host, backup, { nodeId, isIngress }, drill) : exitCodes.done;
 }
 
@@ -220,28 +221,28 @@ async function areMachinesOff({ backup, host }: Installation): Promise<boolean> 
 type Located = Pick<Installation, 'clusterId' | 'endpoints' | 'ip' | 'mesh'>;
 
 /**
- * Returns the cluster of a backup, else of this machine's settings, else a new one. Throws `invalid_argument` for wrong
- * flags.
+ * Returns the id, the addresses and the WireGuard mesh of the cluster to install: those of the backup, else of this
+ * machine's settings, else of a new cluster. Throws `invalid_argument` for wrong flags.
  */
 async function clusterOf(options: InstallOptions, restored: BackupHead | undefined): Promise<Located> {
   const restoredId = restored?.cluster_id;
-  const named = options.interface === undefined ? options.ip : addressOfInterface(options.interface);
+  const requestedIp = options.interface === undefined ? options.ip : addressOfInterface(options.interface);
   const files = [unitPrograms['photoncloud-controller'].settings, defaultConfigFile, installPaths.config];
   const file =
     existsSync(unfinishedStore) && !existsSync(defaultConfigFile) ? undefined : files.find((file) => existsSync(file));
-  const known =
+  const configured =
     file === undefined ? undefined : ((await readTable(file))['cluster'] as Partial<ClusterSection> | undefined);
-  const other = [known?.cluster_id, options.cluster].find((id) => id !== undefined && id !== restoredId);
-  if (restoredId !== undefined && other !== undefined)
-    throw new PhotonError('invalid_argument', `the backup is of the cluster ${restoredId}, not ${other}`, {
+  const conflictingId = [configured?.cluster_id, options.cluster].find((id) => id !== undefined && id !== restoredId);
+  if (restoredId !== undefined && conflictingId !== undefined)
+    throw new PhotonError('invalid_argument', `the backup is of the cluster ${restoredId}, not ${conflictingId}`, {
       next: 'Omit --cluster, and use a machine that belongs to no other cluster',
     });
-  if (restoredId === undefined && known?.cluster_id !== undefined && known.endpoints)
-    return keptCluster(known.cluster_id, known.endpoints, { ...options, named });
-  const outside = named ?? (await addressTowards(anywhere)) ?? '';
-  const place = restored ? await restoredPlace(restored, outside, named) : newPlace(options, outside);
-  await checkAddress(outside, place);
-  const ip = place?.address ?? outside;
+  if (restoredId === undefined && configured?.cluster_id !== undefined && configured.endpoints)
+    return keptCluster(configured.cluster_id, configured.endpoints, { ...options, named: requestedIp });
+  const machineIp = requestedIp ?? (await addressTowards(anywhere)) ?? '';
+  const meshPlace = restored ? await restoredPlace(restored, machineIp, requestedIp) : newPlace(options, machineIp);
+  await checkAddress(machineIp, meshPlace);
+  const ip = meshPlace?.address ?? machineIp;
   // One user may use several clusters, and keeps their files apart by their ids.
   const clusterId = restoredId ?? options.cluster ?? `cluster-${sha256Hex(await readMachineId()).slice(0, 4)}`;
   const meta = {
@@ -250,10 +251,10 @@ async function clusterOf(options: InstallOptions, restored: BackupHead | undefin
     environment: options.environment ?? defaultEnvironment,
     ...(options.serviceRange !== undefined && { service_range: options.serviceRange }),
     ...(options.allowFrom && { operator_networks: options.allowFrom }),
-    ...(place && { network: 'wireguard', wireguard_range: place.range }),
+    ...(meshPlace && { network: 'wireguard', wireguard_range: meshPlace.range }),
   };
   checkedMeta(meta, '--cluster, --allow-from, --service-range and --wireguard-range');
-  return { clusterId, endpoints: [`https://${ip}:${installPorts.store}`], ip, mesh: await meshAt(place) };
+  return { clusterId, endpoints: [`https://${ip}:${installPorts.store}`], ip, mesh: await meshAt(meshPlace) };
 }
 
 /**
@@ -269,13 +270,13 @@ async function keptCluster(
   const place =
     saved ??
     (network === 'wireguard' ? await lostPlace(ip, wireguardRange ?? defaultWireguardRange, named) : undefined);
-  const outside = place?.endpoint ?? ip;
+  const machineIp = place?.endpoint ?? ip;
   // On other machines than the first one, `ip` is not their own address.
-  const isOtherAddress = named !== undefined && (named !== outside || (!place && !(await isOwnAddress(named))));
+  const isOtherAddress = named !== undefined && (named !== machineIp || (!place && !(await isOwnAddress(named))));
   if ((cluster ?? clusterId) !== clusterId || isOtherAddress)
     throw new PhotonError(
       'invalid_argument',
-      `this machine belongs to the cluster ${clusterId} at ${outside}, and install keeps its settings`,
+      `this machine belongs to the cluster ${clusterId} at ${machineIp}, and install keeps its settings`,
       {
         next: advise`Omit --cluster, --ip and --interface. For a new address of the first machine: ${commandFor('reconnect', { ip: 'ADDRESS' })}. Of another one: ${commandFor('readForEdit', { kind: 'node', id: 'ID' })}`,
       },
@@ -294,8 +295,8 @@ async function keptCluster(
 }
 
 /**
- * Rebuilds the place of a first machine that has lost its file of the mesh. No other machine knows it: the store
- * listens only there.
+ * Rebuilds the WireGuard addresses of the first machine after the loss of its mesh file; undefined on any other
+ * machine. No other machine can supply them: the store listens only in the mesh. `named` is the address from the flags.
  */
 async function lostPlace(address: string, range: string, named: string | undefined): Promise<MeshPlace | undefined> {
   if (!isInRange(range, address) || !existsSync(unitPrograms['photoncloud-chainfire'].settings)) return undefined;
@@ -311,7 +312,10 @@ function newPlace({ network, wireguardRange }: InstallOptions, endpoint: string)
   throw new PhotonError('invalid_argument', '--wireguard-range needs --network wireguard');
 }
 
-/** Returns the place in the mesh after a restore. A node keeps its own; a new machine takes that of the lost one. */
+/**
+ * Returns this machine's WireGuard addresses after a restore; undefined if the backup has no mesh. A node keeps its
+ * own; a new machine takes the lost one's. `outside` is its address outside the mesh, and `named` that from the flags.
+ */
 async function restoredPlace(
   { wireguard }: BackupHead,
   outside: string,
@@ -531,7 +535,10 @@ async function hasFirewallRules(): Promise<boolean> {
   return agent !== undefined && agent.mesh?.enabled !== false && agent.mesh?.packet_filter !== false;
 }
 
-/** Waits until the node is active, and until `doctor` passes. */
+/**
+ * Ends an installation: waits until the node is active and `doctor` passes, prints the next steps, and returns the exit
+ * code. For a restored cluster that is still frozen, it only prints how to continue.
+ */
 async function finish({ backup, clusterId, host, mesh, user }: Installation): Promise<number> {
   const { signal, terminal } = host;
   terminal.err('checking the installation\n');

@@ -40,14 +40,14 @@ export async function uninstall(
 ): Promise<number> {
   const release = await requireRelease();
   requireRoot();
-  const data = await dataPaths();
+  const pathsToPurge = await dataPaths();
   const { data_dir: dataDir, docker = {} } = existsSync(defaultConfigFile) ? await readTable(defaultConfigFile) : {};
   if (existsSync(unitPrograms['photoncloud-etcd'].settings))
     terminal.err(
       `This machine is a member of etcd. If its cluster continues, that needs: ${commandLine('removeControlPlane', { machine: 'ADDRESS' })}\n`,
     );
   await warnOfOldContainers(terminal, docker as EngineSettings);
-  if (!yes) await confirm(terminal, purge ? data : undefined);
+  if (!yes) await confirm(terminal, purge ? pathsToPurge : undefined);
   await endTrial();
   // Removing a unit lets systemd read its files again.
   for (const dropIn of scopeDropIns) await rm(dropIn, { force: true });
@@ -58,7 +58,7 @@ export async function uninstall(
   }
   if (existsSync(defaultConfigFile)) {
     terminal.err(`removing apps and rules${purge ? ', and deleting volumes' : ''}\n`);
-    const said = await runProgram(join(release.dir, 'photoncloud-agent'), [
+    const agentOutput = await runProgram(join(release.dir, 'photoncloud-agent'), [
       'clean',
       ...(purge ? ['--volumes'] : []),
     ]).catch((thrown: unknown) => {
@@ -66,19 +66,21 @@ export async function uninstall(
         next: 'Fix that, then run the command again',
       });
     });
-    terminal.out(said);
+    terminal.out(agentOutput);
   }
   // Even after an installation that failed before the machine joined.
   if (existsSync(unitFileOf(wireguardUnit))) await removeWireguard();
   await removeUnit(wireguardUnit);
   for (const rule of ownUfwRules((await tryTool('ufw', 'show', 'added')) ?? ''))
     await runUfw(['delete', ...rule.split(' ')]);
-  if (purge) await deleteData(data);
+  if (purge) await deleteData(pathsToPurge);
   terminal.out(`PhotonCloud no longer runs on this machine.\n`);
   if (purge && typeof dataDir === 'string' && existsSync(dataDir))
     terminal.out(`${dataDir} stays, because it may have other files. It has the node's keys: delete it yourself.\n`);
-  if (!purge && data.length > 0)
-    terminal.out(`Its volumes stay, and so do ${data.join(', ')}. \`${commandLine('install')}\` starts it again.\n`);
+  if (!purge && pathsToPurge.length > 0)
+    terminal.out(
+      `Its volumes stay, and so do ${pathsToPurge.join(', ')}. \`${commandLine('install')}\` starts it again.\n`,
+    );
   return exitCodes.done;
 }
 
@@ -86,8 +88,8 @@ export async function uninstall(
 type EngineSettings = Parameters<typeof engineSocketOf>[0];
 
 /**
- * Names the containers that a stack has taken over, as nothing starts them afterwards. An engine that does not respond
- * has none to name.
+ * Warns of the stopped Docker Compose containers that a stack has replaced, as nothing starts them after the uninstall.
+ * Prints nothing if the engine does not respond.
  */
 export async function warnOfOldContainers(
   terminal: Pick<InstallHost['terminal'], 'err'>,

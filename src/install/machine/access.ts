@@ -51,7 +51,10 @@ export async function hasAccess(user: SudoUser, clusterId: string): Promise<bool
   );
 }
 
-/** Returns the user's configuration file: beside config.toml if that names another cluster. */
+/**
+ * Issues store credentials for the user behind `sudo`, and saves them in that user's configuration directory. Returns
+ * the configuration file, which is beside config.toml if that names another cluster.
+ */
 export async function giveAccess(
   host: InstallHost,
   user: SudoUser,

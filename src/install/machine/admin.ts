@@ -34,7 +34,10 @@ export async function runAsAdmin<T>(
 
 const patienceMs = 180_000;
 
-/** Repeats a step until it returns a value. After three minutes, throws its last error, or `timeout` with `what`. */
+/**
+ * Repeats a step until it returns a value other than undefined. Errors are retried too, except those of invalid input.
+ * After three minutes, throws its last error, or `timeout` with `what`.
+ */
 export async function insist<T>(signal: AbortSignal, what: string, step: () => Promise<T | undefined>): Promise<T> {
   const until = performance.now() + patienceMs;
   for (;;) {

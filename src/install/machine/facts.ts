@@ -107,6 +107,7 @@ export async function isAccepted(socket: Socket): Promise<boolean> {
   return connecting.status === 'fulfilled';
 }
 
+/** Checks whether a program's unit is active and enabled, and has the unit file of the current release. */
 async function isRunning(program: UnitProgram): Promise<boolean> {
   const { isActive, isEnabled } = await readUnitState(program);
   return (
@@ -116,6 +117,7 @@ async function isRunning(program: UnitProgram): Promise<boolean> {
   );
 }
 
+/** Names the systemd unit, or else the process, that has the listening socket with this inode. */
 async function ownerOf(port: number, inode: string): Promise<{ port: number; owner: string }> {
   const found = processWithSocket(inode);
   if (!found) return { port, owner: 'another process' };
@@ -159,6 +161,10 @@ export async function askDocker(): Promise<DockerFacts['info']> {
   return info && { liveRestore: info['LiveRestoreEnabled'] === true, isInSwarm: swarm?.LocalNodeState === 'active' };
 }
 
+/**
+ * Reads the distribution's Caddy unit; undefined if it is off. It `isUnused` if it runs the package's unchanged
+ * Caddyfile.
+ */
 async function readCaddyUnit(): Promise<MachineFacts['caddyUnit']> {
   const { isActive, isEnabled } = await readUnitState('caddy');
   if (!isActive && !isEnabled) return undefined;

@@ -58,7 +58,10 @@ export function printTroubles(
   return troubles.some(({ result }) => result === 'fail');
 }
 
-/** Prepares the machine for `node add`, and prints its troubles and the changes that it has made, as JSON. */
+/**
+ * Prepares the machine for `node add`, unless a check fails. Prints the warnings and failures of the checks, and the
+ * changes that it has made, as JSON.
+ */
 export async function prepare({ terminal }: InstallHost, isIngress: boolean, isInMesh: boolean): Promise<number> {
   const release = await requireRelease();
   const facts = await readMachine();

@@ -105,7 +105,10 @@ export interface KnownSettings {
   ingressId?: string | undefined;
 }
 
-/** Returns the settings as the agent has last seen them; empty if it has saved none. */
+/**
+ * Returns the cluster's record as the agent has last saved it, and this node's id if it serves routes. Returns an empty
+ * object if the agent has saved nothing.
+ */
 export async function knownSettings(): Promise<KnownSettings> {
   const paths = await agentPaths();
   const saved = paths && (await readState<{ desired: DesiredState }>(paths.desired));

@@ -6,7 +6,10 @@ import type { ClusterSection } from '#platform/config.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { withTable } from '#install/store/client-config.ts';
 
-/** Keeps all other lines. Ignores a file that is missing, or is for another cluster. */
+/**
+ * Sets fields in tables of a TOML file, and keeps all other lines. Ignores a file that is missing, or is for another
+ * cluster.
+ */
 export async function changeSettings(
   file: string,
   clusterId: string,

@@ -54,8 +54,8 @@ export async function knowsPeer({ public_key: key }: Peer): Promise<boolean> {
 }
 
 /**
- * Lets this node reach a restored store, whose key it can learn from no store. Stops the agent, which would overwrite
- * that.
+ * Makes the first machine this node's WireGuard peer and only relay, so that it reaches a restored store: it cannot
+ * learn the new key from a store. Stops the agent meanwhile, which would overwrite the change.
  */
 export async function dialFirst(first: Peer): Promise<void> {
   const paths = await ownPaths();

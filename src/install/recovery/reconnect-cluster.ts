@@ -64,7 +64,7 @@ export async function reconnect(
 const stepOf = (clusterId: string, args: string): string =>
   `photoncloud-ctl --cluster ${quote(clusterId)} machine reconnect ${args}`;
 
-/** Closes the shell. */
+/** Runs `machine reconnect` on a machine, returns the state that it reports, and closes the shell. */
 async function runStep(shell: RootShell, clusterId: string, args: string): Promise<NodeState> {
   try {
     const state = readNodeState(await shell.run(stepOf(clusterId, args)));
@@ -75,7 +75,10 @@ async function runStep(shell: RootShell, clusterId: string, args: string): Promi
   }
 }
 
-/** Points the other nodes at this machine's store over SSH, and returns which have failed and what is left to do. */
+/**
+ * Points the other nodes and the named `hosts` at the first machine's store over SSH. Confirms a pending restore if no
+ * machine has failed and nothing is at risk. Returns which have failed, and what is left to do.
+ */
 async function reconnectNodes(
   context: InstallContext,
   hosts: readonly string[],
@@ -88,9 +91,9 @@ async function reconnectNodes(
   const targets: Target[] = [
     ...others.map((node) => {
       const at = (host: string) => openNodeShell({ ...context, env }, { ...node, ip: host }, sshUser);
-      const outside = peers.get(node.ip)?.endpoint;
+      const publicEndpoint = peers.get(node.ip)?.endpoint;
       // A WireGuard mesh leads there only once the node knows this machine's key.
-      const open = () => (outside === undefined ? at(node.ip) : at(outside).catch(() => at(node.ip)));
+      const open = () => (publicEndpoint === undefined ? at(node.ip) : at(publicEndpoint).catch(() => at(node.ip)));
       return { name: `node/${node.node_id}`, nodeId: node.node_id, open };
     }),
     ...hosts.map((host) => ({ name: host, open: () => openShell(context, host) })),

@@ -41,8 +41,8 @@ const [store, etcd, controller, agent] = [
 const isConfigured = (program: UnitProgram): boolean => existsSync(unitPrograms[program].settings);
 
 /**
- * Prints the `NodeState` of this machine. `isFirst`: it runs the store, and has this address. `peer`: its record in a
- * WireGuard mesh.
+ * Points this machine's programs at the store at `ip`, restarts them, and prints its node id and running instances as
+ * JSON. `isFirst`: this machine runs that store. `peer`: the store's machine in the WireGuard mesh, if there is one.
  */
 export async function reconnectMachine(
   { terminal }: InstallHost,
@@ -55,8 +55,8 @@ export async function reconnectMachine(
     throw new PhotonError('invalid_argument', `this machine is no node of the cluster ${clusterId}`);
   const paths = pathsOf(String(dataDir));
   // In a mesh, the restored store has the address of the lost one, and only its key differs.
-  const isOther = peer !== undefined && !(await knowsPeer(peer));
-  if (!isFirst) await refuseWorkingNode((cluster as ClusterSection).endpoints, isOther ? undefined : ip);
+  const hasNewKey = peer !== undefined && !(await knowsPeer(peer));
+  if (!isFirst) await refuseWorkingNode((cluster as ClusterSection).endpoints, hasNewKey ? undefined : ip);
   if (peer) await dialFirst(peer);
   await (isFirst ? moveStore(clusterId, ip) : leaveControlPlane(ip));
   await pointSettings(clusterId, ip, isFirst);
@@ -73,6 +73,7 @@ export async function reconnectMachine(
  */
 async function refuseWorkingNode(endpoints: readonly string[], ip: string | undefined): Promise<void> {
   if ((ip !== undefined && endpoints.includes(clientUrl(ip))) || (await askReadiness(agent)) !== undefined) return;
+  // A working store refuses a client without a certificate.
   for (const endpoint of endpoints)
     if ((await testHandshake(endpoint, {})).answer === 'refused')
       throw new PhotonError('conflict', `this node still follows the store at ${endpoint}, which works`, {

@@ -82,7 +82,10 @@ export async function checkRerun(host: InstallHost, nodeId: string, rerun: Rerun
     );
 }
 
-/** Returns the exit code. Throws `conflict` if a previous machine still runs, and `aborted`. */
+/**
+ * Restores the lost machines' volumes onto this node, the `successor`, and waits until all services are ready. Prints
+ * what is missing, and returns the exit code. Throws `conflict` if a previous machine still runs, and `aborted`.
+ */
 export function restoreServices(
   host: InstallHost,
   backup: FoundBackup,
@@ -107,18 +110,20 @@ export function restoreServices(
     if (target && (await snapshotOf(context)).tables.backupTargets.has(target.name))
       await renewTarget((input) => addBackupTarget(context, input), target);
     const { tables } = await snapshotOf(context);
-    const held = unsavedPaths(tables).filter((path) => tables.meta?.record.restore?.missing?.paths.includes(path));
-    await holdMissing(context, successor.nodeId, held);
-    const missing = await restoreWithImages(host, context, successor.nodeId);
-    missing.push(...(await setPasswords(host, context)));
-    missing.push(...(await awaitServices(host, context, missing)));
+    const stillMissingPaths = unsavedPaths(tables).filter((path) =>
+      tables.meta?.record.restore?.missing?.paths.includes(path),
+    );
+    await recordMissingPaths(context, successor.nodeId, stillMissingPaths);
+    const shortfalls = await restoreWithImages(host, context, successor.nodeId);
+    shortfalls.push(...(await setPasswords(host, context)));
+    shortfalls.push(...(await awaitServices(host, context, shortfalls)));
     // Only services on other nodes mount the remaining paths, and no later run would end their holds.
-    if (missing.length === 0) await holdMissing(context, successor.nodeId, []);
+    if (shortfalls.length === 0) await recordMissingPaths(context, successor.nodeId, []);
     if (tables.meta?.record.restore?.is_drill)
       context.terminal.out(
         `This cluster is a drill, and makes no backups. To end it: ${commandLine('uninstall', { purge: true })}\n`,
       );
-    return report(context, missing, restoreWarnings((await snapshotOf(context)).tables));
+    return report(context, shortfalls, restoreWarnings((await snapshotOf(context)).tables));
   });
 }
 
@@ -164,7 +169,7 @@ async function recordLoss(
   for (const id of lost) await deleteNodeKeys(context.store, context.clusterId, id, []);
   // Once the cluster continues, apps may have written data here.
   if (!hasData && tables.meta?.record.restore?.confirmed === false) lost.add(successor.nodeId);
-  await holdMissing(context, successor.nodeId, unsavedPaths(tables));
+  await recordMissingPaths(context, successor.nodeId, unsavedPaths(tables));
   const writes = lossWrites(tables, lost, successor).map(({ record, ...write }) => ({
     ...write,
     ...(record && { value: encodeRecord(record) }),
@@ -176,7 +181,7 @@ async function recordLoss(
 }
 
 /** Records which of these paths are missing or empty on this machine. */
-async function holdMissing(context: InstallContext, nodeId: string, needed: readonly string[]): Promise<void> {
+async function recordMissingPaths(context: InstallContext, nodeId: string, needed: readonly string[]): Promise<void> {
   const { services } = (await snapshotOf(context)).tables;
   const mounts = new Set(
     [...services.values()].flatMap(({ record }) => (record.run?.volumes ?? []).map(({ source }) => join(source, '.'))),
@@ -257,7 +262,10 @@ async function restoreData(host: InstallHost, context: InstallContext, nodeId: s
   return missingData(createContext(snapshot), nodeId);
 }
 
-/** Runs the jobs of `passwordJobs`, and returns those that have not succeeded. */
+/**
+ * Runs the jobs that set the passwords of restored databases, one after another, and returns those that have not
+ * succeeded.
+ */
 async function setPasswords(host: InstallHost, context: InstallContext): Promise<Shortfall[]> {
   const failed: Shortfall[] = [];
   for (const job of passwordJobs((await snapshotOf(context)).tables)) {
@@ -293,8 +301,8 @@ async function awaitServices(
 }
 
 /**
- * Makes a row count as restored once its instances are ready, except replicas that have no node. If none has a node, it
- * has failed. A rollout that was paused or had failed before the loss stays so.
+ * Adapts a service's progress row to a restore. It is done once all replicas that have a node are ready, and has failed
+ * if none has one. If its rollout was paused or had failed before, only the number of ready instances counts.
  */
 function untilRestored({ clusterId }: InstallContext, row: Row): Row {
   const evaluate: Row['evaluate'] = (mirror) => {
@@ -318,27 +326,33 @@ async function awaitAll(
   timeoutMs: number,
 ): Promise<[Row, Progress][]> {
   if (rows.length === 0) return [];
-  const last = new Map<Row, Progress>(
+  const latestProgress = new Map<Row, Progress>(
     rows.map((row) => [row, { state: 'waiting', text: 'the store did not respond' }]),
   );
-  const patient = rows.map(
+  const rowsWithDeferredFailure = rows.map(
     (row, at): Row => ({
       name: row.name,
       evaluate: (mirror) => {
-        if (at === 0) for (const row of rows) last.set(row, row.evaluate(mirror));
-        const { advice: _advice, ...progress } = last.get(row) as Progress;
+        // The first row evaluates all, so that each sees the current state of the others.
+        if (at === 0) for (const row of rows) latestProgress.set(row, row.evaluate(mirror));
+        const { advice: _advice, ...progress } = latestProgress.get(row) as Progress;
         // The first failure would end the wait.
-        const goesOn = progress.state === 'failed' && [...last.values()].some(({ state }) => state === 'waiting');
-        return goesOn ? { ...progress, state: 'waiting' } : progress;
+        const othersStillWait =
+          progress.state === 'failed' && [...latestProgress.values()].some(({ state }) => state === 'waiting');
+        return othersStillWait ? { ...progress, state: 'waiting' } : progress;
       },
     }),
   );
-  await host.showWait(context.endpoints, waitRows(context, { rows: patient, watched }, timeoutMs), timeoutMs);
+  await host.showWait(
+    context.endpoints,
+    waitRows(context, { rows: rowsWithDeferredFailure, watched }, timeoutMs),
+    timeoutMs,
+  );
   if (context.signal.aborted)
     throw new PhotonError('aborted', 'the restore is not complete', {
       next: 'To continue, run the same command again',
     });
-  return [...last].filter(([, { state }]) => state !== 'done');
+  return [...latestProgress].filter(([, { state }]) => state !== 'done');
 }
 
 /** Prints what was not restored and what to check, and returns the exit code. */

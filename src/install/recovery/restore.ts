@@ -89,8 +89,9 @@ export function saveUnfinished(state: Unfinished | undefined, dir: string = inst
 }
 
 /**
- * Reads the backup that the options name, with keys that it asks for or finds on standard input. Writes nothing. Throws
- * `invalid_argument`, and as `Restic`.
+ * Reads and decrypts the backup that `--restore` names: a file, or the newest one at a backup target that the recovery
+ * key opens. Asks for the keys, or takes them from standard input. Returns undefined without the flag. Throws if there
+ * is no usable backup.
  */
 export async function openBackup(host: InstallHost, options: RestoreOptions): Promise<FoundBackup | undefined> {
   const { drill, hostKey, machinesAreOff, recoveryKeyFile: keyFile, region, restore: location } = options;
@@ -162,7 +163,10 @@ interface NewMachine {
   isIngress: boolean;
 }
 
-/** Creates the CA and the store. */
+/**
+ * Creates this machine's CA and store from a backup. The new store replaces an existing one, which is kept under
+ * another name, only once it is complete.
+ */
 export async function restoreCluster(host: InstallHost, backup: FoundBackup, machine: NewMachine): Promise<void> {
   const { head, keys } = backup;
   for (const program of await enabledPrograms()) await systemctl('stop', program);
@@ -246,19 +250,23 @@ export async function runningAmong(nodes: readonly Node[]): Promise<string[]> {
   return (await Promise.all(probes)).flat();
 }
 
-/** Returns the previous record of the node that this machine takes over. */
+/**
+ * Marks the cluster's record as restored, and gives this machine the node that it replaces. The cluster stays frozen
+ * unless continuing is safe: no risks, and no previous agent runs. Returns that node's previous record.
+ */
 async function markRestored(
   admin: InstallContext,
   head: BackupHead,
   { hasJoined, ip, isDrill, isIngress, staysFrozen }: NewMachine,
 ): Promise<Node | undefined> {
-  const restored = await readRestore(admin);
+  const clusterState = await readRestore(admin);
   const machineId = await readMachineId();
-  const writerId = restored.nodes.find((node) => node.machine_id === head.machine_id)?.node_id;
-  const own = nodeToTakeOver(restored.nodes, { hostname: hostname(), ip, machineId }, writerId);
-  const lostId = lostNodeId(own, machineId, writerId);
+  const writerId = clusterState.nodes.find((node) => node.machine_id === head.machine_id)?.node_id;
+  const replacedNode = nodeToTakeOver(clusterState.nodes, { hostname: hostname(), ip, machineId }, writerId);
+  const lostId = lostNodeId(replacedNode, machineId, writerId);
   // `install` then joins as this node.
-  if (own) await changeRecord(admin, 'node', [own.node_id], (node) => takenOver(node, { ip, isIngress, machineId }));
+  if (replacedNode)
+    await changeRecord(admin, 'node', [replacedNode.node_id], (node) => takenOver(node, { ip, isIngress, machineId }));
   const restore: Restore = {
     backup_at: head.created_at,
     restored_at: timestamp(admin.clock.now()),
@@ -266,12 +274,12 @@ async function markRestored(
     confirmed: false,
     ...(isDrill && { is_drill: true }),
   };
-  restore.confirmed = !hasJoined && !staysFrozen && restoreRisks(restored, restore, []).length === 0;
-  restore.confirmed &&= (await runningAmong(restored.nodes)).length === 0;
+  restore.confirmed = !hasJoined && !staysFrozen && restoreRisks(clusterState, restore, []).length === 0;
+  restore.confirmed &&= (await runningAmong(clusterState.nodes)).length === 0;
   const nonce = admin.random.hex(4);
   await changeRecord(admin, 'cluster', [], (meta) => ({
     ...meta,
     restore: { ...restore, ...foldersAfterRestore(meta, nonce) },
   }));
-  return own;
+  return replacedNode;
 }

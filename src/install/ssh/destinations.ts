@@ -44,15 +44,16 @@ export async function machineIdOf(shell: RootShell): Promise<string> {
 }
 
 /**
- * Opens a root shell on a node: on this machine if it has the node's address, else as `node add` did, else at the
- * node's address as `sshUser`. Throws `conflict` if the node has only stated its address or another machine answers,
- * and as `openShell`.
+ * Opens a root shell on a node: locally if this machine has the node's address, else at the SSH destination that `node
+ * add` used, else at the node's address as `sshUser`. Throws `conflict` if that address is unverified or has another
+ * machine id, and `process_failed` if SSH fails.
  */
 export async function openNodeShell(
   context: ShellContext & Destinations,
   node: Machine & Pick<Node, 'ip' | 'joined_from'>,
   sshUser?: string,
 ): Promise<RootShell> {
+  // `joined_from` is the address from which the node has joined. It stays until a controller has verified `ip`.
   const { ip, joined_from: caller = ip, machine_id: machineId, node_id: nodeId } = node;
   const remembered = await rememberedDestination(context, node);
   if (caller !== ip && remembered === undefined)

@@ -48,7 +48,7 @@ async function unpack(file: string, dir: string): Promise<Release> {
   return release;
 }
 
-/** Lets a machine keep a release, unless it has it, and returns its directory there. Changes nothing that runs. */
+/** Copies a release to a machine, unless it has it, and returns its directory there. Changes nothing that runs. */
 export async function copyRelease(shell: RootShell, { dir, id }: Release): Promise<string> {
   const kept = `${installPaths.releases}/${id}`;
   if ((await shell.run(`[ -d ${kept} ] || echo missing`)).includes('missing'))

@@ -111,7 +111,7 @@ async function asRoot(terminal: Terminal, name: string, login: Login, close: Roo
     try {
       return await login(
         `${prefix}sh -c ${quote(`${systemPath}; cd /; ${script}`)}`,
-        password === undefined ? input : after(password, input),
+        password === undefined ? input : withPasswordFirst(password, input),
       );
     } catch (thrown) {
       throw failure(name, thrown);
@@ -129,7 +129,7 @@ async function askPassword({ ask }: Terminal, name: string): Promise<string> {
   });
 }
 
-function after(password: string, input: string | Buffer | Readable): Readable {
+function withPasswordFirst(password: string, input: string | Buffer | Readable): Readable {
   async function* chunks(): AsyncGenerator<string | Buffer> {
     yield `${password}\n`;
     yield* input instanceof Readable ? input : [input];

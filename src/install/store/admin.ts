@@ -37,16 +37,17 @@ export async function findAdministrator(
   refusePlaintext(context.endpoints);
   const storeCa = await StoreCa.open(source, context.clusterId, context.clock.now());
   const { caFile } = context.connection;
-  const named = caFile === undefined ? undefined : await readFile(caFile, 'utf8');
-  const foreignCa = named === undefined || storeCa.isOwn(named) ? undefined : caFile;
-  const ca = (foreignCa && named) ?? storeCa.roots();
+  const configuredCaPem = caFile === undefined ? undefined : await readFile(caFile, 'utf8');
+  const foreignCa = configuredCaPem === undefined || storeCa.isOwn(configuredCaPem) ? undefined : caFile;
+  const ca = (foreignCa && configuredCaPem) ?? storeCa.roots();
   const members = await Promise.all(context.endpoints.map((endpoint) => readMember(endpoint, storeCa, ca)));
   const common = { storeCa, members, foreignCa };
   return { ...common, connection: await administering(context, common) };
 }
 
 /**
- * Runs `act` with full access, then closes the connections. Throws as `findAdministrator`, and as `checkClusterFormat`.
+ * Runs `act` with full access to the store, then closes the connections. If the store does not accept the cluster's CA
+ * yet, `act` still runs, without `admin` and `access`. Throws as `findAdministrator`, and for an unsupported format.
  */
 export async function asAdministrator<T, C extends InstallContext>(
   context: Reach & { store: Store; over(connection: StoreOptions): C },
@@ -96,23 +97,24 @@ async function administering(
   const generation = commonCa(storeCa, members);
   if (!generation) return undefined;
   const { certFile, keyFile, username, password, passwordFile, tls } = context.connection;
-  const own = storeCa.own(generation);
-  const minted: StoreOptions = {
+  const issued = storeCa.own(generation);
+  const withNewCertificate: StoreOptions = {
     endpoints: context.endpoints,
     ...(tls && { tls }),
-    identity: () => own,
+    identity: () => issued,
     ...(foreignCa !== undefined && { caFile: foreignCa }),
   };
   const configured = {
-    ...minted,
+    ...withNewCertificate,
     ...(certFile !== undefined && keyFile !== undefined && { certFile, keyFile }),
     ...(username !== undefined && { username }),
     ...(password !== undefined && { password }),
     ...(passwordFile !== undefined && { passwordFile }),
   };
-  for (const candidate of [minted, configured]) {
+  for (const candidate of [withNewCertificate, configured]) {
     const access = new StoreAccess(context.clusterId, candidate);
     try {
+      // Only tests whether these credentials may read the users and roles.
       await access.plan([]);
       return candidate;
     } catch (thrown) {
@@ -125,7 +127,7 @@ async function administering(
     'store_denied',
     'authentication is already on in etcd, and the given credentials may not manage its users',
     {
-      where: minted.endpoints.join(', '),
+      where: withNewCertificate.endpoints.join(', '),
       next: "Run the command once as a user with etcd's role root: --username NAME --password-file FILE, or --cert-file and --key-file",
     },
   );

@@ -32,7 +32,7 @@ export class StoreCa {
   readonly #clusterId: string;
   readonly #now: number;
   #record: CertificateAuthorities | undefined;
-  #known: Authorities | undefined;
+  #fallbackSigner: Authorities | undefined;
 
   private constructor(generations: readonly Authorities[], clusterId: string, now: number) {
     this.#generations = generations;
@@ -61,7 +61,7 @@ export class StoreCa {
    * yet.
    */
   signLike(certPem: string): void {
-    this.#known = this.#generations.find(({ issuing }) => certPem.includes(issuing.certPem));
+    this.#fallbackSigner = this.#generations.find(({ issuing }) => certPem.includes(issuing.certPem));
   }
 
   /** Returns the CAs that sign now or next: etcd must accept certificates of all of them. */
@@ -97,6 +97,7 @@ export class StoreCa {
     );
   }
 
+  /** Checks whether the store's CA record trusts a generation's root. Without a record, all are trusted. */
   isTrusted({ root }: Authorities): boolean {
     return this.#record === undefined || trustedRoots(this.#record).some(({ ca_id }) => ca_id === root.caId);
   }
@@ -120,7 +121,7 @@ export class StoreCa {
   /** Checks whether the signing CA has issued the certificate, and it is valid for another month. */
   isFresh(certPem: string): boolean {
     const certificate = new X509Certificate(certPem);
-    return certificate.checkIssued(this.#signing().issuing.certificate) && this.#lasts(certificate);
+    return certificate.checkIssued(this.#signing().issuing.certificate) && this.#isValidForAMonth(certificate);
   }
 
   /** Returns why a certificate that etcd uses should be replaced; undefined if it is fine, or not from this CA. */
@@ -129,20 +130,24 @@ export class StoreCa {
     const issuer = this.#generations.find(({ issuing }) => certificate.checkIssued(issuing.certificate));
     if (!issuer) return undefined;
     if (!current.includes(issuer)) return `uses a certificate of the CA ${issuer.issuing.caId}, which no longer signs`;
-    return this.#lasts(certificate)
+    return this.#isValidForAMonth(certificate)
       ? undefined
       : `uses a certificate that expires ${timestamp(certificate.validToDate.getTime())}`;
   }
 
-  #lasts(certificate: X509Certificate): boolean {
+  #isValidForAMonth(certificate: X509Certificate): boolean {
     return certificate.validToDate.getTime() > this.#now + yearMs / 12;
   }
 
+  /**
+   * Returns the CA generation that signs: the one that the store's record names, else that of `signLike`, else the
+   * newest.
+   */
   #signing(): Authorities {
     const signing = this.#record && signingCa(this.#record);
     const found =
       this.#generations.find(({ issuing }) => issuing.caId === signing?.ca_id) ??
-      this.#known ??
+      this.#fallbackSigner ??
       this.#generations.at(-1);
     if (!found) throw new PhotonError('internal', 'the CA has no generations');
     return found;

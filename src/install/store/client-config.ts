@@ -56,22 +56,24 @@ function tableIn(text: string, table: string): Record<string, unknown> {
 }
 
 /**
- * Sets fields in a table; undefined removes a field. Replaces single lines, so that the rest of the text stays as it
- * is.
+ * Returns a TOML text with these fields set in a table; undefined removes a field. It replaces single lines, so that
+ * comments and the rest of the text stay. If that gives a wrong result, it renders the whole text again.
  */
-export function withTable(text: string, table: string, named: Record<string, unknown>): string {
-  const fields = definedFields(named);
-  const desired = Object.fromEntries(definedFields({ ...tableIn(text, table), ...named }));
+export function withTable(text: string, table: string, changes: Record<string, unknown>): string {
+  const fields = definedFields(changes);
+  const desired = Object.fromEntries(definedFields({ ...tableIn(text, table), ...changes }));
   const lines = text === '' ? [] : text.replace(/\n$/, '').split('\n');
-  const found = lines.findIndex((line) => line.trimStart().startsWith(`[${table}]`));
-  if (found < 0) lines.push(...(lines.length > 0 ? [''] : []), `[${table}]`);
-  const from = (found < 0 ? lines.length - 1 : found) + 1;
-  const length = lines.slice(from).findIndex((line) => /^\s*\[/.test(line));
-  const section = lines.splice(from, length < 0 ? lines.length : length);
-  const kept = section.filter((line) => !Object.keys(named).includes(/^\s*([a-z_]+)\s*=/.exec(line)?.[1] ?? ''));
-  lines.splice(from, 0, ...fields.map(([name, value]) => stringify({ [name]: value }).trim()), ...kept);
-  const next = `${lines.join('\n')}\n`;
-  if (unlessThrown(() => isDeepStrictEqual({ ...tableIn(next, table) }, desired))) return next;
+  const headerAt = lines.findIndex((line) => line.trimStart().startsWith(`[${table}]`));
+  if (headerAt < 0) lines.push(...(lines.length > 0 ? [''] : []), `[${table}]`);
+  const bodyAt = (headerAt < 0 ? lines.length - 1 : headerAt) + 1;
+  const bodyLength = lines.slice(bodyAt).findIndex((line) => /^\s*\[/.test(line));
+  const section = lines.splice(bodyAt, bodyLength < 0 ? lines.length : bodyLength);
+  const untouchedLines = section.filter(
+    (line) => !Object.keys(changes).includes(/^\s*([a-z_]+)\s*=/.exec(line)?.[1] ?? ''),
+  );
+  lines.splice(bodyAt, 0, ...fields.map(([name, value]) => stringify({ [name]: value }).trim()), ...untouchedLines);
+  const edited = `${lines.join('\n')}\n`;
+  if (unlessThrown(() => isDeepStrictEqual({ ...tableIn(edited, table) }, desired))) return edited;
   // Editing lines failed, for example because a list spans several lines: writes the whole file again.
   return stringify({ ...parse(text), [table]: desired });
 }

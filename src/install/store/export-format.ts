@@ -29,7 +29,7 @@ interface Head extends ExportFacts {
 /** Bytes that are not UTF-8 are encoded as base64. */
 type Line = ({ key: string; value: string } | { key_base64: string; value_base64: string }) & { created?: number };
 
-const cutOff = (where: string): PhotonError =>
+const invalidExport = (where: string): PhotonError =>
   new PhotonError('invalid_argument', 'the export is incomplete or invalid', {
     where,
     expected: `the output of ${commandName('exportStore').text}`,
@@ -37,7 +37,7 @@ const cutOff = (where: string): PhotonError =>
 
 function checkFormat({ photoncloud_export: format }: Partial<Head>, where: string): void {
   if (isUnsupportedFormat(format)) throw formatError('invalid_argument', 'the export', format, where);
-  if (!Number.isSafeInteger(format)) throw cutOff(where);
+  if (!Number.isSafeInteger(format)) throw invalidExport(where);
 }
 
 export async function isDirectory(path: string): Promise<boolean> {
@@ -55,7 +55,7 @@ export async function readAccess(path: string): Promise<SavedUsers | undefined> 
     }
   const access: unknown = head?.access;
   if (access === undefined || isSaved(access)) return access;
-  throw cutOff(path);
+  throw invalidExport(path);
 }
 
 /** Checks whether a value has the form of the users and roles in an export. */
@@ -86,7 +86,7 @@ function itemOf(line: Partial<Record<string, unknown>>, where: string): Item {
   const age = typeof created === 'number' ? { created } : {};
   if (typeof key === 'string' && typeof value === 'string')
     return { key: Buffer.from(key), value: Buffer.from(value), ...age };
-  if (typeof key_base64 !== 'string' || typeof value_base64 !== 'string') throw cutOff(where);
+  if (typeof key_base64 !== 'string' || typeof value_base64 !== 'string') throw invalidExport(where);
   return { key: Buffer.from(key_base64, 'base64'), value: Buffer.from(value_base64, 'base64'), ...age };
 }
 
@@ -101,13 +101,13 @@ export async function* exportLines(
   items: AsyncIterable<Item>,
   summing: Summing,
 ): AsyncGenerator<string> {
-  const spell = (line: Head | Line | Sum): string => `${JSON.stringify(line)}\n`;
-  yield spell({ photoncloud_export: formatVersion, ...facts });
+  const jsonLine = (line: Head | Line | Sum): string => `${JSON.stringify(line)}\n`;
+  yield jsonLine({ photoncloud_export: formatVersion, ...facts });
   for await (const item of items) {
     summing.add(item);
-    yield spell(lineOf(item));
+    yield jsonLine(lineOf(item));
   }
-  yield spell(summing.sum());
+  yield jsonLine(summing.sum());
 }
 
 export async function writeFileExport(path: string, facts: ExportFacts, items: AsyncIterable<Item>): Promise<Sum> {
@@ -134,7 +134,9 @@ export async function writeWhole(
   }
 }
 
-/** Splits at line feeds only: readline also splits at U+2028, which JSON does not escape. */
+/**
+ * Yields the lines of a file. It splits at line feeds only: readline also splits at U+2028, which JSON does not escape.
+ */
 async function* linesOf(path: string): AsyncGenerator<string> {
   let begun: Buffer[] = [];
   for await (const data of createReadStream(path)) {
@@ -152,8 +154,8 @@ async function* linesOf(path: string): AsyncGenerator<string> {
 }
 
 /**
- * Reads an export. It may throw only at the end if the file is incomplete: the caller must read all items before it
- * writes any.
+ * Yields the items of an export in one file: a header line, the items, and a line with their checksum. For an
+ * incomplete file it may throw only at the end, so the caller must read all items before it writes any.
  */
 export async function* readFileExport(path: string): AsyncGenerator<Item> {
   const summing = new Summing();
@@ -165,7 +167,7 @@ export async function* readFileExport(path: string): AsyncGenerator<Item> {
       if (isFirst) {
         checkFormat(line, path);
         isFirst = false;
-      } else if (expected) throw cutOff(path);
+      } else if (expected) throw invalidExport(path);
       else if ('digest' in line) expected = line as Sum;
       else {
         const item = itemOf(line, path);
@@ -176,14 +178,14 @@ export async function* readFileExport(path: string): AsyncGenerator<Item> {
   } catch (thrown) {
     throw onDisk(path, thrown);
   }
-  if (!expected) throw cutOff(path);
+  if (!expected) throw invalidExport(path);
   compareSums(expected, summing.sum(), path);
 }
 
 function parsed(text: string, where: string): object {
   const line = parseJson(text);
   if (typeof line === 'object' && line !== null) return line;
-  throw cutOff(where);
+  throw invalidExport(where);
 }
 
 // ---------------------------------------------------------------- a directory
@@ -313,11 +315,11 @@ export async function* readDirectoryExport(path: string): AsyncGenerator<Item> {
 async function readSummary(path: string): Promise<Summary> {
   const where = join(path, summaryName);
   const text = await readFile(where, 'utf8').catch((thrown: NodeJS.ErrnoException) => {
-    throw thrown.code === 'ENOENT' ? cutOff(path) : thrown;
+    throw thrown.code === 'ENOENT' ? invalidExport(path) : thrown;
   });
   const summary = parsed(text, where) as Partial<Summary>;
   checkFormat(summary, where);
-  if (typeof summary.created !== 'object') throw cutOff(where);
+  if (typeof summary.created !== 'object') throw invalidExport(where);
   return summary as Summary;
 }
 

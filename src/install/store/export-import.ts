@@ -43,7 +43,10 @@ export interface TransferSummary extends Sum {
   rights?: 'saved' | 'denied' | 'restored' | 'open';
 }
 
-/** Calls `write` with the users and all keys of one revision. */
+/**
+ * Calls `write` with the format, the users and all keys of the store's current revision. Returns its result, and a
+ * summary: the revision, the number of skipped keys with a lease, and whether the users could be read.
+ */
 export async function readStore<T>(
   connection: StoreOptions,
   write: (facts: ExportFacts & { photoncloud_export: number }, items: AsyncIterable<Item>) => Promise<T>,
@@ -51,13 +54,14 @@ export async function readStore<T>(
   const source = new Transfer(connection);
   try {
     const seen = { leased: 0, revision: 0 };
-    const first = await source.revision();
+    const currentRevision = await source.revision();
     const users = await saveUsers(connection);
     const access = users !== undefined && users !== 'denied' && { access: users };
-    const format = await formatOfExport(itemsOf(source, { ...seen }, first));
+    // A first pass finds the format. It gets a copy of `seen`, so that keys are not counted twice.
+    const format = await formatOfExport(itemsOf(source, { ...seen }, currentRevision));
     const written = await write(
-      { photoncloud_export: format, revision: first, ...access },
-      itemsOf(source, seen, first),
+      { photoncloud_export: format, revision: currentRevision, ...access },
+      itemsOf(source, seen, currentRevision),
     );
     return { written, summary: { ...seen, ...(users && { rights: access ? 'saved' : 'denied' }) } };
   } finally {
@@ -72,7 +76,10 @@ export async function exportStore(connection: StoreOptions, path: string): Promi
   return { ...written, ...summary };
 }
 
-/** Returns the format to state in an export. Until an upgrade is finished, the previous release can import it too. */
+/**
+ * Returns the format to state in an export: this program's if a cluster has been upgraded to it, and otherwise the
+ * oldest, so that the previous release can import it too.
+ */
 async function formatOfExport(items: AsyncIterable<Item>): Promise<number> {
   for await (const { key, value } of items)
     if (kindOfKey(key.toString()) === 'cluster' && (formatIn(value.toString()) ?? oldestFormat) >= formatVersion)
@@ -144,8 +151,8 @@ interface FillOptions {
 }
 
 /**
- * Writes items to a store, which must be empty unless `force` is set, and raises the epoch of each cluster. Verifies a
- * store that was empty.
+ * Writes items to a store, which must be empty unless `force` is set, and raises the epoch of each cluster. An existing
+ * history, and the head of an audit chain that is further ahead, are kept. Verifies a store that was empty.
  */
 async function fill(
   target: Transfer,

@@ -43,23 +43,23 @@ export function commonCa(storeCa: StoreCa, members: readonly Member[]): Authorit
 export function tlsProblems({ anonymous, known }: Member, storeCa: StoreCa): string[] {
   if (anonymous.answer === 'plain') return ['does not use TLS yet'];
   if (anonymous.answer === 'none') return [`does not respond (${anonymous.reason})`];
-  const refusals = storeCa.current().filter((generation) => known.get(generation)?.answer !== 'accepted');
-  const retired = [...known].filter(
+  const refusedCas = storeCa.current().filter((generation) => known.get(generation)?.answer !== 'accepted');
+  const acceptedRetiredCas = [...known].filter(
     ([generation, { answer }]) => answer === 'accepted' && !storeCa.isTrusted(generation),
   );
   const [accepted] = [...known.values()].filter((handshake) => handshake.answer === 'accepted');
   const { distrust, server } = accepted ?? {};
-  const doubt =
+  const certificateProblem =
     distrust === undefined
       ? server && storeCa.doubtAbout(server)
       : `uses a certificate that programs do not trust (${distrust})`;
   return [
     ...(anonymous.answer === 'accepted' ? ['accepts clients without a certificate'] : []),
-    ...refusals.map(({ issuing }) => `does not accept certificates of the CA ${issuing.caId}`),
-    ...retired.map(
+    ...refusedCas.map(({ issuing }) => `does not accept certificates of the CA ${issuing.caId}`),
+    ...acceptedRetiredCas.map(
       ([{ issuing }]) => `still accepts certificates of the CA ${issuing.caId}, which is no longer trusted`,
     ),
-    ...(doubt === undefined ? [] : [doubt]),
+    ...(certificateProblem === undefined ? [] : [certificateProblem]),
   ];
 }
 
@@ -72,7 +72,8 @@ export async function writeMemberFiles(dir: string, host: string, storeCa: Store
 const modeFor = (group: number | undefined): number => (group === undefined ? 0o600 : 0o640);
 
 /**
- * Replaces the certificate only if it is missing, expires soon, is for another address, or is not from the signing CA.
+ * Writes a member's key and certificate into `dir`. Keeps existing ones, unless the certificate expires soon, is for
+ * another address, or is not from the signing CA.
  */
 export async function writeMemberCertificate(
   dir: string,

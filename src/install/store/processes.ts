@@ -53,7 +53,7 @@ export class Machine {
     }
     await diskFiles.write(file, `${process.pid}\n`, 0o600);
     // Ends the agent first: it would restart the processes of services.
-    return (await endAll(() => processesWith(mark, this.#dir))) + (await this.#endWork());
+    return (await endAll(() => processesWith(mark, this.#dir))) + (await this.#endAgentsProcesses());
   }
 
   /** Starts a program in the background, with its output in its log file. */
@@ -77,13 +77,13 @@ export class Machine {
     return new Promise((done, failed) => {
       const child = spawn(process.execPath, [program, ...args], { stdio: 'pipe', env: this.#environment() });
       let out = '';
-      let said = '';
+      let errorOutput = '';
       child.stdout.setEncoding('utf8').on('data', (text: string) => (out += text));
-      child.stderr.setEncoding('utf8').on('data', (text: string) => (said += text));
+      child.stderr.setEncoding('utf8').on('data', (text: string) => (errorOutput += text));
       child.stdin.on('error', () => undefined).end(input);
       child.once('error', failed);
       child.once('close', (code) =>
-        code === 0 ? done(out) : failed(new PhotonError('process_failed', said.trim() || out, { where: name })),
+        code === 0 ? done(out) : failed(new PhotonError('process_failed', errorOutput.trim() || out, { where: name })),
       );
     });
   }
@@ -92,7 +92,7 @@ export class Machine {
   async untilListening(name: string, port: number): Promise<void> {
     const until = performance.now() + readyWithinMs;
     while (!listensAt(this.#children.get(name)?.pid ?? 0, port)) {
-      await this.#checkRuns(name);
+      await this.#throwIfExited(name);
       if (performance.now() > until)
         throw new PhotonError('timeout', `${name} does not listen after ${readyWithinMs / 1000} s`, {
           where: this.logOf(name),
@@ -105,7 +105,7 @@ export class Machine {
   /** Resolves when the operator stops the cluster. Throws if a program ends by itself. */
   async untilOver(): Promise<void> {
     while (!this.#signal.aborted) {
-      for (const name of this.#children.keys()) await this.#checkRuns(name);
+      for (const name of this.#children.keys()) await this.#throwIfExited(name);
       await new Promise((resolve) => setTimeout(resolve, 200));
     }
   }
@@ -119,7 +119,7 @@ export class Machine {
       const timer = setTimeout(() => child.kill('SIGKILL'), endWithinMs);
       await ended;
       clearTimeout(timer);
-      if (child === this.#children.get('photoncloud-agent')) await this.#endWork();
+      if (child === this.#children.get('photoncloud-agent')) await this.#endAgentsProcesses();
     }
     this.#lock?.close();
   }
@@ -131,7 +131,7 @@ export class Machine {
     return { ...Object.fromEntries(others), [mark]: this.#dir };
   }
 
-  async #checkRuns(name: string): Promise<void> {
+  async #throwIfExited(name: string): Promise<void> {
     if (this.#signal.aborted) throw new PhotonError('aborted', 'interrupted');
     const child = this.#children.get(name);
     if (child?.exitCode === null && child.signalCode === null && child.pid !== undefined) return;
@@ -146,7 +146,7 @@ export class Machine {
   }
 
   /** Ends the processes that the agent started: services, sidecars and Caddy. */
-  #endWork(): Promise<number> {
+  #endAgentsProcesses(): Promise<number> {
     const place = path.join(this.#dir, 'node/processes/');
     return endAll(() =>
       processesNaming('PHOTONCLOUD_PROCESS').flatMap((found) => (found.value.startsWith(place) ? [found.process] : [])),

@@ -31,25 +31,30 @@ export function saveUsers(connection: StoreOptions): Promise<SavedUsers | 'denie
 }
 
 /**
- * Restores `saved`, if the source had users. Returns 'open' if authentication is off but should be on; undefined if
- * nothing is to do.
+ * Restores the `saved` users, and turns authentication on if all members are among the endpoints and require client
+ * certificates. Returns 'restored', 'denied' without the right to manage users, or 'open' if authentication should be
+ * on but stays off. Returns undefined if no users were saved and nothing is to do.
  */
 export function restoreUsers(
   connection: StoreOptions,
   saved: SavedUsers | undefined,
 ): Promise<'restored' | 'open' | 'denied' | undefined> {
   return withAccess(connection, async (access) => {
-    if (!saved) return (await access.isOn()) || !(await wantCertificates(connection.endpoints)) ? undefined : 'open';
+    if (!saved)
+      return (await access.isOn()) || !(await allRequireCertificates(connection.endpoints)) ? undefined : 'open';
     await access.restore(saved);
     if (await access.isOn()) return 'restored';
-    if ((await access.members()).count > connection.endpoints.length || !(await wantCertificates(connection.endpoints)))
+    if (
+      (await access.members()).count > connection.endpoints.length ||
+      !(await allRequireCertificates(connection.endpoints))
+    )
       return 'open';
     await access.turnOn();
     return 'restored';
   });
 }
 
-async function wantCertificates(endpoints: readonly string[]): Promise<boolean> {
+async function allRequireCertificates(endpoints: readonly string[]): Promise<boolean> {
   if (!endpoints.every((endpoint) => endpoint.startsWith('https:'))) return false;
   const answers = await Promise.all(endpoints.map((endpoint) => testHandshake(endpoint, {})));
   return answers.every(({ answer }) => answer === 'refused');

@@ -45,7 +45,10 @@ const pollMs = 500;
 const isOnTrial = (): boolean => existsSync(installPaths.revertUnit);
 const isCurrent = async ({ id }: Release): Promise<boolean> => (await currentRelease())?.id === id;
 
-/** Makes this program's release the machine's current one. If daemons run another one, it starts on trial. */
+/**
+ * Makes this program's release the machine's current one. If daemons run another release, the new one starts on trial:
+ * the machine rolls back unless they become ready.
+ */
 export async function activate(host: InstallHost): Promise<number> {
   requireRoot();
   const release = await requireRelease();
@@ -130,9 +133,9 @@ async function awaitReadiness(
   while (performance.now() - unreadyAt < steadyMs) {
     await sleep(pollMs, undefined, { signal });
     const problem = await whyUnready(release, programs);
-    const now = await Promise.all(programs.map(mainPidOf));
+    const currentPids = await Promise.all(programs.map(mainPidOf));
     if (!(await isCurrent(release))) throw new PhotonError('timeout', reported || 'it was ready too late');
-    const ended = programs.find((_, at) => now[at] === 0 || now[at] !== pids[at]);
+    const ended = programs.find((_, at) => currentPids[at] === 0 || currentPids[at] !== pids[at]);
     if (ended) throw new PhotonError('process_failed', `${ended} has ended; see journalctl -u ${ended}`);
     if (problem === undefined) continue;
     if (problem !== reported) terminal.out(`waiting: ${problem}\n`);
@@ -142,8 +145,8 @@ async function awaitReadiness(
 }
 
 /**
- * Restarts a program unless it runs as the current release says. A foreign program, such as etcd, restarts only for a
- * changed unit.
+ * Restarts a program unless it already runs with the current release's unit file and code. A third-party program, such
+ * as etcd, restarts only for a changed unit. Kills a program that does not stop in time.
  */
 async function followCurrent(program: UnitProgram): Promise<void> {
   const hasUnit = (await diskFiles.read(unitFileOf(program))) === (await unitIn(installPaths.current, program));
@@ -191,6 +194,7 @@ export async function endTrial(): Promise<void> {
   if (hasSystemd()) await systemctl('daemon-reload');
 }
 
+/** Runs the unit that rolls back to the previous release, and waits until it has finished. */
 async function revertNow(signal: AbortSignal): Promise<void> {
   await systemctl('start', revertService).catch((thrown: unknown) => {
     if (isOnTrial()) throw thrown;

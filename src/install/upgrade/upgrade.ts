@@ -84,9 +84,9 @@ export function upgrade(run: Run, files: readonly string[]): Promise<Upgraded> {
 /** Switches all machines back to their previous release. */
 export function rollback(run: Run): Promise<{ switched: Switched[] }> {
   return withMachines(run, async (machines, format) => {
-    const kept = (_shell: RootShell, { id }: ReleaseInfo): Promise<string> =>
+    const existingDirectory = (_shell: RootShell, { id }: ReleaseInfo): Promise<string> =>
       Promise.resolve(join(installPaths.releases, id));
-    return { switched: await switchAll(run, plan.planRollback(machines, format), kept) };
+    return { switched: await switchAll(run, plan.planRollback(machines, format), existingDirectory) };
   });
 }
 
@@ -138,13 +138,13 @@ async function switchAll<R extends ReleaseInfo>(
       );
     } catch (thrown) {
       const { code, message } = asPhotonError(thrown);
-      const back =
+      const rollbackAdvice =
         at > 0 && plan.compareVersions(to.version, from.version) > 0
           ? `. To go back: ${commandLine('rollBackUpgrade')}`
           : '';
       throw new PhotonError(code, message.replace(/^photoncloud-ctl: /, ''), {
         where: node,
-        next: `Stopped after ${at} of ${count(switches.length, 'machine')}. To continue, run the same command again${back}`,
+        next: `Stopped after ${at} of ${count(switches.length, 'machine')}. To continue, run the same command again${rollbackAdvice}`,
       });
     }
   }

@@ -63,24 +63,24 @@ export function updateSettingsOf(
   const update = service.update ?? {};
   const hasData = hasImageVolumes || dataVolumes(service.run).length > 0;
   // With subsets, the name of a slot leads to one instance.
-  const isExclusive =
+  const mustStopFirst =
     hasData ||
     service.subsets !== undefined ||
     hasExternalAddress(service.run) ||
     machinePortsOf(service.run).length > 0;
-  const isOverruled = isExclusive && update.order === 'start-first';
+  const overridesStartFirst = mustStopFirst && update.order === 'start-first';
   const maxSurge = update.max_surge ?? 1;
-  const isAlone =
-    isExclusive ||
+  const prefersStopFirst =
+    mustStopFirst ||
     claimedPortsOf(service).length > 0 ||
     service.run?.join?.network === true ||
     service.run?.unit !== undefined;
-  const byDefault = isAlone || maxSurge === 0 ? 'stop-first' : 'start-first';
-  const order = isOverruled ? 'stop-first' : (update.order ?? byDefault);
+  const defaultOrder = prefersStopFirst || maxSurge === 0 ? 'stop-first' : 'start-first';
+  const order = overridesStartFirst ? 'stop-first' : (update.order ?? defaultOrder);
   const maxUnavailable = update.max_unavailable ?? (order === 'stop-first' ? 1 : 0);
   return {
     order,
-    max_unavailable: isOverruled ? Math.max(1, maxUnavailable) : maxUnavailable,
+    max_unavailable: overridesStartFirst ? Math.max(1, maxUnavailable) : maxUnavailable,
     max_surge: maxSurge,
     min_ready_s: update.min_ready_s ?? 0,
     deadline_s: update.deadline_s ?? 600,

@@ -50,10 +50,10 @@ export function checkModule(run: Run, service: Service, refuse: Refuse): void {
  * Refuses the mounts that a WebAssembly module cannot have: named volumes, and targets that overlap or are malformed.
  */
 function checkDirectories({ secrets, volumes = [] }: Run, refuse: Refuse): void {
-  const earlier = secrets?.length ? [secretsDirectory] : [];
+  const earlierTargets = secrets?.length ? [secretsDirectory] : [];
   for (const [at, { source, target }] of volumes.entries()) {
     const path = `$.run.volumes[${at}]`;
-    const own = normalizePath(target);
+    const normalizedTarget = normalizePath(target);
     if (!source.startsWith('/'))
       refuse(
         `${path}.source`,
@@ -61,8 +61,10 @@ function checkDirectories({ secrets, volumes = [] }: Run, refuse: Refuse): void 
         'module',
         `of a module must be the absolute path of a directory; found ${show(source)}`,
       );
-    const other = earlier.find((other) => own.startsWith(`${other}/`) || other.startsWith(`${own}/`));
-    if (own === '/' || own.includes(':'))
+    const other = earlierTargets.find(
+      (other) => normalizedTarget.startsWith(`${other}/`) || other.startsWith(`${normalizedTarget}/`),
+    );
+    if (normalizedTarget === '/' || normalizedTarget.includes(':'))
       refuse(
         `${path}.target`,
         target,
@@ -76,6 +78,6 @@ function checkDirectories({ secrets, volumes = [] }: Run, refuse: Refuse): void 
         'module',
         `of a module must be neither above nor below ${other}; choose another path`,
       );
-    earlier.push(own);
+    earlierTargets.push(normalizedTarget);
   }
 }

@@ -75,11 +75,14 @@ export function checkUpdate(service: Service, refuse: Refuse): void {
   }
 }
 
-/** Refuses fields that the agent can follow only for apps that it runs itself, if the service has no `run`. */
+/**
+ * Refuses fields that have no effect if the service has no `run`, as the agent then does not start its app. Also
+ * refuses `recover`, `pre_stop` and `health.restart_after_s` without the settings that they need.
+ */
 export function checkManagedOnly(service: Service, refuse: Refuse): void {
   const { after, after_started, disconnect, health, pre_stop, run } = service;
   const protocol = calledProtocolOf(service);
-  const found = {
+  const fieldsThatNeedRun = {
     $after: after,
     $after_started: after_started,
     $disconnect: disconnect,
@@ -88,7 +91,7 @@ export function checkManagedOnly(service: Service, refuse: Refuse): void {
     $databases: service.databases,
     '$health.restart_after_s': health?.restart_after_s,
   };
-  for (const [path, value] of Object.entries(found)) {
+  for (const [path, value] of Object.entries(fieldsThatNeedRun)) {
     if (value === undefined || run) continue;
     refuse(
       path.replace('$', '$.'),
@@ -120,9 +123,9 @@ export function checkHealth(service: Service, refuse: Refuse): void {
   const { health, run } = service;
   if (!health) return;
   const { type, healthy_after } = healthOf({ health, protocol: calledProtocolOf(service) });
-  const isInside = type === 'command' || type === 'image';
+  const runsInsideApp = type === 'command' || type === 'image';
   const { hasImage, schedulesChecks } = abilitiesOf(run ?? {});
-  if (isInside && !run)
+  if (runsInsideApp && !run)
     refuse('$.health.type', type, 'run', 'needs an app that the agent starts; use http, tcp or grpc');
   if (type === 'image' && !hasImage)
     refuse('$.health.type', type, 'docker_only', 'needs an image; use command, http, tcp or grpc');
@@ -130,7 +133,7 @@ export function checkHealth(service: Service, refuse: Refuse): void {
     refuse('$.health.command', undefined, 'required', 'is missing: type command needs a program');
   if (type !== 'command' && health.command)
     refuse('$.health.command', health.command, 'health_type', `is for type command; found type ${type}`);
-  if (isInside && schedulesChecks && healthy_after > 1)
+  if (runsInsideApp && schedulesChecks && healthy_after > 1)
     refuse(
       '$.health.healthy_after',
       healthy_after,

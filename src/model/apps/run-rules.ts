@@ -169,6 +169,7 @@ function checkEnv(run: Run, service: Service, refuse: Refuse): void {
     // A container listens where its image decides. Without a port, the agent sets none.
     if (abilitiesOf(run).isContainer || calledProtocolOf(service) === undefined) continue;
     const extra = extraPortsOf(service).find(({ port }) => name === `PORT_${port}`);
+    // A process gets `PORT` and `PORT_<number>` from the agent, so the service may only repeat its fixed host port.
     if ((name === 'PORT' || extra) && value !== String((extra ?? run).host_port))
       refuse(path, value, 'reserved', 'is set by the agent to the port that the app listens on; leave it out');
   }
@@ -182,6 +183,7 @@ export function checkAssignment(assignment: Assignment, refuse: Refuse): void {
     refuse('$.app', undefined, 'required', 'is missing: a managed assignment needs the address of its app');
 }
 
+/** Refuses a run spec whose id is not the digest of its content. */
 export function checkRunSpec({ run, spec_id: id }: RunSpec, refuse: Refuse): void {
   try {
     if (specIdOf(run) === id) return;

@@ -16,8 +16,8 @@ export function specKeyOf(clusterId: string, parsed: ParsedEntry | undefined): s
 const joined = new WeakMap<Entry<Assignment>, ParsedEntry>();
 
 /**
- * Fills in an assignment's `run` from its run spec; other records stay as they are. `find` returns the record under a
- * key.
+ * Fills in an assignment's `run` from the run spec that it names, which `find` looks up by key. If that is missing or
+ * invalid, the assignment is returned as invalid. Other records stay as they are.
  */
 export function withRunSpec(
   clusterId: string,

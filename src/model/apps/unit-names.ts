@@ -15,8 +15,9 @@ export function containerName(cluster: string, instance: string): string {
 }
 
 /**
- * Returns the default host name of a container. It survives updates, because apps such as RabbitMQ keep their data
- * under it. In a stack it resolves: further replicas have the numbers of Docker Compose, which counts from 1.
+ * Returns the default host name of a container, `SERVICE-SLOT`. It survives updates, because apps such as RabbitMQ keep
+ * their data under it. In a stack, slots after the first have Docker Compose's numbers, which count from 1, so that the
+ * name resolves: `web-0`, `web-2`, `web-3`.
  */
 export function defaultHostnameOf({
   service,

@@ -68,6 +68,7 @@ export function normalizedIp(text: string): string | undefined {
   const groups = groupsOf(text);
   const [high = 0, low = 0] = groups.slice(6);
   if (hexOf(groups.slice(0, 6)) === '0:0:0:0:0:ffff') return addressOfNumber(high * 65_536 + low);
+  // For each group, the number of zero groups that begin there. The first longest run becomes `::`.
   const zerosFrom = groups.map((_, at) => [...groups.slice(at), 1].findIndex((group) => group !== 0));
   const longestRun = Math.max(...zerosFrom);
   const at = zerosFrom.indexOf(longestRun);

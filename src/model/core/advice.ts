@@ -156,7 +156,10 @@ export function warningsIn({ advice_actions: actions = [], warnings }: { warning
 
 // ---------------------------------------------------------------- as a command line
 
-/** Returns the action for a command, with the fields of `input` that the command has. */
+/**
+ * Returns the action for a command: the fields of `given` that the command has, and its command line, quoted for a
+ * shell.
+ */
 export function actionOf(name: CommandName, given: Readonly<Record<string, unknown>>): AdviceAction {
   const [spelling, fields = {}]: Spelling = commandTable[name];
   const present = Object.entries(fields).filter(([key]) => isSet(given[key]));
@@ -191,6 +194,10 @@ function isSet(value: unknown): boolean {
   return Array.isArray(value) ? value.length > 0 : value !== undefined && value !== false && value !== '';
 }
 
+/**
+ * Returns the command line words for one field's value: its flag alone for a switch, or each value with its flag or
+ * prefix.
+ */
 function wordsOf(field: Field, value: unknown): string[] {
   const { flag, prefix = '', separator, type } = field;
   if (type === 'switch') return flag === undefined ? [] : [flag];

@@ -11,8 +11,8 @@ export function editCommand(kind: Kind, ...ids: string[]): Advice {
 }
 
 /**
- * Returns the command that lets an instance leave the node that it is bound to. An instance without a slot was
- * registered by hand.
+ * Returns the command that lets an instance leave its node: it deletes an instance that was pinned or registered by
+ * hand (without a slot), and otherwise releases the data of its slot.
  */
 export function releaseCommand({ instance_id: id, pinned, service, slot }: ServiceInstance): Advice {
   return pinned || slot === undefined ? deleteCommand(`${service}/${id}`) : releaseVolumeCommand(`${service}/${slot}`);

@@ -111,18 +111,19 @@ const kindsByTop = Map.groupBy(Object.keys(kinds) as Kind[], (kind) => segmentsO
 
 /** Parses a key into its kind and ids; undefined if it is not the key of a record of this cluster. */
 export function parseKey(clusterId: string, key: string): ParsedKey | undefined {
-  const above = key.startsWith(root) ? root : Object.values(roots).find((root) => key.startsWith(root));
-  const prefix = `${above}/${clusterId}/`;
-  if (above === undefined || !key.startsWith(prefix)) return undefined;
-  const found = key.slice(prefix.length).split('/');
-  for (const kind of kindsByTop.get(found[0]) ?? []) {
-    if (segmentsOf[kind].length !== found.length || rootOf(kind) !== above) continue;
-    const ids = match(segmentsOf[kind], found);
+  const keyRoot = key.startsWith(root) ? root : Object.values(roots).find((root) => key.startsWith(root));
+  const prefix = `${keyRoot}/${clusterId}/`;
+  if (keyRoot === undefined || !key.startsWith(prefix)) return undefined;
+  const segments = key.slice(prefix.length).split('/');
+  for (const kind of kindsByTop.get(segments[0]) ?? []) {
+    if (segmentsOf[kind].length !== segments.length || rootOf(kind) !== keyRoot) continue;
+    const ids = match(segmentsOf[kind], segments);
     if (ids) return { kind, ids };
   }
-  return above === root ? parseReported(found) : undefined;
+  return keyRoot === root ? parseReported(segments) : undefined;
 }
 
+/** Parses the segments of a key below `reports/NODE/`, where an agent writes events and the output of jobs. */
 function parseReported([top, nodeId, ...path]: readonly string[]): ParsedKey | undefined {
   if (top !== 'reports' || !nodeId) return undefined;
   for (const kind of reportedKinds) {
@@ -132,6 +133,10 @@ function parseReported([top, nodeId, ...path]: readonly string[]): ParsedKey | u
   return undefined;
 }
 
+/**
+ * Matches the segments of a key against a kind's pattern, and returns the values of its `{field}`s; undefined if they
+ * differ.
+ */
 function match(segments: readonly string[], found: readonly string[]): Record<string, string> | undefined {
   const ids: Record<string, string> = {};
   for (const [at, segment] of segments.entries()) {

@@ -4,11 +4,11 @@ import { type Advice, asAdvice, asSentence } from '#model/core/advice.ts';
 import { type About, type Details, type Severity, type Shape, unnamed } from '#model/core/reason-row.ts';
 import { isReasonCode, type ReasonCode, rowOf } from './reasons.ts';
 
-const general = "read the log of the program that reports it, and the record's events";
+const fallbackAdvice = "read the log of the program that reports it, and the record's events";
 
 /**
- * Returns the advice for a reason, from its details or else its row: an imperative phrase in lower case, without a full
- * stop.
+ * Returns the advice for a reason: that in its details, or else that in the catalog of reasons. It is an imperative
+ * phrase in lower case, without a full stop. `about`: the names to use in commands; missing ones become placeholders.
  */
 export function adviceOn(
   code: string,
@@ -20,13 +20,13 @@ export function adviceOn(
   if (typeof reported === 'string')
     return asAdvice(reported.replace(/^[A-Z](?=[a-z])/, (first) => first.toLowerCase()));
 
-  const found = isReasonCode(code) ? rowOf(code).advice : undefined;
-  if (typeof found !== 'function') return asAdvice(found ?? general);
+  const catalogAdvice = isReasonCode(code) ? rowOf(code).advice : undefined;
+  if (typeof catalogAdvice !== 'function') return asAdvice(catalogAdvice ?? fallbackAdvice);
   try {
-    return asAdvice(found({ ...unnamed, ...about }, details as Details<Shape>));
+    return asAdvice(catalogAdvice({ ...unnamed, ...about }, details as Details<Shape>));
   } catch {
     // A node can report a code with the details of another one.
-    return asAdvice(general);
+    return asAdvice(fallbackAdvice);
   }
 }
 

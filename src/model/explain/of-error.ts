@@ -9,8 +9,9 @@ export interface Failure {
   facts: ErrorFacts;
 }
 
+/** Converts an error for storage in a record. Its next step is kept only if it is not the usual one for its code. */
 export function failureOf(error: PhotonError): Failure {
   const { code, facts, next } = error;
-  const isOwn = next !== undefined && next !== nextStep(code, {}, facts).text;
-  return { code, message: error.describe(), facts: { ...facts, ...(isOwn && { advice: next }) } };
+  const hasCustomAdvice = next !== undefined && next !== nextStep(code, {}, facts).text;
+  return { code, message: error.describe(), facts: { ...facts, ...(hasCustomAdvice && { advice: next }) } };
 }

@@ -68,25 +68,26 @@ type Needed<D> = { [N in keyof D]-?: undefined extends D[N] ? never : N }[keyof 
 
 const maxLengths = { text: 1000, list: 64 };
 
+/** Creates a reason. Long texts and lists in its details are truncated, so that it fits into a record. */
 export function reasonOf<C extends ReasonCode>(code: C, ...[details]: Given<C>): Reason<C> {
-  return { code, details: fittingDetails(details ?? {}) };
+  return { code, details: truncateDetails(details ?? {}) };
 }
 
-function fittingDetails(details: object): Record<string, unknown> {
+function truncateDetails(details: object): Record<string, unknown> {
   const defined = Object.entries(details).filter(([, value]) => value !== undefined);
-  return Object.fromEntries(defined.map(([name, value]) => [name, fitting(value)]));
+  return Object.fromEntries(defined.map(([name, value]) => [name, truncateValue(value)]));
 }
 
-function fitting(value: unknown): unknown {
-  if (Array.isArray(value)) return value.slice(0, maxLengths.list).map(fitting);
-  return typeof value === 'string' ? cut(value) : value;
+function truncateValue(value: unknown): unknown {
+  if (Array.isArray(value)) return value.slice(0, maxLengths.list).map(truncateValue);
+  return typeof value === 'string' ? truncateText(value) : value;
 }
 
-function cut(text: string): string {
+function truncateText(text: string): string {
   return text.length > maxLengths.text ? `${text.slice(0, maxLengths.text - 1)}…` : text;
 }
 
-/** Converts a failure to a reason, from its error's code, message and facts. */
+/** Converts a failure to a reason. If its code is unknown or its facts do not fit, the reason is `internal`. */
 export function reasonOfFailure({
   code,
   message,
@@ -96,7 +97,9 @@ export function reasonOfFailure({
   message: string;
   facts?: ErrorFacts;
 }): Reason {
-  return readReason(code, fittingDetails({ problem: message, ...facts })) ?? reasonOf('internal', { problem: message });
+  return (
+    readReason(code, truncateDetails({ problem: message, ...facts })) ?? reasonOf('internal', { problem: message })
+  );
 }
 
 /** Adds details to a reason, including details that its code does not declare. */
@@ -136,6 +139,7 @@ export interface Explained<C extends ReasonCode = ReasonCode> {
   message: string;
 }
 
+/** Creates a reason with its sentence, in the form that conditions and events store. */
 export function explain<C extends ReasonCode>(code: C, ...args: Given<C>): Explained<C> {
   return explainReason(reasonOf(code, ...args) as Reason) as Explained<C>;
 }
@@ -144,7 +148,7 @@ export function explainReason(reason: Reason): Explained {
   return {
     reason: reason.code,
     ...(hasDetails(reason) && { details: reason.details as ReasonDetails }),
-    message: cut(sentenceOf(reason)),
+    message: truncateText(sentenceOf(reason)),
   };
 }
 

@@ -2,6 +2,7 @@
 import { advise, commandFor } from '#model/core/advice.ts';
 import { row } from '#model/core/reason-row.ts';
 
+/** Returns the advice for an image without a trusted signature. `found`: a `MissingSignature`. */
 function signatureAdvice(image: string, found: string | undefined): string {
   const sign = `sign it with a key of policy.signed_by: cosign sign --key cosign.key ${image}. The agent checks again`;
   if (found === undefined || found === 'no_registry')

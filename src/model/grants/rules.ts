@@ -10,7 +10,7 @@ export function checkGrant(
 ): void {
   if (isLasting && spec !== undefined)
     refuse('$.spec_sha256', spec, 'grant', 'has no effect with later_revisions; leave one of them out');
-  // Nothing executes for a registered instance.
+  // A grant only for loopback may be for an instance that was registered by hand, which has no `run` to digest.
   if (!isLasting && spec === undefined && access.some((access) => !access.startsWith('loopback:')))
     refuse(
       '$.spec_sha256',

@@ -4,7 +4,7 @@ import type { CaddyFeature } from '#model/core/generated.ts';
 /** `encoder_flush`: it compresses a stream without delaying it. */
 export type ProbedFeature = CaddyFeature | 'encoder_flush';
 
-/** Returns the features for a node's report. With any other, version 2.0.0 would take the report for invalid. */
+/** Returns the features that a node may report. PhotonCloud 2.0.0 would reject a report with `encoder_flush`. */
 export function reportedFeatures(features: readonly ProbedFeature[]): CaddyFeature[] {
   return features.filter((feature) => feature !== 'encoder_flush');
 }

@@ -5,7 +5,7 @@ import type { Refuse } from '#model/core/problem.ts';
 import { isInServiceRange, parseServiceRange, serviceRangeOf } from '#model/network/service-range.ts';
 import { anyMeshOf } from '#model/network/wireguard.ts';
 
-/** Returns the floating address of a cluster. In a drill, it still belongs to the original cluster. */
+/** Returns the floating address of a cluster; undefined in a trial restore (drill), as the original still uses it. */
 export function floatingAddressOf(meta: ClusterMeta | undefined): string | undefined {
   return meta?.restore?.is_drill ? undefined : meta?.floating_address;
 }

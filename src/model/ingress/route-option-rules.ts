@@ -14,14 +14,14 @@ const maxGuardedSegments = 256;
 /** Headers that frame a message, or belong to a connection or to the mesh. */
 const reservedHeader =
   /^(connection|content-length|keep-alive|te|trailer|transfer-encoding|upgrade|x-photoncloud-.*)$/i;
-const forApps = ['request_headers', 'max_body_bytes', 'compress', 'sticky', 'unavailable_page'] as const;
+const optionsThatNeedAnApp = ['request_headers', 'max_body_bytes', 'compress', 'sticky', 'unavailable_page'] as const;
 
 /** Refuses options of routes that contradict each other, or that Caddy would not load as they are. */
 export function checkRouteOptions({ routes = [] }: Service, refuse: Refuse): void {
   const bytes = new TextEncoder().encode(JSON.stringify(routes)).length;
   if (bytes > maxBytes)
     refuse('$.routes', routes, 'size', `must have at most ${maxBytes} bytes as JSON; found ${bytes}`);
-  else checkGuards(routes, refuse);
+  else checkProtectedPathCount(routes, refuse);
   for (const [at, route] of routes.entries()) {
     const path = `$.routes[${at}]`;
     const { forward_auth: auth, host, redirect, unavailable_page: page } = route;
@@ -39,7 +39,7 @@ export function checkRouteOptions({ routes = [] }: Service, refuse: Refuse): voi
         'redirect',
         'must have no ? or #, because the path is appended; set keep_path to false',
       );
-    for (const field of forApps.filter((name) => route[name] !== undefined))
+    for (const field of optionsThatNeedAnApp.filter((name) => route[name] !== undefined))
       refuse(
         childPath(path, field),
         route[field],
@@ -55,7 +55,8 @@ function isBrokenPunycode(label: string): boolean {
   return decoded === label || domainToASCII(decoded) !== label;
 }
 
-function checkGuards(routes: NonNullable<Service['routes']>, refuse: Refuse): void {
+/** Refuses routes whose protected paths (those with access rules) have too many segments in total. */
+function checkProtectedPathCount(routes: NonNullable<Service['routes']>, refuse: Refuse): void {
   const all = routes.filter(isHttpRoute);
   const segments = all
     .flatMap((route) => protectedBelow(route, all))

@@ -47,7 +47,8 @@ export function routeOptionsOf(route: RouteOptions): RouteOptions {
 type PlacedRoute = RouteOptions & { host: string; path?: string };
 
 /**
- * Finds the protected routes of a service whose requests would reach this route if their path were spelled differently.
+ * Returns the routes with access rules that lie below the path of the given route, on a host that it matches. A request
+ * could bypass their rules through the given route, by spelling the path differently.
  */
 export function protectedBelow<T extends PlacedRoute>({ host, path = '/' }: PlacedRoute, routes: readonly T[]): T[] {
   const isBelow = (other = '/'): boolean =>

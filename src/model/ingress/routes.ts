@@ -22,9 +22,15 @@ export function streamsOf({
   name: service,
   routes = [],
 }: Pick<Service, 'name' | 'routes'>): { stream: Stream; at: number }[] {
-  return routes.flatMap(({ listen, protocol = 'tcp', port = protocol === 'udp' ? listen : undefined }, at) =>
-    listen === undefined ? [] : [{ stream: { listen, protocol, service, ...(port !== undefined && { port }) }, at }],
-  );
+  return routes.flatMap((route, at) => {
+    const { listen, protocol = 'tcp' } = route;
+    if (listen === undefined) return [];
+
+    // Without `port`, TCP leads to the service's main port, and UDP to the port with the same number.
+    const defaultPort = protocol === 'udp' ? listen : undefined;
+    const { port = defaultPort } = route;
+    return [{ stream: { listen, protocol, service, ...(port !== undefined && { port }) }, at }];
+  });
 }
 
 /** Formats the port of a TCP or UDP route, such as `5432/tcp`. */
@@ -55,7 +61,10 @@ export const routeProblems: ReadonlySet<string> = new Set([
   'port_taken',
 ]);
 
-/** Returns the addresses at which Caddy listens. With nothing to serve, it leaves its ports to apps. */
+/**
+ * Returns the addresses at which Caddy listens: those of the routing table, or else the configured ones. With nothing
+ * to serve it has none, so that apps can use its ports.
+ */
 export function caddyAddressesOf(table: IngressTable, { listen }: { listen: readonly string[] }): string[] {
   if (table.routes.length === 0 && !table.dashboard && !table.floating) return [];
   return table.listen.length > 0 ? table.listen : [...listen];

@@ -5,7 +5,7 @@ import type { IngressTable, Service } from '#model/core/generated.ts';
 import { type Refuse, refuseDuplicates } from '#model/core/problem.ts';
 import { isHttpRoute, streamName, streamsOf } from './routes.ts';
 
-/** Refuses routes that lead to no HTTP port, and duplicate ones. */
+/** Refuses HTTP routes that lead to a port without HTTP or gRPC, and duplicate routes of any kind. */
 export function checkRoutes(service: Service, refuse: Refuse): void {
   const routes = service.routes ?? [];
   if (service.protocol === 'tcp' && routes.some((route) => isHttpRoute(route) && route.port === undefined)) {
@@ -16,10 +16,10 @@ export function checkRoutes(service: Service, refuse: Refuse): void {
       `requires protocol http or grpc; found ${calledProtocolOf(service) ?? 'no ports'}`,
     );
   }
-  const extra = new Map(extraPortsOf(service).map(({ port, protocol }) => [port, protocol]));
+  const extraPortProtocols = new Map(extraPortsOf(service).map(({ port, protocol }) => [port, protocol]));
   for (const [at, { host, port }] of routes.entries()) {
     if (host === undefined) continue;
-    const protocol = port === undefined ? 'http' : extra.get(port);
+    const protocol = port === undefined ? 'http' : extraPortProtocols.get(port);
     if (protocol !== undefined && protocol !== 'tcp') continue;
     const found = protocol === undefined ? `${port}, which is not there` : `protocol ${protocol}`;
     refuse(

@@ -6,7 +6,10 @@ import type { Refuse } from '#model/core/problem.ts';
 
 const streamFields: readonly string[] = ['listen', 'protocol', 'port'];
 
-/** Checks that each route has either a host or `listen`, and only the fields of its kind. */
+/**
+ * Checks that each route has either a host (HTTP) or `listen` (TCP, UDP), and only the fields of its kind, and that a
+ * TCP or UDP route leads to a suitable port. `routeFields`: the known fields of a route; others are ignored here.
+ */
 export function checkStreams(service: Service, routeFields: readonly string[], refuse: Refuse): void {
   for (const [at, route] of (service.routes ?? []).entries()) {
     const path = `$.routes[${at}]`;
@@ -30,19 +33,21 @@ export function checkStreams(service: Service, routeFields: readonly string[], r
  * of `ingress`.
  */
 function targetProblem(service: Service, { port, protocol }: Stream): string | undefined {
-  const { ports, protocol: main, udp_ports: udp = [] } = service;
+  const { ports, protocol: mainProtocol, udp_ports: udpPorts = [] } = service;
   if (protocol === 'udp')
-    return udp.includes(port ?? 0)
+    return udpPorts.includes(port ?? 0)
       ? undefined
       : `must be one of udp_ports, which containers in a stack can have; found ${port}`;
   if (port === undefined) {
-    if (ports[main] === undefined) return 'is missing: the service has no main port';
-    return main === 'tcp'
+    if (ports[mainProtocol] === undefined) return 'is missing: the service has no main port';
+    return mainProtocol === 'tcp'
       ? undefined
-      : `is missing: a TCP route needs a port with protocol tcp, and the main port has ${main}`;
+      : `is missing: a TCP route needs a port with protocol tcp, and the main port has ${mainProtocol}`;
   }
-  const declared =
-    port === ports[main] ? main : extraPortsOf(service).find((candidate) => candidate.port === port)?.protocol;
-  if (declared === 'tcp' || (declared === undefined && hasEveryPort(service))) return undefined;
-  return `must be a port of the service with protocol tcp; found ${declared === undefined ? `${port}, which is not there` : `protocol ${declared}`}`;
+  const declaredProtocol =
+    port === ports[mainProtocol]
+      ? mainProtocol
+      : extraPortsOf(service).find((candidate) => candidate.port === port)?.protocol;
+  if (declaredProtocol === 'tcp' || (declaredProtocol === undefined && hasEveryPort(service))) return undefined;
+  return `must be a port of the service with protocol tcp; found ${declaredProtocol === undefined ? `${port}, which is not there` : `protocol ${declaredProtocol}`}`;
 }

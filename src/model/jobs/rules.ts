@@ -21,7 +21,10 @@ export const serviceOnly = [
   'subsets',
 ] as const;
 
-/** Refuses fields that don't fit the kind: a job has no replicas, calls or updates, and a service has no runs. */
+/**
+ * Refuses fields that don't fit the kind: a job has no replicas, calls or updates, and a service has no runs. Also
+ * refuses a job without `run`, and a service or job that waits for itself.
+ */
 export function checkJob(service: Service, refuse: Refuse): void {
   const isJob = service.kind === 'job';
   for (const field of isJob ? serviceOnly : (['job', 'schedule'] as const)) {

@@ -27,10 +27,13 @@ export function targetSpecOf(service: Service): TargetSpec {
   };
 }
 
-/** Returns the settings of calls. `queue_ms` gets no default, because routes have another one than apps. */
+/**
+ * Returns the traffic settings with their defaults; undefined if sidecars need none. `queue_ms`, the time that a call
+ * waits for an instance, gets no default: sidecars use different ones for routes and for apps.
+ */
 function trafficOf(service: Service): TargetSpec['traffic'] {
   const { queue_ms: _default, ...settings } = trafficSettingsOf(service);
-  // No instance follows the last one of a stopped service.
+  // A call need not wait for a service that is scaled to zero.
   const queueMs = service.run && service.replicas === 0 ? 0 : service.traffic?.queue_ms;
   if (queueMs !== undefined) return { ...settings, queue_ms: queueMs };
   return service.traffic && settings;

@@ -29,6 +29,7 @@ export function fixedPortsOf({
   run,
 }: PortsSpec): (number | undefined)[] {
   if (run?.network !== 'host') return [run, ...extra].map((port) => port?.host_port);
+  // On the host network, the ports of the app are themselves ports of the node.
   return [protocol && (ports?.[protocol] ?? app?.container_port), ...extra.map(({ port }) => port)];
 }
 

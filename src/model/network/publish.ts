@@ -5,7 +5,8 @@ import type { Publication, Run } from '#model/core/generated.ts';
 export type ResolvedPublication = Publication & Required<Pick<Publication, 'protocol'>>;
 
 /**
- * Returns the published ports with defaults, with canonical addresses, and sorted: none of these may change a revision.
+ * Returns the published ports in a canonical form: sorted, with defaults, and with normalized addresses. So another
+ * spelling of the same ports does not cause a new revision.
  */
 export function publicationsOf(run: Pick<Run, 'publish'> | undefined): ResolvedPublication[] {
   const all = (run?.publish ?? []).map(({ address, host_port, port, protocol = 'tcp' }) => ({
@@ -14,10 +15,10 @@ export function publicationsOf(run: Pick<Run, 'publish'> | undefined): ResolvedP
     port,
     protocol,
   }));
-  const placeOf = ({ address = '', protocol }: ResolvedPublication): string => `${protocol} ${address}`;
-  const byPlace = (a: string, b: string): number => Number(a > b) - Number(a < b);
+  const sortKeyOf = ({ address = '', protocol }: ResolvedPublication): string => `${protocol} ${address}`;
+  const compareTexts = (a: string, b: string): number => Number(a > b) - Number(a < b);
   return all.sort(
-    (a, b) => byPlace(placeOf(a), placeOf(b)) || (a.host_port ?? 0) - (b.host_port ?? 0) || a.port - b.port,
+    (a, b) => compareTexts(sortKeyOf(a), sortKeyOf(b)) || (a.host_port ?? 0) - (b.host_port ?? 0) || a.port - b.port,
   );
 }
 
@@ -33,7 +34,7 @@ const machinePorts = new WeakMap<readonly Publication[], MachinePort[]>();
 /** Returns the published ports that have a fixed number. */
 export function machinePortsOf(run: Pick<Run, 'publish'> | undefined): readonly MachinePort[] {
   if (!run?.publish) return [];
-  // Placement asks once for each node.
+  // The result is cached, because placement asks once for each node.
   const ports =
     machinePorts.get(run.publish) ??
     publicationsOf(run).flatMap(({ address: addr = '0.0.0.0', host_port: port, protocol }) =>

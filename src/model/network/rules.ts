@@ -13,8 +13,8 @@ export const reservedService = 'ingress';
 export const portForwardCaller = 'port-forward';
 
 /**
- * Checks a service without a main port. If nothing calls it, it has no ports; a protocol or other ports mean that one
- * was forgotten.
+ * Checks a service without a main port. That is valid only for an app with `run`, no ports and the default protocol,
+ * such as a queue worker. Such an app must not have the settings that need a port.
  */
 export function checkPortless({ drain_s, health, ports, protocol, run, traffic }: Service, refuse: Refuse): void {
   if (!run || protocol !== 'tcp' || Object.keys(ports).length > 0) {
@@ -54,24 +54,33 @@ export function checkExtraPorts(service: Service, refuse: Refuse): void {
     const message = 'need a main port, which gets the calls to all other ports; set protocol and ports';
     return refuse('$.extra_ports', extra, 'protocol_port', message);
   }
-  const inside = extra.map(({ port }, at) => ({ path: `$.extra_ports[${at}].port`, port }));
+  const appPorts = extra.map(({ port }, at) => ({ path: `$.extra_ports[${at}].port`, port }));
   refuseDuplicates(
-    [{ path: `$.ports.${protocol}`, port: main }, ...inside],
+    [{ path: `$.ports.${protocol}`, port: main }, ...appPorts],
     ({ port }) => String(port),
     refuse,
     'is the same port',
   );
-  const fixed = extra.map(({ host_port: port }, at) => ({ path: `$.extra_ports[${at}].host_port`, port }));
-  const onNode = [{ path: '$.run.host_port', port: run?.host_port }, ...fixed].filter(({ port }) => port !== undefined);
-  refuseDuplicates(onNode, ({ port }) => String(port), refuse, 'is the same port of the node');
+  const hostPorts = extra.map(({ host_port: port }, at) => ({ path: `$.extra_ports[${at}].host_port`, port }));
+  const fixedHostPorts = [{ path: '$.run.host_port', port: run?.host_port }, ...hostPorts].filter(
+    ({ port }) => port !== undefined,
+  );
+  refuseDuplicates(fixedHostPorts, ({ port }) => String(port), refuse, 'is the same port of the node');
 }
 
-/** Refuses published ports that have no effect, or that collide with each other or with other ports of the service. */
-export function checkPublish({ host_port: main, network, publish = [] }: Run, service: Service, refuse: Refuse): void {
+/**
+ * Refuses published ports that have no effect, or that collide with each other or with other ports of the service. Also
+ * refuses multicast addresses, and loopback addresses without a fixed port.
+ */
+export function checkPublish(
+  { host_port: mainHostPort, network, publish = [] }: Run,
+  service: Service,
+  refuse: Refuse,
+): void {
   if (publish.length > 0 && network !== undefined)
     refuse('$.run.publish', publish, 'network', `has no effect with network ${network}; leave it out`);
-  const others = [
-    main,
+  const otherHostPorts = [
+    mainHostPort,
     ...extraPortsOf(service).map((port) => port.host_port),
     ...(service.upstreams ?? []).map(({ bind }) => bind),
   ];
@@ -88,7 +97,7 @@ export function checkPublish({ host_port: main, network, publish = [] }: Run, se
     if (port === undefined && isLoopback(address))
       refuse(path, port, 'required', 'is missing: a grant for loopback names the port');
     if (port === undefined) return [];
-    if (protocol === 'tcp' && others.includes(port))
+    if (protocol === 'tcp' && otherHostPorts.includes(port))
       refuse(path, port, 'unique', `is also a host_port of the service, or the bind of an upstream: ${port}`);
     return [{ path, name: `${port}/${protocol} on ${normalizedIp(address) ?? 'all addresses'}` }];
   });
@@ -118,18 +127,22 @@ export function checkCluster(meta: ClusterMeta, refuse: Refuse): void {
     if (range !== undefined && !parseServiceRange(range))
       refuse(`$.${field}`, range, 'network', `${form}; found ${show(range)}`);
   }
-  const { container_range: containers } = meta;
-  if (containers !== undefined && (parseServiceRange(containers)?.size ?? 0) < nodeRangeSize) {
-    const message = `must be an IPv4 network with a prefix of 8 to ${nodeRangePrefix} bits, such as 10.208.0.0/12; found ${show(containers)}`;
-    refuse('$.container_range', containers, 'network', message);
+  const { container_range: containerRange } = meta;
+  if (containerRange !== undefined && (parseServiceRange(containerRange)?.size ?? 0) < nodeRangeSize) {
+    const message = `must be an IPv4 network with a prefix of 8 to ${nodeRangePrefix} bits, such as 10.208.0.0/12; found ${show(containerRange)}`;
+    refuse('$.container_range', containerRange, 'network', message);
   }
-  const services = serviceRangeOf(meta);
-  const mesh = parseServiceRange(anyMeshOf(meta) ?? '');
-  if (mesh && mesh.first < services.first + services.size && services.first < mesh.first + mesh.size)
+  const serviceRange = serviceRangeOf(meta);
+  const meshRange = parseServiceRange(anyMeshOf(meta) ?? '');
+  if (
+    meshRange &&
+    meshRange.first < serviceRange.first + serviceRange.size &&
+    serviceRange.first < meshRange.first + meshRange.size
+  )
     refuse('$.service_range', meta.service_range, 'network', `must not overlap the WireGuard mesh, ${anyMeshOf(meta)}`);
 }
 
-/** Checks that a range has the size of all others, and begins at its key. So no two ranges overlap. */
+/** Checks that a node's container range has the standard size, and is aligned at `address`. So no two overlap. */
 export function checkContainerRange({ address, range }: ContainerRange, refuse: Refuse): void {
   if (address !== rangeStartOf(address) || range !== `${address}/${nodeRangePrefix}`)
     refuse(

@@ -36,8 +36,8 @@ export function dnsAddressOf(range: string): string {
 }
 
 /**
- * Returns the address where the sidecar accepts DNS connections from a service's processes. The virtual address itself
- * is for calls.
+ * Returns the loopback address at which the sidecar accepts DNS connections from a service's processes: the service's
+ * virtual address, with 127 as its first number. The virtual address itself is for calls.
  */
 export function dnsQueueOf(virtualAddress: string): string {
   return virtualAddress.replace(/^[0-9]+/, '127');

@@ -26,32 +26,34 @@ export function isSlot(part: string): boolean {
 export function checkSubsets(service: Service, refuse: Refuse): void {
   const { mode, ports, protocol, replicas = 1, routes = [], run, subsets } = service;
   if (!subsets) return;
-  const main = ports[protocol];
-  const no = (why: string): void => refuse('$.subsets', subsets, 'subsets', why);
+  const mainPort = ports[protocol];
+  const refuseAll = (why: string): void => refuse('$.subsets', subsets, 'subsets', why);
   if (!run || meshModeOf(service) === 'none')
-    return no('need run, and a sidecar, which checks each instance; leave them out');
-  if (main === undefined) return no('need a port; set protocol and ports, or expose in a compose file');
-  if (mode === 'global' || replicas > maxReplicas) no(`need a fixed number of replicas, at most ${maxReplicas}`);
-  const protocols = new Map([
-    [main, protocol],
+    return refuseAll('need run, and a sidecar, which checks each instance; leave them out');
+  if (mainPort === undefined) return refuseAll('need a port; set protocol and ports, or expose in a compose file');
+  if (mode === 'global' || replicas > maxReplicas) refuseAll(`need a fixed number of replicas, at most ${maxReplicas}`);
+  const protocolByPort = new Map([
+    [mainPort, protocol],
     ...extraPortsOf(service).map((port) => [port.port, port.protocol] as const),
   ]);
-  if ((1 + subsets.length + Math.min(replicas, maxReplicas)) * protocols.size > maxAddresses)
-    no(`need an address for each subset and slot at each port, at most ${maxAddresses}; declare fewer ports`);
-  for (const [at, { expect, path, port = main, send }] of subsets.entries()) {
-    const wrong = (why: string): void => refuse(`$.subsets[${at}]`, subsets[at], 'subsets', why);
+  // The service itself, each subset and each slot has a host name.
+  const nameCount = 1 + subsets.length + Math.min(replicas, maxReplicas);
+  if (nameCount * protocolByPort.size > maxAddresses)
+    refuseAll(`need an address for each subset and slot at each port, at most ${maxAddresses}; declare fewer ports`);
+  for (const [at, { expect, path, port = mainPort, send }] of subsets.entries()) {
+    const refuseSubset = (why: string): void => refuse(`$.subsets[${at}]`, subsets[at], 'subsets', why);
     if ((send === undefined) !== (expect === undefined) || (send === undefined) === (path === undefined))
-      wrong('needs one check: path, or send with expect');
-    else if (!protocols.has(port))
-      wrong(`needs a declared port; add ${port} to extra_ports, or to expose in a compose file`);
+      refuseSubset('needs one check: path, or send with expect');
+    else if (!protocolByPort.has(port))
+      refuseSubset(`needs a declared port; add ${port} to extra_ports, or to expose in a compose file`);
     // The text could be a request with a forged `x-photoncloud-peer`.
-    else if (send !== undefined && protocols.get(port) !== 'tcp')
-      wrong(`can send text only to a port with protocol tcp; use path`);
+    else if (send !== undefined && protocolByPort.get(port) !== 'tcp')
+      refuseSubset(`can send text only to a port with protocol tcp; use path`);
   }
   const names = subsets.map(({ name }, at) => ({ name, path: `$.subsets[${at}].name` }));
   refuseDuplicates(names, ({ name }) => name, refuse, 'is the same name');
   for (const [at, { port }] of routes.entries())
-    if (port !== undefined && port !== main)
+    if (port !== undefined && port !== mainPort)
       refuse(
         `$.routes[${at}].port`,
         port,

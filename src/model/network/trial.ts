@@ -13,5 +13,7 @@ export function trialService(role: 'app' | 'caller', nowMs: number): string {
 
 /** Checks whether a service belongs to a trial of `doctor` that may still be running. */
 export function isOnTrial(service: string, nowMs: number): boolean {
-  return Math.abs(nowMs - Number(/^doctor-(?:app|caller)-(\d+)$/.exec(service)?.[1])) < trialMs;
+  // For any other name this is NaN, so the comparison is false.
+  const startedMs = Number(/^doctor-(?:app|caller)-(\d+)$/.exec(service)?.[1]);
+  return Math.abs(nowMs - startedMs) < trialMs;
 }

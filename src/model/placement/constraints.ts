@@ -12,22 +12,22 @@ export type Constraint =
 /** Each node has this label, with its id. */
 export const nodeIdLabel = 'node.id';
 
-const compared = /^([^=!]+)(==|!=)(.*)$/s;
-const among = /^(.+)\sin\s*\(([^()]*)\)$/s;
-const beside = /^(not )?beside ([a-z0-9][a-z0-9-]{0,62})$/;
+const equalityPattern = /^([^=!]+)(==|!=)(.*)$/s;
+const inListPattern = /^(.+)\sin\s*\(([^()]*)\)$/s;
+const besidePattern = /^(not )?beside ([a-z0-9][a-z0-9-]{0,62})$/;
 
 /** Parses a constraint; undefined if the text is not one. Spaces around the label and the values are removed. */
 export function parseConstraint(expression: string): Constraint | undefined {
   const text = expression.trim();
-  const [, name, operator, value = ''] = compared.exec(expression) ?? [];
-  const [, label = name, list] = name === undefined ? (among.exec(text) ?? []) : [];
+  const [, comparedLabel, operator, value = ''] = equalityPattern.exec(expression) ?? [];
+  const [, label = comparedLabel, list] = comparedLabel === undefined ? (inListPattern.exec(text) ?? []) : [];
   if (label !== undefined) {
     const values = (list?.split(',') ?? [value]).map((part) => part.trim());
     if ([label.trim(), ...values].includes('') || value.trim().startsWith('=')) return undefined;
     return { form: 'label', label: label.trim(), values, isNegated: operator === '!=' };
   }
   if (expression.startsWith('=')) return { form: 'expression', source: expression.replace('=', ' ') };
-  const [, not, service] = beside.exec(text) ?? [];
+  const [, not, service] = besidePattern.exec(text) ?? [];
   return service === undefined ? undefined : { form: 'affinity', service, isNegated: not !== undefined };
 }
 

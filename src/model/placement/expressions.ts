@@ -103,33 +103,36 @@ function variableIn(ast: ASTNode | undefined): string | undefined {
 }
 
 /**
- * Counts the worst-case steps of a checked expression. Throws for a forbidden part. `key`: the variable of a loop over
- * labels.
+ * Estimates the worst-case cost of a type-checked CEL expression, in steps. Throws for a forbidden part.
+ * `labelLoopVariable`: the variable of an enclosing loop over the labels; a lookup by it cannot fail, so it is cheap.
  */
-function stepsOf(ast: ASTNode, key?: string): number {
+function stepsOf(ast: ASTNode, labelLoopVariable?: string): number {
   switch (ast.op) {
     case 'value':
     case 'id':
       return 1;
     case '.':
       return (
-        stepsOf(ast.args[0], key) + (!isMap(ast.args[0]) && certainFields.includes(ast.args[1]) ? 1 : failingSteps)
+        stepsOf(ast.args[0], labelLoopVariable) +
+        (!isMap(ast.args[0]) && certainFields.includes(ast.args[1]) ? 1 : failingSteps)
       );
     case '[]':
       return (
-        stepsOf(ast.args[0], key) +
-        plainSteps([ast.args[1]], key) +
-        (isMap(ast.args[0]) && variableIn(ast.args[1]) === (key ?? '') ? 2 : failingSteps)
+        stepsOf(ast.args[0], labelLoopVariable) +
+        plainSteps([ast.args[1]], labelLoopVariable) +
+        (isMap(ast.args[0]) && variableIn(ast.args[1]) === (labelLoopVariable ?? '') ? 2 : failingSteps)
       );
     case 'list':
-      return plainSteps(ast.args, key);
+      return plainSteps(ast.args, labelLoopVariable);
     case 'in':
       return (
-        plainSteps([ast.args[0]], key) + stepsOf(ast.args[1], key) + (isMap(ast.args[1]) ? 1 : entriesOf(ast.args[1]))
+        plainSteps([ast.args[0]], labelLoopVariable) +
+        stepsOf(ast.args[1], labelLoopVariable) +
+        (isMap(ast.args[1]) ? 1 : entriesOf(ast.args[1]))
       );
     case '!_':
     case '-_':
-      return 1 + plainSteps([ast.args], key);
+      return 1 + plainSteps([ast.args], labelLoopVariable);
     case '+':
     case '-':
     case '*':
@@ -137,48 +140,57 @@ function stepsOf(ast: ASTNode, key?: string): number {
     case '%':
       return typeOf(ast) === 'string'
         ? refuse(ast, 'texts cannot be joined')
-        : failingSteps + plainSteps(ast.args, key);
+        : failingSteps + plainSteps(ast.args, labelLoopVariable);
     case 'call':
-      return callSteps(ast, ast.args[0], ast.args[1], key);
+      return callSteps(ast, ast.args[0], ast.args[1], labelLoopVariable);
     case 'rcall':
-      return callSteps(ast, ast.args[0], [ast.args[1], ...ast.args[2]], key);
+      return callSteps(ast, ast.args[0], [ast.args[1], ...ast.args[2]], labelLoopVariable);
     case 'map':
     case '.?':
     case '[?]':
       return refuse(ast, 'maps and optional values are not allowed');
     default:
-      return 1 + plainSteps(ast.args, key);
+      return 1 + plainSteps(ast.args, labelLoopVariable);
   }
 }
 
 /**
- * Counts the steps of parts that must be texts, numbers or bools, so that no list is larger than it is written, or than
- * a node's.
+ * Returns the total cost of operands, in steps. Throws unless each is a text, a number or a bool, so that an expression
+ * cannot build large lists.
  */
-function plainSteps(parts: readonly ASTNode[], key: string | undefined): number {
+function plainSteps(parts: readonly ASTNode[], labelLoopVariable: string | undefined): number {
   const other = parts.find((part) => !plainTypes.includes(typeOf(part)));
   if (other) refuse(other, `a text, a number or a bool is needed here; found ${typeOf(other)}`);
-  return parts.reduce((sum, part) => sum + stepsOf(part, key), 0);
+  return parts.reduce((sum, part) => sum + stepsOf(part, labelLoopVariable), 0);
 }
 
+/** Returns how many entries a list or a map can have at most. */
 function entriesOf(ast: ASTNode): number {
   return ast.op === 'list' ? ast.args.length : maxEntries;
 }
 
 /** Returns the cost of a call in an expression, in steps. Throws for a function that is not allowed. */
-function callSteps(ast: ASTNode, name: string, args: readonly ASTNode[], key: string | undefined): number {
-  const own = functionSteps.get(name);
-  if (own !== undefined) return args.reduce((sum, part) => sum + stepsOf(part, key), own);
-  const [first, variable, test] = args;
-  if (!first || !macros.includes(name))
+function callSteps(
+  ast: ASTNode,
+  name: string,
+  args: readonly ASTNode[],
+  labelLoopVariable: string | undefined,
+): number {
+  const functionCost = functionSteps.get(name);
+  if (functionCost !== undefined)
+    return args.reduce((sum, part) => sum + stepsOf(part, labelLoopVariable), functionCost);
+  const [subject, variable, predicate] = args;
+  if (!subject || !macros.includes(name))
     return refuse(ast, `${name} is not allowed; use ${[...macros, ...functionSteps.keys()].join(', ')}`);
-  if (test)
+  // A loop, such as `list.exists(variable, predicate)`, evaluates its predicate for each entry.
+  if (predicate)
     return (
-      stepsOf(first, key) + entriesOf(first) * (2 + plainSteps([test], isMap(first) ? variableIn(variable) : undefined))
+      stepsOf(subject, labelLoopVariable) +
+      entriesOf(subject) * (2 + plainSteps([predicate], isMap(subject) ? variableIn(variable) : undefined))
     );
   // The library does not check the argument of `has`, so a typo would just be false.
-  const isLabel = /^node\.labels\.\w+$/.test(first.input.slice(first.start, first.end));
-  return isLabel ? 3 : refuse(first, 'has needs a label, as in has(node.labels.zone)');
+  const isLabel = /^node\.labels\.\w+$/.test(subject.input.slice(subject.start, subject.end));
+  return isLabel ? 3 : refuse(subject, 'has needs a label, as in has(node.labels.zone)');
 }
 
 type Compiled = { program: ParseResult; steps: number } | { problem: string };
@@ -202,14 +214,14 @@ function compile(source: string): Compiled {
 
 /** Finds the problems in the placement expressions of an otherwise valid service. */
 export function expressionProblems(service: Pick<Service, 'placement'>): Problem[] {
-  let steps = 0;
+  let totalSteps = 0;
   return constraintsOf(service).flatMap(({ path, text }) => {
     const constraint = parseConstraint(text);
-    if (constraint?.form !== 'expression' || steps > maxSteps) return [];
+    if (constraint?.form !== 'expression' || totalSteps > maxSteps) return [];
     const compiled = compile(constraint.source);
-    steps += 'steps' in compiled ? compiled.steps : 0;
-    const costly = `costs too much: the expressions of the service may take ${steps} steps for a node, and ${maxSteps} are allowed; use fewer loops`;
-    const message = 'problem' in compiled ? compiled.problem : steps > maxSteps ? costly : undefined;
+    totalSteps += 'steps' in compiled ? compiled.steps : 0;
+    const costly = `costs too much: the expressions of the service may take ${totalSteps} steps for a node, and ${maxSteps} are allowed; use fewer loops`;
+    const message = 'problem' in compiled ? compiled.problem : totalSteps > maxSteps ? costly : undefined;
     return message === undefined ? [] : [{ path, found: show(text), rule: 'expression', message }];
   });
 }
@@ -237,7 +249,7 @@ function run(program: ParseResult, record: Node, more?: { label: string; values:
 const tests = new Map<string, NodeTest>();
 const maxTests = 1000;
 
-/** Compiles a constraint about the node itself. */
+/** Compiles a label comparison or an expression into a function that tests a node. Expressions are cached. */
 export function nodeTestOf(constraint: Exclude<Constraint, { form: 'affinity' }>): NodeTest {
   if (constraint.form === 'label') {
     const { isNegated, label, values } = constraint;

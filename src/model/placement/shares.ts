@@ -22,7 +22,10 @@ export type SharedPool = keyof typeof pools;
 /** The quotas, by stack. */
 export type Quotas = Pick<ReadonlyMap<string, { record: Quota }>, 'get'>;
 
-/** Returns a stack's share of a pool with `size` entries. All services outside of stacks together have half of it. */
+/**
+ * Returns how many entries of a shared pool, such as the virtual addresses, a stack may use: its quota, or else an
+ * eighth of `size`, but no less than the pool's minimum. All services outside of stacks together get half.
+ */
 export function shareOf(pool: SharedPool, size: number, stack: string | undefined, quotas: Quotas): number {
   const byDefault = Math.max(pools[pool].least, Math.floor(size / (stack === undefined ? 2 : 8)));
   return (stack === undefined ? undefined : quotas.get(stack)?.record[pool]) ?? byDefault;
@@ -34,8 +37,8 @@ export function storeShareOf(pool: SharedPool & `${string}_bytes`, quota: Quota 
 }
 
 /**
- * Splits the claims for a small pool by the shares of their stacks. Those in use stay, even beyond the share. Claims
- * outside of stacks have no share here: neither a quota nor a larger pool could raise it.
+ * Splits requests for a limited resource into those within the share of their stack, and those beyond it. Claims that
+ * are in use are always within. So are those outside of stacks, because no quota could raise their share.
  */
 export function splitByShare<T>(
   claims: readonly T[],
@@ -43,11 +46,11 @@ export function splitByShare<T>(
   shareOfStack: (stack: string) => number,
 ): { within: T[]; beyond: T[] } {
   const beyond = new Set<T>();
-  for (const [stack, own] of Map.groupBy(claims, (claim) => describe(claim).stack)) {
+  for (const [stack, stackClaims] of Map.groupBy(claims, (claim) => describe(claim).stack)) {
     if (stack === undefined) continue;
-    const fresh = own.filter((claim) => !describe(claim).isInUse);
-    const room = Math.max(0, shareOfStack(stack) - (own.length - fresh.length));
-    for (const claim of fresh.slice(room)) beyond.add(claim);
+    const newClaims = stackClaims.filter((claim) => !describe(claim).isInUse);
+    const room = Math.max(0, shareOfStack(stack) - (stackClaims.length - newClaims.length));
+    for (const claim of newClaims.slice(room)) beyond.add(claim);
   }
   return { within: claims.filter((claim) => !beyond.has(claim)), beyond: [...beyond] };
 }

@@ -11,7 +11,10 @@ interface Mount {
   target: string;
 }
 
-/** Returns the files of the secrets. `others`: all other mounts. */
+/**
+ * Checks `run.secrets`, and returns the paths of its files in the container. No mount may lie below such a file.
+ * `others`: all other mounts.
+ */
 export function checkSecrets(run: Run, others: readonly Mount[], refuse: Refuse): Mount[] {
   const files = (run.secrets ?? []).flatMap((use, at) => {
     checkUse(use, `$.run.secrets[${at}]`, run, refuse);

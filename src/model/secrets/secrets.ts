@@ -74,8 +74,9 @@ export interface SecretName {
 
 /** Parses the name of a secret. Throws `invalid_argument` without quoting the text, which may be a secret value. */
 export function parseSecretId({ name: text, stack }: SecretName): SecretId {
-  const [, scope = secretScopeOf(stack), name = text] =
-    (stack === undefined && /^(?:secret\/)?(?:([^/]+)\/)?([^/]+)$/.exec(text)) || [];
+  // Without `stack`, the text is `[secret/][STACK/]NAME`.
+  const match = stack === undefined ? /^(?:secret\/)?(?:([^/]+)\/)?([^/]+)$/.exec(text) : null;
+  const [, scope = secretScopeOf(stack), name = text] = match ?? [];
   if (isServiceSecret({ scope, name }) || isOidcSecret({ scope, name })) return { scope, name };
   throw new PhotonError('invalid_argument', 'the name of the secret or of its stack is invalid', {
     expected: 'letters, digits, dots, dashes and underscores; for a stack lower-case letters, digits and dashes',
@@ -112,7 +113,7 @@ export function resolveSecrets(uses: readonly SecretUse[]): SecretUse[] {
       ...(signal !== undefined && { signal }),
     }),
   );
-  return resolved.sort((a, b) => (placeOf(a) < placeOf(b) ? -1 : 1));
+  return resolved.sort((a, b) => (destinationOf(a) < destinationOf(b) ? -1 : 1));
 }
 
 /** Where an app finds the files of its secrets, unless their targets are absolute. */
@@ -124,19 +125,20 @@ export function secretPathOf(use: SecretUse): string | undefined {
   return target && normalizePath(target.startsWith('/') ? target : `${secretsDirectory}/${target}`);
 }
 
-const placeOf = ({ env, name, target, variables }: SecretUse): string =>
+/** Returns a key for where the app gets a secret: a set of variables, one variable, or a file. */
+const destinationOf = ({ env, name, target, variables }: SecretUse): string =>
   variables ? `==${name}` : env === undefined ? (target ?? name) : `=${env}`;
-const restarts = (use: SecretUse): boolean => (use.on_change ?? 'restart') === 'restart';
+const restartsOnChange = (use: SecretUse): boolean => (use.on_change ?? 'restart') === 'restart';
 
 /** Checks whether a secret is a file that changes while the app runs. */
 export function isReplacedInPlace(use: SecretUse): boolean {
-  return !restarts(use) && secretPathOf(use) !== undefined;
+  return !restartsOnChange(use) && secretPathOf(use) !== undefined;
 }
 
 /** Returns the part of a secret that counts for the revision. The version counts only if a new one restarts the app. */
 export function inRevision(use: SecretUse): SecretUse {
   const { version: _version, ...rest } = use;
-  return restarts(use) ? use : rest;
+  return restartsOnChange(use) ? use : rest;
 }
 
 /**
@@ -146,10 +148,13 @@ export function inRevision(use: SecretUse): SecretUse {
 export function withVersionsOf<R extends Run>(run: R, requested: Run | undefined): R {
   if (!requested?.secrets) return run;
   const secrets = run.secrets?.map((use) => {
-    const same = restarts(use)
-      ? []
-      : (requested.secrets ?? []).filter((secret) => secret.name === use.name && !restarts(secret));
-    const { version = use.version } = same.find((candidate) => placeOf(candidate) === placeOf(use)) ?? same[0] ?? {};
+    if (restartsOnChange(use)) return use;
+
+    const sameName = (requested.secrets ?? []).filter(
+      (secret) => secret.name === use.name && !restartsOnChange(secret),
+    );
+    const bestMatch = sameName.find((candidate) => destinationOf(candidate) === destinationOf(use)) ?? sameName[0];
+    const version = bestMatch?.version;
     return version === undefined || version === use.version ? use : { ...use, version };
   });
   return secrets?.some((use, at) => use !== run.secrets?.[at]) ? { ...run, secrets } : run;
@@ -198,8 +203,8 @@ export function decodeVariables(value: Buffer): Map<string, string> | undefined 
 }
 
 /**
- * Returns only the variables that the record lists, as validation and grant cover no others. Throws `process_failed` if
- * one is missing.
+ * Decodes a secret that holds environment variables, and returns those that the service lists: validation and grants
+ * cover no others. Throws `process_failed` if one is missing.
  */
 export function listedVariables({ name, variables }: SecretUse, value: Buffer): [name: string, text: string][] {
   if (!variables) return [];

@@ -64,24 +64,25 @@ export function statusAfter(
     progress_at: _progressAt,
     pulled: _pulled,
     pulls: _pulls,
-    ...kept
+    ...lastingFields
   } = status ?? { stack, number, uid, started_at: since };
-  const next: DeploymentStatus = { ...kept, ...change, since };
-  const cut = (text: string): string => text.slice(0, maxTextLength).toWellFormed();
+  const next: DeploymentStatus = { ...lastingFields, ...change, since };
+  const truncate = (text: string): string => text.slice(0, maxTextLength).toWellFormed();
 
-  // The rollouts of a failed deployment continue, and must know whether an instance was replaced.
+  // The baseline has the records for an automatic rollback, so it ends with the deployment. But the rollouts of a
+  // failed deployment continue, and need its instances to know whether one was replaced.
   if (next.state === 'failed' && next.applied && next.baseline)
     next.baseline = { services: {}, policies: {}, grants: {}, instances: next.baseline.instances };
   else if (hasOutcome(next)) delete next.baseline;
   if (!next.applied) delete next.applied;
   if (!next.partial) delete next.partial;
-  if (next.message !== undefined) next.message = cut(next.message);
-  if (next.advice !== undefined) next.advice = cut(next.advice);
+  if (next.message !== undefined) next.message = truncate(next.message);
+  if (next.advice !== undefined) next.advice = truncate(next.advice);
   // The change may have replaced the advice, and the cut may have removed a command.
   const actions = next.advice_actions?.filter(({ command }) => next.advice?.includes(command)) ?? [];
   if (actions.length > 0) next.advice_actions = actions;
   else delete next.advice_actions;
-  if (next.failure) next.failure = { ...next.failure, message: cut(next.failure.message) };
+  if (next.failure) next.failure = { ...next.failure, message: truncate(next.failure.message) };
   return next;
 }
 
@@ -111,6 +112,7 @@ export function describeFailure(status: DeploymentStatus | undefined): string {
   return status?.failure ? withMessage(status.failure.message, status) : describeStatus(status);
 }
 
+/** Appends the message of a status, if any, and the progress of its image pulls. */
 function withMessage(summary: string, { message, pulled }: DeploymentStatus): string {
   const progress = pulled ? `: ${bytesText(pulled.bytes)} of ${bytesText(pulled.total_bytes)}` : '';
   return message === undefined ? summary : `${summary}; ${message}${progress}`;

@@ -52,19 +52,21 @@ export function parseGitUrl(text: string): GitUrl {
       next: 'Remove it from the URL, and give it as the token',
     });
   const parts = text.length <= maxUrlLength ? (withScheme.exec(text) ?? likeScp.exec(text))?.groups : undefined;
-  const { host: hostText = '', path = '', port: named, scheme: written, user } = parts ?? {};
-  const scheme = (written?.toLowerCase() ?? 'ssh') as GitUrl['scheme'];
-  // It has one spelling for `127.1`, `0x7f000001` and the like.
-  const name = URL.parse(`http://${hostText}`)?.hostname.replace(/\.$/, '');
-  const port = Number(named ?? defaultPorts[scheme]);
+  const { host: hostText = '', path = '', port: explicitPort, scheme: explicitScheme, user } = parts ?? {};
+  const scheme = (explicitScheme?.toLowerCase() ?? 'ssh') as GitUrl['scheme'];
+  // The URL parser normalizes addresses such as `127.1` and `0x7f000001`.
+  const hostname = URL.parse(`http://${hostText}`)?.hostname.replace(/\.$/, '');
+  const port = Number(explicitPort ?? defaultPorts[scheme]);
   // Git decodes an SSH URL before it looks for the host.
-  if (!name || port < 1 || port > 65_535 || (scheme === 'ssh' && path.includes('%')))
+  if (!hostname || port < 1 || port > 65_535 || (scheme === 'ssh' && path.includes('%')))
     throw new PhotonError('invalid_argument', 'the URL of the repository is invalid', {
       expected: 'https://HOST/PATH, ssh://USER@HOST[:PORT]/PATH or USER@HOST:PATH',
     });
-  const place = `${scheme === 'ssh' && user ? `${user}@` : ''}${name}`;
-  const url = written ? `${scheme}://${place}${named ? `:${port}` : ''}${path}` : `${place}:${path}`;
-  return { scheme, user, host: name.replace(/^\[|\]$/g, ''), port, path, url };
+  const userAndHost = `${scheme === 'ssh' && user ? `${user}@` : ''}${hostname}`;
+  const url = explicitScheme
+    ? `${scheme}://${userAndHost}${explicitPort ? `:${port}` : ''}${path}`
+    : `${userAndHost}:${path}`;
+  return { scheme, user, host: hostname.replace(/^\[|\]$/g, ''), port, path, url };
 }
 
 /** Checks whether a text is the name of a branch or a tag. */

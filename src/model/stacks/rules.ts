@@ -21,12 +21,13 @@ export function checkStack(service: Service, refuse: Refuse): void {
   if (aliases && stack === undefined)
     refuse('$.aliases', aliases, 'stack', 'are for the services of the same stack; set stack, or leave them out');
   for (const [network, address] of Object.entries(fixed)) {
-    const no = (why: string): void => refuse(`$.fixed_addresses.${network}`, address, 'network', why);
-    if (!joinedNetworksOf(service).includes(network)) no('needs a service of a stack that joins this network');
+    const refuseAddress = (why: string): void => refuse(`$.fixed_addresses.${network}`, address, 'network', why);
+    if (!joinedNetworksOf(service).includes(network))
+      refuseAddress('needs a service of a stack that joins this network');
     else if (addressKindOf(address) !== 'unicast')
-      no('must be an address that a container can have, such as 172.23.0.8');
+      refuseAddress('must be an address that a container can have, such as 172.23.0.8');
     else if (!hasEveryPort({ ...service, kind: 'service' }))
-      no('needs a container with a sidecar and a network of its own, and no subsets');
+      refuseAddress('needs a container with a sidecar and a network of its own, and no subsets');
   }
 }
 

@@ -8,12 +8,15 @@ export type OldContainer = Takeover['containers'][number];
  */
 export const takenOverSuffix = '.taken-over';
 
-/** Checks whether the controller still works on a takeover, or on the way back. */
+/** Checks whether the controller still works on a takeover, or on handing the stack back to Docker Compose. */
 export function isUnderWay({ phase }: Takeover): boolean {
   return phase !== 'running' && phase !== 'returned';
 }
 
-/** Returns the record with which the controller begins the way back. `problem`: why, unless a user has asked for it. */
+/**
+ * Returns the takeover in the phase in which the controller hands the stack back to Docker Compose. `problem`: the
+ * cause, unless a user has asked for it.
+ */
 export function returning(takeover: Takeover, now: string, problem?: string): Takeover {
   if (takeover.phase === 'returning') return takeover;
 

@@ -42,7 +42,10 @@ export function isUnsupportedFormat(format: unknown): format is number {
   return Number.isSafeInteger(format) && formatMisfit(Number(format)) !== undefined;
 }
 
-/** Returns why a program whose newest format is `own` cannot use data of a format; undefined if it can. */
+/**
+ * Returns whether a program is too old or too new for data of `format`; undefined if it can use the data. `own`: the
+ * newest format of the program.
+ */
 export function formatMisfit(format: number, own = formatVersion): 'too_old' | 'too_new' | undefined {
   if (own < format) return 'too_old';
   return format < oldestFormatOf(own) ? 'too_new' : undefined;

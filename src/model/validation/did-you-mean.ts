@@ -6,6 +6,7 @@ export function nearest(name: string, known: Iterable<string>): string | undefin
   if (name.length > 64) return undefined;
   const lowered = name.toLowerCase();
   let best: string | undefined;
+  // A hint may differ by one edit for three characters. This is the first distance that is too large.
   let bestDistance = Math.max(1, Math.floor(name.length / 3)) + 1;
   for (const candidate of known) {
     const distance =
@@ -26,19 +27,23 @@ function normalized(name: string): string {
 /** Counts the insertions, deletions, replacements and swaps of neighbours between two texts, up to `limit`. */
 function editDistance(a: string, b: string, limit: number): number {
   if (Math.abs(a.length - b.length) >= limit) return limit;
-  let beforeLast: number[] = [];
-  let last = Array.from({ length: b.length + 1 }, (_, at) => at);
+  let rowBeforePrevious: number[] = [];
+  let previousRow = Array.from({ length: b.length + 1 }, (_, at) => at);
   for (let i = 1; i <= a.length; i++) {
     const row = [i];
     for (let j = 1; j <= b.length; j++) {
-      const same = a[i - 1] === b[j - 1] ? 0 : 1;
-      let cost = Math.min((last[j] ?? limit) + 1, (row[j - 1] ?? limit) + 1, (last[j - 1] ?? limit) + same);
+      const replaceCost = a[i - 1] === b[j - 1] ? 0 : 1;
+      let cost = Math.min(
+        (previousRow[j] ?? limit) + 1,
+        (row[j - 1] ?? limit) + 1,
+        (previousRow[j - 1] ?? limit) + replaceCost,
+      );
       if (i > 1 && j > 1 && a[i - 1] === b[j - 2] && a[i - 2] === b[j - 1])
-        cost = Math.min(cost, (beforeLast[j - 2] ?? limit) + 1);
+        cost = Math.min(cost, (rowBeforePrevious[j - 2] ?? limit) + 1);
       row.push(cost);
     }
-    beforeLast = last;
-    last = row;
+    rowBeforePrevious = previousRow;
+    previousRow = row;
   }
-  return Math.min(last[b.length] ?? limit, limit);
+  return Math.min(previousRow[b.length] ?? limit, limit);
 }

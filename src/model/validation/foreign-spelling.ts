@@ -39,11 +39,13 @@ const rewritesByPath: readonly [RegExp, Rewrite][] = [
   [/\.volumes\[\d+\]$/, volume],
 ];
 
+/** Multiplies the number in group 1 of a match by the factor of the unit in group 2; undefined without a match. */
 function scaled(found: RegExpExecArray | null, factors: Readonly<Record<string, number>>): number | undefined {
   const factor = factors[(found?.[2] ?? '').toLowerCase()];
   return found && factor !== undefined ? Math.round(Number(found[1]) * factor) : undefined;
 }
 
+/** Converts Docker's `SOURCE:TARGET[:ro]` to a mount; undefined for any other text. */
 function volume(text: string): unknown {
   const [source, target, mode] = text.split(':');
   if (!source || !target?.startsWith('/')) return undefined;
@@ -57,15 +59,16 @@ function volume(text: string): unknown {
 export function suggestion(path: string, found: unknown, expected: string, protocol: string): string {
   if (typeof found === 'string' && found.length > maxSuggestedLength) return '';
   if (/^\$\.ports(\.\w+)?$/.test(path)) return portHint(found, expected, protocol);
-  if (expected === 'string' && (typeof found === 'number' || typeof found === 'boolean')) return write(String(found));
+  if (expected === 'string' && (typeof found === 'number' || typeof found === 'boolean'))
+    return writeHint(String(found));
   if (expected === 'object' && Array.isArray(found)) return objectHint(found);
   if (typeof found !== 'string') return '';
   const rewritten = rewritesByPath.find(([pattern]) => pattern.test(path))?.[1](found);
-  if (rewritten !== undefined) return write(rewritten);
-  return /^\d+$/.test(found) && (expected === 'integer' || expected === 'number') ? write(Number(found)) : '';
+  if (rewritten !== undefined) return writeHint(rewritten);
+  return /^\d+$/.test(found) && (expected === 'integer' || expected === 'number') ? writeHint(Number(found)) : '';
 }
 
-function write(value: unknown): string {
+function writeHint(value: unknown): string {
   return `; write ${JSON.stringify(value)}`;
 }
 
@@ -81,9 +84,10 @@ function objectHint(list: readonly unknown[]): string {
 function portHint(found: unknown, expected: string, protocol: string): string {
   const first: unknown = Array.isArray(found) ? found[0] : found;
   if (typeof first !== 'string' && typeof first !== 'number') return '';
-  const [, host, port] = /^(?:(?:.*:)?(\d+):)?(\d+)(?:\/tcp)?$/.exec(String(first)) ?? [];
+  const [, hostPort, port] = /^(?:(?:.*:)?(\d+):)?(\d+)(?:\/tcp)?$/.exec(String(first)) ?? [];
   if (port === undefined) return '';
   const written = expected === 'object' ? `{${protocol}: ${port}}` : port;
-  const fixed = host === undefined ? '' : `; only for a fixed port on the node set run.host_port: ${host}`;
-  return `; write ${written}, the port that the app listens on${fixed}`;
+  const hostPortHint =
+    hostPort === undefined ? '' : `; only for a fixed port on the node set run.host_port: ${hostPort}`;
+  return `; write ${written}, the port that the app listens on${hostPortHint}`;
 }

@@ -15,15 +15,18 @@ export function validateInput<K extends Kind>(kind: K, value: unknown): Validate
   return problems.length > 0 ? { ok: false, problems } : result;
 }
 
-/** Finds label comparisons that were meant as expressions. In a stored record they keep their meaning. */
+/**
+ * Finds constraints that look like CEL expressions, but would be parsed as comparisons of a label. Only new input is
+ * checked: in a stored record they keep their meaning.
+ */
 function misreadExpressions(service: Service): Problem[] {
   return constraintsOf(service).flatMap(({ path, text }) => {
     const constraint = parseConstraint(text);
     if (constraint?.form !== 'label') return [];
     const { label, values } = constraint;
-    const namesField =
+    const looksLikeNodeField =
       label !== nodeIdLabel && /^=|\bnode\.(id|hostname|arch|system|labels|roles|capacity|devices)\b/.test(label);
-    if (!namesField && !values.some((value) => /^["']|&&|\|\|/.test(value))) return [];
+    if (!looksLikeNodeField && !values.some((value) => /^["']|&&|\|\|/.test(value))) return [];
     const advice = label.startsWith('=')
       ? 'write the list of an expression in brackets: in [a, b]'
       : `start an expression with "= "`;

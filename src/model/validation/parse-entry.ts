@@ -8,7 +8,10 @@ import { childPath, type Problem, show } from '#model/core/problem.ts';
 import { resolveSchema, schemaOf } from './schema.ts';
 import { validateRecord } from './validate.ts';
 
-/** Parses the value under a key of the cluster; undefined if the key is not a record's key. */
+/**
+ * Parses and validates a stored value. Returns the record, or else its problems with the start of its text; undefined
+ * if the key is not the key of a record of this cluster.
+ */
 export function parseEntry(clusterId: string, kv: StoredValue): ParsedEntry | undefined {
   const parsed = parseKey(clusterId, kv.key);
   if (!parsed) return undefined;
@@ -69,7 +72,10 @@ function parseText(kind: Kind, text: string): ReturnType<typeof validateRecord> 
   return validateRecord(kind, value, { unknownFields: 'keep', bytes: Buffer.byteLength(text) });
 }
 
-/** Finds the fields of a valid record that disagree with its key. */
+/**
+ * Finds the fields of a valid record that disagree with its key: its ids, the writer of an event, and the subject of a
+ * certificate. An id that occurs only in the key must be well-formed. `ids`: those in the key, by field name.
+ */
 export function idProblems(
   clusterId: string,
   kind: Kind,
@@ -77,7 +83,7 @@ export function idProblems(
   record: AnyRecord,
 ): Problem[] {
   const problems: Problem[] = [];
-  const disagree = (path: string, found: unknown, expected: string): void => {
+  const reportMismatch = (path: string, found: unknown, expected: string): void => {
     problems.push({
       path,
       found: show(found),
@@ -87,12 +93,12 @@ export function idProblems(
   };
   const fields = record as unknown as Record<string, unknown>;
   if (kind === 'cluster' && fields['cluster_id'] !== clusterId)
-    disagree('$.cluster_id', fields['cluster_id'], clusterId);
+    reportMismatch('$.cluster_id', fields['cluster_id'], clusterId);
   for (const field of new Set([...idFields(kind), ...Object.keys(ids)])) {
     const expected = ids[field] ?? '';
     if (schemaOf(kind).properties?.[field]) {
       const id = typeof fields[field] === 'number' ? String(fields[field]) : fields[field];
-      if (id !== expected) disagree(childPath('$', field), fields[field], expected);
+      if (id !== expected) reportMismatch(childPath('$', field), fields[field], expected);
     } else if (expected.length > 63 || !idPattern(field).test(expected)) {
       problems.push({
         path: '$',
@@ -104,9 +110,9 @@ export function idProblems(
   }
   // The key shows which agent wrote the event.
   const writer = kind === 'event' && ids['node_id'] !== undefined ? `agent/${ids['node_id']}` : undefined;
-  if (writer !== undefined && fields['by'] !== writer) disagree('$.by', fields['by'], writer);
+  if (writer !== undefined && fields['by'] !== writer) reportMismatch('$.by', fields['by'], writer);
   const subject = spiffeIdOfKey(clusterId, kind, ids);
-  if (subject !== undefined && fields['subject'] !== subject) disagree('$.subject', fields['subject'], subject);
+  if (subject !== undefined && fields['subject'] !== subject) reportMismatch('$.subject', fields['subject'], subject);
   return problems;
 }
 

@@ -9,11 +9,11 @@ import { resolveSchema, type Schema } from './schema.ts';
 /** Turns a JSON pointer into a JSON path. The value shows whether a part is an array index or a field name. */
 function pathOf(pointer: string, root: unknown): string {
   let path = '$';
-  let at: unknown = root;
+  let value: unknown = root;
   for (const part of pointer.split('/').slice(1)) {
     const name = part.replaceAll('~1', '/').replaceAll('~0', '~');
-    path = childPath(path, Array.isArray(at) ? Number(name) : name);
-    at = at !== null && typeof at === 'object' ? (at as Record<string, unknown>)[name] : undefined;
+    path = childPath(path, Array.isArray(value) ? Number(name) : name);
+    value = value !== null && typeof value === 'object' ? (value as Record<string, unknown>)[name] : undefined;
   }
   return path;
 }
@@ -94,6 +94,7 @@ const sentences: Record<string, (error: ErrorObject, schema: Schema) => [demand:
   ],
 };
 
+/** Words what a broken schema rule demands, and what was found unless `hidesValue`. */
 function sentenceOf(error: ErrorObject, schema: Schema, hidesValue: boolean): string {
   const [demand, found] = sentences[error.keyword]?.(error, schema) ?? [
     error.message ?? 'is not allowed',
@@ -108,31 +109,33 @@ function firstSentence(description: string): string {
 
 /** Turns an error of ajv into a problem; undefined if the error only repeats another one (propertyNames). */
 export function schemaProblemOf(error: ErrorObject, root: unknown, { hidesValue = false } = {}): Problem | undefined {
-  const at = pathOf(error.instancePath, root);
+  const fieldPath = pathOf(error.instancePath, root);
   const schema = (error.parentSchema ?? {}) as Schema;
   if (error.keyword === 'propertyNames') return undefined;
-  if (error.keyword === 'required') return missing(error, at, schema);
+  if (error.keyword === 'required') return missing(error, fieldPath, schema);
+  // The error is about the name of a field, not about its value.
   if (error.propertyName !== undefined) {
-    const path = childPath(at, error.propertyName);
+    const path = childPath(fieldPath, error.propertyName);
     const rule = sentenceOf({ ...error, data: error.propertyName }, schema, hidesValue);
     return { path, found: show(error.propertyName), rule: 'propertyNames', message: `the name ${rule}` };
   }
   const message =
-    sentenceOf(error, schema, hidesValue) + (error.keyword === 'type' && !hidesValue ? hintOn(at, error, root) : '');
-  const near =
+    sentenceOf(error, schema, hidesValue) +
+    (error.keyword === 'type' && !hidesValue ? notationHint(fieldPath, error, root) : '');
+  const similarValue =
     error.keyword === 'enum' && typeof error.data === 'string'
       ? nearest(error.data, (schema.enum ?? []).map(String))
       : undefined;
   return {
-    path: at,
+    path: fieldPath,
     found: show(error.data),
     rule: error.keyword,
     message,
-    ...(near !== undefined && { nearest: near }),
+    ...(similarValue !== undefined && { nearest: similarValue }),
   };
 }
 
-function hintOn(path: string, error: ErrorObject, root: unknown): string {
+function notationHint(path: string, error: ErrorObject, root: unknown): string {
   const protocol = (root as { protocol?: unknown } | null)?.protocol;
   return suggestion(path, error.data, String(error.params['type']), typeof protocol === 'string' ? protocol : 'http');
 }
@@ -160,16 +163,17 @@ export function unknownFieldOf(error: ErrorObject, root: unknown, record: Schema
   const siblings = Object.keys(((error.parentSchema ?? {}) as Schema).properties ?? {});
   const near =
     nearest(name, siblings) ??
-    findElsewhere(name, record, '') ??
+    findNestedField(name, record, '') ??
     (record.title === 'Service' ? fieldsByForeignName[name] : undefined);
   return { path: childPath(pathOf(error.instancePath, root), name), ...(near !== undefined && { nearest: near }) };
 }
 
-function findElsewhere(name: string, schema: Schema, path: string): string | undefined {
+/** Returns the dotted path of the first nested field with this name in a schema; top-level fields do not count. */
+function findNestedField(name: string, schema: Schema, path: string): string | undefined {
   const properties = resolveSchema(schema).properties ?? {};
   if (path !== '' && Object.hasOwn(properties, name)) return `${path}${name}`;
   for (const [field, inner] of Object.entries(properties)) {
-    const found = findElsewhere(name, inner, `${path}${field}.`);
+    const found = findNestedField(name, inner, `${path}${field}.`);
     if (found !== undefined) return found;
   }
   return undefined;

@@ -18,17 +18,24 @@ function strip(reference: Schema, value: unknown): unknown {
   if (Array.isArray(value)) return value.map((item) => strip(schema.items ?? {}, item));
   if (value === null || typeof value !== 'object') return value;
   const kept: [string, unknown][] = [];
-  for (const [name, part] of Object.entries(value)) {
-    const known = schema.properties && Object.hasOwn(schema.properties, name) ? schema.properties[name] : undefined;
-    const isLiteral = literalFields.has(name);
-    const bare = isLiteral ? part : strip(known ?? {}, part);
-    if (known && !isLiteral && schema.required?.includes(name) !== true && isDefault(resolveSchema(known), bare))
+  for (const [name, fieldValue] of Object.entries(value)) {
+    const fieldSchema =
+      schema.properties && Object.hasOwn(schema.properties, name) ? schema.properties[name] : undefined;
+    const isKeptAsWritten = literalFields.has(name);
+    const stripped = isKeptAsWritten ? fieldValue : strip(fieldSchema ?? {}, fieldValue);
+    if (
+      fieldSchema &&
+      !isKeptAsWritten &&
+      schema.required?.includes(name) !== true &&
+      isDefault(resolveSchema(fieldSchema), stripped)
+    )
       continue;
-    kept.push([name, bare]);
+    kept.push([name, stripped]);
   }
   return Object.fromEntries(kept);
 }
 
+/** Checks whether a value equals the default in its schema, or is an empty list or object. */
 function isDefault(schema: Schema, value: unknown): boolean {
   if (typeof value === 'object' && value !== null && Object.keys(value).length === 0) return true;
   return schema.default !== undefined && canonicalJson(schema.default) === canonicalJson(value);

@@ -36,9 +36,10 @@ export function validateRecord<K extends Kind>(
 ): Validated<RecordByKind[K]> {
   const tooLarge = checkSize(value, options.bytes);
   if (tooLarge) return { ok: false, problems: [tooLarge] };
-  const { faults, unknown: errors } = checkSchema(kind, value);
-  const unknown = errors.slice(0, maxProblems).map((error) => unknownFieldOf(error, value, schemaOf(kind)));
+  const { faults, unknown: unknownFieldErrors } = checkSchema(kind, value);
+  const unknown = unknownFieldErrors.slice(0, maxProblems).map((error) => unknownFieldOf(error, value, schemaOf(kind)));
   const problems = faults.slice(0, maxProblems).flatMap((error) => schemaProblemOf(error, value) ?? []);
+  // With `bytes`, `checkSize` has not serialized the value, so it has not noticed unknown fields that nest too deeply.
   if (unknown.length > 0 && options.bytes !== undefined && sizeOf(value) === undefined) problems.push(tooDeep);
   if (options.unknownFields === 'refuse')
     problems.push(...unknown.map((field) => unknownFieldProblem(field, kinds[kind].title)));
@@ -55,8 +56,9 @@ function distinct(problems: readonly Problem[]): Problem[] {
   return [...new Map(problems.map((problem) => [`${problem.path} ${problem.message}`, problem])).values()];
 }
 
-function checkSize(value: unknown, known: number | undefined): Problem | undefined {
-  const bytes = known ?? sizeOf(value);
+/** Returns the problem of a value that is too large or too deeply nested for the store. `knownBytes`: its size in bytes. */
+function checkSize(value: unknown, knownBytes: number | undefined): Problem | undefined {
+  const bytes = knownBytes ?? sizeOf(value);
   if (bytes === undefined) return tooDeep;
   if (bytes <= maxRecordBytes) return undefined;
   const largestPart = sizeOf(value) === undefined ? '$' : maxPartBytes(value);
@@ -73,6 +75,7 @@ const tooDeep: Problem = {
   message: 'is nested too deeply to be written as JSON',
 };
 
+/** Returns the size of a value as JSON, in bytes; undefined if it is nested too deeply to serialize. */
 function sizeOf(value: unknown): number | undefined {
   return unlessThrown(() => Buffer.byteLength(JSON.stringify(value) ?? ''));
 }
@@ -83,7 +86,8 @@ export function encodeRecord(record: AnyRecord): string {
 }
 
 /**
- * Returns an assignment as it is stored: without `run` if its run spec has the same one, and else without `spec_id`.
+ * Returns an assignment as it is stored: with either `spec_id`, which refers to a shared run spec, or its own `run`.
+ * The reference is used if it is the id of this very `run`.
  */
 function storedAssignment(assignment: Assignment): Assignment {
   const { run, spec_id: id, ...rest } = assignment;

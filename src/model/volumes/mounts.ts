@@ -11,7 +11,7 @@ export function dataVolumes(run: Pick<t.Run, 'volumes'> | undefined): NonNullabl
 
 /** Checks whether replicas write to a volume of the same name, which only those on one machine share. */
 export function hasCommonVolume(run: Pick<t.Run, 'volumes'> | undefined): boolean {
-  return dataVolumes(run).some(({ per_slot: isOwn }) => !isOwn);
+  return dataVolumes(run).some(({ per_slot: isPerSlot }) => !isPerSlot);
 }
 
 /** Returns the volume whose data the instances replicate themselves. */
@@ -41,8 +41,8 @@ export function runOfSlot<R extends Pick<t.Run, 'volumes'> | undefined>(run: R, 
 }
 
 /**
- * Checks whether a directory or socket is specific to each machine. Exceptions: disks in /run/media, and trial projects
- * in /tmp.
+ * Checks whether a path belongs to the operating system of each machine, and so is no app data: the root, a socket,
+ * /dev, /proc, /run, /sys, /var/run, and /tmp with its dot files. /run/media and other paths in /tmp can have data.
  */
 export function isMachineFile(source: string): boolean {
   return /^\/((dev|proc|run(?!\/media(\/|$))|sys|tmp(?!\/[^.])|var\/run)(\/|$)|$)|\.sock$/.test(source);

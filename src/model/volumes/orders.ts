@@ -10,7 +10,9 @@ export function statusOfStep({ status, step }: VolumeOrder): OrderStatus | undef
   return status?.step === step ? status : undefined;
 }
 
-/** Returns the images that the node of an order may pull. */
+/**
+ * Returns the images that a node may pull for an order: that of the order's app if it has one, or else the listed ones.
+ */
 export function imagesOfOrder({ app, images = [] }: VolumeOrder): OrderImage[] {
   if (app?.run.image === undefined) return images;
   return [{ service: app.service, image: app.run.image, ...(app.image_digest && { image_digest: app.image_digest }) }];

@@ -63,13 +63,15 @@ export function checkVolumes(run: Run, refuse: Refuse): void {
 export function checkReplicated({ kind, recover, run, subsets }: Service, refuse: Refuse): void {
   const volume = replicatedVolumeOf(run);
   if (!volume || kind === 'job') return;
-  const needs = {
+  // Each key words a requirement, and its value is truthy if that is met.
+  const requirements = {
     'per_slot, and a volume that is local and writable': volume.per_slot && dataVolumes(run).includes(volume),
     'subsets, of which the first has the primary': subsets,
     'a service without other data, as a slot may start empty':
       dataVolumes(run).length === 1 && run?.image_volumes === undefined,
     'a service without recover, which would replace newer data by a backup': !recover,
   };
-  const [lack] = Object.entries(needs).find(([, holds]) => !holds) ?? [];
-  if (lack) refuse(`$.run.volumes[${run?.volumes?.indexOf(volume)}].replicated`, true, 'replicated', `needs ${lack}`);
+  const [firstUnmet] = Object.entries(requirements).find(([, holds]) => !holds) ?? [];
+  if (firstUnmet)
+    refuse(`$.run.volumes[${run?.volumes?.indexOf(volume)}].replicated`, true, 'replicated', `needs ${firstUnmet}`);
 }

@@ -38,16 +38,16 @@ export async function listAudit(context: OpContext, filter: AuditFilter): Promis
   if (limit !== undefined && !(Number.isSafeInteger(limit) && limit > 0))
     throw new PhotonError('invalid_argument', `${limit} is not a valid limit`, { expected: 'a whole number from 1' });
   const sinceMs = since === undefined ? undefined : parseTime(since, context.clock.now());
-  const any = [since, actor, subject, action].every((requested) => requested === undefined);
+  const isUnfiltered = [since, actor, subject, action].every((value) => value === undefined);
   const atMs = (found: Found<'audit-record'>): number =>
     parseTimestamp(recordIn(found)?.at ?? '') ?? Number.NEGATIVE_INFINITY;
   const matches = (found: Found<'audit-record'>): boolean => {
     const record = recordIn(found);
-    if (!record) return any;
+    if (!record) return isUnfiltered;
     if (sinceMs !== undefined && atMs(found) < sinceMs) return false;
     // Records in which chains confirm each other are hidden, unless the operator asks for this action.
-    const requested = action === undefined ? !isWitnessRecord(record) : record.action === action;
-    return requested && names(record.actor, actor) && names(record.subject, subject);
+    const isRequestedAction = action === undefined ? !isWitnessRecord(record) : record.action === action;
+    return isRequestedAction && matchesSegment(record.actor, actor) && matchesSegment(record.subject, subject);
   };
   const all = await listKind(context, 'audit-record');
   if (all.length === 0) await checkExists(context);
@@ -59,7 +59,7 @@ export async function listAudit(context: OpContext, filter: AuditFilter): Promis
  * Checks whether `requested` is a whole segment of the name: `node-1` matches `spiffe://photoncloud/demo/node/node-1`,
  * but not `node/node-10`.
  */
-function names(text: string, requested: string | undefined): boolean {
+function matchesSegment(text: string, requested: string | undefined): boolean {
   return requested === undefined || `/${text}/`.includes(`/${requested}/`);
 }
 
@@ -116,13 +116,16 @@ export async function verifyAudit(context: OpContext): Promise<AuditVerification
   return { intact: findings.length === 0, chains: chains.length, records, findings };
 }
 
-/** Reads all chains at one revision of the store, with what they confirm about each other. */
+/**
+ * Reads the audit chain of each writer at one revision of the store: its signed end (`head`), its records, and the
+ * digests of its records that other writers have confirmed (`witnessed`).
+ */
 async function readChains({ store, clusterId }: OpContext): Promise<StoredChain[]> {
   const heads = await store.list(prefixOf(clusterId, 'audit-head'));
   const { kvs } = await store.list(prefixOf(clusterId, 'audit-record'), { revision: heads.revision });
   type Chain = { head: AuditHead | undefined; records: { seq: number; text: string }[] };
   const chains = new Map<string, Chain>();
-  const chainOf = (writer: string): Chain => {
+  const getOrAddChain = (writer: string): Chain => {
     const chain = chains.get(writer) ?? { head: undefined, records: [] };
     chains.set(writer, chain);
     return chain;
@@ -131,7 +134,7 @@ async function readChains({ store, clusterId }: OpContext): Promise<StoredChain[
   for (const kv of heads.kvs) {
     const parsed = parseEntry(clusterId, kv);
     if (parsed)
-      chainOf(idsOf(parsed)['writer'] ?? '').head = parsed.ok ? (parsed.entry.record as AuditHead) : undefined;
+      getOrAddChain(idsOf(parsed)['writer'] ?? '').head = parsed.ok ? (parsed.entry.record as AuditHead) : undefined;
   }
   const witnesses: AuditRecord[] = [];
   for (const kv of kvs) {
@@ -139,11 +142,12 @@ async function readChains({ store, clusterId }: OpContext): Promise<StoredChain[
     if (!parsed) continue;
     const { writer = '', seq = '' } = idsOf(parsed);
     // Writers use ten digits: any other key is not from a writer.
-    chainOf(writer).records.push({ seq: /^[0-9]{10}$/.test(seq) ? Number(seq) : 0, text: kv.value });
+    getOrAddChain(writer).records.push({ seq: /^[0-9]{10}$/.test(seq) ? Number(seq) : 0, text: kv.value });
     if (parsed.ok) witnesses.push(parsed.entry.record as AuditRecord);
   }
   const witnessed = witnessedDigests(witnesses);
-  for (const writer of witnessed.keys()) chainOf(writer);
+  // A chain that was deleted entirely must still be checked against what the others have confirmed.
+  for (const writer of witnessed.keys()) getOrAddChain(writer);
   return [...chains].map(([writer, chain]) => ({
     writer,
     ...chain,

@@ -70,12 +70,17 @@ export async function createApiToken(context: CredentialsContext, options: ApiTo
   const { holder } = context.logins;
   const refusal = tokenRefusal(holder, roles);
   if (refusal !== undefined) throw new PhotonError('api_denied', refusal);
-  const { creator, tokens } = await lineageOf(context);
-  const fields = { roles, ...boundToPipeline(holder), first_creator: creator, ...(tokens && { created_with: tokens }) };
-  const source = sourceIdOf(fields, 'token');
+  const { creator: firstCreator, tokens: ancestorTokens } = await lineageOf(context);
+  const fields = {
+    roles,
+    ...boundToPipeline(holder),
+    first_creator: firstCreator,
+    ...(ancestorTokens && { created_with: ancestorTokens }),
+  };
+  const parentTokenId = sourceIdOf(fields, 'token');
   return {
     ...(await createToken(context, options, (name) => `pipeline/${name}`, fields)),
-    ...(source && { ends_with: source }),
+    ...(parentTokenId && { ends_with: parentTokenId }),
   };
 }
 
@@ -89,12 +94,12 @@ export async function createPersonalToken(
   options: PersonalTokenOptions,
 ): Promise<NewToken> {
   const { holder } = context.logins;
-  const login = sourceIdOf(holder, 'user');
-  if (login === undefined)
+  const loginId = sourceIdOf(holder, 'user');
+  if (loginId === undefined)
     throw new PhotonError('unsupported', `only an invited user has personal tokens, and you are ${holder.user}`, {
       next: advise`To log a laptop in as a user: ${commandFor('login', { url: 'URL', user: 'NAME' })}. For a token that belongs to no user, use --role instead of --personal`,
     });
-  // The new one would outlive the revocation of a stolen one.
+  // A stolen token could otherwise create one that outlives its own revocation.
   if (sourceIdOf(holder, 'token') !== undefined)
     throw new PhotonError('api_denied', 'a token may not create a personal token', {
       next: 'Log in with your password or passkey',
@@ -107,7 +112,7 @@ export async function createPersonalToken(
       'api_denied',
       `this token would be ${describeRoles(roles)}, and you are ${describeRoles(holder.roles)}`,
     );
-  return createToken(context, options, () => holder.user, { roles, sources: [`user/${login}`] });
+  return createToken(context, options, () => holder.user, { roles, sources: [`user/${loginId}`] });
 }
 
 function rolesIn(role: UserRole, stacks: readonly string[] = []): RoleBinding[] {
@@ -125,30 +130,31 @@ async function createToken(
   fields: Omit<NewCredential, 'type' | 'user'>,
 ): Promise<NewToken> {
   const { credentials, holder } = context.logins;
-  const { name: asked, ttlMs } = options;
+  const { name: requestedName, ttlMs } = options;
   if (!(ttlMs >= 1000 && ttlMs <= credentialRules.token.lifetimeMs))
     throw new PhotonError('invalid_argument', `a token can't be valid for ${ttlMs} ms`, {
       where: '--ttl',
       expected: 'from 1s to 365d',
     });
-  const oldestFirst = async (): Promise<Credential[]> => {
+  const readTokensOldestFirst = async (): Promise<Credential[]> => {
     const all = (await credentials.list('token'))
       .sort((a, b) => a.modRevision - b.modRevision)
       .map(({ record }) => record);
     return liveTokens(all, context.clock.now()).filter((token) => token.user === actorOf(token.name ?? ''));
   };
-  const taken = new Set((await oldestFirst()).map((credential) => credential.name));
-  const name = asked ?? freeTokenName(fields.roles, taken);
+  const takenNames = new Set((await readTokensOldestFirst()).map((credential) => credential.name));
+  const name = requestedName ?? freeTokenName(fields.roles, takenNames);
   checkName(name, 'token');
-  if (taken.has(name))
+  if (takenNames.has(name))
     throw new PhotonError('already_exists', `there is a token ${name} already`, {
       next: 'Choose another name, or revoke that token',
     });
-  const login = await loginCommand(context);
+  const loginCommandField = await loginCommand(context);
   const names = { user: actorOf(name), name, created_by: holder.user };
   const { record, secret } = await credentials.create({ type: 'token', ...fields, ...names, lifetimeMs: ttlMs });
-  if ((await oldestFirst()).find((credential) => credential.name === name)?.id === record.id)
-    return { ...summaryOf(record, holder), ...login, token: secret };
+  // Of concurrent requests for one name, the oldest token wins.
+  if ((await readTokensOldestFirst()).find((credential) => credential.name === name)?.id === record.id)
+    return { ...summaryOf(record, holder), ...loginCommandField, token: secret };
   // Another request has taken the name meanwhile: a transaction can't guard a list.
   await credentials.delete(record, holder.user);
   return createToken(context, options, actorOf, fields);
@@ -156,7 +162,7 @@ async function createToken(
 
 /** Lists the API tokens that the caller may see. @role viewer for stacks */
 export function listApiTokens(context: CredentialsContext): Promise<CredentialSummary[]> {
-  return list(context, 'token');
+  return listCredentials(context, 'token');
 }
 
 /**
@@ -172,20 +178,20 @@ export async function revokeApiToken(
   // A name that looks like an id must not divert the revocation of another token.
   const named = isId(id)
     ? []
-    : (await list(context, 'token')).filter(
+    : (await listCredentials(context, 'token')).filter(
         ({ name, user }) => id === name || (id === user && user === `pipeline/${name}`),
       );
   if (named.length > 1)
     throw new PhotonError('invalid_argument', `${named.length} tokens have the name ${id}; none was revoked`, {
       expected: `one of ${named.map((credential) => `${credential.id} (${credential.user})`).join(', ')}`,
     });
-  const revoked = await end(context, 'token', named[0]?.id ?? id);
+  const revoked = await deleteCredential(context, 'token', named[0]?.id ?? id);
   return { ...revoked, remaining: await remainingAccess(context, { token: revoked.id }) };
 }
 
 /** Lists the sessions that the caller may see. @role viewer for stacks */
 export function listSessions(context: CredentialsContext): Promise<CredentialSummary[]> {
-  return list(context, 'session');
+  return listCredentials(context, 'session');
 }
 
 /**
@@ -193,12 +199,12 @@ export function listSessions(context: CredentialsContext): Promise<CredentialSum
  * @role viewer for stacks, changes
  */
 export function endSession(context: CredentialsContext, { id }: { id: string }): Promise<CredentialSummary> {
-  return end(context, 'session', id);
+  return deleteCredential(context, 'session', id);
 }
 
 /** Lists the passkeys that the caller may see. @role viewer for stacks */
 export function listPasskeys(context: CredentialsContext): Promise<CredentialSummary[]> {
-  return list(context, 'passkey');
+  return listCredentials(context, 'passkey');
 }
 
 /**
@@ -207,7 +213,7 @@ export function listPasskeys(context: CredentialsContext): Promise<CredentialSum
  * @role viewer for stacks, changes
  */
 export function deletePasskey(context: CredentialsContext, { id }: { id: string }): Promise<CredentialSummary> {
-  return end(context, 'passkey', id);
+  return deleteCredential(context, 'passkey', id);
 }
 
 /**
@@ -228,12 +234,13 @@ export async function createLoginLink(
 
 const isId = (text: string): boolean => /^[0-9a-f]{16}$/.test(text);
 
+/** Checks whether the caller may see a credential: it owns it, or may manage the credentials of others. */
 function isVisible(record: Credential, holder: Holder): boolean {
   return owns(holder, record) || manages(holder, []);
 }
 
 /** Lists the valid credentials that the caller may see, newest first. */
-async function list(context: CredentialsContext, type: CredentialType): Promise<CredentialSummary[]> {
+async function listCredentials(context: CredentialsContext, type: CredentialType): Promise<CredentialSummary[]> {
   const { credentials, holder } = context.logins;
   const valid: CredentialSummary[] = [];
   for (const { record } of await credentials.list(type)) {
@@ -246,7 +253,7 @@ async function list(context: CredentialsContext, type: CredentialType): Promise<
 const listCommands = { passkey: 'listPasskeys', session: 'listSessions', token: 'listApiTokens' } as const;
 
 /** Deletes a token, a session or a passkey that the caller owns or may manage. Throws `not_found` or `api_denied`. */
-async function end(
+async function deleteCredential(
   context: CredentialsContext,
   type: keyof typeof listCommands,
   id: string,
@@ -270,7 +277,9 @@ async function end(
   return summaryOf(record, holder);
 }
 
-/** Throws unless the caller may delete this passkey of its own. */
+/**
+ * Throws unless the caller may delete its own passkey: it must have logged in recently, and keep another way to log in.
+ */
 async function checkOwnPasskey(
   { clock, logins: { credentials, holder } }: CredentialsContext,
   { id }: Credential,

@@ -14,7 +14,7 @@ import { type Enforcer, enforcers } from '#plan/access/enforcement.ts';
 import { leavesNetwork } from '#plan/access/revocations.ts';
 import { keyIdsOf, recordIn } from '#plan/core/entries.ts';
 
-const againMs = 500;
+const pollIntervalMs = 500;
 /** Most changes take effect within this time, and then need no progress. */
 const quietMs = 3000;
 const limits = { atOnce: 32, limitMs: 10_000 };
@@ -45,12 +45,12 @@ export async function* waitEnforced(
   { timeoutMs, ...revocation }: Revocation & { timeoutMs: number },
 ): AsyncGenerator<WaitEvent, Enforced> {
   const untilMs = context.clock.monotonic() + timeoutMs;
-  const open = new Set(await enforcingNodes(context, revocation));
-  if (open.size === 0) return { outcome: 'done' };
+  const unconfirmed = new Set(await enforcingNodes(context, revocation));
+  if (unconfirmed.size === 0) return { outcome: 'done' };
 
   const agents = await context.openAgents();
   try {
-    return yield* repeatCheck(context, untilMs, () => checkNodes(context, agents, open, revocation.keys));
+    return yield* repeatCheck(context, untilMs, () => checkNodes(context, agents, unconfirmed, revocation.keys));
   } finally {
     await agents.close();
   }
@@ -75,55 +75,69 @@ async function* repeatCheck(
 
     if (clock.monotonic() >= quietUntilMs)
       yield { type: 'progress', rows: [{ name: 'revocation', state: 'waiting', text: waitingFor(rows) }] };
-    await clock.sleep(againMs, signal).catch(() => undefined);
+    await clock.sleep(pollIntervalMs, signal).catch(() => undefined);
   }
   return { outcome: 'interrupted' };
 }
 
 const waitingFor = (rows: Rows): string => `waiting for ${listed([...rows.keys()])}`;
 
+/** Returns the outcome of the wait; undefined if it continues. Nodes that cannot be asked do not fail it. */
 function outcomeOf(rows: Rows, isLate: boolean): WaitResult['outcome'] | undefined {
   const states = new Set([...rows.values()].map(({ state }) => state));
   if (states.has('waiting')) return isLate ? 'timed_out' : undefined;
   return states.has('failed') ? 'failed' : 'done';
 }
 
-/** Returns the nodes that have had an agent. A node whose own certificate is revoked can confirm nothing. */
+/**
+ * Returns the ids of the nodes that must confirm a revocation: those that it names, or else all. Left out are nodes
+ * that never had an agent, and those whose own certificate it revokes: they cannot confirm anything.
+ */
 async function enforcingNodes(context: OpContext, { keys, nodes }: Revocation): Promise<string[]> {
-  const asked = new Set(keys);
-  const revoked = (await readRecords(context, 'revoked-certificate')).flatMap(({ fingerprint_sha256, subject }) =>
-    asked.has(keyOf(context.clusterId, 'revoked-certificate', fingerprint_sha256)) ? [subject.split('/node/')[1]] : [],
+  const changedKeys = new Set(keys);
+  const revokedNodes = (await readRecords(context, 'revoked-certificate')).flatMap(({ fingerprint_sha256, subject }) =>
+    changedKeys.has(keyOf(context.clusterId, 'revoked-certificate', fingerprint_sha256))
+      ? [subject.split('/node/')[1]]
+      : [],
   );
   return (await listKind(context, 'node')).flatMap((found) => {
     const [id = ''] = keyIdsOf(found);
     const record = recordIn(found);
     const isPending = record !== undefined && nodeStateOf(record) === 'pending';
-    return isPending || revoked.includes(id) || nodes?.includes(id) === false ? [] : [id];
+    return isPending || revokedNodes.includes(id) || nodes?.includes(id) === false ? [] : [id];
   });
 }
 
-/** Returns what has not confirmed the change, and removes the nodes that have from `open`. */
+/**
+ * Asks the agents once whether they enforce the changed records. Removes the nodes that do from `unconfirmed`, and
+ * returns a row for each other node; or one row for the cluster, if the controller must act first.
+ */
 async function checkNodes(
   context: OpContext,
   agents: Agents,
-  open: Set<string>,
-  changed: readonly string[],
+  unconfirmed: Set<string>,
+  changedKeys: readonly string[],
 ): Promise<Rows> {
-  if (await hasPeerOfDeletedNode(context, changed)) return waitingForController('removed it from the WireGuard mesh');
-  const keys = await withAddressesOfServices(context, changed);
+  if (await hasPeerOfDeletedNode(context, changedKeys))
+    return waitingForController('removed it from the WireGuard mesh');
+  const keys = await withAddressesOfServices(context, changedKeys);
   if (!keys) return waitingForController('removed the service from its previous network');
   if (keys.length === 0) return new Map();
 
   const alive = new Set((await listKind(context, 'liveness')).flatMap(keyIdsOf));
   // A lost node would delay each round until the request times out.
-  const { answers, errors } = await askEachNode(context, [...open.intersection(alive)], limits, (node, signal) =>
+  const { answers, errors } = await askEachNode(context, [...unconfirmed.intersection(alive)], limits, (node, signal) =>
     agents.lagging(node, keys, signal),
   );
   const rows: Rows = new Map();
-  for (const node of open) {
-    const lagging = answers.get(node);
-    if (lagging?.length === 0) open.delete(node);
-    else rows.set(`node/${node}`, lagging ? laggingRow(lagging) : silentRow(errors.get(node), alive.has(node)));
+  for (const node of unconfirmed) {
+    const laggingParts = answers.get(node);
+    if (laggingParts?.length === 0) unconfirmed.delete(node);
+    else
+      rows.set(
+        `node/${node}`,
+        laggingParts ? laggingRow(laggingParts) : unresponsiveRow(errors.get(node), alive.has(node)),
+      );
   }
   return rows;
 }
@@ -132,22 +146,22 @@ const waitingForController = (step: string): Rows =>
   new Map([['cluster', { state: 'waiting', text: `no controller has ${step}` }]]);
 
 /**
- * Replaces the keys of services by those of their addresses, from which nodes read the networks. Returns undefined until
- * the controller has updated these.
+ * Replaces each key of a service by the key of its `service-address` record, from which nodes read the service's
+ * networks. Returns undefined while such a record still lists a network that its service has left.
  */
 async function withAddressesOfServices(context: OpContext, keys: readonly string[]): Promise<string[] | undefined> {
   const isService = (key: string): boolean => parseKey(context.clusterId, key)?.kind === 'service';
-  const enforced = keys.filter((key) => !isService(key));
-  if (enforced.length === keys.length) return enforced;
+  const keysToEnforce = keys.filter((key) => !isService(key));
+  if (keysToEnforce.length === keys.length) return keysToEnforce;
 
   for (const { key, record: address } of await readEntries(context, 'service-address')) {
     const isChanged = keys.includes(keyOf(context.clusterId, 'service', address.service));
     if (!isChanged || address.stack === undefined || address.released_at !== undefined) continue;
     const service = await readRecord(context, 'service', [address.service]);
     if (service && leavesNetwork(address, service)) return undefined;
-    enforced.push(key);
+    keysToEnforce.push(key);
   }
-  return enforced;
+  return keysToEnforce;
 }
 
 /**
@@ -167,7 +181,7 @@ function laggingRow(lagging: readonly Enforcer[]): Row {
   return { state: 'waiting', text: lagging.map((part) => enforcers[part]).join('; ') };
 }
 
-function silentRow(error: PhotonError | undefined, isAlive: boolean): Row {
+function unresponsiveRow(error: PhotonError | undefined, isAlive: boolean): Row {
   if (!isAlive) return { state: 'failed', text: 'its agent does not run, or does not reach the store' };
   if (error?.code === 'not_found') return { state: 'unknown', text: 'its agent is too old to confirm it' };
   return { state: error?.code === 'unsupported' ? 'unknown' : 'waiting', text: error?.message ?? '' };

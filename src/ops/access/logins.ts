@@ -120,7 +120,10 @@ export function checkedRoles(roles: readonly RoleBinding[]): RoleBinding[] {
   );
 }
 
-/** Returns the user at the start of the chain of tokens that the caller acts with, and the ids of those tokens. */
+/**
+ * Returns the user from which the caller's access descends. If the caller acts with a token, `tokens` has the ids of
+ * the tokens that created it, oldest first, and its own.
+ */
 export async function lineageOf({
   logins: { credentials, holder },
 }: CredentialsContext): Promise<{ creator: string; tokens?: string[] }> {
@@ -131,8 +134,8 @@ export async function lineageOf({
 }
 
 /**
- * Returns the credentials that have not expired, without the invitations and tokens that have ended with their creator,
- * and those.
+ * Reads the credentials that have not expired. `ended` has the invitations and pipeline tokens that became invalid
+ * because their creator lost its access; `valid` has all others.
  */
 export async function readCredentials({
   clock,
@@ -142,17 +145,21 @@ export async function readCredentials({
   const ended: Credential[] = [];
   for (const { record } of await credentials.list()) {
     if (isExpired(record, clock.now())) continue;
-    const hasCreator = record.type === 'invitation' || (record.type === 'token' && !isOfUser(record));
-    (!hasCreator || (await credentials.current(record)) ? valid : ended).push(record);
+    const dependsOnCreator = record.type === 'invitation' || (record.type === 'token' && !isOfUser(record));
+    if (!dependsOnCreator || (await credentials.current(record))) valid.push(record);
+    else ended.push(record);
   }
   return { valid, ended };
 }
 
-/** Returns what has come from the access that a user or a token has just lost. */
+/**
+ * Reports what a user or a token that has just lost access leaves behind: the pipeline tokens, invited users and store
+ * certificate that stay valid, and the tokens and invitations that have ended with it.
+ */
 export async function remainingAccess(context: CredentialsContext, withdrawn: Withdrawn): Promise<RemainingAccess> {
   const { clock, clusterId, logins } = context;
   const [users, credentials] = await Promise.all([logins.credentials.users.list(), readCredentials(context)]);
-  // The owner of a personal token may not read them.
+  // Certificates are read only for a user: the owner of a revoked token may lack the right to read them.
   const listed = 'user' in withdrawn ? await readRecords(context, 'client-certificate') : [];
   const certificates = listed.filter((client) => !isExpired(client, clock.now()));
   const { certificate, ...remains } = remainsOf(withdrawn, { clusterId, users, certificates, ...credentials });

@@ -41,9 +41,15 @@ export async function listUsers(context: CredentialsContext): Promise<UserSummar
   const [users, { valid }] = await Promise.all([context.logins.credentials.users.list(), readCredentials(context)]);
   const byLogin = Map.groupBy(valid, (credential) => sourceIdOf(credential, 'user'));
   return users.map((user) => {
-    const { disabled, invited_by, login_id: login, name, roles } = user;
-    const own = (!disabled && byLogin.get(login)) || [];
-    return { name, roles, state: stateOf(user, own), methods: methodsOf(login, own), invited_by };
+    const { disabled, invited_by, login_id: loginId, name, roles } = user;
+    const userCredentials = (!disabled && byLogin.get(loginId)) || [];
+    return {
+      name,
+      roles,
+      state: stateOf(user, userCredentials),
+      methods: methodsOf(loginId, userCredentials),
+      invited_by,
+    };
   });
 }
 
@@ -85,17 +91,25 @@ export async function inviteUser(
     });
   const [url, ...controllers] = await dashboardUrls(context);
   const { creator, tokens } = await lineageOf(context);
-  const login = await loginCommand(context);
+  const loginCommandField = await loginCommand(context);
   const inviter = { invited_by: creator, ...(tokens && { invited_with: tokens }) };
-  const user = await change(context, name, reset ? 'user_reset' : 'user_invited', (before): User => {
+  const user = await changeUser(context, name, reset ? 'user_reset' : 'user_invited', (before): User => {
     if (before && !reset)
       throw new PhotonError('already_exists', `there is a user ${name} already`, {
         next: advise`To end its password, passkeys, sessions and personal tokens, and invite it again: ${commandFor('inviteUser', { name, reset: true })}`,
       });
-    const { created_at = timestamp(context.clock.now()), roles: kept = [] } = reset ? existing(name, before) : {};
-    return { name, roles: checkedRoles(roles ?? kept), login_id: context.random.hex(8), created_at, ...inviter };
+    const { created_at = timestamp(context.clock.now()), roles: previousRoles = [] } = reset
+      ? requireUser(name, before)
+      : {};
+    return {
+      name,
+      roles: checkedRoles(roles ?? previousRoles),
+      login_id: context.random.hex(8),
+      created_at,
+      ...inviter,
+    };
   });
-  const remainder = reset && { remaining: await remainingAccess(context, { user: name, kept: [] }) };
+  const remainingField = reset && { remaining: await remainingAccess(context, { user: name, kept: [] }) };
   const { record, secret } = await credentials.create({
     type: 'invitation',
     id: user.login_id,
@@ -109,8 +123,8 @@ export async function inviteUser(
     url: `${url}/invitation#${secret}`,
     controllers,
     expires_at: record.expires_at ?? '',
-    ...login,
-    ...remainder,
+    ...loginCommandField,
+    ...remainingField,
   };
 }
 
@@ -126,8 +140,8 @@ export async function setUserRoles(
   const { credentials } = context.logins;
   // The role would revive the invitations that an interrupted demotion has left.
   if (includesRoles(roles, [{ role: 'admin' }])) await credentials.deleteEnded();
-  const user = await change(context, name, 'user_roles_changed', (before) => ({
-    ...existing(name, before),
+  const user = await changeUser(context, name, 'user_roles_changed', (before) => ({
+    ...requireUser(name, before),
     roles: checkedRoles(roles),
   }));
   const remaining = await remainingAccess(context, { user: name, kept: user.roles });
@@ -141,7 +155,7 @@ export async function setUserRoles(
  * @role admin, changes
  */
 export async function disableUser(context: CredentialsContext, { name }: { name: string }): Promise<RemainingAccess> {
-  await change(context, name, 'user_disabled', (before) => ({ ...existing(name, before), disabled: true }));
+  await changeUser(context, name, 'user_disabled', (before) => ({ ...requireUser(name, before), disabled: true }));
   return remainingAccess(context, { user: name, kept: [] });
 }
 
@@ -150,8 +164,8 @@ export async function disableUser(context: CredentialsContext, { name }: { name:
  * @role admin, changes
  */
 export async function deleteUser(context: CredentialsContext, { name }: { name: string }): Promise<{ name: string }> {
-  await change(context, name, 'user_deleted', (before) => {
-    if (existing(name, before).disabled) return undefined;
+  await changeUser(context, name, 'user_deleted', (before) => {
+    if (requireUser(name, before).disabled) return undefined;
     throw new PhotonError('conflict', `${name} is not disabled`, {
       next: advise`First run: ${commandFor('disableUser', { name })}`,
     });
@@ -159,8 +173,11 @@ export async function deleteUser(context: CredentialsContext, { name }: { name: 
   return { name };
 }
 
-/** Changes a user as `Users.change` does. With direct access to the store, only this function checks the role. */
-async function change<U extends User | undefined>(
+/**
+ * Writes the record that `decide` returns for a user, or deletes it for undefined, with `action` in the audit log.
+ * Throws unless the caller is an admin: with direct access to the store, nothing else checks that.
+ */
+async function changeUser<U extends User | undefined>(
   { logins: { credentials, holder } }: CredentialsContext,
   name: string,
   action: string,
@@ -174,7 +191,7 @@ async function change<U extends User | undefined>(
   return credentials.users.change(name, holder.user, action, decide);
 }
 
-function existing(name: string, user: User | undefined): User {
+function requireUser(name: string, user: User | undefined): User {
   if (user) return user;
   throw new PhotonError('not_found', `there is no user ${name}`, { next: advise`See: ${commandFor('listUsers')}` });
 }

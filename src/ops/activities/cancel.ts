@@ -61,7 +61,10 @@ function requiredName({ kind, name }: ActivityId): string {
   });
 }
 
-/** Cancels the move that is under way, or else the last one. A drain does not repeat a cancelled move. */
+/**
+ * Cancels the move that has not yet switched the app to the new node, or else the last move, so that a drain does not
+ * repeat it. Throws `unsupported` after the switch.
+ */
 async function cancelMove(context: OpContext, id: ActivityId): Promise<Cancellation> {
   const name = requiredName(id);
   const { tables } = (await readSnapshot(context)).snapshot;
@@ -72,7 +75,7 @@ async function cancelMove(context: OpContext, id: ActivityId): Promise<Cancellat
   if (!move) throw new PhotonError('not_found', `there is no move of ${name}`);
 
   return changeRecord(context, 'move', [move.service, move.move_id], (record) => {
-    // A copy is done without a switch.
+    // A move that only copies a volume ends without a switch, and is then left unchanged.
     if (record.switched_at === undefined) return record.phase === 'done' ? record : { ...record, desired: 'cancelled' };
     throw new PhotonError('unsupported', `can't cancel its move: the data is on node ${record.to} already`, {
       where: `volume ${name}`,
@@ -101,6 +104,10 @@ async function cancelReboot(context: OpContext, id: ActivityId): Promise<Cancell
   });
 }
 
+/**
+ * Marks the upgrade, rotation or restore of a database server as cancelled, unless it is done. The name is
+ * `SERVER[/REQUEST_ID]`.
+ */
 async function cancelDatabaseChange(context: OpContext, id: ActivityId): Promise<Cancellation> {
   const [name = '', requestId] = requiredName(id).split('/');
   const server = await completeName(context, { name });
@@ -119,6 +126,7 @@ function notTheLast(id: ActivityId): PhotonError {
   });
 }
 
+/** Cancels a takeover that is under way, so that the old containers start again. Throws if it has succeeded. */
 function cancelTakeover(context: OpContext, id: ActivityId): Promise<Cancellation> {
   const stack = requiredName(id);
   return changeRecord(context, 'takeover', [stack], (takeover) => {

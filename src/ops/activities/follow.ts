@@ -64,6 +64,7 @@ export async function* followActivity(
   };
 }
 
+/** Returns the progress rows of an activity: one for each of its machines, or else a single one. */
 function rowsOf(activity: Activity): Row[] {
   const { kind, machines, name, node, service } = activity;
   const evaluate = () => progressOfActivity(activity);

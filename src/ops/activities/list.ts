@@ -40,6 +40,7 @@ export async function listActivities(context: OpContext, { kind, name }: Activit
     .reverse();
 }
 
+/** Reads the activities that are under way, or have ended within the last day. */
 async function readRecent(context: OpContext): Promise<Activity[]> {
   const all = await readKinds(context, activityKinds);
   const earliestMs = context.clock.now() - dayMs;
@@ -57,9 +58,9 @@ async function readNamed(context: OpContext, kind: ActivityKind, name: string | 
   }
 
   const isService = (kind === 'database-change' || kind === 'backup-request') && !name.includes('/');
-  const start = isService ? await completeName(context, { name }) : name;
+  const namePrefix = isService ? await completeName(context, { name }) : name;
   const all = await readKinds(context, [kind]);
-  return all.filter((activity) => `${activity.name}/`.startsWith(`${start}/`));
+  return all.filter((activity) => `${activity.name}/`.startsWith(`${namePrefix}/`));
 }
 
 /** Reads the activities of those of these kinds that the caller may see. */
@@ -76,7 +77,10 @@ async function readKinds(context: OpContext, kinds: readonly ActivityKind[]): Pr
   });
 }
 
-/** Returns the prefixes of the records that the activities of a kind come from, or only the one with this name. */
+/**
+ * Returns the store prefixes from which activities of a kind are read. With `name`, records that are stored by service
+ * are narrowed to the service with which the name begins.
+ */
 export function activityPrefixes({ clusterId }: OpContext, kind: ActivityKind, name?: string): string[] {
   const { records, recordsOfService = [] } = activitySources[kind];
   const service = name?.split('/').slice(0, 1) ?? [];

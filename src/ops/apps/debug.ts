@@ -52,7 +52,8 @@ export async function findRunningInstances(
 }
 
 /**
- * Keeps the user's access while `use` runs. Throws `not_found` if the app does not run, and the errors of `Agents`.
+ * Opens a debug channel to an instance through its agent, and calls `use` with it. The access to the agents lasts until
+ * `use` ends. Throws `not_found` if the app does not run, and the errors of `Agents`.
  */
 export function withDebugChannel<Channel, R>(
   context: ChannelsContext<Channel>,

@@ -52,7 +52,7 @@ async function changeService(
   return changeRecord(context, 'service', [name], checked, write);
 }
 
-/** Throws `GrantNeeded` if the rollout would start nothing. */
+/** Throws if the service has no rollouts, and `GrantNeeded` if it lacks the grant to start new instances. */
 async function checkMayStart(context: OpContext, name: string): Promise<void> {
   const { record } = await readValid(context, 'service', [name]);
   checkRollsOut(record);
@@ -79,10 +79,11 @@ export function pauseRollout(context: OpContext, { service: name }: OfService): 
  */
 export async function resumeRollout(context: OpContext, { service: name }: OfService): Promise<Changed> {
   await checkMayStart(context, name);
-  const waits = (await readRecord(context, 'service-status', [name]))?.rollout?.canary?.ready_at !== undefined;
+  const awaitsPromotion =
+    (await readRecord(context, 'service-status', [name]))?.rollout?.canary?.ready_at !== undefined;
   return changeService(context, name, (service) => {
     if (updateSettingsOf(service).paused) return withPause(service, false);
-    if (!waits) return service;
+    if (!awaitsPromotion) return service;
     const next = advise`To continue it: ${commandFor('promoteRollout', { service: name })}`;
     throw new PhotonError('conflict', 'its rollout waits for the promotion of its canaries', {
       where: `service/${name}`,
@@ -102,21 +103,22 @@ export async function promoteRollout(
 ): Promise<Changed> {
   const { service: name } = input;
   await checkMayStart(context, name);
-  const [records, status] = await readRollout(context, name);
-  const { canary, revision: running } = status?.rollout ?? {};
-  const { revision = running } = input;
+  const [revisions, status] = await readRollout(context, name);
+  const { canary, revision: rolloutRevision } = status?.rollout ?? {};
+  const { revision = rolloutRevision } = input;
   const refusal = (problem: string): PhotonError =>
     new PhotonError('conflict', problem, {
       where: `service/${name}`,
       next: advise`To see its rollout: ${commandFor('rolloutStatus', { service: name })}`,
     });
   return changeService(context, name, (service) => {
-    const requested = requestedRevision(service, records, status);
-    if (revision !== undefined && revision !== requested)
-      throw refusal(`it requests revision ${requested}, not ${revision}`);
-    if (revision !== undefined && isPromoted(service, revision, records)) return service;
-    if (!canary || revision === undefined || revision !== running) throw refusal('it has no canaries to promote');
-    return withPromotion(withPause(service, false), revision, records);
+    const desiredRevision = requestedRevision(service, revisions, status);
+    if (revision !== undefined && revision !== desiredRevision)
+      throw refusal(`it requests revision ${desiredRevision}, not ${revision}`);
+    if (revision !== undefined && isPromoted(service, revision, revisions)) return service;
+    if (!canary || revision === undefined || revision !== rolloutRevision)
+      throw refusal('it has no canaries to promote');
+    return withPromotion(withPause(service, false), revision, revisions);
   });
 }
 
@@ -157,21 +159,28 @@ export async function restartService(
     (await readRecord(context, 'service-status', [name])) ?? {},
   ]);
   if (refusal) throw refusal;
-  const records = new GrantRecords(context);
-  const isHeld =
-    (await records.valid('grant', name)).some((grant) => !grant.later_revisions) && !(await records.mayGrant());
-  const revisions = await records.valid('revision', name);
+  const grantRecords = new GrantRecords(context);
+  // A grant for one revision covers one image digest, which only a caller that may grant can replace.
+  const mustKeepGrantedImage =
+    (await grantRecords.valid('grant', name)).some((grant) => !grant.later_revisions) &&
+    !(await grantRecords.mayGrant());
+  const revisions = await grantRecords.valid('revision', name);
   // Computed once, so that a repeated write is still one restart.
-  let raised: number | undefined;
+  let newRestartCount: number | undefined;
   return changeService(
     context,
     name,
     (service) => {
       if (updateSettingsOf(service).paused) throw pausedError(name);
-      if (!isHeld && !keepsPin && hasUnversionedTag(service)) throw unversionedError(service);
-      raised ??= (service.restart ?? 0) + 1;
-      const next = isHeld ? service : keepsPin ? withKeptImage(service, revisions) : withPin(service, undefined);
-      return { ...next, restart: Math.max(raised, service.restart ?? 0) };
+      if (!mustKeepGrantedImage && !keepsPin && hasUnversionedTag(service)) throw unversionedError(service);
+      newRestartCount ??= (service.restart ?? 0) + 1;
+      // A pin fixes the digest of the image. Without one, the tag is resolved again.
+      const next = mustKeepGrantedImage
+        ? service
+        : keepsPin
+          ? withKeptImage(service, revisions)
+          : withPin(service, undefined);
+      return { ...next, restart: Math.max(newRestartCount, service.restart ?? 0) };
     },
     writeWithGrant(context, {}),
   );
@@ -248,14 +257,21 @@ export function withRevision(
     protocol: _protocol,
     resources: _resources,
     restart: _restart,
-    ...rest
+    ...withoutRunFields
   } = withPause(service, false);
-  const { extra_ports: _extraPorts, health: _health, subsets: _subsets, ...others } = rest;
-  const { health: recorded, ...spec } = target.spec;
-  const health = healthOfRevision(service.health, recorded);
-  const next = { ...others, ...spec, run: runOfRevision(service, target.spec), ...(health && { health }) };
-  const isChosen = revisions.some(({ followed }) => followed) && requestedRevision(next, revisions) !== target.revision;
-  return isChosen
+  const { extra_ports: _extraPorts, health: _health, subsets: _subsets, ...fieldsOutsideRevision } = withoutRunFields;
+  const { health: revisionHealth, ...spec } = target.spec;
+  const health = healthOfRevision(service.health, revisionHealth);
+  const next = {
+    ...fieldsOutsideRevision,
+    ...spec,
+    run: runOfRevision(service, target.spec),
+    ...(health && { health }),
+  };
+  // If the service has followed its tag, the spec alone may select a newer revision, so the target must be named.
+  const needsExplicitReturn =
+    revisions.some(({ followed }) => followed) && requestedRevision(next, revisions) !== target.revision;
+  return needsExplicitReturn
     ? { ...next, returned_to: { revision: target.revision, after_number: nextOrder(service, revisions) - 1 } }
     : next;
 }
@@ -292,20 +308,22 @@ export interface Undo {
 
 /** Chooses the revision to which a service rolls back. Throws as `undoTarget`. */
 export async function readUndo(context: OpContext, { service: name, toRevision }: UndoInput): Promise<Undo> {
-  const [records, status] = await readRollout(context, name);
+  const [revisions, status] = await readRollout(context, name);
   const { record: stored } = await readValid(context, 'service', [name]);
   checkRollsOut(stored);
-  const target = undoTarget(stored, records, status, toRevision);
+  const target = undoTarget(stored, revisions, status, toRevision);
   const versionsOf = await readVersions(context, [{ ...stored, ...target.spec }]);
-  const isOther = target.revision !== requestedRevision(stored, records, status);
+  const changesRevision = target.revision !== requestedRevision(stored, revisions, status);
   return {
     stored,
     target,
     restore(service) {
-      const next = withRevision(service, target, records);
+      const next = withRevision(service, target, revisions);
       checkVersions(next, versionsOf, target);
-      // The way back must not wait for a promotion.
-      return updateSettingsOf(next).canary > 0 && isOther ? withPromotion(next, target.revision, records) : next;
+      // A rollback must not wait for a promotion.
+      return updateSettingsOf(next).canary > 0 && changesRevision
+        ? withPromotion(next, target.revision, revisions)
+        : next;
     },
     describe(restored) {
       const used = new Map(secretsOf(restored).map(({ version = '', ...id }) => [version, id]));
@@ -338,7 +356,9 @@ export async function writeUndo(
     stored.name,
     (service) => (restored = restore(service)),
     writeWithGrant(context, { ...consent, hasUntrustedInput: true }, (grantChange) => {
-      grant = grantChange && (grantChange.after ? (grantChange.write.expect === 0 ? 'created' : 'updated') : 'deleted');
+      if (!grantChange) grant = undefined;
+      else if (!grantChange.after) grant = 'deleted';
+      else grant = grantChange.write.expect === 0 ? 'created' : 'updated';
     }),
   );
   return { ...changed, ...describe(restored), ...(changed.changed && grant && { grant }) };
@@ -349,14 +369,15 @@ export async function writeUndo(
  * its promotion.
  */
 async function currentRevision(context: OpContext, service: Service): Promise<string | undefined> {
-  const [records, status] = await readRollout(context, service.name);
-  const requested = requestedRevision(service, records, status);
-  if (records.some(({ followed, revision }) => revision === requested && followed?.has_data)) return requested;
+  const [revisions, status] = await readRollout(context, service.name);
+  const requested = requestedRevision(service, revisions, status);
+  // An automatic update of a service with data is never rolled back: it may have changed that data.
+  if (revisions.some(({ followed, revision }) => revision === requested && followed?.has_data)) return requested;
   const { rollout } = status ?? {};
-  const returned =
+  const keepsPrevious =
     rollout?.revision === requested &&
     (rollout?.state === 'rolled_back' || rollout?.state === 'failed' || !!rollout?.canary);
-  return (returned ? rollout?.from_revision : undefined) ?? requested;
+  return (keepsPrevious ? rollout?.from_revision : undefined) ?? requested;
 }
 
 /** Returns the recorded revisions, newest first. `current`: new instances get this one. @role viewer for stacks */
@@ -397,11 +418,11 @@ export async function compareRevisions(
     const { spec, ...revision } = entry;
     const previous = history.find(({ number }) => number === (entry.based_on ?? (entry.number ?? 0) - 1));
     const values = previous && input.showValues ? await valuesOf(previous.spec.run, spec.run) : [];
-    const back = differences(withPause(record, false), withRevision(record, entry, history));
+    const rollbackChanges = differences(withPause(record, false), withRevision(record, entry, history));
     compared.push({
       ...revision,
       ...(previous && { from_previous: [...differences(previous.spec, spec), ...values] }),
-      to_return: back,
+      to_return: rollbackChanges,
     });
   }
   return compared;

@@ -40,6 +40,7 @@ export async function diffUndo(
   return { ...(await previewChanges(context, shown, options)), ...warningFields(notesOn(stored)) };
 }
 
+/** Returns the note that the next deployment of its stack undoes a service's rollback, if that applies. */
 function notesOn(service: Service): (string | Advice)[] {
   const { stack } = service;
   if (stack === undefined || isOfDatabase(service)) return [];

@@ -43,10 +43,10 @@ export async function listBackups(
   { slots }: { slots?: string | undefined },
 ): Promise<ListedBackups[]> {
   await checkExists(context);
-  const only = slots === undefined ? undefined : await slotsNamed(context, slots);
+  const selected = slots === undefined ? undefined : await slotsNamed(context, slots);
   const all = await readRecords(context, 'backup');
   const records = all.filter(
-    ({ service, slot }) => !only || (only.service === service && (only.slot ?? slot) === slot),
+    ({ service, slot }) => !selected || (selected.service === service && (selected.slot ?? slot) === slot),
   );
   const meta = await readRecord(context, 'cluster', []);
   if (slots !== undefined && records.length === 0)
@@ -93,9 +93,9 @@ export async function readBackupAccess(
     throw new PhotonError('not_found', `${service}/${slot} has no backup ${input.snapshot}`);
   const repository = backup?.repository ?? record.repository;
   const { tables } = (await readSnapshot(context)).snapshot;
-  const name =
+  const targetName =
     input.target ?? backup?.target ?? backupSettingsOf(tables.services.get(service)?.record ?? {}, tables).target?.name;
-  const { record: target } = await readValid(context, 'backup-target', [name ?? 'default']);
+  const { record: target } = await readValid(context, 'backup-target', [targetName ?? 'default']);
   const { value } = await withSecrets(context, (secrets) => secrets.read(passwordSecret(repository)));
   return { repository: resticLocation(repositoryOf({ repository }, target)), password: value.toString() };
 }
@@ -119,22 +119,22 @@ export async function runBackup(
   { slots, snapshot, task = 'backup' }: BackupRun,
 ): Promise<{ request: string }> {
   const { clock, clusterId, random } = context;
-  const named = await slotsNamed(context, slots);
-  await readValid(context, 'service', [named.service]);
-  let only = {};
+  const selectedSlots = await slotsNamed(context, slots);
+  await readValid(context, 'service', [selectedSlots.service]);
+  let snapshotFields = {};
   if (snapshot !== undefined) {
-    const owner =
+    const slotWithSnapshot =
       task === 'verify' &&
       (await listBackups(context, { slots })).find((backup) => backup.snapshots.some(({ id }) => id === snapshot));
-    if (!owner)
+    if (!slotWithSnapshot)
       throw new PhotonError('not_found', `${slots} has no backup ${snapshot} to verify`, {
         next: advise`See: ${commandFor('listBackups', { slots })}`,
       });
-    only = { slot: owner.slot, snapshot };
+    snapshotFields = { slot: slotWithSnapshot.slot, snapshot };
   }
   const record = validated('backup-request', {
-    ...named,
-    ...only,
+    ...selectedSlots,
+    ...snapshotFields,
     request_id: random.hex(8),
     task,
     created_at: timestamp(clock.now()),

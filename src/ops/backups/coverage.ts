@@ -26,43 +26,45 @@ export async function includeInBackups(
   const allDataOf = (service: Service): string[] => [...dataOf(service, tables), ...networkDataOf(service.run)];
   const writersOf = (source: string): Service[] =>
     [...tables.services.values()].flatMap(({ record }) => (allDataOf(record).includes(source) ? record : []));
-  const named = tables.services.get(name)?.record;
-  const all = writersOf(name).length > 0 ? [name] : named ? allDataOf(named) : [];
-  if (all.length === 0)
+  const namedService = tables.services.get(name)?.record;
+  const selectedSources = writersOf(name).length > 0 ? [name] : namedService ? allDataOf(namedService) : [];
+  if (selectedSources.length === 0)
     throw new PhotonError('not_found', `${name} is neither data that a service writes, nor a service with data`, {
       next: advise`Take the name from: ${commandFor('listVolumes')}`,
     });
-  const sources = all.filter(
+  // Data that is only mounted from a network file system cannot be included.
+  const sources = selectedSources.filter(
     (source) => !isIncluded || writersOf(source).some(({ run }) => !networkDataOf(run).includes(source)),
   );
   if (sources.length === 0)
     throw new PhotonError(
       'invalid_argument',
-      `${all[0]} is on a network file system, which the cluster does not back up`,
+      `${selectedSources[0]} is on a network file system, which the cluster does not back up`,
       {
         next: 'Back it up on its server',
       },
     );
-  const file = sources.find((source) => writersOf(source).some(({ run }) => isSingleFile(source, run)));
-  if (isIncluded && file !== undefined)
-    throw new PhotonError('invalid_argument', `${file} is a single file, which no backup can contain`, {
+  const singleFile = sources.find((source) => writersOf(source).some(({ run }) => isSingleFile(source, run)));
+  if (isIncluded && singleFile !== undefined)
+    throw new PhotonError('invalid_argument', `${singleFile} is a single file, which no backup can contain`, {
       next: 'Mount its directory instead; or, if the app only reads it, add :ro',
     });
   await changeRecord(context, 'cluster', [], (meta) => {
-    const listOf = (entries: string[] | undefined, gets: boolean): string[] =>
-      [...(entries ?? []).filter((entry) => !sources.includes(entry)), ...(gets ? sources : [])].sort();
+    const updatedList = (entries: string[] | undefined, addsSources: boolean): string[] =>
+      [...(entries ?? []).filter((entry) => !sources.includes(entry)), ...(addsSources ? sources : [])].sort();
     const { exclude, include } = meta.backup ?? {};
     const record = {
       ...meta,
-      backup: { ...meta.backup, include: listOf(include, isIncluded), exclude: listOf(exclude, !isIncluded) },
+      backup: { ...meta.backup, include: updatedList(include, isIncluded), exclude: updatedList(exclude, !isIncluded) },
     };
+    // The settings of a service or its stack take precedence, so check that the new lists have the intended effect.
     for (const source of sources) {
-      const saves = (service: Service): boolean =>
+      const backsUpSource = (service: Service): boolean =>
         service.kind !== 'job' &&
         backupSettingsOf(service, tables).isEnabled &&
         coverageOf(source, service, { ...tables, meta: { record } }) === 'included';
       const writers = writersOf(source);
-      if (writers.some(saves) !== isIncluded)
+      if (writers.some(backsUpSource) !== isIncluded)
         throw new PhotonError('conflict', `${source} would ${isIncluded ? 'still not' : 'still'} be backed up`, {
           next: `Check backup.enabled, backup.include and backup.exclude of ${writers.map((writer) => writer.name).join(', ')}, also in the record of their stack. A job has no backups`,
         });

@@ -42,7 +42,7 @@ export interface DeletionStarted {
 export async function deleteBackups(context: OpContext, input: BackupDeletion): Promise<DeletionStarted> {
   const { keepFiles, slots, which } = input;
   if (keepFiles && which !== 'inherited') throw new PhotonError('invalid_argument', '--keep-files needs --inherited');
-  const only = slots === undefined ? undefined : await slotsNamed(context, slots);
+  const selected = slots === undefined ? undefined : await slotsNamed(context, slots);
   const { tables } = (await readSnapshot(context)).snapshot;
   const meta = tables.meta?.record;
   const refusal = whyReadOnly(meta);
@@ -50,9 +50,9 @@ export async function deleteBackups(context: OpContext, input: BackupDeletion): 
 
   const records = [...entriesOf(tables.backups), ...entriesOf(tables.archives)]
     .map(({ record }): Catalog => record)
-    .filter(({ service, slot }) => !only || (only.service === service && (only.slot ?? slot) === slot))
+    .filter(({ service, slot }) => !selected || (selected.service === service && (selected.slot ?? slot) === slot))
     .filter((record) => placesOf(meta, record, which).length > 0);
-  const includesCluster = which === 'inherited' && !only && !keepFiles && meta?.restore?.folder !== undefined;
+  const includesCluster = which === 'inherited' && !selected && !keepFiles && meta?.restore?.folder !== undefined;
   if (records.length === 0 && !includesCluster)
     throw new PhotonError('not_found', `there are no ${which} backups${slots === undefined ? '' : ` of ${slots}`}`);
   if (which === 'inherited') for (const record of records) refuseLastBackups(tables, record);
@@ -60,13 +60,19 @@ export async function deleteBackups(context: OpContext, input: BackupDeletion): 
   if (which === 'inherited' && !keepFiles) refuseEarlyDeletion(tables, nowMs);
   if (!input.confirm) throw unconfirmed(meta, records, input, includesCluster);
 
-  const change = <R extends Catalog>(record: R): R =>
+  // Only the records change here: they forget the backups, or get the order to delete their files.
+  const markForDeletion = <R extends Catalog>(record: R): R =>
     placesOf(meta, record, which).reduce(
       (next, place) => (keepFiles ? withoutPlace(next, place) : withWork(next, `delete_${which}`, place, nowMs)),
       record,
     );
   for (const record of records)
-    await changeRecord(context, 'bases' in record ? 'archive' : 'backup', [record.service, record.slot], change);
+    await changeRecord(
+      context,
+      'bases' in record ? 'archive' : 'backup',
+      [record.service, record.slot],
+      markForDeletion,
+    );
   if (includesCluster)
     await changeRecord(context, 'cluster', [], (record) => ({
       ...record,
@@ -76,6 +82,9 @@ export async function deleteBackups(context: OpContext, input: BackupDeletion): 
   return { repositories: [...new Set(repositories)], includes_cluster: includesCluster };
 }
 
+/**
+ * Returns where a record's damaged backups are stored, or those that a restored cluster inherited from its original.
+ */
 function placesOf(meta: ClusterMeta | undefined, record: Catalog, which: BackupDeletion['which']): Place[] {
   if (which === 'inherited') return inheritedPlacesOf(meta, record);
   return distinctPlaces(ownDamagedOf(meta, record));
@@ -86,19 +95,22 @@ function ownDamagedOf(meta: ClusterMeta | undefined, { damaged = [] }: Catalog):
   return damaged.filter(({ repository }) => !isInherited(meta, repository));
 }
 
-/** Throws `conflict` during the minimum retention after the restore. Only its next backup shows that a cluster runs. */
+/**
+ * Throws `conflict` until the longest minimum retention of any target has passed since the cluster's restore. The
+ * original cluster may still run and need its backups, which only its next backup would show.
+ */
 function refuseEarlyDeletion({ backupTargets, meta }: ClusterTables, nowMs: number): void {
   const days = Math.max(0, ...[...backupTargets.values()].map(({ record }) => minRetentionDaysOf(record)));
-  const fromMs = (parseTimestamp(meta?.record.restore?.restored_at ?? '') ?? 0) + days * dayMs;
-  if (nowMs >= fromMs) return;
+  const allowedFromMs = (parseTimestamp(meta?.record.restore?.restored_at ?? '') ?? 0) + days * dayMs;
+  if (nowMs >= allowedFromMs) return;
   throw new PhotonError(
     'conflict',
     `nothing was deleted: the original cluster may still run, so its backups stay for the minimum retention of ${count(days, 'day')} after the restore`,
-    { next: `Run the command again after ${timestamp(fromMs)}, or add --keep-files` },
+    { next: `Run the command again after ${timestamp(allowedFromMs)}, or add --keep-files` },
   );
 }
 
-/** Throws `conflict` if a slot that has data would keep no backup that has passed its check. */
+/** Throws `conflict` if a slot has data, but no readable backup besides the inherited ones. */
 function refuseLastBackups({ backups, meta, volumes }: ClusterTables, { service, slot }: Catalog): void {
   const record = backups.get(service)?.get(slot)?.record;
   if (!record || !volumes.get(service)?.has(slot)) return;

@@ -72,16 +72,16 @@ export async function addBackupTarget(context: SecretsContext, input: NewBackupT
   await checkExists(context);
   const { exclude: excluded = [] } = (await readValid(context, 'cluster', [])).record.backup ?? {};
   const previous = existing ?? record;
-  if (!keys && (previous === record || previous.storage.location !== storage.location))
+  if (!keys && (!existing || previous.storage.location !== storage.location))
     throw new PhotonError('invalid_argument', 'a new location needs its keys', {
       where: `backup-target/${name}`,
       next: 'Leave out --keep-keys',
     });
   if (!input.force && previous.storage.location !== storage.location)
     await refuseToLeaveBackups(context, name, previous.storage);
-  // Even a new target takes over the backups of a directory, and no user can read the previous keys back.
-  const isTested = isRemote(record) && !input.skipTest && (keys !== undefined || !sameJson(previous.storage, storage));
-  const tested = isTested ? await testRemote(context, name, { target: record, keys }) : undefined;
+  // Test before saving: even a new target at once gets the backups that went to a directory, and old keys are lost.
+  const needsTest = isRemote(record) && !input.skipTest && (keys !== undefined || !sameJson(previous.storage, storage));
+  const tested = needsTest ? await testRemote(context, name, { target: record, keys }) : undefined;
   if (keys)
     await withSecrets(context, (secrets) =>
       secrets.put({ ...targetSecret(name), value: Buffer.from(JSON.stringify(keys)) }),
@@ -135,7 +135,10 @@ export async function testBackupTarget(
     : { name, ...(await findDirectory(context, record.storage.location)) };
 }
 
-/** Lets a controller write and read a file at a backup target. Throws if that fails. */
+/**
+ * Lets a controller write and read a file at a backup target. Throws if that fails, or if the cluster may not write
+ * backups. `trial`: settings to test in place of the stored ones.
+ */
 async function testRemote(context: SecretsContext, name: string, trial?: Trial): Promise<TestedBackupTarget> {
   const failure = (code: 'conflict' | 'api_unreachable', why: string): PhotonError =>
     trial

@@ -59,6 +59,7 @@ export interface AppInput
 
 type Choices = Pick<RenderInput, 'hosts' | 'known' | 'previous' | 'stack'> & Pick<AppInput, 'seed'>;
 
+/** Converts a template to the files of a stack. Passwords are derived from `seed`, which is random by default. */
 async function render(
   context: AgentsContext,
   { texts }: FoundTemplate,
@@ -81,17 +82,18 @@ export async function showApp(
 ): Promise<ShownApp> {
   const found = await findTemplate(context, template);
   const { app, catalog, texts: files, unsearched: warnings } = found;
-  const kept = (stack !== undefined && (await checkInstall(context, stack, found))?.variables?.names) || [];
+  const storedVariableNames =
+    (stack !== undefined && (await checkInstall(context, stack, found))?.variables?.names) || [];
   const choices = { stack: stack ?? labelOf(app.name), hosts: [{ host: exampleHost }], known: {} };
   const { refused, summary, variables } = await render(context, found, choices);
-  const missing = summary.missing.filter(({ name }) => !kept.includes(name));
-  const why = summary.missing.some((variable) => variable.is_required) ? [] : refused.map(describeFinding);
-  return { ...summary, app, catalog, files, missing, generated: Object.keys(variables), refused: why, warnings };
+  const missing = summary.missing.filter(({ name }) => !storedVariableNames.includes(name));
+  const refusals = summary.missing.some((variable) => variable.is_required) ? [] : refused.map(describeFinding);
+  return { ...summary, app, catalog, files, missing, generated: Object.keys(variables), refused: refusals, warnings };
 }
 
 /**
- * Returns the record that a previous stack has left. Throws `invalid_argument` if the stack exists, or the app's name
- * may be ambiguous.
+ * Checks that an app can be installed as `stack`, and returns the record that a deleted stack of that name has left, if
+ * any. Throws `invalid_argument` if the stack exists, or if a catalog that may have the same app could not be searched.
  */
 async function checkInstall(context: AgentsContext, stack: string, { app, unsearched: [why] }: FoundTemplate) {
   if (why !== undefined)
@@ -128,7 +130,10 @@ async function readDeleted(context: StackContext, record: Stack): Promise<Render
   return { bundle: content.bundle, isDeleted: true };
 }
 
-/** Returns what an installation or an update begins with. Throws `invalid_argument` if an update has no template. */
+/**
+ * Returns the template, the stack's record, the host names and the previous files for an installation (with `template`)
+ * or an update (without). Throws `invalid_argument` if the stack to update did not come from a template.
+ */
 async function readStart(context: StackContext, { hosts, prefer, stack, template }: AppInput) {
   if (template !== undefined) {
     const found = await findTemplate(context, template);
@@ -136,8 +141,8 @@ async function readStart(context: StackContext, { hosts, prefer, stack, template
     return { found, record, hosts: hosts ?? [], previous: record && (await readDeleted(context, record)) };
   }
   const record = await readStackRecord(context, stack);
-  const own = record?.source?.template;
-  if (!own)
+  const installedTemplate = record?.source?.template;
+  if (!installedTemplate)
     throw new PhotonError('invalid_argument', `no stack ${stack} comes from a catalog`, {
       next: advise`See: ${commandFor('listStacks')}`,
     });
@@ -150,21 +155,25 @@ async function readStart(context: StackContext, { hosts, prefer, stack, template
         next: advise`Roll back to a deployment of the template first: ${commandFor('stackHistory', { stack })}`,
       },
     );
-  const found = await findTemplate(context, `${own.catalog}/${own.name}`);
-  return { found, record, hosts: hosts ?? own.hosts ?? [], previous: { bundle, prefer } };
+  const found = await findTemplate(context, `${installedTemplate.catalog}/${installedTemplate.name}`);
+  return { found, record, hosts: hosts ?? installedTemplate.hosts ?? [], previous: { bundle, prefer } };
 }
 
 type Prepared = [deployment: DeployInput, basis: Basis, warnings: (string | Advice)[]];
 
-/** Renders the template, and returns the arguments of `deployBundle`. */
+/**
+ * Renders the template for an installation (with `template`) or an update, and yields notes for the user. Returns the
+ * arguments of `deployBundle`, and the warnings to show after it. Throws `invalid_argument` if a required variable is
+ * missing, or a given one would replace a stored value.
+ */
 async function* prepare(context: StackContext, input: AppInput): AsyncGenerator<StackEvent, Prepared> {
-  const { hosts: _hosts, prefer, seed, template, variables: requested = {}, ...options } = input;
+  const { hosts: _hosts, prefer, seed, template, variables: givenVariables = {}, ...options } = input;
   const { stack } = options;
   const { found, hosts, previous, record } = await readStart(context, input);
   const { app, catalog } = found;
-  const stored = await readVariables(context, record);
-  const replaced = Object.keys(requested).filter(
-    (name) => Object.hasOwn(stored, name) && stored[name] !== requested[name],
+  const storedVariables = await readVariables(context, record);
+  const replaced = Object.keys(givenVariables).filter(
+    (name) => Object.hasOwn(storedVariables, name) && storedVariables[name] !== givenVariables[name],
   );
   if (replaced.length > 0)
     throw new PhotonError(
@@ -175,14 +184,14 @@ async function* prepare(context: StackContext, input: AppInput): AsyncGenerator<
         next: advise`Leave them out of --env-file. To replace one anyway, first run: ${commandFor('setStackVariable', { stack, name: replaced[0] ?? 'NAME' })}`,
       },
     );
-  const known = { ...stored, ...requested };
+  const known = { ...storedVariables, ...givenVariables };
   const rendered = await render(context, found, { stack, hosts, known, seed, ...(previous && { previous }) });
-  const { bundle, changes, summary, unedited, variables } = rendered;
-  const required = summary.missing.flatMap(({ is_required: isRequired, name }) => (isRequired ? name : []));
-  if (required.length > 0)
+  const { bundle, changes, summary, unedited, variables: generatedVariables } = rendered;
+  const missingRequired = summary.missing.flatMap(({ is_required: isRequired, name }) => (isRequired ? name : []));
+  if (missingRequired.length > 0)
     throw new PhotonError(
       'invalid_argument',
-      `${app.name} needs a value for ${required.join(', ')}; nothing was written`,
+      `${app.name} needs a value for ${missingRequired.join(', ')}; nothing was written`,
       {
         next: 'Write lines NAME=VALUE to a file, and add --env-file FILE',
       },
@@ -196,7 +205,7 @@ async function* prepare(context: StackContext, input: AppInput): AsyncGenerator<
       ),
     };
   for (const message of changes) yield { type: 'note', message, is_quote: true };
-  if (Object.keys(variables).length > 0)
+  if (Object.keys(generatedVariables).length > 0)
     yield {
       type: 'note',
       ...messageFields(
@@ -206,43 +215,43 @@ async function* prepare(context: StackContext, input: AppInput): AsyncGenerator<
   const deployment: DeployInput = {
     ...options,
     bundle: { ...bundle, image_volumes: await found.repository.imageVolumes(summary.images) },
-    setVariables: { ...requested, ...variables },
+    setVariables: { ...givenVariables, ...generatedVariables },
     basedOn: currentNumber(record),
     origin: { type: 'template', template: `${catalog.name}/${app.name}`, commit: catalog.commit },
     source: { template: { catalog: catalog.name, name: app.name, commit: catalog.commit, hosts } },
   };
   const warnings = warningsOf(input, rendered, (await readStackState(context, input.stack)).lineage);
   if (template !== undefined || !previous) return [deployment, { type: 'template' }, warnings];
-  const changed = Object.keys(bundle.files).filter(
+  const changedFiles = Object.keys(bundle.files).filter(
     (path) => bundle.files[path]?.text !== previous.bundle.files[path]?.text,
   );
   // Any deployer of the stack may have chosen the template of an update, its host names and its edits.
-  return [deployment, { type: 'edit', seen: unedited, changed: prefer === 'own' ? [] : changed }, warnings];
+  return [deployment, { type: 'edit', seen: unedited, changed: prefer === 'own' ? [] : changedFiles }, warnings];
 }
 
 /** Returns what the user must check after a deployment. */
 function warningsOf(input: AppInput, rendered: Rendered, lineage: readonly Deployment[]): (string | Advice)[] {
-  const { diverging, summary, variables } = rendered;
+  const { diverging, summary, variables: generatedVariables } = rendered;
   const { hosts = [], stack, template, variables: requested = {} } = input;
-  const warning = (names: string[], text: string): string[] =>
+  const warnIfAny = (names: string[], text: string): string[] =>
     names.length > 0 ? [`${text}: ${names.join(', ')}`] : [];
-  const partial = diverging.filter((name) => Object.hasOwn(requested, name));
-  const unrouted = summary.routes.length === 0 ? hosts.map(({ host }) => `--host ${host}=SERVICE:PORT`) : [];
-  const isEdited = template !== undefined && lineage.some(({ origin }) => origin.type === 'edit');
+  const partlyReplaced = diverging.filter((name) => Object.hasOwn(requested, name));
+  const routeHints = summary.routes.length === 0 ? hosts.map(({ host }) => `--host ${host}=SERVICE:PORT`) : [];
+  const losesEdits = template !== undefined && lineage.some(({ origin }) => origin.type === 'edit');
   const rollback = commandFor('rollbackStack', { stack, to: lineage[0]?.number });
   return [
-    isEdited ? advise`The app starts without the edits that ${stack} had. To restore them: ${rollback}` : [],
-    warning(unrouted, 'The template names no port for HTTP, so the app gets no route. To add one'),
-    warning(partial, 'The template has these values in other places too, which keep their own'),
-    warning(
-      template === undefined ? Object.keys(variables) : [],
+    losesEdits ? advise`The app starts without the edits that ${stack} had. To restore them: ${rollback}` : [],
+    warnIfAny(routeHints, 'The template names no port for HTTP, so the app gets no route. To add one'),
+    warnIfAny(partlyReplaced, 'The template has these values in other places too, which keep their own'),
+    warnIfAny(
+      template === undefined ? Object.keys(generatedVariables) : [],
       "The update generates new values, which the app's data does not have",
     ),
-    warning(
+    warnIfAny(
       summary.readable,
       'Warning: viewers can read these passwords, which the template puts into a command, check or label',
     ),
-    warning(
+    warnIfAny(
       summary.fixed,
       `Warning: the template has publicly known passwords. Change them in the app and with stack edit ${stack}`,
     ),

@@ -40,9 +40,9 @@ export interface FoundTemplate {
 }
 
 const pathOf = (name: string, file: string): string => `blueprints/${name}/${file}`;
-const listing = pathOf('*', 'meta.json');
+const allMetadataPattern = pathOf('*', 'meta.json');
 const isTemplateName = (name: string): boolean => /^\w[\w.-]{0,99}$/.test(name);
-const lineOf = (value: unknown, maxLength = 200): string =>
+const sanitizedLine = (value: unknown, maxLength = 200): string =>
   typeof value === 'string' ? plainText(value.slice(0, maxLength)).toWellFormed().trim() : '';
 const open = (context: AgentsContext, url: string): Promise<Repository> => openRepository(context, { remote: { url } });
 
@@ -50,13 +50,13 @@ const open = (context: AgentsContext, url: string): Promise<Repository> => openR
 function appOf(name: string, catalog: string, meta: string | undefined): ListedApp {
   const { description, links, tags, version } = parseJsonObject(meta) ?? {};
   const linesOf = (values: unknown): string[] =>
-    Array.isArray(values) ? values.slice(0, 20).flatMap((value) => lineOf(value) || []) : [];
+    Array.isArray(values) ? values.slice(0, 20).flatMap((value) => sanitizedLine(value) || []) : [];
   const urls = [...new Set(linesOf(isObject(links) ? Object.values(links) : []))];
   return {
     name,
     catalog,
-    version: lineOf(version, 40),
-    description: lineOf(description, 500),
+    version: sanitizedLine(version, 40),
+    description: sanitizedLine(description, 500),
     tags: linesOf(tags),
     links: urls,
   };
@@ -76,18 +76,30 @@ async function readNewest(
 ): Promise<Catalog> {
   const repository = await open(context, url);
   const { commit } = await repository.resolve(ref);
-  const texts = await repository.readTexts(commit, [listing, 'LICEN*', 'COPYING*']);
-  const templates = appsIn({ catalog: { name }, texts }).length;
-  if (templates === 0)
+  const texts = await repository.readTexts(commit, [allMetadataPattern, 'LICEN*', 'COPYING*']);
+  const templateCount = appsIn({ catalog: { name }, texts }).length;
+  if (templateCount === 0)
     throw new PhotonError('invalid_argument', `${url} has no templates; nothing was written`, {
       expected: 'blueprints/NAME/ with docker-compose.yml, template.toml and meta.json',
     });
-  const [, terms = ''] = Object.entries(texts).find(([path]) => !path.includes('/')) ?? [];
-  const lines = terms.split('\n', 10).flatMap((line) => lineOf(line) || []);
+  // The only files outside of blueprints/ are the license files.
+  const [, licenseText = ''] = Object.entries(texts).find(([path]) => !path.includes('/')) ?? [];
+  const lines = licenseText.split('\n', 10).flatMap((line) => sanitizedLine(line) || []);
   const copyright = lines.find((line) => /^copyright\b/i.test(line));
   const license = lines.find((line) => line !== copyright);
-  const found = { ...(ref !== undefined && { ref }), ...(license && { license }), ...(copyright && { copyright }) };
-  return validated('catalog', { name, url, commit, templates, ...found, updated_at: timestamp(context.clock.now()) });
+  const optionalFields = {
+    ...(ref !== undefined && { ref }),
+    ...(license && { license }),
+    ...(copyright && { copyright }),
+  };
+  return validated('catalog', {
+    name,
+    url,
+    commit,
+    templates: templateCount,
+    ...optionalFields,
+    updated_at: timestamp(context.clock.now()),
+  });
 }
 
 /**
@@ -147,7 +159,8 @@ export async function listCatalogs(context: OpContext): Promise<Catalog[]> {
 }
 
 /**
- * Reads files of one catalog, or of all. Throws `not_found` without a catalog, and as `Repository` if none can be read.
+ * Reads the files that match `patterns` from the catalog `only`, or from all. Returns the catalogs that were read, and
+ * an error for each other one. Throws `not_found` without a catalog, and the first error if none can be read.
  */
 async function readEach(context: AgentsContext, only: string | undefined, patterns: readonly string[]) {
   const loaded: { catalog: Catalog; repository: Repository; texts: Record<string, string> }[] = [];
@@ -183,12 +196,14 @@ export async function* searchApps(
   { words = [] }: { words?: string[] },
 ): AsyncGenerator<WarningEvent, ListedApp[]> {
   const terms = words.map((word) => word.toLowerCase());
-  const has = (...texts: string[]) =>
+  const countMatches = (...texts: string[]) =>
     terms.filter((term) => texts.some((text) => text.toLowerCase().includes(term))).length;
-  const { failures, read } = await readEach(context, undefined, [listing]);
+  const { failures, read } = await readEach(context, undefined, [allMetadataPattern]);
   for (const { message } of failures) yield { type: 'warning', message };
-  const apps = read.flatMap(appsIn).filter((app) => has(app.name, app.description, ...app.tags) === terms.length);
-  return apps.sort((a, b) => has(b.name) - has(a.name) || a.name.localeCompare(b.name));
+  const apps = read
+    .flatMap(appsIn)
+    .filter((app) => countMatches(app.name, app.description, ...app.tags) === terms.length);
+  return apps.sort((a, b) => countMatches(b.name) - countMatches(a.name) || a.name.localeCompare(b.name));
 }
 
 /**
@@ -196,9 +211,9 @@ export async function* searchApps(
  * `Repository`.
  */
 export async function findTemplate(context: AgentsContext, reference: string): Promise<FoundTemplate> {
-  const [, only, name = ''] = /^(?:([^/]*)\/)?(.*)$/.exec(reference) ?? [];
+  const [, catalogName, name = ''] = /^(?:([^/]*)\/)?(.*)$/.exec(reference) ?? [];
   const paths = ['docker-compose.yml', 'template.toml', 'meta.json'].map((file) => pathOf(name, file));
-  const { failures = [], read = [] } = isTemplateName(name) ? await readEach(context, only, paths) : {};
+  const { failures = [], read = [] } = isTemplateName(name) ? await readEach(context, catalogName, paths) : {};
   const found = read.flatMap(({ catalog, repository, texts }) => {
     const [compose, toml, meta] = paths.map((path) => texts[path]);
     if (compose === undefined || toml === undefined) return [];
@@ -210,7 +225,9 @@ export async function findTemplate(context: AgentsContext, reference: string): P
     });
   if (found[0]) return { ...found[0], unsearched: failures.map(({ message }) => message) };
   if (failures[0]) throw failures[0];
-  const names = (await readEach(context, only, [listing])).read.flatMap(appsIn).map((app) => app.name);
+  const names = (await readEach(context, catalogName, [allMetadataPattern])).read
+    .flatMap(appsIn)
+    .map((app) => app.name);
   const similar = nearest(name, names);
   throw new PhotonError('not_found', `no catalog has the app ${reference}`, {
     next:

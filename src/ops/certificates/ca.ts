@@ -64,21 +64,24 @@ export async function addFirstCa(
 
 /** Records the first CA as `addFirstCa` does, and creates the records `others` in the same transaction. */
 export async function writeFirstCa(context: OpContext, generation: FirstKeys, others: readonly Write[]): Promise<void> {
-  const { master_key_id: current } = generation;
+  const { master_key_id: masterKeyId } = generation;
   const key = keyOf(context.clusterId, 'master-keys');
-  const more =
-    current === undefined
+  const extraWrites =
+    masterKeyId === undefined
       ? others
-      : [...others, { key, value: encodeRecord(validated('master-keys', { current })), expect: 0 }];
+      : [...others, { key, value: encodeRecord(validated('master-keys', { current: masterKeyId })), expect: 0 }];
   const record = checkedRecord({ authorities: recordsOf(generation, 'signing', context.clock.now()) });
   const write = { key: keyOf(context.clusterId, 'ca'), value: encodeRecord(record), expect: 0 };
-  await commitAudited(context, { writes: [...more, write] }, [
-    ...more.map((write) => changeOf(context, write, undefined)),
+  await commitAudited(context, { writes: [...extraWrites, write] }, [
+    ...extraWrites.map((write) => changeOf(context, write, undefined)),
     ...caAuditEntries(undefined, record),
   ]);
 }
 
-/** Checks the generation at the end of the record. Older entries may have fields of a later version. */
+/**
+ * Returns the record after checking that its CA ids are unique, and that its newest root and issuing CA are valid.
+ * Older entries are not validated: they may have fields of a later version.
+ */
 function checkedRecord(record: CertificateAuthorities): CertificateAuthorities {
   const ids = record.authorities.map(({ ca_id }) => ca_id);
   const twice = ids.find((id, at) => ids.indexOf(id) < at);
@@ -101,9 +104,9 @@ export async function checkCaRotation(
   const { record } = await readWithoutRotation(context);
   const caId = signingCa(record)?.ca_id;
   if (caId === undefined || caIds.includes(caId)) return record.authorities;
-  const having = (await readRecords(context, 'controller')).find(({ ca_ids }) => ca_ids.includes(caId));
-  if (!having) return record.authorities;
-  const name = having.name ?? having.controller_id;
+  const controllerWithCa = (await readRecords(context, 'controller')).find(({ ca_ids }) => ca_ids.includes(caId));
+  if (!controllerWithCa) return record.authorities;
+  const name = controllerWithCa.name ?? controllerWithCa.controller_id;
   throw new PhotonError('invalid_argument', `lacks the signing CA ${caId}, which the controller ${name} has`, {
     where: directory,
     next: 'Run the command on the machine of this controller, with its CA directory as --ca-dir',
@@ -175,14 +178,15 @@ export async function advanceCaRotation(context: OpContext): Promise<CaStatus & 
   return { ...(await caRotationStatus(context)), blocked: false };
 }
 
+/** Reads the CA record, and the state of its rotation if there is one. `skipsLostNodes`: lost nodes do not block it. */
 async function readRotation(
   context: OpContext,
-  finish: boolean,
+  skipsLostNodes: boolean,
 ): Promise<{ entry: Entry<CertificateAuthorities>; rotation: Rotation | undefined }> {
   const { snapshot } = await readSnapshot(context);
   // If the record is missing or invalid, `readValid` throws an error that explains it.
   const entry = snapshot.tables.authorities ?? (await readValid(context, 'ca', []));
-  return { entry, rotation: evaluateRotation(createContext(snapshot), { finish }) };
+  return { entry, rotation: evaluateRotation(createContext(snapshot), { finish: skipsLostNodes }) };
 }
 
 function statusOf(record: CertificateAuthorities, rotation: Rotation | undefined): CaStatus {

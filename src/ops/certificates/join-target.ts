@@ -42,20 +42,23 @@ export async function refuseIgnoredOptions(context: OpContext, nodeId: string, o
   if (node) refuseNodeFlags(options, node);
 }
 
-/** Returns the state of a node id in the store. */
+/**
+ * Returns whether a node id is in use: whether it has a record (`declared`), a running agent (`alive`), and a
+ * certificate that still counts (`certified`).
+ */
 export async function readClaimedNode(context: OpContext, nodeId: string): Promise<ClaimedNode> {
   const { store, clusterId, clock } = context;
-  const [node, liveness, binding] = await Promise.all([
+  const [node, liveness, certificateEntry] = await Promise.all([
     store.get(keyOf(clusterId, 'node', nodeId)),
     store.get(keyOf(clusterId, 'liveness', nodeId)),
     readOne(context, 'node-certificate', [nodeId]),
   ]);
   const claimed = { declared: node.kv !== undefined, alive: liveness.kv !== undefined };
-  const held = recordIn(binding);
-  if (!held) return { ...claimed, certified: isCertified(binding && 'broken', false, clock.now()) };
-  const revocation = await readRecord(context, 'revoked-certificate', [held.fingerprint_sha256]);
-  const refused = revocation !== undefined && isRefused(revocation, clock.now());
-  return { ...claimed, certified: isCertified(held, refused, clock.now()) };
+  const certificate = recordIn(certificateEntry);
+  if (!certificate) return { ...claimed, certified: isCertified(certificateEntry && 'broken', false, clock.now()) };
+  const revocation = await readRecord(context, 'revoked-certificate', [certificate.fingerprint_sha256]);
+  const isRevoked = revocation !== undefined && isRefused(revocation, clock.now());
+  return { ...claimed, certified: isCertified(certificate, isRevoked, clock.now()) };
 }
 
 /** The controllers that machines join, and the root to verify them. */
@@ -80,21 +83,21 @@ export async function findJoinTarget(context: OpContext): Promise<JoinTarget> {
       next: advise`Create one on the machine of a controller: ${commandFor('createCa')}`,
     });
   }
-  const living = await readRecords(context, 'controller');
-  const apis = living.filter(({ ca_ids }) => ca_ids.includes(signing.ca_id)).flatMap(({ api }) => api);
+  const runningControllers = await readRecords(context, 'controller');
+  const apis = runningControllers.filter(({ ca_ids }) => ca_ids.includes(signing.ca_id)).flatMap(({ api }) => api);
   // A machine is outside the WireGuard mesh until it has joined.
-  const inMesh = new Set(peersIn(await listKind(context, 'peer')).valid.map(({ record }) => record.address));
-  const outside = apis.filter((api) => !inMesh.has(hostsOfUrls([api]).join()));
-  const controllers = outside.length > 0 ? outside : apis;
+  const meshAddresses = new Set(peersIn(await listKind(context, 'peer')).valid.map(({ record }) => record.address));
+  const apisOutsideMesh = apis.filter((api) => !meshAddresses.has(hostsOfUrls([api]).join()));
+  const controllers = apisOutsideMesh.length > 0 ? apisOutsideMesh : apis;
   if (controllers.length > 0) return { controllers, caFingerprint: root.fingerprint_sha256 };
   throw new PhotonError(
     'not_found',
-    living.length === 0
+    runningControllers.length === 0
       ? `no controller of cluster ${clusterId} is running`
       : `no running controller signs with the CA ${signing.ca_id}`,
     {
       next:
-        living.length === 0
+        runningControllers.length === 0
           ? 'Start photoncloud-controller, then run the command again'
           : 'Copy the directory of this CA into the CA directory of a controller (--ca-dir)',
     },

@@ -8,18 +8,20 @@ import type { OpContext } from '#ops/core/context.ts';
 import { readOne } from '#ops/store/read.ts';
 import { recordIn, modRevisionOf } from '#plan/core/entries.ts';
 
-/** Skips certificates with an existing revocation that is at least as early and as strict. */
+/**
+ * Returns the writes that store these revocations. Skips a certificate that is already revoked from the same or an
+ * earlier time, unless only the new revocation forbids a reissue.
+ */
 export async function revocationWrites(context: OpContext, revoked: readonly RevokedCertificate[]): Promise<Write[]> {
   const writes = await Promise.all(
     revoked.map(async (record): Promise<Write[]> => {
       const found = await readOne(context, 'revoked-certificate', [record.fingerprint_sha256]);
       const existing = recordIn(found);
       const since = parseTimestamp(existing?.revoked_at ?? '') ?? Number.POSITIVE_INFINITY;
-      if (
-        since <= (parseTimestamp(record.revoked_at) ?? 0) &&
-        (existing?.reissue === false || record.reissue !== false)
-      )
-        return [];
+      const isEarlyEnough = since <= (parseTimestamp(record.revoked_at) ?? 0);
+      const isStrictEnough = existing?.reissue === false || record.reissue !== false;
+      if (isEarlyEnough && isStrictEnough) return [];
+
       const expect = modRevisionOf(found);
       return [
         {

@@ -54,7 +54,7 @@ export interface CertificatesRenewed extends CertificatesChanged {
 const renewWithinMs = 600_000;
 /** Writes in one transaction; leaves room for their audit record. */
 const maxAtOnce = 100;
-const yearsMs = 10 * 365 * 86_400_000;
+const tenYearsMs = 10 * 365 * 86_400_000;
 
 /**
  * Revokes certificates now. `reissue`: their owners get new ones. Throws `invalid_argument`, and `not_found` if no
@@ -66,19 +66,19 @@ export function revokeCertificates(
   { reason, reissue, ...selector }: CertificateSelector & { reason: string; reissue: boolean },
 ): AsyncGenerator<WarningEvent, CertificatesRevoked> {
   return stream(context.signal, async (emit) => {
-    const whose = checkedSelector(selector);
-    const how = { reason, by: context.operator, atMs: context.clock.now(), reissue };
+    const selection = checkedSelector(selector);
+    const revocation = { reason, by: context.operator, atMs: context.clock.now(), reissue };
     const revoke = async (): Promise<RevokedCertificate[]> => {
       const records = await readCertificateRecords(context, emit);
       const found =
-        whose.fingerprint === undefined
-          ? certificatesOfHolder(context, records, whose, how)
-          : byFingerprint(context, records, whose.fingerprint, how);
+        selection.fingerprint === undefined
+          ? certificatesOfHolder(context, records, selection, revocation)
+          : byFingerprint(context, records, selection.fingerprint, revocation);
       const writes = await revocationWrites(
         context,
         found.map((certificate) => validated('revoked-certificate', certificate)),
       );
-      await write(context, selectorName(whose), reason, writes);
+      await commitInBatches(context, selectorName(selection), reason, writes);
       return changedOf(found, writes);
     };
     const first = await retryOnConflict(revoke);
@@ -92,7 +92,12 @@ export function revokeCertificates(
     const keys = [...first, ...certificates].map(({ fingerprint_sha256: fingerprint }) =>
       keyOf(context.clusterId, 'revoked-certificate', fingerprint),
     );
-    return { holder: selectorName(whose), action: 'revoked', certificates, revocation: { keys: [...new Set(keys)] } };
+    return {
+      holder: selectorName(selection),
+      action: 'revoked',
+      certificates,
+      revocation: { keys: [...new Set(keys)] },
+    };
   });
 }
 
@@ -112,7 +117,7 @@ function checkedSelector({ holder, node, fingerprint }: CertificateSelector): Ce
   );
 }
 
-/** Omits certificates that were revoked before, unless there are no others. */
+/** Returns the revocations that `writes` store; all of `found` if there are none, because all existed already. */
 function changedOf(found: RevokedCertificate[], writes: readonly Write[]): RevokedCertificate[] {
   const changed = found.filter(({ fingerprint_sha256: fingerprint }) =>
     writes.some(({ key }) => key.endsWith(fingerprint)),
@@ -130,27 +135,28 @@ export function renewCertificates(
   { holder, node }: Omit<CertificateSelector, 'fingerprint'>,
 ): AsyncGenerator<WarningEvent, CertificatesRenewed> {
   return stream(context.signal, async (emit) => {
-    const whose = checkedSelector({ holder, node });
+    const selection = checkedSelector({ holder, node });
     // Without a signing controller, the certificates would be revoked before they are replaced.
     await findJoinTarget(context);
+    // A renewal is a revocation that takes effect later: the owners see it, and get new certificates before then.
     const atMs = context.clock.now() + renewWithinMs;
-    const how = { reason: 'renewed', by: context.operator, atMs, reissue: true };
+    const revocation = { reason: 'renewed', by: context.operator, atMs, reissue: true };
     return retryOnConflict(async () => {
       const records = await readCertificateRecords(context, emit);
-      const barred = barredOf(context, records, whose);
-      const found = certificatesOfHolder(context, records, whose, how, barred.length > 0);
-      const freed = await Promise.all(barred.map((record) => freedWrite(context, record)));
-      const writes = [...freed, ...(await revocationWrites(context, found))];
-      await write(context, selectorName(whose), how.reason, [
+      const barred = revocationsWithoutReissue(context, records, selection);
+      const found = certificatesOfHolder(context, records, selection, revocation, barred.length > 0);
+      const reissueWrites = await Promise.all(barred.map((record) => allowReissueWrite(context, record)));
+      const writes = [...reissueWrites, ...(await revocationWrites(context, found))];
+      await commitInBatches(context, selectorName(selection), revocation.reason, [
         ...new Map(writes.map((write) => [write.key, write])).values(),
       ]);
-      const freedOnes = new Set(barred.map(({ fingerprint_sha256 }) => fingerprint_sha256));
-      const isFreed = found.every(({ fingerprint_sha256 }) => freedOnes.has(fingerprint_sha256));
+      const barredFingerprints = new Set(barred.map(({ fingerprint_sha256 }) => fingerprint_sha256));
+      const wereAllRevoked = found.every(({ fingerprint_sha256 }) => barredFingerprints.has(fingerprint_sha256));
       return {
-        holder: selectorName(whose),
+        holder: selectorName(selection),
         action: 'renewed',
         certificates: changedOf(found, writes),
-        ...(!isFreed && { revoked_from: timestamp(atMs) }),
+        ...(!wereAllRevoked && { revoked_from: timestamp(atMs) }),
       };
     });
   });
@@ -181,13 +187,13 @@ function heldBy({ nodes, issued }: IssuanceRecords, { holder, node }: Certificat
 function certificatesOfHolder(
   { clusterId }: OpContext,
   records: CertificateRecords,
-  whose: CertificateSelector,
-  how: Revocation,
+  selection: CertificateSelector,
+  revocation: Revocation,
   mayBeNone = false,
 ): RevokedCertificate[] {
-  const found = revocationsOf(heldBy(records, whose), how);
+  const found = revocationsOf(heldBy(records, selection), revocation);
   if (found.length > 0 || mayBeNone) return found;
-  throw new PhotonError('not_found', `${selectorName(whose)} has no valid certificate in cluster ${clusterId}`, {
+  throw new PhotonError('not_found', `${selectorName(selection)} has no valid certificate in cluster ${clusterId}`, {
     next: advise`List the holders: ${commandFor('listCertificates')}`,
   });
 }
@@ -200,10 +206,12 @@ function byFingerprint(
   { clock, clusterId }: OpContext,
   records: CertificateRecords,
   fingerprintText: string,
-  how: Revocation,
+  revocation: Revocation,
 ): RevokedCertificate[] {
   const digits = fingerprintText.replace(/^sha256:/, '').toLowerCase();
-  const found = revocationsOf(records, how).filter(({ fingerprint_sha256 }) => fingerprint_sha256.startsWith(digits));
+  const found = revocationsOf(records, revocation).filter(({ fingerprint_sha256 }) =>
+    fingerprint_sha256.startsWith(digits),
+  );
   if (found.length === 1) return found;
   if (found.length > 1 || digits.length < 64) {
     throw new PhotonError(
@@ -215,15 +223,15 @@ function byFingerprint(
     );
   }
   // No record has this certificate. Its owner is unknown, so it can't be reissued; it expires no later than its CA.
-  const ends = records.authorities?.authorities.map(({ not_after }) => not_after).sort() ?? [];
-  const { reason, by } = how;
+  const caExpiries = records.authorities?.authorities.map(({ not_after }) => not_after).sort() ?? [];
+  const { reason, by } = revocation;
   return [
     {
       fingerprint_sha256: digits,
       subject: `spiffe://photoncloud/${clusterId}/certificate/unknown`,
       reason,
-      revoked_at: timestamp(how.atMs),
-      until: ends.at(-1) ?? timestamp(clock.now() + yearsMs),
+      revoked_at: timestamp(revocation.atMs),
+      until: caExpiries.at(-1) ?? timestamp(clock.now() + tenYearsMs),
       revoked_by: by,
       reissue: false,
     },
@@ -234,7 +242,7 @@ function byFingerprint(
  * Returns the revocations that prevent a service from getting certificates. A node in this state must join again
  * instead.
  */
-function barredOf(
+function revocationsWithoutReissue(
   { clusterId }: OpContext,
   { revoked }: CertificateRecords,
   { holder, node }: CertificateSelector,
@@ -249,13 +257,18 @@ function barredOf(
   );
 }
 
-async function freedWrite(context: OpContext, record: RevokedCertificate): Promise<Write> {
+async function allowReissueWrite(context: OpContext, record: RevokedCertificate): Promise<Write> {
   const found = await readOne(context, 'revoked-certificate', [record.fingerprint_sha256]);
   const key = keyOf(context.clusterId, 'revoked-certificate', record.fingerprint_sha256);
   return { key, value: encodeRecord({ ...record, reissue: true }), expect: found?.ok ? found.entry.modRevision : 0 };
 }
 
-async function write(context: OpContext, subject: string, reason: string, writes: readonly Write[]): Promise<void> {
+async function commitInBatches(
+  context: OpContext,
+  subject: string,
+  reason: string,
+  writes: readonly Write[],
+): Promise<void> {
   for (let at = 0; at < writes.length; at += maxAtOnce) {
     const batch = writes.slice(at, at + maxAtOnce);
     await commitAudited(context, { writes: batch }, [

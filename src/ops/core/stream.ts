@@ -20,9 +20,10 @@ export async function* stream<E, R>(
 ): AsyncGenerator<E, R> {
   const stop = new AbortController();
   const events: E[] = [];
-  const state = { isOver: false, isWaiting: true, backlog: 0, wake: (): void => undefined };
+  // `backlog`: the size of the events that were emitted while the caller was busy with earlier ones.
+  const state = { isOver: false, isCallerWaiting: true, backlog: 0, wake: (): void => undefined };
   const emit = (event: E): void => {
-    if (!state.isWaiting) state.backlog += JSON.stringify(event).length;
+    if (!state.isCallerWaiting) state.backlog += JSON.stringify(event).length;
     if (state.backlog > maxBacklogBytes) stop.abort();
     else events.push(event);
     state.wake();
@@ -35,13 +36,13 @@ export async function* stream<E, R>(
   try {
     while (!state.isOver || events.length > 0) {
       if (events.length === 0) await new Promise<void>((resolve) => (state.wake = resolve));
-      Object.assign(state, { isWaiting: false, backlog: 0 });
+      Object.assign(state, { isCallerWaiting: false, backlog: 0 });
       yield* events.splice(0);
       if (state.backlog > maxBacklogBytes)
         throw new PhotonError('too_large', 'the output is read more slowly than it arrives', {
           next: 'Read it faster, or select less',
         });
-      state.isWaiting = true;
+      state.isCallerWaiting = true;
     }
     return await result;
   } finally {
@@ -80,15 +81,18 @@ function folderOf(prefix: string): string {
   return /^(?:[^/]*\/){4}/.exec(prefix)?.[0] ?? prefix;
 }
 
-/** Returns a few prefixes that cover all of these, and do not overlap. */
+/**
+ * Returns a few prefixes that cover all of these, and do not overlap. Many in one folder are replaced by that folder.
+ */
 function prefixesToWatch(prefixes: readonly string[]): string[] {
   const byFolder = Map.groupBy(new Set(prefixes), folderOf);
-  const few = [...byFolder].flatMap(([folder, below]) => (below.length > maxWatchesInFolder ? [folder] : below));
-  return few.filter((prefix) => !few.some((other) => other !== prefix && covers(other, prefix)));
+  const merged = [...byFolder].flatMap(([folder, below]) => (below.length > maxWatchesInFolder ? [folder] : below));
+  return merged.filter((prefix) => !merged.some((other) => other !== prefix && covers(other, prefix)));
 }
 
 /**
- * Mirrors at least the records below the prefixes while `use` runs, and emits each change of the store's reachability.
+ * Runs `use` with a mirror, a local copy that a watch keeps current, of at least the records below the prefixes.
+ * Meanwhile it emits an event when the store becomes unreachable, or reachable again.
  */
 export async function withMirror<R>(
   { store, clock, random }: OpContext,

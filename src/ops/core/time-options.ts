@@ -8,14 +8,14 @@ import { parseTimestamp, timestamp } from '#model/core/time.ts';
  * `10 minutes ago`.
  */
 export function parseTime(text: string, nowMs: number, where = '--since'): number {
-  const time =
-    parseTimestamp(text.replace(' ', 'T').replace(/:[\d.]+[+-]\d\d$/, '$&:00')) ?? parseTimestamp(`${text}T00:00:00Z`);
+  // psql prints a space instead of the T, and an offset without minutes.
+  const rfc3339 = text.replace(' ', 'T').replace(/:[\d.]+[+-]\d\d$/, '$&:00');
+  const time = parseTimestamp(rfc3339) ?? parseTimestamp(`${text}T00:00:00Z`);
   if (time !== undefined) return time;
   try {
-    return (
-      nowMs -
-      parseDuration(text.replace(/ ago$/, '').replaceAll(/ ?(?=([smhd]))(?:second|minute|hour|day)s? ?/g, '$1'), where)
-    );
+    // `10 minutes ago` becomes `10m`.
+    const duration = text.replace(/ ago$/, '').replaceAll(/ ?(?=([smhd]))(?:second|minute|hour|day)s? ?/g, '$1');
+    return nowMs - parseDuration(duration, where);
   } catch (cause) {
     throw new PhotonError('invalid_argument', `${JSON.stringify(text)} is neither a time nor a duration`, {
       where,

@@ -27,7 +27,10 @@ export interface LastChange {
   modRevision: number;
 }
 
-/** Reads the last change of a server. Throws `conflict` if it is open, unless `isSame` holds for it. */
+/**
+ * Reads the last upgrade, rotation or restore of a server. Throws `conflict` if it is still under way, unless `isSame`
+ * recognizes it as the caller's own request and it is not cancelled.
+ */
 export async function readLastChange(
   context: OpContext,
   server: string,
@@ -43,7 +46,7 @@ export async function readLastChange(
 }
 
 /**
- * Writes the record of a change in place of the last one, in one transaction with the new records of `more`. Throws
+ * Writes the record of a change in place of the last one, in one transaction with the new records of `otherWrites`. Throws
  * `conflict` if that has changed.
  */
 export async function requestChange(
@@ -51,7 +54,7 @@ export async function requestChange(
   { name, stack }: Service,
   { modRevision }: LastChange,
   request: Pick<DatabaseChange, 'request_id' | 'upgrade' | 'rotation' | 'restore'>,
-  more: readonly Write[] = [],
+  otherWrites: readonly Write[] = [],
 ): Promise<RequestedChange> {
   const since = timestamp(context.clock.now());
   const record = validated('database-change', {
@@ -62,9 +65,9 @@ export async function requestChange(
   });
   const writes = [
     { key: keyOf(context.clusterId, 'database-change', name), expect: modRevision, value: encodeRecord(record) },
-    ...more,
+    ...otherWrites,
   ];
-  const acts = writes.map((write) => changeOf(context, write, undefined));
-  await commitAudited(context, { writes }, acts);
+  const auditEntries = writes.map((write) => changeOf(context, write, undefined));
+  await commitAudited(context, { writes }, auditEntries);
   return { request_id: record.request_id, under_way: false };
 }

@@ -66,8 +66,8 @@ export async function readLogins(context: SecretsContext, server: Server, databa
   );
 }
 
-/** The records that the rights of one context write. */
-interface Part {
+/** Planned records, with the context that has the rights to write them: the user's, or one for a shared server. */
+interface WriteBatch {
   context: SecretsContext;
   /** All that the context sees, and the planned jobs. */
   services: Map<string, Service>;
@@ -76,59 +76,62 @@ interface Part {
   contents: Map<string, SecretContent>;
 }
 
-async function openPart(context: SecretsContext, desired: readonly Service[]): Promise<Part> {
+async function newBatch(context: SecretsContext, desired: readonly Service[]): Promise<WriteBatch> {
   const services = new Map(
     [...(await readRecords(context, 'service')), ...desired].map((service) => [service.name, service]),
   );
   return { context, services, jobs: new Map(), policies: new Map(), contents: new Map() };
 }
 
-const recordsOf = ({ contents, jobs, policies }: Part) => ({
+const recordsOf = ({ contents, jobs, policies }: WriteBatch) => ({
   jobs: [...jobs.values()],
   policies: [...policies.values()],
   contents: [...contents.values()],
 });
 
 /**
- * Plans the records for the databases of these services. Throws `invalid_argument`, `invalid_record`, and as `Secrets`.
+ * Plans what these services need for their databases: for each database a job that creates it, the secrets with its
+ * login and URL, and policies that allow the calls to its server. Writes nothing. Throws `invalid_argument`,
+ * `invalid_record`, and as `Secrets`.
  */
 export async function planDatabases(context: SecretsContext, desired: readonly Service[]): Promise<Provision> {
   const apps = desired.map(withDatabases);
-  const asking = apps.filter((app) => requestedDatabasesOf(app).length > 0);
+  const appsWithDatabases = apps.filter((app) => requestedDatabasesOf(app).length > 0);
   /** By the name of their server. */
-  const shared = new Map<string, Part>();
+  const sharedServerBatches = new Map<string, WriteBatch>();
   const writeShared = async (): Promise<void> => {
-    for (const part of shared.values()) await writePart(part);
+    for (const batch of sharedServerBatches.values()) await writeBatch(batch);
   };
-  if (asking.length === 0) return { apps, jobs: [], policies: [], contents: [], writeShared };
+  if (appsWithDatabases.length === 0) return { apps, jobs: [], policies: [], contents: [], writeShared };
   const { environment } = (await readValid(context, 'cluster', [])).record;
-  const own = await openPart(context, desired);
-  const allow = ({ policies }: Part, { name, stack }: Service, server: string): void => {
+  const userBatch = await newBatch(context, desired);
+  const addAllowPolicy = ({ policies }: WriteBatch, { name, stack }: Service, server: string): void => {
     const names = { policy_id: policyIdOf(name, server), source_service: name, target_service: server };
     policies.set(names.policy_id, { ...names, environment, access: 'allow', ...(stack !== undefined && { stack }) });
   };
-  for (const app of asking) {
+  for (const app of appsWithDatabases) {
     checkChange('service', [app.name], app);
     for (const database of requestedDatabasesOf(app)) {
-      const part = await partFor(own, shared, app, database);
-      allow(own, app, database.server);
-      if (!part || part.jobs.has(jobNameOf(database))) continue;
-      const server = usableServer(part, app, database, part !== own);
+      const batch = await batchFor(userBatch, sharedServerBatches, app, database);
+      addAllowPolicy(userBatch, app, database.server);
+      if (!batch || batch.jobs.has(jobNameOf(database))) continue;
+      const server = usableServer(batch, app, database, batch !== userBatch);
       const job = databaseJobOf(server, database);
-      const { logins, url } = await missingSecrets(part.context, server, database, part.services.has(job.name));
-      if (logins) part.contents.set(secretKey(logins), logins);
-      if (url) own.contents.set(secretKey(url), url);
-      part.jobs.set(job.name, job);
-      part.services.set(job.name, job);
-      allow(part, job, database.server);
+      const { logins, url } = await missingSecrets(batch.context, server, database, batch.services.has(job.name));
+      if (logins) batch.contents.set(secretKey(logins), logins);
+      if (url) userBatch.contents.set(secretKey(url), url);
+      batch.jobs.set(job.name, job);
+      batch.services.set(job.name, job);
+      addAllowPolicy(batch, job, database.server);
     }
   }
-  return { apps, ...recordsOf(own), writeShared };
+  return { apps, ...recordsOf(userBatch), writeShared };
 }
 
-async function writePart(part: Part): Promise<void> {
-  const { context } = part;
-  const { contents, jobs, policies } = recordsOf(part);
+/** Writes the secrets, jobs and policies of a batch, and starts each job unless it runs or has succeeded. */
+async function writeBatch(batch: WriteBatch): Promise<void> {
+  const { context } = batch;
+  const { contents, jobs, policies } = recordsOf(batch);
   const manifests = [...jobs, ...policies].map((record) => manifestOf(context, record, 'databases'));
   // With `isNew`, the second of two concurrent deployments fails before it stores a URL with another password.
   const written = await withSecrets(context, async (secrets) =>
@@ -159,16 +162,19 @@ function invalidDatabaseError(app: Service, why: string, next: string | Advice):
   return new PhotonError('invalid_argument', `${why}; nothing was written`, { where: `service/${app.name}`, next });
 }
 
-/** Returns the part that creates the database; undefined if it exists on a server on which the user may create none. */
-async function partFor(
-  own: Part,
-  shared: Map<string, Part>,
+/**
+ * Returns the batch whose rights can create a database: the user's, or one with the rights of the server's deployer if
+ * that server allows the app's stack. If neither can, returns undefined for an existing database, and otherwise throws.
+ */
+async function batchFor(
+  userBatch: WriteBatch,
+  sharedServerBatches: Map<string, WriteBatch>,
   app: Service,
   database: Database,
-): Promise<Part | undefined> {
-  const { context, services } = own;
+): Promise<WriteBatch | undefined> {
+  const { context, services } = userBatch;
   const { server: name, stack } = database;
-  if (stack === undefined) return own;
+  if (stack === undefined) return userBatch;
   if (services.get(`${stack}-${name}`)?.stack === stack)
     throw invalidDatabaseError(
       app,
@@ -177,13 +183,13 @@ async function partFor(
     );
   const { principal } = context;
   if (!principal || hasRole(principal, 'deployer', services.get(name)?.stack) || !hasRole(principal, 'deployer', stack))
-    return own;
-  const lent = await context.asDeployerOfServer?.(name, stack);
-  if (lent) {
+    return userBatch;
+  const serverDeployerContext = await context.asDeployerOfServer?.(name, stack);
+  if (serverDeployerContext) {
     // Without the user's documents: one of them could pose as the server, and its image would get the administrator's
     // password.
-    shared.set(name, shared.get(name) ?? (await openPart(lent, [])));
-    return shared.get(name);
+    sharedServerBatches.set(name, sharedServerBatches.get(name) ?? (await newBatch(serverDeployerContext, [])));
+    return sharedServerBatches.get(name);
   }
   if (await hasSecret(context, urlSecretOf(database))) return undefined;
   throw invalidDatabaseError(
@@ -194,7 +200,7 @@ async function partFor(
 }
 
 /** Returns the server for a database that an app asks for. Throws if it is missing, or cannot take that database. */
-function usableServer({ services }: Part, app: Service, database: Database, isShared: boolean): Server {
+function usableServer({ services }: WriteBatch, app: Service, database: Database, isShared: boolean): Server {
   const refusal = (why: string, next: string | Advice): PhotonError => invalidDatabaseError(app, why, next);
   const { server: name, stack } = database;
   const service = services.get(name);
@@ -204,20 +210,20 @@ function usableServer({ services }: Part, app: Service, database: Database, isSh
       `there is no database server ${name}`,
       advise`To create it: ${commandFor('createDatabaseServer', { image: 'postgres:17', name })}`,
     );
-  const present = databasesOn(server.service, services.values());
-  const job = jobNameOf(database);
-  if (services.has(job) && !present.some((database) => jobNameOf(database) === job))
-    throw refusal(`another service has the name of its job, ${job}`, 'Delete that service');
+  const existingDatabases = databasesOn(server.service, services.values());
+  const jobName = jobNameOf(database);
+  if (services.has(jobName) && !existingDatabases.some((database) => jobNameOf(database) === jobName))
+    throw refusal(`another service has the name of its job, ${jobName}`, 'Delete that service');
   if (
     isShared &&
-    !services.has(job) &&
-    present.filter((database) => database.stack === stack).length >= maxDatabasesOfStack
+    !services.has(jobName) &&
+    existingDatabases.filter((database) => database.stack === stack).length >= maxDatabasesOfStack
   )
     throw refusal(
       `the stack ${stack} has ${maxDatabasesOfStack} databases on ${name}, which is the limit for its deployers`,
       'Ask a deployer of the cluster to deploy it once',
     );
-  const other = server.engine.isSingle && present.find((database) => jobNameOf(database) !== job);
+  const other = server.engine.isSingle && existingDatabases.find((database) => jobNameOf(database) !== jobName);
   if (other)
     throw refusal(
       `${name} cannot keep the data of two apps apart, and has the database ${sqlNameOf(other)}`,
@@ -227,8 +233,8 @@ function usableServer({ services }: Part, app: Service, database: Database, isSh
 }
 
 /**
- * Returns the secrets that a database still needs. Without a job, the URL is replaced: a deployer of the app may have
- * prepared it.
+ * Returns the secrets to write for a database: its logins if they are missing, and its URL. An existing URL is kept
+ * only if the job and the logins exist too: otherwise a deployer of the app may have planted it.
  */
 async function missingSecrets(
   context: SecretsContext,
@@ -238,13 +244,13 @@ async function missingSecrets(
 ): Promise<{ logins?: SecretContent; url?: SecretContent }> {
   const logins = loginsSecretOf(server, database);
   const url = urlSecretOf(database);
-  const isKnown = await hasSecret(context, logins);
-  if (hasJob && isKnown && (await hasSecret(context, url))) return {};
-  const [login = newLogin(server, database, newPassword(context))] = isKnown
+  const hasLogins = await hasSecret(context, logins);
+  if (hasJob && hasLogins && (await hasSecret(context, url))) return {};
+  const [login = newLogin(server, database, newPassword(context))] = hasLogins
     ? await readLogins(context, server, database)
     : [];
   return {
-    ...(!isKnown && { logins: { ...logins, value: Buffer.from(login) } }),
+    ...(!hasLogins && { logins: { ...logins, value: Buffer.from(login) } }),
     url: { ...url, value: Buffer.from(urlOf(server, database, login)) },
   };
 }

@@ -87,7 +87,7 @@ export async function startDatabaseRestore(
     open.database === database &&
     open.is_trusted === restore.is_trusted;
   const last = await readLastChange(context, name, isSame);
-  const started = (change: RequestedChange, warnings: string[] = []): StartedRestore => ({
+  const resultOf = (change: RequestedChange, warnings: string[] = []): StartedRestore => ({
     ...change,
     warnings,
     server: name,
@@ -95,38 +95,38 @@ export async function startDatabaseRestore(
     ...(database !== undefined && { kept_as: keptNameOf(change.request_id, database) }),
   });
   if (last.change && last.change.outcome === undefined)
-    return started({ request_id: last.change.request_id, under_way: true });
+    return resultOf({ request_id: last.change.request_id, under_way: true });
   const { snapshot } = await readSnapshot(context);
   const { tables } = snapshot;
   const point = checkedPoint(createContext(snapshot), source, at, input);
   // A failed restore leaves its new server stopped, and without data.
-  const isLeft =
+  const reusesFailedServer =
     last.change?.restore?.from === from && !tables.volumes.has(name) && tables.services.get(name)?.record.stopped;
-  const isNew = as !== undefined && !isLeft;
+  const createsServer = as !== undefined && !reusesFailedServer;
   const inherited = inheritedByCopy(source.service);
-  if (isNew) {
+  if (createsServer) {
     if (tables.services.has(name) || tables.volumes.has(name))
       throw new PhotonError('already_exists', 'exists already, or has left data', {
         where: `service/${name}`,
         next: advise`Choose another name, or delete the service and then its data: ${commandFor('deleteVolume', { name: 'NAME' })}`,
       });
-    // The move is planned before the server is written.
+    // The move is planned before the new server is written, so add that server to the local snapshot.
     const server = newServer({ name, ...(stack !== undefined && { stack }) }, point.base.image, resources);
     const record = server && { ...server.service, ...inherited };
     if (record)
       tables.services.set(name, { key: '', createRevision: 0, modRevision: 0, lease: '0', unknown: [], record });
   }
-  const whole =
+  const wholeServerMove =
     database === undefined
       ? prepareMove(context, moveOf(createContext(snapshot), name, point, isMachineOff))
       : undefined;
   if (as === undefined && !input.confirm) {
-    const older = `its state of ${at}`;
-    const instead = 'restore with --as NAME';
-    if (!whole) throw unconfirmedReplacement(`the database ${database} of ${name}`, older, instead);
-    refuseUnconfirmed(tables, whole.move, older, instead);
+    const olderData = `its state of ${at}`;
+    const alternative = 'restore with --as NAME';
+    if (!wholeServerMove) throw unconfirmedReplacement(`the database ${database} of ${name}`, olderData, alternative);
+    refuseUnconfirmed(tables, wholeServerMove.move, olderData, alternative);
   }
-  if (isNew)
+  if (createsServer)
     checkWritten(
       await writeServer(
         context,
@@ -136,10 +136,16 @@ export async function startDatabaseRestore(
     );
   const request = {
     request_id: context.random.hex(3),
-    restore: { ...restore, ...(whole && { move_id: whole.move.move_id }) },
+    restore: { ...restore, ...(wholeServerMove && { move_id: wholeServerMove.move.move_id }) },
   };
-  return started(
-    await requestChange(context, { ...source.service, name }, last, request, whole && [whole.write]),
+  return resultOf(
+    await requestChange(
+      context,
+      { ...source.service, name },
+      last,
+      request,
+      wholeServerMove && [wholeServerMove.write],
+    ),
     warningsOn(point),
   );
 }
@@ -166,9 +172,9 @@ function checkedPoint(context: PlanContext, server: Server, at: string, { as, da
     const why = whyNoArchive(server, tables) ?? (hasFailed ? outsideWindow : 'it has no base backup yet');
     throw refusal(why, advise`For its dumps: ${commandFor('listBackups', { slots: service.name })}`);
   }
-  const later =
+  const lagHint =
     msOf(at) > msOf(windows.at(-1)?.until) ? '. The archive of a running server follows within a minute' : '';
-  if (!point) throw refusal(outsideWindow, `Choose a time ${windows.map(describeWindow).join(', or ')}${later}`);
+  if (!point) throw refusal(outsideWindow, `Choose a time ${windows.map(describeWindow).join(', or ')}${lagHint}`);
   if (as !== undefined) return point;
   const asNew = 'Restore it as a new server, with --as NAME';
   if (!hasVersionOf(point.base, image)) throw refusal(`it ran ${point.base.image} at that time`, asNew);
@@ -178,7 +184,10 @@ function checkedPoint(context: PlanContext, server: Server, at: string, { as, da
   return point;
 }
 
-/** Returns the move that fills one slot of a server, if possible the one with the archive. Other members clone it. */
+/**
+ * Plans the move that restores one slot of a server from a WAL archive, if possible the slot that wrote the archive.
+ * Other members then clone that slot. Throws, with advice, if the restore is not possible.
+ */
 function moveOf(
   context: PlanContext,
   service: string,
@@ -188,9 +197,12 @@ function moveOf(
   const { tables } = context.snapshot;
   const slots = restoringSlotsOf(context, service);
   const slot = Number(slots.find((slot) => slot === archive.slot) ?? slots[0] ?? 0);
-  const home = tables.volumes.get(archive.service)?.get(archive.slot)?.record.node_id;
-  // Other nodes may lack the directory.
-  const to = service !== archive.service && !isRemote(target) && tables.liveness.has(home ?? '') ? home : undefined;
+  const archivingNode = tables.volumes.get(archive.service)?.get(archive.slot)?.record.node_id;
+  // If the backup target is a directory, a new server goes to the node that wrote it: other nodes may lack it.
+  const to =
+    service !== archive.service && !isRemote(target) && tables.liveness.has(archivingNode ?? '')
+      ? archivingNode
+      : undefined;
   const request = {
     service,
     slot,

@@ -80,7 +80,7 @@ export async function startDatabaseRotation(
     rotationPhases.map((phase) => secretOfPhase(server, database, phase)),
   );
   const consumers = services
-    .filter((service) => !isOneOff(service) && secrets.some((id) => uses(service, id)))
+    .filter((service) => !isOneOff(service) && secrets.some((id) => usesSecret(service, id)))
     .map((service) => service.name);
   checkWritten(await addGrant(context, { services: consumers, ...consent }));
   await checkMayRenew(context, consumers);
@@ -91,18 +91,18 @@ export async function startDatabaseRotation(
   );
   const staged: Staged[] = [];
   for (const database of databases) staged.push(await stageVersions(context, server, database));
-  for (const service of await grantedAsTheyAre(context, consumers))
+  for (const service of await servicesWithVersionBoundGrants(context, consumers))
     await allowVersions(context, server, service, staged);
   const request = { request_id: context.random.hex(3), rotation: { databases: staged, done: 0 } };
   return { ...(await requestChange(context, server.service, last, request)), databases: names };
 }
 
-function uses(service: Service, id: SecretId): boolean {
+function usesSecret(service: Service, id: SecretId): boolean {
   return secretsOf(service).some((used) => secretKey(used) === secretKey(id));
 }
 
 /** Returns those of the services whose grants hold only for the present versions of their secrets. */
-async function grantedAsTheyAre(context: OpContext, names: readonly string[]): Promise<Service[]> {
+async function servicesWithVersionBoundGrants(context: OpContext, names: readonly string[]): Promise<Service[]> {
   const records = new GrantRecords(context);
   const grants = new Map((await records.valid('grant')).map((grant) => [grant.service, grant]));
   return (await records.valid('service')).filter(
@@ -110,8 +110,9 @@ async function grantedAsTheyAre(context: OpContext, names: readonly string[]): P
   );
 }
 
+/** Throws if a new password would outdate the grant of a consumer, and the caller may not grant host access. */
 async function checkMayRenew(context: OpContext, consumers: readonly string[]): Promise<void> {
-  const granted = (await grantedAsTheyAre(context, consumers)).map(({ name }) => name);
+  const granted = (await servicesWithVersionBoundGrants(context, consumers)).map(({ name }) => name);
   if (granted.length === 0 || (await new GrantRecords(context).mayGrant())) return;
   const problem = `the host access of ${granted.join(', ')} is not granted for a new password, and only an operator can grant it`;
   throw new PhotonError('invalid_argument', `${problem}; nothing was written`, {
@@ -119,11 +120,15 @@ async function checkMayRenew(context: OpContext, consumers: readonly string[]): 
   });
 }
 
-/** Stores the value that each phase makes current. */
+/**
+ * Stores a secret version for each phase of a password rotation, without making it current: the new and the old login
+ * (`adding`), the URL with the new one (`switching`), and the new login alone (`removing`). Returns the versions.
+ */
 async function stageVersions(context: SecretsContext, server: Server, database: Database): Promise<Staged> {
   const stored = await readLogins(context, server, database);
+  // Two logins mean that a previous rotation was interrupted: continue with its new one.
   const logins = stored.length > 1 ? stored : [newLogin(server, database, newPassword(context), stored[0]), ...stored];
-  const [current = ''] = logins;
+  const [newestLogin = ''] = logins;
   return withSecrets(context, async (secrets) => {
     const stage = (phase: RotationPhase, text: string) =>
       secrets.stage({ ...secretOfPhase(server, database, phase), value: Buffer.from(text) });
@@ -131,8 +136,8 @@ async function stageVersions(context: SecretsContext, server: Server, database: 
       name: database.name,
       ...(database.stack !== undefined && { stack: database.stack }),
       adding: await stage('adding', logins.join('')),
-      switching: await stage('switching', urlOf(server, database, current)),
-      removing: await stage('removing', current),
+      switching: await stage('switching', urlOf(server, database, newestLogin)),
+      removing: await stage('removing', newestLogin),
     };
   });
 }
@@ -146,7 +151,9 @@ async function allowVersions(
 ): Promise<void> {
   const versions = staged.flatMap((secret) =>
     rotationPhases.flatMap((phase) =>
-      uses(service, secretOfPhase(server, { ...secret, server: server.service.name }, phase)) ? secret[phase] : [],
+      usesSecret(service, secretOfPhase(server, { ...secret, server: server.service.name }, phase))
+        ? secret[phase]
+        : [],
     ),
   );
   // A rotation on another server may be under way.

@@ -83,7 +83,10 @@ export function createDatabaseServer(context: SecretsContext, input: ServerInput
   return writeServer(context, input, {});
 }
 
-/** Writes the service of a database server as `createDatabaseServer` does, with the further fields in `more`. */
+/**
+ * Writes the service and the missing passwords of a database server, with the further fields in `more`. An existing
+ * server is accepted only to give it `replicas`. The result has a note if the cluster has no backup target.
+ */
 export async function writeServer(
   context: SecretsContext,
   { image, replicas, resources, stack, volume, ...input }: ServerInput,
@@ -93,7 +96,7 @@ export async function writeServer(
   const server = newServer(
     { name, ...(stack !== undefined && { stack }) },
     wholeImage(image),
-    { ...usualResources, ...resources },
+    { ...defaultResources, ...resources },
     volume,
   );
   if (!server) throw unknownImage(image);
@@ -107,10 +110,10 @@ export async function writeServer(
   await checkExists(context);
   const found = await readOne(context, 'service', [name]);
   const existing = serverOf(recordIn(found));
-  const hasVolume = volume === undefined || existing?.service.run?.volumes?.some(({ source }) => source === volume);
+  const isSameVolume = volume === undefined || existing?.service.run?.volumes?.some(({ source }) => source === volume);
   if (
     found &&
-    (replicas === undefined || existing?.image !== server.image || existing.service.stack !== stack || !hasVolume)
+    (replicas === undefined || existing?.image !== server.image || existing.service.stack !== stack || !isSameVolume)
   )
     throw new PhotonError('already_exists', `exists already${existing ? `, with ${existing.image}` : ''}`, {
       where,
@@ -118,20 +121,21 @@ export async function writeServer(
     });
   if (!found) await refuseOtherData(context, server, volume === undefined);
 
-  const base = existing
+  const serverToReplicate = existing
     ? { ...existing, service: { ...existing.service, resources: { ...existing.service.resources, ...resources } } }
     : server;
   const manifests = [
     replicas === undefined
       ? manifestOf(context, { ...server.service, ...more }, where)
-      : await replicated(context, base, replicas, found),
+      : await replicatedManifest(context, serverToReplicate, replicas, found),
   ];
 
-  const values: [SecretId, string][] = found ? [] : [[adminSecretOf(server.service), newPassword(context)]];
-  if (server.engine.isSingle) values.push([loginsSecretOf(server), newLogin(server, undefined, newPassword(context))]);
-  const known = await Promise.all(values.map(([id]) => hasSecret(context, id)));
-  const contents = values
-    .filter((_value, at) => !known[at])
+  const passwords: [SecretId, string][] = found ? [] : [[adminSecretOf(server.service), newPassword(context)]];
+  if (server.engine.isSingle)
+    passwords.push([loginsSecretOf(server), newLogin(server, undefined, newPassword(context))]);
+  const isStored = await Promise.all(passwords.map(([id]) => hasSecret(context, id)));
+  const contents = passwords
+    .filter((_value, at) => !isStored[at])
     .map(([id, value]) => ({ ...id, value: Buffer.from(value) }));
   const written = await withSecrets(context, async (secrets) =>
     writeSecrets(context, secrets, await planSecrets(context, secrets, contents, manifests), { isNew: true }),
@@ -149,10 +153,10 @@ export async function writeServer(
   );
 }
 
-const usualResources: Resources = { cpu_millicores: 1000, memory_bytes: 1024 * 1024 * 1024 };
+const defaultResources: Resources = { cpu_millicores: 1000, memory_bytes: 1024 * 1024 * 1024 };
 
 /** Returns the record of a server with replicas, or throws why it can have none. */
-async function replicated(
+async function replicatedManifest(
   context: OpContext,
   server: Server,
   replicas: number,
@@ -160,15 +164,15 @@ async function replicated(
 ): Promise<Manifest> {
   const { name, placement = {}, stopped } = server.service;
   const where = `service/${name}`;
-  const nodes = (await readRecords(context, 'node')).filter(
+  const eligibleNodeCount = (await readRecords(context, 'node')).filter(
     (node) => intentOf(node) === 'active' && allows(placement, node),
   ).length;
   const change = await readRecord(context, 'database-change', [name]);
   const problems = [
     whyNoReplicas(server),
     !memberCounts.includes(replicas) && `--replicas must be ${memberCounts.join(' or ')}`,
-    nodes < replicas &&
-      advise`each member needs a node of its own, and the cluster has ${nodes} on which it may run. To add some: ${commandFor('addNodes', { hosts: ['HOST'] })}`,
+    eligibleNodeCount < replicas &&
+      advise`each member needs a node of its own, and the cluster has ${eligibleNodeCount} on which it may run. To add some: ${commandFor('addNodes', { hosts: ['HOST'] })}`,
     change && change.outcome === undefined && explainChange(change).message,
     stopped &&
       advise`it is stopped. Start it first: ${commandFor('scaleServices', { replicas: { [name]: server.service.replicas ?? 1 } })}`,
@@ -188,11 +192,11 @@ async function replicated(
 async function refuseOtherData(
   context: OpContext,
   { service: { name, run } }: Server,
-  isDefault: boolean,
+  usesDefaultVolume: boolean,
 ): Promise<void> {
-  const own = run?.volumes?.[0]?.source ?? '';
+  const volumeName = run?.volumes?.[0]?.source ?? '';
   const { sources = [] } = (await readRecord(context, 'volume', [name, '0'])) ?? {};
-  if (!isDefault || sources.every((source) => source === own)) return;
+  if (!usesDefaultVolume || sources.every((source) => source === volumeName)) return;
   throw new PhotonError(
     'invalid_argument',
     `a deleted service of this name has data in ${sources.join(', ')}; nothing was written`,
@@ -332,7 +336,7 @@ function describeServer(server: Server, instances: ServiceInstance[], facts: Ser
 
   const change = facts.changes.find((candidate) => candidate.service === service.name);
   const isUpgrading = change?.upgrade && change.outcome === undefined;
-  const adding =
+  const addingReplicasNote =
     isReplicated && !members
       ? `it gets replicas; see: ${commandLine('explainSubject', { subject: service.name })}`
       : undefined;
@@ -363,7 +367,7 @@ function describeServer(server: Server, instances: ServiceInstance[], facts: Ser
     restore: change && databaseRestoreOf(change),
     problem: change && changeFailure(change, nowMs)?.message,
     missing: missing && { message: missing.message, ...adviceFields(adviceOn(missing.reason, {}, missing.details)) },
-    change: adding ?? (change && describeChange(change, nowMs)),
+    change: addingReplicasNote ?? (change && describeChange(change, nowMs)),
     windows: windowsOf(archives, facts),
     archive_problems: archiveProblems.map(({ message }) => message),
     allowed_stacks: allowedStacksOf(service),
@@ -394,13 +398,17 @@ function stateOfServer(
   return members && isDegraded ? 'degraded' : 'ready';
 }
 
-/** Returns the members of a server; undefined if it has no replicas, or its single instance still runs. */
+/**
+ * Returns the members of a server, by slot; undefined if it has no replicas, or the instance from before it got them
+ * still runs. `silent`: the nodes whose agents do not report.
+ */
 function membersOf(
   { run }: Service,
   instances: ServiceInstance[],
   silent: ReadonlySet<string>,
 ): ListedMember[] | undefined {
   if (!replicatedVolumeOf(run)) return undefined;
+  // Only members have extra ports.
   if (instances.length === 1 && instances[0]?.state === 'ready' && !instances[0].extra_ports) return undefined;
   return instances
     .sort((a, b) => (a.slot ?? 0) - (b.slot ?? 0))

@@ -44,7 +44,7 @@ export async function startDatabaseUpgrade(
   const last = await readLastChange(context, name, ({ upgrade }) => upgrade?.image === image);
   if (last.change && last.change.outcome === undefined)
     return { image, request_id: last.change.request_id, under_way: true };
-  // The record of its change was deleted.
+  // The services can show an unfinished upgrade although no change is open: its record was deleted.
   const isBegun = upgradeOf(server.service, await readRecords(context, 'service')) !== undefined;
   if (isBegun && server.image !== image)
     throw new PhotonError('conflict', `its upgrade to ${server.image} has not ended`, {
@@ -72,9 +72,9 @@ async function writeUpgradeJobs(
   const to = serverOf({ ...from.service, run: { ...run, image } });
   if (!to) throw unknownImage(image);
   if (to.engine !== from.engine) throw refusal('they are different programs');
-  const difference =
-    to.version.map((part, at) => part - (from.version[at] ?? part)).find((difference) => difference !== 0) ?? 0;
-  if (difference < 0) throw refusal('an older version cannot load the data of a newer one');
+  const versionSteps = to.version.map((part, at) => part - (from.version[at] ?? part));
+  const isDowngrade = (versionSteps.find((step) => step !== 0) ?? 0) < 0;
+  if (isDowngrade) throw refusal('an older version cannot load the data of a newer one');
   const obstacle = replicatedVolumeOf(run) && whyNoReplicas(to);
   if (obstacle) throw refusal(obstacle);
   const start = stack === undefined ? editCommand('service', name) : commandFor('startStack', { stack });

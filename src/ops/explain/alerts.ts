@@ -54,6 +54,7 @@ export async function addAlertChannel(
       'the format email needs --from and --to, and the other formats take neither',
     );
   const fields = { name, format, host: url.host, ...(from !== undefined && { from, to }), delay_s: delayS };
+  // The URL is not stored yet, so a placeholder takes the place of its version.
   const channel = validated('alert-channel', { ...fields, url_version: '0'.repeat(16) });
   await checkExists(context);
   const exists = (await readRecord(context, 'alert-channel', [name])) !== undefined;
@@ -105,15 +106,16 @@ export async function* testAlertChannel(
 ): AsyncGenerator<MessageEvent, { name: string }> {
   const { clock, clusterId, random, signal, store } = context;
   const name = idOf('alert-channel', input.name);
-  const id = random.hex(16);
-  await changeRecord(context, 'alert-channel', [name], (channel) => ({ ...channel, test_id: id }));
+  const testId = random.hex(16);
+  // The controller sends a test for each new id, and copies the id to the channel's state with the result.
+  await changeRecord(context, 'alert-channel', [name], (channel) => ({ ...channel, test_id: testId }));
   const where = `alert-channel/${name}`;
-  let progressMs = clock.monotonic();
-  for (const endMs = progressMs + testTimeoutMs; clock.monotonic() < endMs; await clock.sleep(500, signal)) {
-    if (clock.monotonic() >= progressMs) {
-      progressMs = clock.monotonic() + progressEveryMs;
-      const { kv } = await store.get(leaderKey(clusterId));
-      const awaited = kv
+  let nextNoteAtMs = clock.monotonic();
+  for (const endMs = nextNoteAtMs + testTimeoutMs; clock.monotonic() < endMs; await clock.sleep(500, signal)) {
+    if (clock.monotonic() >= nextNoteAtMs) {
+      nextNoteAtMs = clock.monotonic() + progressEveryMs;
+      const { kv: leader } = await store.get(leaderKey(clusterId));
+      const awaited = leader
         ? 'the leading controller to send the test, and the receiver to respond'
         : 'a controller: none leads';
       yield {
@@ -121,8 +123,8 @@ export async function* testAlertChannel(
         message: `waiting for ${awaited} (${Math.round((endMs - clock.monotonic()) / 1000)} s left)`,
       };
     }
-    const { failure, test_id: tested } = (await readRecord(context, 'alert-state', [name])) ?? {};
-    if (tested !== id) continue;
+    const { failure, test_id: lastTestId } = (await readRecord(context, 'alert-state', [name])) ?? {};
+    if (lastTestId !== testId) continue;
     if (!failure) return { name };
     const next = nextStep('alert_failed', {}, { channel: name });
     throw new PhotonError('api_unreachable', `could not send the test: ${failure.problem}`, { where, next });

@@ -104,7 +104,10 @@ export interface EventSelection extends PastFilter {
   grouped?: boolean | undefined;
 }
 
-/** Checks whether only a controller can respond, as the store has just the last hours. */
+/**
+ * Checks whether a selection needs a controller's event log: it has any option besides `subject`, or selects a stack.
+ * The store has only the events of the last hours.
+ */
 export function needsController({ subject, ...range }: EventSelection): boolean {
   return Object.values(range).some((value) => value !== undefined && value !== false) || stackIn(subject) !== undefined;
 }
@@ -127,13 +130,9 @@ function queryOf(
       expected: 'a whole number from 1 to 5000',
     });
   const stack = stackIn(subject);
-  const about =
-    stack === undefined
-      ? subject === undefined
-        ? subject
-        : parseSubject(clusterId, subject)
-      : { kind: 'stack' as const, id: stack };
-  return { sinceMs, untilMs, limit, stacks, subject: about };
+  const query = { sinceMs, untilMs, limit, stacks };
+  if (stack !== undefined) return { ...query, subject: { kind: 'stack', id: stack } };
+  return { ...query, subject: subject === undefined ? undefined : parseSubject(clusterId, subject) };
 }
 
 function logOf({ eventLog }: OpContext): NonNullable<OpContext['eventLog']> {

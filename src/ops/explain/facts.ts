@@ -18,9 +18,9 @@ export async function readFacts(context: OpContext): Promise<ProblemFacts & { re
     readRecords(context, 'waiting-machine'),
     inspectStore(context, (inspector) => inspector.state()),
   ]);
-  const own = `${clusterPrefix(clusterId)}controller/`;
+  const controllerPrefix = `${clusterPrefix(clusterId)}controller/`;
   const meta = kvs.find(({ key }) => key === keyOf(clusterId, 'cluster'));
-  const previous = meta && (await lastReadable(context, meta.key, meta.modRevision));
+  const lastValidMeta = meta && (await lastReadable(context, meta.key, meta.modRevision));
   const leader = kvs.find(({ key }) => key === leaderKey(clusterId));
   return {
     clusterId,
@@ -30,9 +30,12 @@ export async function readFacts(context: OpContext): Promise<ProblemFacts & { re
     revision,
     nowMs: context.clock.now(),
     all: withoutOverdue(all, context.clock.now(), isKnown(access) && access.value.isFull),
-    strays: kvs.filter(({ key }) => !parseKey(clusterId, key) && !key.startsWith(own)).map(({ key }) => key),
+    // Keys that belong neither to a record nor to the controllers.
+    strays: kvs
+      .filter(({ key }) => !parseKey(clusterId, key) && !key.startsWith(controllerPrefix))
+      .map(({ key }) => key),
     waiting: machines.filter(({ decision }) => decision === undefined).length,
-    previousMeta: previous?.entry.record as ClusterMeta | undefined,
+    previousMeta: lastValidMeta?.entry.record as ClusterMeta | undefined,
     access: isKnown(access) ? access.value : undefined,
     history: readOpenProblems(context),
   };

@@ -93,12 +93,13 @@ async function readTaskOutputs(context: AgentsContext, run: JobRun): Promise<Las
     .map(({ instance_id, text }) => ({ instance_id, lines: text.trimEnd().split('\n').slice(-query.tail) }));
 }
 
+/** Runs `ask` with the agents and a time limit. Returns no output if no agent serves an API. */
 async function askAgents(
   context: AgentsContext,
   limitMs: number,
   ask: (agents: Agents, signal: AbortSignal) => Promise<Outputs>,
 ): Promise<Outputs> {
-  // Without an agent that serves logs, no certificate is needed.
+  // Checked first, because opening the agents may register a certificate.
   const nodes = await readRecords(context, 'node');
   if (!nodes.some(({ api_port: port }) => port !== undefined)) return { outputs: [], unanswered: [] };
   return withAgents(context, (agents) => withTimeLimit(context, limitMs, (signal) => ask(agents, signal)));

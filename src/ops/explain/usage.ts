@@ -135,6 +135,7 @@ function rangeOf({ since = '1h', until }: UsageHistoryQuery, nowMs: number): His
   return query;
 }
 
+/** Returns the route, stack and service whose figures a history query selects. */
 async function seriesOf(context: OpContext, { route, service, stack }: UsageHistoryQuery): Promise<Partial<Series>> {
   const routeField = route === undefined ? {} : { route };
   if (service === undefined) return { ...routeField, ...(stack !== undefined && { stack }) };
@@ -193,14 +194,17 @@ class NodeLoads {
   #nodes: readonly string[] = [];
   /** The last answer of each node, or why there is none. */
   readonly #answers = new Map<string, NodeLoad | string>();
-  readonly #open = new Map<string, Promise<void>>();
+  readonly #pendingRequests = new Map<string, Promise<void>>();
 
   constructor(context: OpContext, agents: Agents) {
     this.#context = context;
     this.#agents = agents;
   }
 
-  /** Asks all nodes at the same time. */
+  /**
+   * Asks all nodes for their usage at the same time, or the node `only`, and waits at most `patienceMs`. A slower node
+   * is reported with its previous answer, and its request continues for the next call.
+   */
   async read(
     patienceMs: number,
     only?: string,
@@ -214,12 +218,15 @@ class NodeLoads {
         throw thrown;
       },
     );
-    for (const id of this.#nodes) if (!this.#open.has(id)) this.#open.set(id, this.#ask(id));
+    for (const id of this.#nodes) if (!this.#pendingRequests.has(id)) this.#pendingRequests.set(id, this.#ask(id));
     const answered = new AbortController();
     const late = clock.sleep(patienceMs, AbortSignal.any([signal, answered.signal])).catch(() => undefined);
-    await Promise.race([late, Promise.all(this.#open.values())]);
+    await Promise.race([late, Promise.all(this.#pendingRequests.values())]);
     answered.abort();
-    const answers = this.#nodes.map((nodeId) => ({ nodeId, load: this.#answers.get(nodeId) ?? silenceOf(nodeId) }));
+    const answers = this.#nodes.map((nodeId) => ({
+      nodeId,
+      load: this.#answers.get(nodeId) ?? unresponsiveText(nodeId),
+    }));
     return {
       loads: answers.flatMap(({ nodeId, load }) => (typeof load === 'string' ? [] : [{ nodeId, load }])),
       unanswered: answers.flatMap(({ nodeId, load }) =>
@@ -232,15 +239,15 @@ class NodeLoads {
     const asked = withTimeLimit(this.#context, answerMs, (signal) => this.#agents.usage(nodeId, signal));
     const answer = await asked.catch((thrown: unknown) => failureOf(nodeId, thrown));
     this.#answers.set(nodeId, answer);
-    this.#open.delete(nodeId);
+    this.#pendingRequests.delete(nodeId);
   }
 }
 
 function failureOf(nodeId: string, thrown: unknown): string {
   const { code, message } = asPhotonError(thrown);
-  return code === 'api_unreachable' ? silenceOf(nodeId) : `${nodeId}: ${message}`;
+  return code === 'api_unreachable' ? unresponsiveText(nodeId) : `${nodeId}: ${message}`;
 }
 
-function silenceOf(nodeId: string): string {
+function unresponsiveText(nodeId: string): string {
   return `${nodeId} does not respond; for the reason: ${commandLine('explainSubject', { subject: `node/${nodeId}` })}`;
 }

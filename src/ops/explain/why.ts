@@ -35,7 +35,10 @@ export async function explainSubject(context: OpContext, input: { subject: strin
   throw missing(snapshot.tables, subject);
 }
 
-/** Returns the stack that `stack/NAME` names, or a name that no service has. Throws `not_found` for the first form. */
+/**
+ * Returns the stack that a subject means: `stack/NAME`, or the bare name of a stack if no service has it too. Undefined
+ * for any other subject. Throws `not_found` if `stack/NAME` does not exist.
+ */
 function stackIn({ clusterId, services, stacks }: ClusterTables, text: string): string | undefined {
   const name = text.replace(/^stack\//, '');
   const exists = stacks.has(name) || [...services.values()].some(({ record }) => record.stack === name);
@@ -53,10 +56,10 @@ function subjectOf(tables: ClusterTables, text: string): WhySubject {
   if (first === '' || rest.includes('')) throw unclear(text);
   if (rest.length === 0) return byName(tables, first);
   // `job/NAME` means the service, and `job/NAME/RUN` one of its runs.
-  const named = first === 'job' && rest.length > 1 ? 'job-run' : kindOf(first);
-  if (named === 'instance') return instanceSubject(tables, rest, text);
-  const kind = subjectKinds[named];
-  const ids = named === 'job-run' ? parseIds(named, rest.join('/')) : rest;
+  const recordKind = first === 'job' && rest.length > 1 ? 'job-run' : kindOf(first);
+  if (recordKind === 'instance') return instanceSubject(tables, rest, text);
+  const kind = subjectKinds[recordKind];
+  const ids = recordKind === 'job-run' ? parseIds(recordKind, rest.join('/')) : rest;
   if (!kind || ids.length !== (kind === 'job-run' ? 2 : 1)) throw unclear(text);
   return { kind, ids };
 }
@@ -79,7 +82,7 @@ function unclear(text: string): PhotonError {
   });
 }
 
-/** Resolves a name without a kind: a service, else an instance, else a node. */
+/** Resolves a name without a kind: a service, else an instance, else a node. An unknown name counts as a service. */
 function byName(tables: ClusterTables, name: string): WhySubject {
   const known = (table: ReadonlyMap<string, unknown>, kind: string, field: string): boolean =>
     table.has(name) ||
@@ -97,6 +100,7 @@ function instanceSubject(tables: ClusterTables, ids: readonly string[], text: st
   return { kind: 'instance', ids: [serviceOfInstance(tables, id) ?? '', id] };
 }
 
+/** Finds the service of an instance by its record, its assignment, or the key of its invalid record. */
 function serviceOfInstance(tables: ClusterTables, id: string): string | undefined {
   for (const [service, row] of tables.instances) if (row.has(id)) return service;
   for (const [service, row] of tables.assignments)

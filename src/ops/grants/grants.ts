@@ -37,22 +37,24 @@ export interface ListedGrant extends Grant {
 async function listedGrant(records: GrantRecords, found: Found<'grant'>): Promise<ListedGrant> {
   const [name = ''] = keyIdsOf(found);
   const grant = recordIn(found);
-  const reserved = reservedBy((await records.valid('grant')).filter(({ service }) => service !== name));
-  const using = (await records.valid('assignment', name)).filter((assignment) =>
-    runGap(undefined, workloadOfAssignment(assignment, reserved)),
+  const reservedByOthers = reservedBy((await records.valid('grant')).filter(({ service }) => service !== name));
+  // Those that could not run without any grant.
+  const dependentAssignments = (await records.valid('assignment', name)).filter((assignment) =>
+    runGap(undefined, workloadOfAssignment(assignment, reservedByOthers)),
   );
   const common = {
-    instances: using.map(({ instance_id, node_id }) => ({ instance_id, node_id })),
+    instances: dependentAssignments.map(({ instance_id, node_id }) => ({ instance_id, node_id })),
     mod_revision: (found.ok ? found.entry : found.invalid).modRevision,
   };
   if (!grant) return { service: name, access: [], state: 'invalid', ...common };
   const [service] = await records.valid('service', name);
   const workload = service && requestedWorkload(service, await records.requested(service));
-  // Its own grant may still reserve a volume for a previous revision that has ended.
+  // Ignore the volumes that this grant itself reserves: they alone must not make it look needed.
   const isNeeded =
     service &&
-    (using.length > 0 ||
-      requestedWorkload(service, { ...(await records.requested(service)), reserved }).access.length > 0);
+    (dependentAssignments.length > 0 ||
+      requestedWorkload(service, { ...(await records.requested(service)), reserved: reservedByOthers }).access.length >
+        0);
   if (!isNeeded || !workload?.access.length) return { ...grant, state: 'unused', ...common };
   const gap = requestGap(grant, service, workload);
   return { ...grant, ...(gap ? { state: 'outdated', lacks: gap.lacks } : { state: 'covers' }), ...common };

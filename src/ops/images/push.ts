@@ -135,10 +135,10 @@ function imageOnNodes(
     return { sizes, read: () => ({ [Symbol.asyncIterator]: () => messages }) };
   };
   const open = (signal = context.signal): Promise<ImageContent> => {
-    // A node that sends garbage must not be the first one in each retry.
+    // Try the nodes one after another, from a random one: a node that sends garbage must not be first in each retry.
     const first = Math.floor(context.random.next() * holders.length);
     return [...holders.slice(first), ...holders.slice(0, first)].reduce<Promise<ImageContent>>(
-      (tried, { node_id: node }) => tried.catch(() => openAt(node, signal)),
+      (previousAttempt, { node_id: node }) => previousAttempt.catch(() => openAt(node, signal)),
       Promise.reject(new Error()),
     );
   };
@@ -146,9 +146,9 @@ function imageOnNodes(
 }
 
 /**
- * Sends each image to the nodes that may run one of its services. `built`: ids by name. Without `findImage`, an image
- * comes from a node, stays private to the stack, and also goes to a second node if only one may run it. Throws if a
- * service would have no node with its image, or if a node with one of its instances has not received it.
+ * Sends each built image to the nodes that may run one of its services. `built`: image ids by name. With `findImage`,
+ * images come from the user's machine. Without it they come from a node, and one that only one node has also goes to a
+ * spare node. Throws if a service would have no node with its image, or a node that runs it has not received it.
  */
 export async function* sendBuiltImages(
   context: AgentsContext,
@@ -160,53 +160,58 @@ export async function* sendBuiltImages(
   services: readonly Service[],
 ): AsyncGenerator<ImageEvent | WarningEvent> {
   const { instances, liveness, nodes } = (await readSnapshot(context)).snapshot.tables;
-  const all = [...nodes.values()].map(({ record }) => record);
-  const running = all.filter((node) => liveness.has(node.node_id));
+  const allNodes = [...nodes.values()].map(({ record }) => record);
+  const running = allNodes.filter((node) => liveness.has(node.node_id));
   const transfers: Transfer[] = [];
-  const spares: Transfer[] = [];
-  for (const [id, name] of new Map(Object.entries(built).map(([imageName, its]) => [its, imageName]))) {
-    const users = services.filter(({ run }) => run?.image === id);
-    if (!findImage && users.length === 0) continue;
+  const spareTransfers: Transfer[] = [];
+  for (const [id, name] of new Map(Object.entries(built).map(([imageName, imageId]) => [imageId, imageName]))) {
+    const consumers = services.filter(({ run }) => run?.image === id);
+    if (!findImage && consumers.length === 0) continue;
     const reporting = await nodesWithImage(context, id);
     const holders = running.filter((node) => reporting.includes(node.node_id));
     const image = findImage ? await findImage(name) : imageOnNodes(context, holders, { id, name, stack });
     if (image.id !== id)
       throw new PhotonError('conflict', `another build has replaced ${name}`, { next: 'Run the command again' });
-    const able = all.filter((node) => canRun(node, image));
-    const homeless = users.find((service) => !able.some((node) => mayRun(node, service)));
-    if (homeless) throw noNode(image, `no node${architectureText(image)} may run ${homeless.name} with a pushed image`);
-    const chosen = able.filter((node) => users.some((service) => mayRun(node, service)));
+    const compatibleNodes = allNodes.filter((node) => canRun(node, image));
+    const unplaceable = consumers.find((service) => !compatibleNodes.some((node) => mayRun(node, service)));
+    if (unplaceable)
+      throw noNode(image, `no node${architectureText(image)} may run ${unplaceable.name} with a pushed image`);
+    const targetNodes = compatibleNodes.filter((node) => consumers.some((service) => mayRun(node, service)));
     const maySpare = (node: Node): boolean => takesPushes(node) && allowsDeployers(node.policy?.deployers, stack);
-    const others = running.filter(
-      (node) => able.includes(node) && maySpare(node) && ![...holders, ...chosen].includes(node),
+    const spareNodes = running.filter(
+      (node) => compatibleNodes.includes(node) && maySpare(node) && ![...holders, ...targetNodes].includes(node),
     );
-    if (holders.length === 1) spares.push(...others.map((node) => ({ image, node, isAlive: true })));
-    transfers.push(...chosen.map((node) => ({ image, node, isAlive: liveness.has(node.node_id) })));
+    if (holders.length === 1) spareTransfers.push(...spareNodes.map((node) => ({ image, node, isAlive: true })));
+    transfers.push(...targetNodes.map((node) => ({ image, node, isAlive: liveness.has(node.node_id) })));
   }
   const results = yield* transfer(context, transfers);
-  for (const spare of findImage ? [] : spares) {
+  // Try one spare node after the other, until a second node has the image.
+  for (const spare of findImage ? [] : spareTransfers) {
     const isCopied = results.some(({ action, image }) => image === spare.image.id && action === 'sent');
     if (!isCopied) results.push(...(yield* transfer(context, [spare])));
   }
   const failed = results.filter(({ action }) => action === 'failed');
   for (const { error, image, node_id: node } of failed) {
-    const name = [...transfers, ...spares].find((transfer) => transfer.image.id === image)?.image.name;
+    const name = [...transfers, ...spareTransfers].find((transfer) => transfer.image.id === image)?.image.name;
     yield { type: 'warning', message: `could not send ${name} to ${node}: ${error}` };
   }
   for (const service of services) {
-    const own = results.filter(
+    const serviceResults = results.filter(
       ({ image, node_id: id }) =>
-        image === service.run?.image && all.some((node) => node.node_id === id && mayRun(node, service)),
+        image === service.run?.image && allNodes.some((node) => node.node_id === id && mayRun(node, service)),
     );
-    const missing = own.filter((image) => failed.includes(image)).map(({ node_id: id }) => id);
+    const failedNodes = serviceResults.filter((image) => failed.includes(image)).map(({ node_id: id }) => id);
     // Its data may bind an instance to its node.
-    const hosts = [...(instances.get(service.name)?.values() ?? [])]
+    const instanceNodes = [...(instances.get(service.name)?.values() ?? [])]
       .map(({ record }) => record.node_id)
       .filter((id) => liveness.has(id));
-    if (missing.length > 0 && (missing.length === own.length || missing.some((id) => hosts.includes(id))))
+    if (
+      failedNodes.length > 0 &&
+      (failedNodes.length === serviceResults.length || failedNodes.some((id) => instanceNodes.includes(id)))
+    )
       throw new PhotonError(
         'api_unreachable',
-        `${missing.join(', ')} did not get the image of ${service.name}; nothing was written`,
+        `${failedNodes.join(', ')} did not get the image of ${service.name}; nothing was written`,
         {
           next: 'Fix the cause, and run the command again',
         },
@@ -239,7 +244,7 @@ function transfer(context: AgentsContext, transfers: readonly Transfer[]): Async
 async function sendTo(
   context: OpContext,
   agents: Agents,
-  { image, isAlive, node: { images, node_id: node } }: Transfer,
+  { image, isAlive, node: { images: reportedImages, node_id: node } }: Transfer,
   emit: (event: ImageEvent) => void,
 ): Promise<'sent' | 'unchanged'> {
   const { clock } = context;
@@ -248,7 +253,7 @@ async function sendTo(
     return agents.keepImage(node, { id: image.id, stack: image.stack }, signal);
   }).catch((thrown: unknown) => {
     // Without an answer, the node's last report counts.
-    if (asPhotonError(thrown).code === 'api_unreachable' && images?.includes(image.id)) return true;
+    if (asPhotonError(thrown).code === 'api_unreachable' && reportedImages?.includes(image.id)) return true;
     throw thrown;
   });
   if (isThere) return 'unchanged';
@@ -276,8 +281,8 @@ async function sendTo(
 }
 
 /**
- * Waits until the nodes report the image, or the controller would place all instances on the first one. The wait has a
- * timeout.
+ * Waits, for a limited time, until each node that received an image reports it. Otherwise the controller would place
+ * all instances on the first node that does.
  */
 export async function untilReported(context: OpContext, results: readonly PushedImage[]): Promise<void> {
   const { clock, signal } = context;

@@ -34,8 +34,10 @@ export async function checkDomain(context: DnsContext, { host }: { host: string 
   checkHostName(host);
   const floating = floatingAddressOf((await readValid(context, 'cluster', [])).record);
   const nodes = (await readRecords(context, 'node')).filter(({ roles }) => roles?.includes(ingressRole));
-  const endpoints = await readEndpoints(context);
-  const own = nodes.flatMap(({ ip, node_id: id }) => [floating ?? [], endpoints.get(id) ?? ip].flat());
-  const needsLookup = !isIp(host) && !isLocalName(host) && own.length > 0;
-  return compareAddresses(host, needsLookup ? await context.resolveHost(sampleHostOf(host)) : [host], own);
+  const wireguardEndpoints = await readEndpoints(context);
+  const ingressAddresses = nodes.flatMap(({ ip, node_id: id }) =>
+    [floating ?? [], wireguardEndpoints.get(id) ?? ip].flat(),
+  );
+  const needsLookup = !isIp(host) && !isLocalName(host) && ingressAddresses.length > 0;
+  return compareAddresses(host, needsLookup ? await context.resolveHost(sampleHostOf(host)) : [host], ingressAddresses);
 }

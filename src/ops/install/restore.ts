@@ -45,18 +45,19 @@ export async function confirmRestore(context: OpContext): Promise<Changed & { st
       ? meta
       : { ...meta, epoch: raisedEpoch(epoch, context.clock.now()), restore: { ...restore, confirmed: true } };
   });
-  // Later, a restore of a backup would replace newer data.
+  // Only the first confirmation lists the steps: later, their restores of backups would replace newer data.
   return { ...result, steps: result.changed ? restoreSteps((await readSnapshot(context)).snapshot.tables) : [] };
 }
 
 /**
- * Writes the services that operators have deployed while the cluster was frozen. Otherwise the cluster would continue
- * with those of its backup at first, and start older images on newer data.
+ * Writes the services and policies of the deployments that operators queued while the restored cluster was frozen.
+ * Otherwise it would first continue with those of its backup, and start older images on newer data.
  */
 async function writeQueued(context: OpContext): Promise<void> {
   for (const { stack } of await readRecords(context, 'stack')) {
     const { lineage, record } = await readStackState(context, stack);
     const [current] = lineage;
+    // A deployment with a status has begun, so it is not queued.
     if (!current || current.status || isCancelled(record, current)) continue;
     if (!hasRole({ name: current.created_by, roles: current.roles }, 'operator')) continue;
 

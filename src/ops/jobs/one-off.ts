@@ -62,7 +62,7 @@ export interface OneOffContext<Channel> extends AgentsContext<Channel> {
 
 /** Most reasons to wait end by themselves within this time. */
 const quietMs = 5000;
-const connectAgainMs = { step: 100, most: 1000 };
+const reconnectDelayMs = { step: 100, most: 1000 };
 
 /**
  * Runs a command once, as a job with the settings of a service. Returns the exit code of `converse`; without it yields
@@ -75,7 +75,7 @@ export async function* runOnce<Channel>(
   input: OneOffInput,
 ): AsyncGenerator<OneOffEvent, JobRun | number | undefined> {
   const { record: service } = await readValid(context, 'service', [input.service]);
-  const agents = input.attach && service.run && (await openAsOperator(context, service.run, service.stack));
+  const agents = input.attach && service.run && (await openAgentsForAttach(context, service.run, service.stack));
   try {
     const { changes, job } = await planRecords(context, service, input);
     const grants = await confirmRecords(context, service, changes, input);
@@ -94,7 +94,10 @@ export async function* runOnce<Channel>(
   }
 }
 
-async function openAsOperator<Channel>(
+/**
+ * Opens the agents for attaching to a container. Throws `NotAttached` if the driver or the user's role prevents that.
+ */
+async function openAgentsForAttach<Channel>(
   context: AgentsContext<Channel>,
   run: Run,
   stack?: string,
@@ -105,7 +108,10 @@ async function openAsOperator<Channel>(
   return context.openAgents();
 }
 
-/** Returns the grants for a one-off run. If one needs consent and the service has it as it is, the request says so. */
+/**
+ * Returns the grants to write for a one-off run, or throws `GrantNeeded` if they need the user's consent. If the
+ * service itself is granted in its current form, the requests in that error are marked as seen.
+ */
 async function confirmRecords(
   context: OpContext,
   service: Service,
@@ -177,10 +183,12 @@ async function* followRun(context: AgentsContext, created: JobRun): AsyncGenerat
     if (event.type !== 'empty') yield event;
   }
   const run = yield* untilEnded(context, created);
+  // The agent has sent nothing, but the store may have the end of the output.
   if (run && lines === 0) yield* storedOutput(context, id);
   return run;
 }
 
+/** Waits for the end of a run, and yields only changes of the store's reachability. Undefined if it has not ended. */
 async function* untilEnded(
   context: OpContext,
   { run_id: id, service }: JobRun,
@@ -201,11 +209,11 @@ async function* connect<Channel>(
   agents: Agents<Channel>,
   created: JobRun,
 ): AsyncGenerator<OneOffEvent, Channel | undefined> {
-  const over = new AbortController();
-  const signal = AbortSignal.any([context.signal, over.signal]);
+  const stopWaiting = new AbortController();
+  const signal = AbortSignal.any([context.signal, stopWaiting.signal]);
   let task: PlacedInstance | undefined;
-  // Only the agent knows when the container waits for its connection.
-  const ask = async (): Promise<Channel | PhotonError | undefined> => {
+  // Only the agent knows when the container is ready to attach, so retry while `untilStarted` updates `task`.
+  const retryConnection = async (): Promise<Channel | PhotonError | undefined> => {
     for (let tries = 1; !signal.aborted; ) {
       try {
         if (task) return await (context.attach?.(task) ?? agents.openDebug(task, context.signal));
@@ -215,18 +223,18 @@ async function* connect<Channel>(
         tries++;
       }
       await context.clock
-        .sleep(Math.min(tries * connectAgainMs.step, connectAgainMs.most), signal)
+        .sleep(Math.min(tries * reconnectDelayMs.step, reconnectDelayMs.most), signal)
         .catch(() => undefined);
     }
     return undefined;
   };
-  const asked = ask().finally(() => over.abort());
+  const connecting = retryConnection().finally(() => stopWaiting.abort());
   try {
     yield* untilStarted({ ...context, signal }, created, (seen) => (task = seen));
   } finally {
-    over.abort();
+    stopWaiting.abort();
   }
-  const answer = await asked;
+  const answer = await connecting;
   if (!(answer instanceof PhotonError)) return answer;
   const { advice: next = 'Run the command again', code, message } = answer;
   if (code === 'policy_refused') throw new NotAttached(message);
@@ -237,35 +245,36 @@ async function* connect<Channel>(
 }
 
 /**
- * Waits until the task runs or has ended: until then, the message of the run says what it waits for. `see` gets its
- * instance.
+ * Waits until the task of a run has started or ended. If that takes more than a few seconds, it yields what the run
+ * waits for as warnings. `onTask` gets the task's instance at each change.
  */
 async function* untilStarted(
   context: OpContext,
   created: JobRun,
-  see?: (task: PlacedInstance | undefined) => void,
+  onTask?: (task: PlacedInstance | undefined) => void,
 ): AsyncGenerator<OneOffEvent, void> {
-  const instances = prefixOf(context.clusterId, 'instance', created.service);
+  const instancePrefix = prefixOf(context.clusterId, 'instance', created.service);
   let run: JobRun | undefined;
   const { rows, watched } = runRows(context, [created], (seen) => (run = seen?.record));
-  const started = rows.map((row) => ({
+  const startRows = rows.map((row) => ({
     ...row,
     evaluate: (mirror: Mirror): Progress => {
       const progress = row.evaluate(mirror);
       const task = mirroredEntries(context.clusterId, mirror, 'instance', created.service)
         .map(({ record }) => record)
         .find(({ job }) => job?.run_id === created.run_id);
-      see?.(task);
+      onTask?.(task);
       if (task && task.state !== 'starting') return { state: 'done', text: '' };
       return { ...progress, text: progress.state === 'waiting' ? (run?.message ?? '') : '' };
     },
   }));
-  let shown = '';
+  let lastWarning = '';
+  // The first wait is silent. The second one reports, and ends at once if the first has succeeded.
   for (const limitMs of [quietMs, forEverMs])
-    for await (const event of waitRows(context, { rows: started, watched: [...watched, instances] }, limitMs)) {
+    for await (const event of waitRows(context, { rows: startRows, watched: [...watched, instancePrefix] }, limitMs)) {
       if (event.type === 'store') yield event;
       const text = event.type === 'progress' && limitMs === forEverMs ? (event.rows[0]?.text ?? '') : '';
-      if (text !== '' && text !== shown) yield { type: 'warning', message: (shown = text) };
+      if (text !== '' && text !== lastWarning) yield { type: 'warning', message: (lastWarning = text) };
     }
 }
 

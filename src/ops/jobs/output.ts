@@ -52,6 +52,7 @@ async function* findRun(context: OpContext, { run: name, task }: OutputQuery): A
   return run;
 }
 
+/** Checks whether an output record is of this run and `task`, and from the node of the task's last attempt. */
 function isOutputOf({ run_id: id, service, tasks = [] }: JobRun, task: number | undefined, output: JobOutput): boolean {
   if (task !== undefined && output.task !== String(task)) return false;
   const node = tasks.find(({ index }) => String(index) === output.task)?.node_id;
@@ -63,7 +64,7 @@ export async function* readJobOutput(context: OpContext, query: OutputQuery): As
   return outputsOf(context, yield* findRun(context, query), query.task);
 }
 
-/** Returns the same for a known run. Throws only the errors of the store. */
+/** Returns the stored output of a run, or of one of its tasks, sorted by task. Throws only the errors of the store. */
 export async function outputsOf(context: OpContext, run: JobRun, task?: number): Promise<JobOutput[]> {
   return (await readEntries(context, 'job-output', [run.service, run.run_id]))
     .filter(({ record }) => isOutputOf(run, task, record))
@@ -80,32 +81,33 @@ export async function* followJobOutput(
   const run = yield* findRun(context, query);
   const key = keyOf(clusterId, 'job-run', run.service, run.run_id);
   const prefixes = reportedPrefixes(clusterId, 'job-output');
-  const seen = new Map<string, JobOutput>();
+  const lastOutputByTask = new Map<string, JobOutput>();
   yield* stream<OutputEvent | StoreEvent, void>(context.signal, (emit, signal) =>
     withMirror(context, [key, ...prefixes], emit, async (mirror) => {
       const { promise: ended, resolve } = Promise.withResolvers<void>();
       void whenAborted(signal).then(resolve);
       await Promise.race([ended, mirror.ready.catch(() => resolve())]);
-      const check = (): void => {
-        const now = mirroredEntry(clusterId, mirror, 'job-run', run.service, run.run_id)?.record ?? run;
+      const emitNewOutput = (): void => {
+        const latestRun = mirroredEntry(clusterId, mirror, 'job-run', run.service, run.run_id)?.record ?? run;
         for (const kv of prefixes.flatMap((prefix) => [...mirror.entries(prefix)])) {
           const record = parseRecord(clusterId, 'job-output', kv);
-          if (!record || !isOutputOf(now, query.task, record)) continue;
-          const event = eventOf(now, seen.get(record.task), record);
-          seen.set(record.task, record);
+          if (!record || !isOutputOf(latestRun, query.task, record)) continue;
+          const event = eventOf(latestRun, lastOutputByTask.get(record.task), record);
+          lastOutputByTask.set(record.task, record);
           if (event.retried || event.text !== '') emit(event);
         }
         // A run ends only after the complete output of its tasks is in the store.
-        if (isOver(now) || !mirror.get(key)) resolve();
+        if (isOver(latestRun) || !mirror.get(key)) resolve();
       };
-      check();
-      const changes = mirror.onChange(check);
+      emitNewOutput();
+      const changes = mirror.onChange(emitNewOutput);
       await ended;
       changes.cancel();
     }),
   );
 }
 
+/** Returns the event for a task's output record, with only the text that is new since the record `before`. */
 function eventOf(
   { tasks = [] }: JobRun,
   before: JobOutput | undefined,

@@ -130,13 +130,14 @@ export async function* waitRun(
 }
 
 /**
- * Returns the rows of a wait for runs. `see` gets each version of their records. With `revision`, as in a deployment, a
- * run of another one fails, and so does a run whose task keeps failing to start.
+ * Returns a progress row for each run, and the store prefixes to watch. A row fails early without a grant, a registry
+ * login or the image. With `revision`, as in a deployment, it also fails if the run has another revision, or if its
+ * task keeps failing to start. `onRun` gets the run's record at each evaluation.
  */
 export function runRows(
   { clusterId }: OpContext,
   runs: readonly (Pick<JobRun, 'service' | 'run_id'> & { revision?: string | undefined })[],
-  see?: (run: Entry<JobRun> | undefined) => void,
+  onRun?: (run: Entry<JobRun> | undefined) => void,
 ): Rows {
   const keys = runs.map(({ run_id: id, service }) => keyOf(clusterId, 'job-run', service, id));
   const rows = runs.map(({ revision, run_id: id, service }, at) => {
@@ -145,21 +146,21 @@ export function runRows(
     const checkImage = imageChecker(clusterId, service);
     const evaluate = (mirror: Mirror) => {
       const run = mirroredEntry(clusterId, mirror, 'job-run', service, id);
-      see?.(run);
+      onRun?.(run);
       const imageFailure = checkImage(mirror);
-      const actual = run?.record.revision;
-      if (revision !== undefined && actual !== undefined && actual !== revision)
-        return replaced(service, `revision ${actual}`);
-      const missing = run && !isOver(run.record) && missingGrant(clusterId, mirror, service, run.record);
-      if (missing) return missing;
+      const runRevision = run?.record.revision;
+      if (revision !== undefined && runRevision !== undefined && runRevision !== revision)
+        return replaced(service, `revision ${runRevision}`);
+      const grantFailure = run && !isOver(run.record) && missingGrant(clusterId, mirror, service, run.record);
+      if (grantFailure) return grantFailure;
       const hasNotBegun =
         run && !isOver(run.record) && run.record.revision === undefined && run.record.desired !== 'stopped';
-      const login = hasNotBegun && missingLogin(clusterId, mirror, service);
-      if (login) return login;
+      const loginFailure = hasNotBegun && missingLogin(clusterId, mirror, service);
+      if (loginFailure) return loginFailure;
       if (imageFailure && run?.record.state === 'pending' && run.record.desired !== 'stopped') return imageFailure;
       const tasks = mirroredEntries(clusterId, mirror, 'instance', service).map(({ record }) => record);
-      const unstarted = checkStarts(tasks, ({ job }) => revision !== undefined && job?.run_id === id);
-      if (unstarted) return unstarted;
+      const startFailure = checkStarts(tasks, ({ job }) => revision !== undefined && job?.run_id === id);
+      if (startFailure) return startFailure;
       // Waits while the record is invalid, until the operator fixes or deletes it.
       return run || !mirror.get(key)
         ? runProgress(run?.record)

@@ -7,7 +7,10 @@ import { keyIdsOf } from '#plan/core/entries.ts';
 
 const limits = { atOnce: 32, limitMs: 30_000 };
 
-/** Asks all nodes for the instances that have one of these names, as in `goneNamesOf`. */
+/**
+ * Asks all nodes for deleted instances whose output they keep. Each of `names` is the name of an instance or a service,
+ * or `stack/NAME`. Also returns the nodes that did not respond.
+ */
 export async function findGone(
   context: OpContext,
   agents: Agents,

@@ -111,6 +111,7 @@ export class LogMerger {
     }
   }
 
+  /** Takes the earliest waiting line, and lets its instance continue. Undefined if no line is due. */
   #takeLine(): OutputEvent | undefined {
     const source = nextSource(this.#sources);
     if (!source?.next) return undefined;

@@ -61,6 +61,7 @@ export async function* readLogs(
     (event) => merger.report(event),
     async (mirror) => {
       await Promise.race([mirror.ready, whenAborted(signal)]);
+      // The result says whether no output is missing.
       if (signal.aborted) return true;
       const options = {
         context: { ...context, signal },

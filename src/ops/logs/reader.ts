@@ -45,7 +45,7 @@ const noneFound =
   'no line matches. By default, nodes keep the last 16 to 32 MB of an instance, and for three days after its end';
 /** Of one node, for removed instances. */
 const maxOpen = 100;
-const againMs = 1000;
+const retryDelayMs = 1000;
 /** An agent that sends nothing for so long delays the lines of other instances no more. */
 const maxSilentMs = 10_000;
 /** How long to ask for the last lines of an instance whose record is deleted. */
@@ -67,7 +67,7 @@ export class LogReader {
   readonly #subjectKeys: ReadonlySet<string>;
   readonly #reading = new Map<string, Promise<void>>();
   /** Requests for removed instances, by node. */
-  readonly #open = new Map<string, number>();
+  readonly #openRequestsByNode = new Map<string, number>();
   #failed = false;
   #hasLines = false;
 
@@ -88,22 +88,23 @@ export class LogReader {
     if (found.length === 0 && !this.#failed && !isSearch(query))
       merger.report({ type: 'empty', message: `no output: ${previous ? noneGone : 'there are no instances'}` });
     for (const entry of found) this.#begin(entry, query);
-    // What a new instance has written before is new too.
-    const rest = { follow: true, ...(query.grep !== undefined && { grep: query.grep }) };
-    const join = (): void => {
-      for (const instance of this.#current()) this.#begin(instance, rest);
+    // An instance that appears later is read from its first line, so `since` and `tail` do not apply.
+    const queryForNewInstances = { follow: true, ...(query.grep !== undefined && { grep: query.grep }) };
+    const readNewInstances = (): void => {
+      for (const instance of this.#currentInstances()) this.#begin(instance, queryForNewInstances);
     };
-    const changes = query.follow && !previous ? mirror.onChange(join) : undefined;
+    const changes = query.follow && !previous ? mirror.onChange(readNewInstances) : undefined;
     const stopped = whenAborted(context.signal);
-    const isEndless = changes && subjects.some(({ kind }) => isGroup(kind));
-    await Promise.race([stopped, isEndless ? stopped : this.#ended()]);
+    const isEndless = changes && subjects.some(({ kind }) => isServiceOrStack(kind));
+    await Promise.race([stopped, isEndless ? stopped : this.#waitForAllReads()]);
     changes?.cancel();
     if (isSearch(query) && !this.#hasLines && !this.#failed && !context.signal.aborted)
       merger.report({ type: 'empty', message: noneFound });
     return !this.#failed;
   }
 
-  async #ended(): Promise<void> {
+  /** Waits until all reads have ended, including those that begin meanwhile. */
+  async #waitForAllReads(): Promise<void> {
     for (let count = -1; count !== this.#reading.size; ) {
       count = this.#reading.size;
       await Promise.all(this.#reading.values());
@@ -111,16 +112,16 @@ export class LogReader {
   }
 
   /** Returns the current instances of the subjects. */
-  #current(): ServiceInstance[] {
+  #currentInstances(): ServiceInstance[] {
     const { context, mirror, subjects } = this.#options;
-    const below = (...ids: string[]): ServiceInstance[] =>
+    const instancesOf = (...ids: string[]): ServiceInstance[] =>
       mirroredEntries(context.clusterId, mirror, 'instance', ...ids).map(({ record }) => record);
     // This runs for each change in the cluster, so a stack parses only its own instances.
-    const stackPrefixes = [...this.#servicesByStack().values()].flat().flatMap((name) => below(name));
-    if (subjects.every(({ kind }) => kind === 'stack')) return stackPrefixes;
+    const stackInstances = [...this.#servicesByStack().values()].flat().flatMap((name) => instancesOf(name));
+    if (subjects.every(({ kind }) => kind === 'stack')) return stackInstances;
     return [
-      ...stackPrefixes,
-      ...below().filter((instance) => subjectKeysOf(instance).some((key) => this.#subjectKeys.has(key))),
+      ...stackInstances,
+      ...instancesOf().filter((instance) => subjectKeysOf(instance).some((key) => this.#subjectKeys.has(key))),
     ];
   }
 
@@ -139,15 +140,15 @@ export class LogReader {
   }
 
   /**
-   * Finds the instances of all subjects. Asks for deleted ones if a subject names them or is a job that has ended, and
-   * for a search.
+   * Finds what to read for all subjects: their current instances, the tasks of job runs, and the daemons of nodes.
+   * Agents are asked for deleted instances with `previous`, for a search, and for a name without a current instance.
    */
   async #find(): Promise<Found[]> {
     const { agents, context, previous, query, subjects } = this.#options;
-    const current = previous ? [] : this.#current();
-    const withInstances = new Set(current.flatMap(subjectKeysOf));
+    const current = previous ? [] : this.#currentInstances();
+    const keysWithInstances = new Set(current.flatMap(subjectKeysOf));
     const servicesByStack = this.#servicesByStack();
-    const sought: NamedSubject[] = [];
+    const subjectsOfDeleted: NamedSubject[] = [];
     const findOthers = async (subject: LogSubject): Promise<PlacedInstance[]> => {
       if (subject.kind === 'job-run')
         return tasksOf(recordIn(await readExisting(context, 'job-run', [subject.service, subject.run])));
@@ -157,18 +158,24 @@ export class LogReader {
         const programs = await agents.goneInstances(name, ownPrograms, context.signal);
         return programs.map(({ instance_id, service }) => ({ service, instance_id, node_id: name }));
       }
-      if (isGroup(kind) ? previous || isSearch(query) : !withInstances.has(subjectKey(subject))) {
-        sought.push(subject);
+      if (isServiceOrStack(kind) ? previous || isSearch(query) : !keysWithInstances.has(subjectKey(subject))) {
+        subjectsOfDeleted.push(subject);
         return [];
       }
       const services = kind === 'stack' ? (servicesByStack.get(name) ?? []) : kind === 'service' ? [name] : [];
-      const ended = services.filter((service) => !withInstances.has(subjectKey({ kind: 'service', name: service })));
-      return (await Promise.all(ended.map((service) => readRecords(context, 'job-run', [service])))).flatMap((runs) =>
-        tasksOf(lastRun(runs)),
+      const servicesWithoutInstances = services.filter(
+        (service) => !keysWithInstances.has(subjectKey({ kind: 'service', name: service })),
       );
+      return (
+        await Promise.all(servicesWithoutInstances.map((service) => readRecords(context, 'job-run', [service])))
+      ).flatMap((runs) => tasksOf(lastRun(runs)));
     };
     const others = await Promise.all(subjects.map(findOthers));
-    return [...current, ...others.flat(), ...(sought.length === 0 ? [] : await this.#findGone(sought))];
+    return [
+      ...current,
+      ...others.flat(),
+      ...(subjectsOfDeleted.length === 0 ? [] : await this.#findGone(subjectsOfDeleted)),
+    ];
   }
 
   /** Finds the deleted instances with output in the query's range. Throws `not_found` for a name that nothing has. */
@@ -182,11 +189,11 @@ export class LogReader {
     for (const node of unanswered) merger.report({ type: 'unanswered', ...node });
     for (const { kind, name } of subjects) {
       // An instance has only one node, but each node may have instances of a service.
-      if (!isGroup(kind) && gone.some(({ instance_id: id }) => id === name)) continue;
+      if (!isServiceOrStack(kind) && gone.some(({ instance_id: id }) => id === name)) continue;
       this.#failed ||= unanswered.length > 0;
       if (
         unanswered.length > 0 ||
-        isGroup(kind) ||
+        isServiceOrStack(kind) ||
         context.signal.aborted ||
         gone.some(({ service }) => service === name)
       )
@@ -211,8 +218,8 @@ export class LogReader {
     const { after, context, merger } = this.#options;
     const instance = { service, instance_id, node_id };
     const key = keyOf(context.clusterId, 'instance', service, instance_id);
-    const name = `${node_id} ${key}`;
-    if (this.#reading.has(name)) return;
+    const readId = `${node_id} ${key}`;
+    if (this.#reading.has(readId)) return;
     merger.report({ type: 'instance', ...instance, merged: this.#isMerged });
     const source = merger.open(instance, after !== undefined);
     const position = after && Object.hasOwn(after, instance_id) ? after[instance_id] : undefined;
@@ -220,72 +227,80 @@ export class LogReader {
       this.#failed = true;
       merger.report({ type: 'failed', ...instance, message: `${instance_id}: ${asPhotonError(thrown).explain()}` });
     };
-    const first = position === undefined ? query : continued(query, position);
+    const initialQuery = position === undefined ? query : continued(query, position);
     const read = async (): Promise<void> => {
-      if (startedAt === undefined) return this.#read(instance, key, first, source);
+      // Only a deleted instance has `startedAt`.
+      if (startedAt === undefined) return this.#read(instance, key, initialQuery, source);
       // A job can have thousands of previous instances, and an agent serves few requests at once.
       await source.waitUntil(parseTimestamp(startedAt) ?? 0);
-      const count = (change: number): void => void this.#open.set(node_id, (this.#open.get(node_id) ?? 0) + change);
-      if (this.#open.get(node_id) === maxOpen)
+      const addOpenRequests = (change: number): void =>
+        void this.#openRequestsByNode.set(node_id, (this.#openRequestsByNode.get(node_id) ?? 0) + change);
+      if (this.#openRequestsByNode.get(node_id) === maxOpen)
         throw new PhotonError('too_many_requests', `${node_id} has more than ${maxOpen} instances of this time`, {
           next: 'Select fewer services',
         });
-      count(1);
-      const archived: LogQuery = { ...first, follow: false, archived: true, ...(stack !== undefined && { stack }) };
-      return this.#read(instance, key, archived, source).finally(() => count(-1));
+      addOpenRequests(1);
+      const archived: LogQuery = {
+        ...initialQuery,
+        follow: false,
+        archived: true,
+        ...(stack !== undefined && { stack }),
+      };
+      return this.#read(instance, key, archived, source).finally(() => addOpenRequests(-1));
     };
-    this.#reading.set(name, read().catch(fail).finally(source.close));
+    this.#reading.set(readId, read().catch(fail).finally(source.close));
   }
 
   /**
    * Passes the output of an instance to the merger. With `follow`, it reconnects until the instance is deleted and read
    * to its end.
    */
-  async #read(instance: PlacedInstance, key: string, first: LogQuery, source: MergerInput): Promise<void> {
+  async #read(instance: PlacedInstance, key: string, initialQuery: LogQuery, source: MergerInput): Promise<void> {
     const { agents, context, merger, mirror } = this.#options;
     const { clock, signal } = context;
-    let query = first;
-    let silentSinceMs: number | undefined;
+    let query = initialQuery;
+    let failingSinceMs: number | undefined;
     while (!signal.aborted) {
-      // Asked first: the last lines are complete only after the record is deleted.
+      // Checked before the request: only one that begins after the record's deletion gets the last lines.
       const isGone = !mirror.get(key);
-      let hasMore = false;
-      let inTime = clock.deadline(maxSilentMs, source.live);
+      let mayHaveMore = false;
+      // If the agent stays silent, `source.live` lets the lines of other instances pass this one.
+      let cancelSilenceTimer = clock.deadline(maxSilentMs, source.live);
       try {
         for await (const items of agents.logs(instance, query, signal)) {
-          inTime();
+          cancelSilenceTimer();
           for (const item of items) {
             await source.put(item);
             if (signal.aborted) return;
             if (!('at' in item)) continue;
-            hasMore = this.#hasLines = true;
+            mayHaveMore = this.#hasLines = true;
             query = continued(query, item.at);
           }
-          inTime = clock.deadline(maxSilentMs, source.live);
+          cancelSilenceTimer = clock.deadline(maxSilentMs, source.live);
         }
-        silentSinceMs = undefined;
+        failingSinceMs = undefined;
       } catch (thrown) {
         const { code, message } = asPhotonError(thrown);
         if (signal.aborted || (code === 'not_found' && !query.follow)) return;
         if (!query.follow || !(temporary.has(code) || code === 'not_found')) throw thrown;
         if (temporary.has(code)) {
-          if (silentSinceMs === undefined)
+          if (failingSinceMs === undefined)
             merger.report({ type: 'retrying', ...instance, message: `${instance.instance_id}: ${message}; retrying` });
-          silentSinceMs ??= clock.monotonic();
-          hasMore = clock.monotonic() - silentSinceMs < patienceMs;
+          failingSinceMs ??= clock.monotonic();
+          mayHaveMore = clock.monotonic() - failingSinceMs < patienceMs;
         }
       } finally {
-        inTime();
+        cancelSilenceTimer();
       }
-      if (!query.follow || (isGone && !hasMore)) return;
+      if (!query.follow || (isGone && !mayHaveMore)) return;
       source.live();
-      await clock.sleep(againMs, signal).catch(() => undefined);
+      await clock.sleep(retryDelayMs, signal).catch(() => undefined);
     }
   }
 }
 
 /** Checks whether a subject of this kind outlives its instances. */
-function isGroup(kind: LogSubject['kind']): boolean {
+function isServiceOrStack(kind: LogSubject['kind']): boolean {
   return kind === 'service' || kind === 'stack';
 }
 
@@ -293,6 +308,7 @@ function isSearch({ grep, sinceMs, untilMs }: LogQuery): boolean {
   return (grep ?? sinceMs ?? untilMs) !== undefined;
 }
 
+/** Returns the query that continues after a position in the output. */
 function continued({ sinceMs: _since, tail: _tail, ...rest }: LogQuery, after: string): LogQuery {
   return { ...rest, after };
 }

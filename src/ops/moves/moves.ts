@@ -71,27 +71,29 @@ export async function moveVolume(context: OpContext, input: MoveVolumeInput): Pr
   await readValid(context, 'node', [to]);
   const { snapshot } = await readSnapshot(context);
   const { tables } = snapshot;
-  const { node_id: from, service, slot: digits } = recordNamed(tables, input.name);
-  const slot = { service, slot: Number(digits) };
+  const { node_id: from, service, slot: slotText } = recordNamed(tables, input.name);
+  const slot = { service, slot: Number(slotText) };
+  // Slots that share a volume move together, as a group.
   const group = groupOfSlot(tables, slot, from);
-  const [running] = (group?.slots ?? []).flatMap((slot) => activeMoveOf(tables, slot) ?? []);
-  if (running?.to === to && running.desired !== 'cancelled') return startedOf(running, false, snapshot.revision);
+  const [activeMove] = (group?.slots ?? []).flatMap((slot) => activeMoveOf(tables, slot) ?? []);
+  if (activeMove?.to === to && activeMove.desired !== 'cancelled')
+    return startedOf(activeMove, false, snapshot.revision);
   const refuse = (problem: string, next: string | Advice): never => {
     throw new PhotonError('unsupported', `can't move to ${to}: ${problem}`, { where: `volume ${input.name}`, next });
   };
-  if (running)
+  if (activeMove)
     refuse(
-      `it is moving to ${running.to}`,
+      `it is moving to ${activeMove.to}`,
       advise`Wait, or cancel that: ${commandFor('cancelActivity', { kind: 'move', name: input.name })}`,
     );
   if (!group || from === to) throw new PhotonError('invalid_argument', `${input.name} is on node ${to} already`);
   const planning = createContext(snapshot);
-  const others = movesOf(tables).flatMap(({ record }) => (isBeforeSwitch(record) ? record : []));
+  const movesUnderWay = movesOf(tables).flatMap(({ record }) => (isBeforeSwitch(record) ? record : []));
   const request = { ...slot, from, to, slots: [...group.slots], volumes: [...group.volumes] };
   if (input.machineIsOff) {
     if (tables.liveness.has(from))
       refuse(`node ${from}, which has newer data, still reports`, 'Leave out --machine-is-off');
-    const problem = whyNotReverted(planning, group, to, others);
+    const problem = whyNotReverted(planning, group, to, movesUnderWay);
     if (problem !== undefined) refuse(problem, `Fix that, or repair node ${from}`);
     return createMove(context, { ...request, trigger: 'revert' });
   }
@@ -102,8 +104,8 @@ export async function moveVolume(context: OpContext, input: MoveVolumeInput): Pr
   }
   const obstacle = obstacleOf(tables, group, input.withPaths);
   if (obstacle) refuse(obstacle.problem, asSentence(adviceIn(obstacle)));
-  const lack = targetCheck(planning, group, others)(to);
-  if (lack !== undefined) refuse(lack, 'Fix that, or choose another node');
+  const targetProblem = targetCheck(planning, group, movesUnderWay)(to);
+  if (targetProblem !== undefined) refuse(targetProblem, 'Fix that, or choose another node');
   const options = moveOptionsOf(input);
   return createMove(context, { ...request, trigger: 'operator', ...(options && { options }) });
 }
@@ -115,8 +117,8 @@ export interface MarkedCopyInput {
 }
 
 /**
- * Throws `unconfirmed` if a move replaces data on a node that reports; for a lost one, the caller has stated that its
- * machine is off. `older`: the data that takes its place. `instead`: a way that replaces nothing.
+ * Throws `unconfirmed` if a move would replace data on a live node. For a lost node, the user has already stated that
+ * its machine is off. `older` describes the data that would take its place, and `instead` a way that replaces nothing.
  */
 export function refuseUnconfirmed(
   { liveness }: ClusterTables,
@@ -150,16 +152,17 @@ export async function chooseVolume(
   const group = groupOfSlot(tables, slot, from);
   const refusal = (problem: string, next: string | Advice) =>
     new PhotonError('unsupported', `can't choose the copy on ${to}: ${problem}`, { where: `volume ${name}`, next });
-  const copy = advise`give the service a new volume with its files: ${commandFor('copyVolume', { name, as: 'NAME', node: to })}`;
-  if (!group || outdatedSuffix.test(name)) throw refusal('newer data has taken its name', advise`Instead, ${copy}`);
+  const copyAdvice = advise`give the service a new volume with its files: ${commandFor('copyVolume', { name, as: 'NAME', node: to })}`;
+  if (!group || outdatedSuffix.test(name))
+    throw refusal('newer data has taken its name', advise`Instead, ${copyAdvice}`);
   if (!tables.liveness.has(from))
     throw refusal(
       `node ${from}, which has the current copy, does not report`,
       advise`If its machine is off: ${revertCommand(slotName(slot), to)}`,
     );
-  const others = movesOf(tables).flatMap(({ record }) => (isBeforeSwitch(record) ? record : []));
-  const problem = whyNotReverted(createContext(snapshot), group, to, others);
-  if (problem !== undefined) throw refusal(problem, advise`Fix that, or ${copy}`);
+  const movesUnderWay = movesOf(tables).flatMap(({ record }) => (isBeforeSwitch(record) ? record : []));
+  const problem = whyNotReverted(createContext(snapshot), group, to, movesUnderWay);
+  if (problem !== undefined) throw refusal(problem, advise`Fix that, or ${copyAdvice}`);
   const move = { ...slot, from, to, slots: [...group.slots], volumes: [...group.volumes] };
   if (!input.confirm) refuseUnconfirmed(tables, move, `the copy on ${to}`, 'use volume copy');
   return createMove(context, { ...move, trigger: 'choose' });
@@ -180,7 +183,10 @@ export async function copyVolume(
   return createMove(context, { service, slot, to: node, volumes: [name], copy_as: as, trigger: 'operator' });
 }
 
-/** Returns the slot that has left a marked copy on a node, and the node of its current copy. Throws `not_found`. */
+/**
+ * Returns the slot that has left an outdated or diverged copy of a volume on a node, and the node with its current data
+ * (`from`). Of several slots, prefers one that was on that node before. Throws `not_found`.
+ */
 function ownerOfCopy(
   tables: ClusterTables,
   { name, node }: MarkedCopyInput,
@@ -217,6 +223,7 @@ export function startedOf(move: Move, changed: boolean, revision: number): MoveS
   return { kind: 'move', id: moveName(move), changed, mod_revision: revision, move };
 }
 
+/** Returns the volume record for the name of a volume or slot. Throws if it matches slots that do not move together. */
 function recordNamed(tables: ClusterTables, name: string): Volume {
   const records = recordsNamed(tables, name);
   const [first] = records;

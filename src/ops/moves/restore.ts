@@ -92,7 +92,7 @@ export async function* restoreRevision(context: OpContext, input: RestoreRevisio
 
 type Undo = Pick<RestoreRevisionInput, 'toRevision'> & Consent;
 
-/** Returns the id of the revision. Throws as `undoRollout`, and writes nothing. */
+/** Checks that the service can roll back to the requested revision, and returns its id. Throws as `undoRollout`. */
 async function checkUndo(context: OpContext, tables: ClusterTables, before: Service, undo: Undo): Promise<string> {
   const revisions = recordedRevisions(tables, before.name);
   const target = undoTarget(before, revisions, undefined, undo.toRevision);
@@ -111,8 +111,9 @@ async function startRestore(
   input: RestoreInput,
   undo?: Undo,
 ): Promise<RestoreStarted & { revision: string | undefined }> {
-  const { as, snapshot: id, target, to } = input;
-  if (id !== undefined && input.at !== undefined) throw new PhotonError('invalid_argument', 'an id excludes --at');
+  const { as, snapshot: backupId, target, to } = input;
+  if (backupId !== undefined && input.at !== undefined)
+    throw new PhotonError('invalid_argument', 'an id excludes --at');
   const at = input.at === undefined ? undefined : parseRestoreTime(input.at, context.clock.now());
   const { service: name, slot: namedSlot } = await slotsNamed(context, input.slots);
   if (to !== undefined) await readValid(context, 'node', [to]);
@@ -121,7 +122,7 @@ async function startRestore(
   const { tables } = snapshot;
 
   const service = restorableService(tables, name);
-  const wantsNewest = (id ?? at ?? as ?? undo) === undefined;
+  const wantsNewest = (backupId ?? at ?? as ?? undo) === undefined;
   if (wantsNewest && input.isMachineOff) refuseOutdatedDump(tables, name);
   const revision = undo && (await checkUndo(context, tables, service, undo));
 
@@ -133,7 +134,7 @@ async function startRestore(
       as,
       at,
       revision,
-      snapshot: id?.slice(0, 8),
+      snapshot: backupId?.slice(0, 8),
       target,
       to,
       is_source_off: input.isMachineOff,
@@ -196,16 +197,16 @@ function planMoves(snapshot: ClusterSnapshot, requests: readonly RestoreRequest[
   for (const request of requests) {
     // Slots may share their volumes.
     if (planned.some(({ move }) => concerns(move, request))) continue;
-    const same = underWay.find((move) => isSame(move, request));
-    if (same) {
-      planned.push({ move: same, isNew: false });
+    const runningMove = underWay.find((move) => isSameRestore(move, request));
+    if (runningMove) {
+      planned.push({ move: runningMove, isNew: false });
       continue;
     }
 
     const move = requestRestore(planning, request, underWay);
     if ('advice' in move) throw refusalOf(request, move);
-    const gap = wantsNewest ? whyNotNewest(tables, move) : undefined;
-    if (gap) throw refusalOf(request, gap);
+    const notNewestReason = wantsNewest ? whyNotNewest(tables, move) : undefined;
+    if (notNewestReason) throw refusalOf(request, notNewestReason);
     planned.push({ move: validated('move', move), isNew: true });
   }
   return planned;
@@ -218,26 +219,32 @@ function refusalOf(request: RestoreRequest, obstacle: Obstacle): PhotonError {
   });
 }
 
-/** Returns the slots to restore. `areAll`: all of them, as a previous revision must find no slot with newer data. */
+/**
+ * Returns the slots to restore: the named one, or the only one with data; for a replicated database slot 0 by default.
+ * With `areAll` it returns all, since a previous revision must find no slot with newer data. Throws `invalid_argument`
+ * if the choice is ambiguous, or a named slot contradicts `areAll`.
+ */
 function slotsOf(
   { backups, volumes }: ClusterTables,
   { name, run }: Service,
-  named: string | undefined,
+  namedSlot: string | undefined,
   areAll: boolean,
 ): number[] {
-  if (replicatedVolumeOf(run) && Number(named ?? 0) === 0) return [0];
-  const known = [...((volumes.get(name) ?? backups.get(name))?.keys() ?? [])].map(Number).sort((a, b) => a - b);
-  if (named !== undefined && !(areAll && known.some((slot) => slot !== Number(named)))) return [Number(named)];
-  if (named === undefined && (areAll || known.length <= 1)) return known.length > 0 ? known : [0];
-  throw new PhotonError('invalid_argument', `${name} has data in the slots ${known.join(', ')}`, {
+  if (replicatedVolumeOf(run) && Number(namedSlot ?? 0) === 0) return [0];
+  const slotsWithData = [...((volumes.get(name) ?? backups.get(name))?.keys() ?? [])].map(Number).sort((a, b) => a - b);
+  if (namedSlot !== undefined && !(areAll && slotsWithData.some((slot) => slot !== Number(namedSlot))))
+    return [Number(namedSlot)];
+  if (namedSlot === undefined && (areAll || slotsWithData.length <= 1))
+    return slotsWithData.length > 0 ? slotsWithData : [0];
+  throw new PhotonError('invalid_argument', `${name} has data in the slots ${slotsWithData.join(', ')}`, {
     expected: areAll
       ? `${name}, because --to-revision restores all slots`
-      : `SERVICE/SLOT, such as ${name}/${known[0]}`,
+      : `SERVICE/SLOT, such as ${name}/${slotsWithData[0]}`,
   });
 }
 
 /** Checks whether a move is the restore that this request asks for, so that a repeated request starts no second one. */
-function isSame({ desired, restore, service, slot, to }: Move, request: RestoreRequest): boolean {
+function isSameRestore({ desired, restore, service, slot, to }: Move, request: RestoreRequest): boolean {
   if (
     !restore ||
     desired === 'cancelled' ||

@@ -48,26 +48,29 @@ export async function listCalls(context: OpContext, { stack }: { stack: string }
     );
   });
   const calls: StackCall[] = [];
-  for (const [, pair] of [...new Map(pairs.map((pair) => [`${pair.source} ${pair.target}`, pair]))].sort(([a], [b]) =>
-    a < b ? -1 : 1,
-  )) {
+  const uniquePairs = new Map(pairs.map((pair) => [`${pair.source} ${pair.target}`, pair]));
+  for (const [, pair] of [...uniquePairs].sort(([a], [b]) => (a < b ? -1 : 1))) {
     const call = (await explainCall(context, pair, policies)) as CallExplanation;
     const callers = call.local_node === undefined ? [] : await listKind(context, 'instance', [pair.source]);
     const nodes = callers.map((caller) => recordIn(caller)?.node_id);
-    calls.push(summarize(call, nodes.length > 0 && nodes.every((node) => node === call.local_node)));
+    const isLocal = nodes.length > 0 && nodes.every((node) => node === call.local_node);
+    calls.push(summarize(call, isLocal));
   }
   return calls;
 }
 
-/** Sums up how a call is secured. For a refused call, it adds a policy that would allow it. */
+/**
+ * Sums up how a call is secured. For a refused call, it adds a policy that would allow it. `isLocal`: all callers and
+ * the target share one node, so the call bypasses the sidecars.
+ */
 function summarize(call: CallExplanation, isLocal: boolean): StackCall {
-  const { source, target, environment, access, access_rule: rule, enforced, speaks } = call;
+  const { source, target, environment, access, access_rule: rule, enforced, speaks: sidecarTransport } = call;
   if (!enforced) return { source, target, security: 'plain', rule: `${target} has no sidecar` };
   if (call.outside_network !== undefined) return { source, target, security: 'plain', rule };
-  const isRouted =
+  const usesWireguard =
     call.between_nodes === 'wireguard' && call.remote_problem === undefined && call.local_problem === undefined;
   if (access === 'allow')
-    return { source, target, security: isLocal ? 'local' : isRouted ? 'wireguard' : speaks, rule };
+    return { source, target, security: isLocal ? 'local' : usesWireguard ? 'wireguard' : sidecarTransport, rule };
   // Without a stack, so that the next deployment does not delete it.
   const policy = {
     policy_id: shortened(`allow-${source}-to-${target}`, 63),

@@ -54,14 +54,19 @@ export async function addDevice(
       throw new PhotonError('already_exists', `the device ${name} exists already`, {
         next: advise`Choose another name, or first run: ${commandFor('deleteDevice', { name })}`,
       });
-    const via = peers.valid.find(
+    const gateway = peers.valid.find(
       ({ record }) => record.type === 'node' && hostsOfUrls(dashboards).includes(record.address),
     )?.record;
-    if (via?.endpoint === undefined)
+    if (gateway?.endpoint === undefined)
       throw new PhotonError('not_found', 'no controller runs on a node of the mesh, and a device dials such a node', {
         next: 'Start photoncloud-controller, then run the command again',
       });
-    const { record } = assignAddress(range, peers, { type: 'device', name, public_key: publicKey, via: via.address });
+    const { record } = assignAddress(range, peers, {
+      type: 'device',
+      name,
+      public_key: publicKey,
+      via: gateway.address,
+    });
     const write = {
       key: keyOf(context.clusterId, 'peer', record.address),
       value: encodeRecord(validated('peer', record)),
@@ -70,8 +75,12 @@ export async function addDevice(
     await commitAudited(context, { writes: [write] }, [
       { action: 'device_added', subject: `peer/${record.address}`, reason: name },
     ]);
-    const dialled = { node_id: via.name, public_key: via.public_key, endpoint: endpointAt(via.endpoint) };
-    return { name, address: record.address, range, via: dialled, dashboards, ingress };
+    const gatewayInfo = {
+      node_id: gateway.name,
+      public_key: gateway.public_key,
+      endpoint: endpointAt(gateway.endpoint),
+    };
+    return { name, address: record.address, range, via: gatewayInfo, dashboards, ingress };
   });
 }
 
@@ -92,6 +101,7 @@ export async function deleteDevice(
         next: advise`See: ${commandFor('listPeers')}. A node leaves the mesh with: ${commandFor('leaveNode', { node: 'NODE' })}`,
       });
     const { address } = found.record;
+    // A write without a value deletes the record.
     const act = { action: 'device_deleted', subject: `peer/${address}`, reason: name };
     await commitAudited(context, { writes: [{ key: found.key, expect: found.modRevision }] }, [act]);
     // Only the node that the device dials has its key.

@@ -83,7 +83,10 @@ export async function explainPolicy(
   return explainCall(context, input, await listKind(context, 'policy'));
 }
 
-/** Explains a call as `explainPolicy` does, with policies that are read already. */
+/**
+ * Explains a call between two services: whether the policies allow it, how it is secured, and whether it bypasses the
+ * sidecars. For `port-forward` as the source, it explains only the access.
+ */
 export async function explainCall(
   context: OpContext,
   input: { source: string; target: string },
@@ -148,38 +151,38 @@ async function readCall(
   policies: readonly Found<'policy'>[],
 ) {
   const [source = '', target = ''] = [input.source, input.target].flatMap((name) => parseWholeIds('service', name));
-  const [meta, called, callTarget] = await Promise.all([
+  const [meta, targetEntry, callTarget] = await Promise.all([
     readMeta(context),
     readOne(context, 'service', [target]),
     readOne(context, 'call-target', [target]),
   ]);
-  const warnings = called ? [] : [await unknownService(context, target)];
+  const warnings = targetEntry ? [] : [await unknownService(context, target)];
 
   const isService = ![anyService, portForwardCaller, reservedService].includes(source);
-  const calling = isService ? await readOne(context, 'service', [source]) : undefined;
-  if (isService && !calling) warnings.push(await unknownService(context, source));
+  const sourceEntry = isService ? await readOne(context, 'service', [source]) : undefined;
+  if (isService && !sourceEntry) warnings.push(await unknownService(context, source));
 
   // Only the controller knows whether a route asks the target for authentication.
-  const routed = recordIn(callTarget)?.spec?.has_routes && { has_routes: true };
+  const routesFlag = recordIn(callTarget)?.spec?.has_routes && { has_routes: true };
   const targetService: PolicyTarget =
-    called && (called.ok ? { ...targetSpecOf(called.entry.record), ...routed } : 'unknown');
+    targetEntry && (targetEntry.ok ? { ...targetSpecOf(targetEntry.entry.record), ...routesFlag } : 'unknown');
   const query = {
     environment: meta.environment,
     policies: recordsIn(policies),
     meshAccess: meshAccessOf(meta),
-    networksOf: await visibleNetworks(context, { [source]: calling, [target]: called }),
+    networksOf: await visibleNetworks(context, { [source]: sourceEntry, [target]: targetEntry }),
     target,
     targetService,
   };
 
-  const to = recordIn(called);
+  const to = recordIn(targetEntry);
   const prefersNear = recordIn(callTarget)?.sites !== undefined || to?.traffic?.prefer_local === true;
-  return { source, target, from: recordIn(calling), to, meta, prefersNear, query, warnings };
+  return { source, target, from: recordIn(sourceEntry), to, meta, prefersNear, query, warnings };
 }
 
 /**
- * Finds out whether a call bypasses the sidecars. `isLocal` says that it stays in the kernel. `outside` is a network of
- * Docker on which both services meet.
+ * Finds out whether a call bypasses the sidecars. `isLocal`: it stays in the kernel if both services share a node.
+ * `outside`: an external network of Docker that both have joined on one node. `pathFields`: the details for the result.
  */
 async function explainPath(
   context: OpContext,
@@ -191,16 +194,19 @@ async function explainPath(
     to?.run?.external_networks?.some((network) => network.name === name),
   )?.name;
   const needsPlaces = mayBeLocal || commonNetwork !== undefined;
-  const { shared: node, obstacle } = needsPlaces ? await placesOf(context, source, target, prefersNear) : {};
-  const outside = node && commonNetwork;
+  const { shared: sharedNode, obstacle } = needsPlaces
+    ? await comparePlacement(context, source, target, prefersNear)
+    : {};
+  const outside = sharedNode && commonNetwork;
 
   const pathFields: Pick<CallExplanation, 'local_node' | 'local_problem' | 'between_nodes' | 'remote_problem'> = {};
   if (!mayBeLocal) return { isLocal: false, outside, pathFields };
 
-  const detour = node?.conditions?.find(({ reason }) => reason === 'local_calls_off');
-  const isLocal = source !== target && node?.policy?.local_calls !== false && !detour;
-  if (node && isLocal) pathFields.local_node = node.node_id;
-  if (node && detour) pathFields.local_problem = `node ${node.node_id}: ${detour.message}`;
+  const localCallsOffCondition = sharedNode?.conditions?.find(({ reason }) => reason === 'local_calls_off');
+  const isLocal = source !== target && sharedNode?.policy?.local_calls !== false && !localCallsOffCondition;
+  if (sharedNode && isLocal) pathFields.local_node = sharedNode.node_id;
+  if (sharedNode && localCallsOffCondition)
+    pathFields.local_problem = `node ${sharedNode.node_id}: ${localCallsOffCondition.message}`;
 
   pathFields.between_nodes = anyMeshOf(meta) === undefined ? 'sidecars' : 'wireguard';
   if (pathFields.between_nodes === 'wireguard' && obstacle !== undefined) pathFields.remote_problem = obstacle;
@@ -220,10 +226,12 @@ async function visibleNetworks(
   return networkLookup(networks);
 }
 
+/** Checks whether a service runs in containers with a network of their own, and has a sidecar. */
 function isBridged(service: Service | undefined): service is Service {
   return service?.run !== undefined && abilitiesOf(service.run).hasOwnNetwork && meshModeOf(service) === 'agent';
 }
 
+/** Checks whether a service has ports that the kernel can serve without a sidecar: plain TCP, or undeclared ones. */
 function hasLocalPorts(service: Service): boolean {
   return (
     hasEveryPort(service) ||
@@ -242,13 +250,13 @@ function hasRequestPorts(service: Service | undefined): boolean {
  * Returns as `shared` the node with all ready instances of the target, if the source runs there too, and the first
  * obstacle to WireGuard between a node of the source and another one of the target.
  */
-async function placesOf(
+async function comparePlacement(
   context: OpContext,
   source: string,
   target: string,
   prefersNear: boolean,
 ): Promise<{ shared?: Node | undefined; obstacle?: string | undefined }> {
-  const [callers, called, nodes] = await Promise.all([
+  const [callers, callees, nodes] = await Promise.all([
     readRecords(context, 'instance', [source]),
     readRecords(context, 'instance', [target]),
     readRecords(context, 'node'),
@@ -257,18 +265,19 @@ async function placesOf(
     nodes.filter(({ node_id: id }) =>
       instances.some((instance) => instance.node_id === id && instance.state !== 'gone'),
     );
-  const from = nodesOf(callers);
-  const to = nodesOf(called);
-  const shared = source === target ? undefined : nodesOf(readyOnOneNode(called)).find((node) => from.includes(node));
-  if (prefersNear && to.length > 1)
+  const sourceNodes = nodesOf(callers);
+  const targetNodes = nodesOf(callees);
+  const shared =
+    source === target ? undefined : nodesOf(readyOnOneNode(callees)).find((node) => sourceNodes.includes(node));
+  if (prefersNear && targetNodes.length > 1)
     return { shared, obstacle: `the sidecars choose the nearest instance of ${target}` };
   const obstacleOf = (node: Node, other: Node): string | undefined =>
     obstacleOnNodes({ node, service: source }, { node: other, service: target }) ??
     (areConnected(node, other)
       ? undefined
       : `WireGuard has no direct path between ${node.node_id} and ${other.node_id}`);
-  const [obstacle] = from.flatMap((node) =>
-    to.flatMap((other) => (node === other ? [] : (obstacleOf(node, other) ?? []))),
+  const [obstacle] = sourceNodes.flatMap((node) =>
+    targetNodes.flatMap((other) => (node === other ? [] : (obstacleOf(node, other) ?? []))),
   );
   return { shared, obstacle };
 }

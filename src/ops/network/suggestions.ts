@@ -55,7 +55,7 @@ export async function readSuggestions(
     readRecords(context, 'instance'),
     listKind(context, 'service'),
   ]);
-  const meshed = new Set(
+  const servicesWithSidecar = new Set(
     recordsIn(services).flatMap((service) => (meshModeOf(service) === 'agent' ? service.name : [])),
   );
   return suggestPolicies({
@@ -65,7 +65,7 @@ export async function readSuggestions(
     networksOf: networkLookup(networksInServices(recordsIn(services))),
     reports,
     services: new Set(services.map((found) => keyIdsOf(found)[0] ?? '')),
-    places: placesOf(instances.filter(({ service }) => meshed.has(service))),
+    places: nodesByService(instances.filter(({ service }) => servicesWithSidecar.has(service))),
   });
 }
 
@@ -82,7 +82,7 @@ export function describeIncomplete({ incomplete }: Suggestions): string | undefi
   return `callers may be missing, as these nodes have not reported them for a whole day: ${nodes}`;
 }
 
-function placesOf(instances: readonly ServiceInstance[]): Map<string, Set<string>> {
+function nodesByService(instances: readonly ServiceInstance[]): Map<string, Set<string>> {
   const places = new Map<string, Set<string>>();
   for (const { service, node_id: node } of instances) places.set(service, (places.get(service) ?? new Set()).add(node));
   return places;

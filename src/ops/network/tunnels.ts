@@ -109,8 +109,8 @@ const maxTries = 3;
  */
 export class Tunnels<Channel> {
   readonly #options: TunnelsOptions<Channel>;
-  readonly #failed = new Set<string>();
-  #worked: string | undefined;
+  readonly #failedInstances = new Set<string>();
+  #lastWorkingInstance: string | undefined;
 
   constructor(options: TunnelsOptions<Channel>) {
     this.#options = options;
@@ -134,44 +134,54 @@ export class Tunnels<Channel> {
     );
   }
 
-  /** Uses the best instance that works. */
+  /**
+   * Calls `use` for one instance after another until it succeeds, at most `maxTries` times. Remembers the results, so
+   * that the next connection prefers an instance that worked. Throws the last error if none does.
+   */
   async #withInstance<T>(
     use: (nodeId: string, request: TunnelRequest) => Promise<T>,
     port: number | undefined,
     signal: AbortSignal,
   ): Promise<T> {
-    const isNamed = port !== undefined && port !== this.#options.destination.service_port;
+    const isOtherPort = port !== undefined && port !== this.#options.destination.service_port;
     const tried = new Set<string>();
-    let last: unknown;
+    let lastError: unknown;
     while (tried.size < maxTries) {
-      const experience = { failed: this.#failed, ...(this.#worked !== undefined && { worked: this.#worked }) };
-      const instance = chooseInstance(this.#candidates(), experience, tried);
+      const pastResults = {
+        failed: this.#failedInstances,
+        ...(this.#lastWorkingInstance !== undefined && { worked: this.#lastWorkingInstance }),
+      };
+      const instance = chooseInstance(this.#candidates(), pastResults, tried);
       if (!instance) break;
       const { instance_id: instanceId, service } = instance;
       tried.add(instanceId);
       try {
-        const result = await use(instance.node_id, { service, instanceId, ...(isNamed && { port }) });
-        this.#failed.delete(instanceId);
-        this.#worked = instanceId;
+        const result = await use(instance.node_id, { service, instanceId, ...(isOtherPort && { port }) });
+        this.#failedInstances.delete(instanceId);
+        this.#lastWorkingInstance = instanceId;
         return result;
       } catch (thrown) {
         if (signal.aborted) throw thrown;
-        this.#failed.add(instanceId);
-        last = thrown;
+        this.#failedInstances.add(instanceId);
+        lastError = thrown;
       }
     }
-    throw last ?? this.#noInstance();
+    throw lastError ?? this.#noInstance();
   }
 
-  /** Returns the ready instances, or the one that the operator has named, in any state. */
+  /**
+   * Returns the instance that the user has named, in any state; or else the ready ones, in the subset if there is one.
+   */
   #candidates(): ServiceInstance[] {
     const { destination, instances } = this.#options;
-    const { instance, revisions_without_subsets: earlier = [], subset } = destination;
+    const { instance, revisions_without_subsets: revisionsWithoutSubsets = [], subset } = destination;
     if (instance !== undefined) return instances().filter((candidate) => candidate.instance_id === instance);
     return instances().filter(
       (instance) =>
         isReady(instance) &&
-        (subset === undefined || instance.subset === subset || earlier.includes(instance.revision ?? '')),
+        (subset === undefined ||
+          instance.subset === subset ||
+          revisionsWithoutSubsets.includes(instance.revision ?? '')),
     );
   }
 

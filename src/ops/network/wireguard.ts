@@ -60,11 +60,11 @@ async function refuseUsedRange(context: OpContext, range: string): Promise<void>
   const containers = (await readRecords(context, 'container-range')).find((record) =>
     networkIn(record.range, [parseSubnet(range) ?? []].flat()),
   );
-  const user = node
+  const overlapped = node
     ? `the address of node/${node.node_id}`
     : containers && `the containers of node/${containers.node_id}`;
-  if (user === undefined) return;
-  throw new PhotonError('invalid_argument', `the WireGuard range ${range} overlaps ${user}`, {
+  if (overlapped === undefined) return;
+  throw new PhotonError('invalid_argument', `the WireGuard range ${range} overlaps ${overlapped}`, {
     next: 'Name a network that no machine uses, with --wireguard-range',
   });
 }

@@ -6,8 +6,8 @@ const addressesIn = (urls: readonly string[]): string[] =>
   urls.map((url) => URL.parse(url)?.hostname ?? '').filter((host) => isIp(host));
 
 /**
- * Returns the addresses of a controller's machine. That of a member of the store is also in its first endpoint, if its
- * API has only names.
+ * Returns the IP addresses of a controller's machine, from the URLs of its API. If those have only host names, it uses
+ * the controller's first store endpoint: on a member of the store, that is its own machine.
  */
 export function hostsOfController({ api, endpoints }: Pick<Controller, 'api' | 'endpoints'>): string[] {
   return addressesIn(addressesIn(api).length > 0 ? api : endpoints.slice(0, 1));

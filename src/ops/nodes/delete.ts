@@ -84,9 +84,9 @@ export async function* leaveNode(
   const { activity: _activity, outcome, ...rest } = yield* followActivity(context, drain);
   if (outcome !== 'done') return { outcome, ...rest };
   // The agent responds only until its certificate is revoked.
-  const staying = await warnOfData(context, node);
+  const dataWarnings = await warnOfData(context, node);
   const deleted = await retryOnConflict(() => deleteOnce(context, started.id, { force: false, action: 'node_left' }));
-  const warnings = [...staying, ...(deleted.warnings ?? [])];
+  const warnings = [...dataWarnings, ...(deleted.warnings ?? [])];
   return { ...deleted, ...(warnings.length > 0 && warningFields(warnings)), outcome };
 }
 
@@ -109,7 +109,10 @@ async function warnOfData(context: AgentsContext, node: string): Promise<string[
   }
 }
 
-/** Tries once to delete a node and revoke its certificates. Without `force`, it refuses a node that is in use. */
+/**
+ * Makes one attempt to delete a node with all keys that it wrote, and to revoke its certificates, join tokens and
+ * approvals. Without `force`, it refuses a node that is in use. `action` is the name for the audit log.
+ */
 async function deleteOnce(
   context: OpContext,
   node: string,
@@ -117,40 +120,50 @@ async function deleteOnce(
 ): Promise<NodeDeleted> {
   const { clusterId, store } = context;
   const found = await readExisting(context, 'node', [node]);
-  const liveness = keyOf(clusterId, 'liveness', node);
-  const alive = (await store.get(liveness)).kv !== undefined;
+  const livenessKey = keyOf(clusterId, 'liveness', node);
+  const alive = (await store.get(livenessKey)).kv !== undefined;
   const controllers = await controllersOn(context, found);
   if (!force) {
     if (controllers === 'all') throw onlyController(node);
     await refuseNodeInUse(context, node, found);
-    if (alive) refuseInService(node, found);
+    if (alive) refuseUnlessDraining(node, found);
   }
-  const [{ revocations, records }, admissions] = await Promise.all([
-    certificatesOf(context, node),
-    admissionsOf(context, node),
+  const [{ revocations, records: certificateDeletions }, admissions] = await Promise.all([
+    planCertificateRemoval(context, node),
+    planAdmissionRemoval(context, node),
   ]);
-  // A machine with a controller stays in the mesh.
-  const peers = controllers === 'none' ? await readEntries(context, 'peer') : [];
-  const ownPeers = peers.filter(({ record }) => record.type === 'node' && record.name === node);
-  const keys = [...revocations, ...ownPeers].map(({ key }) => key);
+  // A machine with a controller stays in the WireGuard mesh, so its peer is not revoked.
+  const wireguardPeers = controllers === 'none' ? await readEntries(context, 'peer') : [];
+  const ownPeers = wireguardPeers.filter(({ record }) => record.type === 'node' && record.name === node);
+  const keysToEnforce = [...revocations, ...ownPeers].map(({ key }) => key);
   const subject = `node/${node}`;
-  const acts: OwnAct[] = [...admissions.acts, { action, subject }];
+  const auditEntries: OwnAct[] = [...admissions.acts, { action, subject }];
   if (revocations.length > 0)
-    acts.unshift({ action: 'certificate_revoked', subject, reason: action, count: revocations.length });
+    auditEntries.unshift({ action: 'certificate_revoked', subject, reason: action, count: revocations.length });
+  // A write without a value is a deletion.
   const writes = [
     ...admissions.writes,
     ...revocations,
-    ...records,
+    ...certificateDeletions,
     { key: keyOf(clusterId, 'node', node), expect: modRevisionOf(found) },
   ];
   // Deletes the node's record last, so that the operator can repeat the command after a failure.
   while (writes.length > maxAtOnce)
-    await commitAudited(context, { writes: writes.splice(0, maxAtOnce) }, acts.splice(0, acts.length - 1));
-  await commitAudited(context, { writes, guards: alive || force ? [] : [{ key: liveness, modRevision: 0 }] }, acts);
+    await commitAudited(
+      context,
+      { writes: writes.splice(0, maxAtOnce) },
+      auditEntries.splice(0, auditEntries.length - 1),
+    );
+  // The guard (`modRevision: 0` means absent) fails the deletion if a stopped agent has started meanwhile.
+  await commitAudited(
+    context,
+    { writes, guards: alive || force ? [] : [{ key: livenessKey, modRevision: 0 }] },
+    auditEntries,
+  );
   // In a secured store, the controller deletes what the node writes until its permissions end.
   await deleteNodeKeys(store, clusterId, node, [{ key: keyOf(clusterId, 'node', node), modRevision: 0 }]);
-  const closed = admissions.acts.map((act) => act.subject);
-  const warnings = warningsAfter(node, closed, alive);
+  const closedAdmissions = admissions.acts.map((act) => act.subject);
+  const warnings = warningsAfter(node, closedAdmissions, alive);
   if (controllers !== 'none')
     warnings.push(
       'its machine still runs a controller, and perhaps the store. Before you uninstall it, read docs/guides/remove-machine.md',
@@ -160,13 +173,13 @@ async function deleteOnce(
     id: node,
     action: 'deleted',
     revoked: revocations.length,
-    ...(keys.length > 0 && { revocation: { keys } }),
+    ...(keysToEnforce.length > 0 && { revocation: { keys: keysToEnforce } }),
     ...(warnings.length > 0 && warningFields(warnings)),
   };
 }
 
-/** Writes that revoke the open tokens for this node and delete its approvals. */
-async function admissionsOf(context: OpContext, node: string): Promise<{ writes: Write[]; acts: OwnAct[] }> {
+/** Returns the writes that revoke a node's open join tokens and delete its approvals, with their audit entries. */
+async function planAdmissionRemoval(context: OpContext, node: string): Promise<{ writes: Write[]; acts: OwnAct[] }> {
   const { clock } = context;
   const [tokens, machines] = await Promise.all([
     readEntries(context, 'join-token'),
@@ -200,29 +213,35 @@ async function admissionsOf(context: OpContext, node: string): Promise<{ writes:
   };
 }
 
-/** Writes that revoke all certificates of the node and its services, and delete their records. */
-async function certificatesOf(context: OpContext, node: string): Promise<{ revocations: Write[]; records: Write[] }> {
+/** Returns the writes that revoke all certificates of a node and its services, and those that delete their records. */
+async function planCertificateRemoval(
+  context: OpContext,
+  node: string,
+): Promise<{ revocations: Write[]; records: Write[] }> {
   const { clock, operator } = context;
   const [binding, all] = await Promise.all([
     readOne(context, 'node-certificate', [node]),
     listKind(context, 'issued-certificate'),
   ]);
   const issued = all.filter((entry) => (entry.ok ? entry.ids : entry.invalid.ids)['node_id'] === node);
-  const own = binding ? [binding] : [];
-  const how = { reason: nodeDeleted, by: operator, atMs: clock.now() };
+  const nodeCertificates = binding ? [binding] : [];
+  const revocation = { reason: nodeDeleted, by: operator, atMs: clock.now() };
   const revoked = [
     // The node's own key gets no new certificate. Services can get new ones, because another machine may join under
     // this id.
-    ...revocationsOf({ nodes: recordsIn(own), issued: [] }, { ...how, reissue: false }),
-    ...revocationsOf({ nodes: [], issued: recordsIn(issued) }, { ...how, reissue: true }),
+    ...revocationsOf({ nodes: recordsIn(nodeCertificates), issued: [] }, { ...revocation, reissue: false }),
+    ...revocationsOf({ nodes: [], issued: recordsIn(issued) }, { ...revocation, reissue: true }),
   ];
   return {
     revocations: await revocationWrites(context, revoked),
-    records: [...issued, ...own].map((entry) => ({ key: keyAndRevisionOf(entry).key, expect: modRevisionOf(entry) })),
+    records: [...issued, ...nodeCertificates].map((entry) => ({
+      key: keyAndRevisionOf(entry).key,
+      expect: modRevisionOf(entry),
+    })),
   };
 }
 
-/** Returns how many of the running controllers are on the machine of a node. */
+/** Returns whether none, some or all of the running controllers are on the machine of a node. */
 async function controllersOn(context: OpContext, found: Found<'node'>): Promise<'none' | 'some' | 'all'> {
   const ip = recordIn(found)?.ip;
   const running = await readRecords(context, 'controller');
@@ -262,7 +281,7 @@ function onlyController(node: string): PhotonError {
   );
 }
 
-function refuseInService(node: string, found: Found<'node'>): void {
+function refuseUnlessDraining(node: string, found: Found<'node'>): void {
   const record = recordIn(found);
   if (record && (intentOf(record) === 'draining' || nodeStateOf(record) === 'draining')) return;
   throw new PhotonError('unsupported', 'its agent is running, and can get new instances at any time', {

@@ -55,6 +55,7 @@ export async function drainNode(
     ...(input.leaveData && { leave_data: true }),
     ...(options && { move_options: options }),
   });
+  // Delete the records of failed and cancelled moves from this node, so that the drain tries them again.
   for (const { key, modRevision, record } of await readEntries(context, 'move')) {
     const { from, phase, restore } = record;
     // Without the record of a cancelled restore, `recover` would start it again.
@@ -88,12 +89,12 @@ export async function startDrain(
     const { leave_data: _leaves, move_options: _options, ...rest } = record;
     return { ...withIntent(settings ? rest : record, draining), ...settings };
   });
-  warnings.push(...(await warnOfBound(context, node)));
+  warnings.push(...(await warnOfNodeBoundServices(context, node)));
   return { ...changed, ...(warnings.length > 0 && warningFields(warnings)) };
 }
 
 /** Returns a warning for each service that publishes ports on a node, or uses its Docker socket. */
-async function warnOfBound(context: OpContext, node: string): Promise<string[]> {
+async function warnOfNodeBoundServices(context: OpContext, node: string): Promise<string[]> {
   const [services, instances] = await Promise.all([readRecords(context, 'service'), readRecords(context, 'instance')]);
   const here = new Set(instances.flatMap(({ job, node_id: id, service }) => (id === node && !job ? service : [])));
   return services.flatMap(({ mode, name, run }) => {

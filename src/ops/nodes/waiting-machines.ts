@@ -36,8 +36,8 @@ export async function listPendingMachines(
     const canJoin = machine?.decision !== 'rejected' && (machine?.used ?? []).length === 0;
     return canJoin && (match === undefined || (machine !== undefined && isMachine(machine, match)));
   });
-  const { shown } = shownMachines(pending.flatMap((found) => recordIn(found) ?? []));
-  const ranks = new Map<unknown, number>(shown.map((machine, at) => [machine, at]));
+  const { shown: prioritized } = shownMachines(pending.flatMap((found) => recordIn(found) ?? []));
+  const ranks = new Map<unknown, number>(prioritized.map((machine, at) => [machine, at]));
   return pending
     .sort((a, b) => (ranks.get(recordIn(a)) ?? ranks.size) - (ranks.get(recordIn(b)) ?? ranks.size))
     .map(printable);
@@ -66,9 +66,9 @@ export async function approveMachine(
       });
     const nodeId = requested ?? record.node_id ?? nodeIdOf(record.hostname) ?? machineId;
     const nodeKey = keyOf(clusterId, 'node', nodeId);
-    const named = requested !== undefined || record.node_id !== undefined || replace;
+    const isIdExplicit = requested !== undefined || record.node_id !== undefined || replace;
     const claimed = await readClaimedNode(context, nodeId);
-    const refusal = checkNodeId({ nodeId: named ? nodeId : undefined, replace }, nodeId, claimed);
+    const refusal = checkNodeId({ nodeId: isIdExplicit ? nodeId : undefined, replace }, nodeId, claimed);
     if (refusal) throw takenIdError(refusal, nodeId, machineId);
     await refuseIgnoredOptions(context, nodeId, input);
     const approved = validated('waiting-machine', {

@@ -28,6 +28,10 @@ interface Documents extends Consent {
   sources: readonly Source[];
 }
 
+/**
+ * Plans the changes for manifests, and throws if the cluster neither exists nor is created by one of them. `whole`: the
+ * records are written exactly as given.
+ */
 async function plan(context: OpContext, manifests: readonly Manifest[], whole = false): Promise<Change[]> {
   const changes = await planChanges(context, manifests, { whole });
   if (!manifests.some(({ kind }) => kind === 'cluster')) await checkExists(context);
@@ -43,9 +47,12 @@ export async function applyDocuments(context: SecretsContext, { sources, ...cons
   return applyRecords(context, await parse(context, 'documents', sources, { clusterId: context.clusterId }), consent);
 }
 
-/** Writes parsed documents, as `applyDocuments` does. */
+/**
+ * Writes parsed documents, and the records that their databases need. If all writes succeed, it then starts the jobs
+ * that create those databases. Returns the result for each record.
+ */
 export async function applyRecords(context: SecretsContext, desired: Records, consent: Consent): Promise<Written[]> {
-  const { jobs, writeShared, ...records } = await withProvision(context, desired);
+  const { jobs, writeShared, ...records } = await withDatabaseRecords(context, desired);
   const written = await write(context, records, { ...consent, hasDocuments: true });
   if (!isComplete(written)) return written;
   await writeShared();
@@ -59,7 +66,7 @@ interface Records {
 }
 
 /** Adds the records that the databases of the documents need. `jobs`: those that create the databases. */
-async function withProvision(
+async function withDatabaseRecords(
   context: SecretsContext,
   { contents, manifests }: Records,
 ): Promise<Records & Pick<Provision, 'writeShared'> & { jobs: string[] }> {
@@ -68,20 +75,27 @@ async function withProvision(
     context,
     services.map(({ record }) => completed('service', { ...record }, 0) as unknown as Service),
   );
-  const apps = new Map(services.map((service, at) => [service, provision.apps[at]]));
-  const withApps = manifests.map((manifest) => ({ ...manifest, record: apps.get(manifest) ?? manifest.record }));
-  const added = [...provision.jobs, ...provision.policies].map((record) => ({
+  const updatedServiceByManifest = new Map(services.map((service, at) => [service, provision.apps[at]]));
+  const updatedManifests = manifests.map((manifest) => ({
+    ...manifest,
+    record: updatedServiceByManifest.get(manifest) ?? manifest.record,
+  }));
+  const databaseManifests = [...provision.jobs, ...provision.policies].map((record) => ({
     ...manifestOf(context, record, 'databases'),
     isInternal: true,
   }));
   return {
     contents: [...contents, ...provision.contents],
-    manifests: [...withApps, ...added.filter(({ key }) => !withApps.some((entry) => entry.key === key))],
+    manifests: [
+      ...updatedManifests,
+      ...databaseManifests.filter(({ key }) => !updatedManifests.some((entry) => entry.key === key)),
+    ],
     jobs: provision.jobs.map(({ name }) => name),
     writeShared: provision.writeShared,
   };
 }
 
+/** Writes the manifests, and before them the values of secrets in `contents`, for which it needs a controller. */
 async function write(
   context: SecretsContext,
   { contents, manifests }: Records,
@@ -105,7 +119,7 @@ export async function diffDocuments(context: SecretsContext, { sources, ...optio
 /** Returns what `applyRecords` would change. */
 export async function diffRecords(context: SecretsContext, records: Records, options: Consent): Promise<Preview> {
   const consent: GrantOptions = { ...options, hasDocuments: true };
-  const { contents, manifests } = await withProvision(context, records);
+  const { contents, manifests } = await withDatabaseRecords(context, records);
   if (contents.length === 0) return previewChanges(context, await plan(context, manifests), consent);
   await checkExists(context);
   const preview = await previewSecrets(
@@ -114,6 +128,7 @@ export async function diffRecords(context: SecretsContext, records: Records, opt
     consent,
   );
   const keysOf = (ids: Records['contents']): string[] => ids.map((id) => recordOfSecret(context, id).key);
+  // The secrets that were generated for databases are marked as internal.
   const generated = new Set(keysOf(contents)).difference(new Set(keysOf(records.contents)));
   return {
     ...preview,

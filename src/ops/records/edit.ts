@@ -107,11 +107,11 @@ export async function writeEdit(
       ? dashboardWarningOf(base as ClusterMeta | undefined, edited as ClusterMeta)
       : service && (await scaledDatabaseNote(context, base as Service | undefined, service));
   const name = nameOf(kind, ids);
-  const whole = (record: AnyRecord): AnyRecord =>
+  const withDefaults = (record: AnyRecord): AnyRecord =>
     completed(kind, record as unknown as Fields, context.clock.now()) as unknown as AnyRecord;
   const key = keyOf(context.clusterId, kind, ...ids);
   await deleteEndedLoginsBefore(context, kind);
-  let isMerged = false;
+  let includesOtherChanges = false;
   const { before, changed, revision } = await updateRecord(
     context.store,
     key,
@@ -119,8 +119,8 @@ export async function writeEdit(
       if (!kv) throw new PhotonError('conflict', `${name} was deleted meanwhile`);
       const parsed = parseEntry(context.clusterId, kv);
       const current = parsed?.ok ? parsed.entry.record : undefined;
-      const merged = whole(base && current ? mergeEdit(name, base, edited, current) : edited);
-      isMerged = kind === 'service' && !sameJson(merged, whole(edited));
+      const merged = withDefaults(base && current ? mergeEdit(name, base, edited, current) : edited);
+      includesOtherChanges = kind === 'service' && !sameJson(merged, withDefaults(edited));
       if (current && sameJson(current, merged)) return { keep: true };
       const checked = validateRecord(kind, merged, { unknownFields: 'keep' });
       if (!checked.ok)
@@ -131,10 +131,10 @@ export async function writeEdit(
         );
       return { put: encodeRecord(merged), ...(kv.lease !== '0' && { lease: kv.lease }) };
     },
-    // The operator has not seen the other writer's fields.
-    { write: (write, text) => writeWithGrant(context, isMerged ? {} : input)(write, text) },
+    // The user's consent to a grant does not cover fields that another writer has changed meanwhile.
+    { write: (write, text) => writeWithGrant(context, includesOtherChanges ? {} : input)(write, text) },
   ).catch((thrown: unknown) => {
-    if (!isMerged || !(thrown instanceof GrantNeeded)) throw thrown;
+    if (!includesOtherChanges || !(thrown instanceof GrantNeeded)) throw thrown;
     throw new PhotonError('conflict', `${name} was changed meanwhile, and needs a grant`, { next: 'Edit it again' });
   });
   return {

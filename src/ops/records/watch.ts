@@ -16,8 +16,8 @@ interface EventSource<E> {
 }
 
 /**
- * Follows at least the keys below the prefixes until the context's signal fires. Throws at once if the store is unreachable at
- * the start.
+ * Watches at least the keys below the prefixes until the context's signal fires, and yields the events that `source`
+ * derives from their first state and from each change. Throws at once if the store is unreachable at the start.
  */
 export function followKeys<E>(
   context: OpContext,
@@ -68,7 +68,7 @@ export async function* watchRecords(
   const kind = kindOf(name);
   const statusKind = withStatus ? statusKinds[kind] : undefined;
   const selected = ids.length === 0 ? [[]] : ids.map((id) => parseIds(kind, id));
-  const below = (watchedKind: Kind): string[] => [
+  const prefixesOf = (watchedKind: Kind): string[] => [
     ...new Set(
       selected.map((idParts) =>
         (idParts.length === idFields(watchedKind).length ? keyOf : prefixOf)(clusterId, watchedKind, ...idParts),
@@ -76,8 +76,8 @@ export async function* watchRecords(
     ),
   ];
   const selectedIds = new Set(selected.map((idParts) => idParts.join('/')));
-  const isSelected = (own: readonly string[]): boolean =>
-    ids.length === 0 || own.some((_id, at) => selectedIds.has(own.slice(0, at + 1).join('/')));
+  const isSelected = (recordIds: readonly string[]): boolean =>
+    ids.length === 0 || recordIds.some((_id, at) => selectedIds.has(recordIds.slice(0, at + 1).join('/')));
   const read = (mirror: Mirror, key: string): ListedRecord | undefined => {
     const kv = mirror.get(key);
     const found = kv && parseEntry(clusterId, kv);
@@ -86,20 +86,21 @@ export async function* watchRecords(
   const changeOf = (mirror: Mirror, key: string, type: RecordChange['type']): RecordChange[] => {
     const parsed = parseKey(clusterId, key);
     if (!parsed) return [];
-    const own = Object.values(parsed.ids);
-    if (!isSelected(own)) return [];
+    const recordIds = Object.values(parsed.ids);
+    if (!isSelected(recordIds)) return [];
+    // A change of a status is reported as a change of the record that it belongs to.
     if (parsed.kind === statusKind) {
-      const owner = keyOf(clusterId, kind, ...own);
-      return mirror.get(owner) ? changeOf(mirror, owner, 'changed') : [];
+      const ownerKey = keyOf(clusterId, kind, ...recordIds);
+      return mirror.get(ownerKey) ? changeOf(mirror, ownerKey, 'changed') : [];
     }
     if (parsed.kind !== kind) return [];
     const record = read(mirror, key);
-    const status = record && statusKind && read(mirror, keyOf(clusterId, statusKind, ...own));
-    return [{ type, ...record, kind: documentKind(kind), id: own.join('/'), key, ...(status && { status }) }];
+    const status = record && statusKind && read(mirror, keyOf(clusterId, statusKind, ...recordIds));
+    return [{ type, ...record, kind: documentKind(kind), id: recordIds.join('/'), key, ...(status && { status }) }];
   };
-  yield* followKeys(context, [...below(kind), ...(statusKind ? below(statusKind) : [])], {
+  yield* followKeys(context, [...prefixesOf(kind), ...(statusKind ? prefixesOf(statusKind) : [])], {
     first: (mirror) => {
-      const present = new Set(below(kind).flatMap((prefix) => [...mirror.entries(prefix)]));
+      const present = new Set(prefixesOf(kind).flatMap((prefix) => [...mirror.entries(prefix)]));
       return [...present].flatMap(({ key }) => changeOf(mirror, key, 'present'));
     },
     next: (mirror, changes) =>

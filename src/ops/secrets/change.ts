@@ -35,7 +35,10 @@ export interface SecretsPlan {
   changes: Change[];
 }
 
-/** Writes nothing. Throws `invalid_argument` for a secret of a deployment, and as `planChanges` and `Secrets`. */
+/**
+ * Plans new values of secrets: their versions, the changes of `manifests`, and the updates of all other services that
+ * use them. Writes nothing. Throws `invalid_argument` for a secret of a deployment, and as `planChanges` and `Secrets`.
+ */
 export async function planSecrets(
   context: OpContext,
   secrets: Secrets,
@@ -61,18 +64,18 @@ export async function planSecrets(
     })),
   );
   const supplied = values.map(({ name, scope, version }) => ({ scope, name, version }));
-  const next = new Map(supplied.map((secret) => [secretKey(secret), secret.version]));
-  const users = (await readEntries(context, 'service')).flatMap(
+  const newVersions = new Map(supplied.map((secret) => [secretKey(secret), secret.version]));
+  const consumers = (await readEntries(context, 'service')).flatMap(
     ({ key, modRevision: readAt, record: service }): Manifest[] => {
       if (isOneOff(service) || manifests.some((manifest) => manifest.key === key)) return [];
-      if (!secretsOf(service).some((used) => next.has(secretKey(used)))) return [];
-      const updated = withVersions(service, (used) => next.get(secretKey(used)));
+      if (!secretsOf(service).some((used) => newVersions.has(secretKey(used)))) return [];
+      const updated = withVersions(service, (used) => newVersions.get(secretKey(used)));
       return [{ ...manifestOf(context, updated, nameOf('service', [service.name])), readAt, isUnreviewed: true }];
     },
   );
   const documentChanges = await planChanges(context, manifests, { supplied });
-  const others = await planChanges(context, users, { supplied, whole: true });
-  return { values, changes: [...documentChanges, ...others] };
+  const consumerChanges = await planChanges(context, consumers, { supplied, whole: true });
+  return { values, changes: [...documentChanges, ...consumerChanges] };
 }
 
 async function currentVersion(context: OpContext, { name, scope }: SecretId): Promise<string | undefined> {
@@ -102,7 +105,10 @@ export async function previewSecrets(
   return { ...preview, changes: [...secrets, ...preview.changes] };
 }
 
-/** Returns the secrets, then as `writeChanges`. Throws as `confirmedGrants` and `Secrets.put`. */
+/**
+ * Checks the grants, stores the secrets of a plan, and then writes its other records. Returns the results in that
+ * order. With `isNew`, an existing secret is an error. Throws as `confirmedGrants` and `Secrets.put`.
+ */
 export async function writeSecrets(
   context: OpContext,
   secrets: Secrets,
@@ -122,7 +128,7 @@ export async function writeSecrets(
 }
 
 /**
- * Checks whether a change is to be written. A service that has the version already may lack its grant for another
- * reason.
+ * Checks whether a change takes part in the write and its check of grants. An unchanged service that the user did not
+ * supply is left out: it may lack its grant for an unrelated reason.
  */
 const needsWrite = ({ manifest, verdict }: Change): boolean => verdict !== 'unchanged' || !manifest.isUnreviewed;

@@ -7,7 +7,7 @@ import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import { type Difference, differences, isPasswordName, withoutUrlPasswords } from '#ops/store/differences.ts';
 import { type Change, isService } from '#ops/write/change.ts';
 
-const encryptedIn = (run: Run | undefined) => run?.secrets?.find(({ variables }) => variables);
+const variablesSecretOf = (run: Run | undefined) => run?.secrets?.find(({ variables }) => variables);
 
 /**
  * Returns a function that compares the encrypted environment variables of two specs as if they were in `run.env`. It
@@ -19,25 +19,29 @@ export function changedValues(
   planned: readonly (SecretContent & SecretVersionId)[] = [],
 ) {
   const scope = secretScopeOf(stack);
-  const known = new Map(planned.map(({ name, value, version }) => [`${name} ${version}`, decodeVariables(value)]));
+  const decodedByVersion = new Map(
+    planned.map(({ name, value, version }) => [`${name} ${version}`, decodeVariables(value)]),
+  );
   async function read(run: Run | undefined, names: readonly string[]): Promise<Record<string, string> | undefined> {
-    const { name, variables = {}, version } = encryptedIn(run) ?? {};
+    const { name, variables = {}, version } = variablesSecretOf(run) ?? {};
     const listed = names.filter((name) => Object.hasOwn(variables, name));
     if (name === undefined || listed.length === 0) return {};
     const key = `${name} ${version}`;
-    if (!known.has(key)) {
+    if (!decodedByVersion.has(key)) {
       const found = await withSecrets(context, (secrets) => secrets.read({ scope, name }, version)).catch(
         () => undefined,
       );
-      known.set(key, found ? decodeVariables(found.value) : undefined);
+      decodedByVersion.set(key, found ? decodeVariables(found.value) : undefined);
     }
-    const values = known.get(key);
+    const values = decodedByVersion.get(key);
     return values && Object.fromEntries(listed.map((name) => [name, withoutUrlPasswords(values.get(name) ?? '')]));
   }
   return async (before: Run | undefined, after: Run | undefined): Promise<Difference[]> => {
-    const [had = {}, has = {}] = [before, after].map((run) => encryptedIn(run)?.variables);
-    const names = Object.keys({ ...had, ...has }).filter(
-      (key) => ownField(had, key) !== ownField(has, key) && !isPasswordName(key),
+    const [oldFingerprints = {}, newFingerprints = {}] = [before, after].map(
+      (run) => variablesSecretOf(run)?.variables,
+    );
+    const names = Object.keys({ ...oldFingerprints, ...newFingerprints }).filter(
+      (key) => ownField(oldFingerprints, key) !== ownField(newFingerprints, key) && !isPasswordName(key),
     );
     const from = await read(before, names);
     const to = await read(after, names);

@@ -64,10 +64,11 @@ export async function setSecret(context: SecretsContext, input: SetInput): Promi
 /** Returns how a new version of a secret reaches a service: by a restart, a signal or its file, or only later. */
 function effectOn(service: Service, { name }: SecretId): Effect {
   const uses = service.run?.secrets?.filter((use) => use.name === name) ?? [];
-  const has = (mode: string): boolean => uses.some(({ on_change: onChange = 'restart' }) => onChange === mode);
+  const hasOnChange = (mode: string): boolean => uses.some(({ on_change: onChange = 'restart' }) => onChange === mode);
   if (replicasOf(service) === 0 && service.kind !== 'job' && service.mode !== 'global') return 'later';
-  if (has('restart')) return service.kind === 'job' ? 'later' : updateSettingsOf(service).paused ? 'paused' : 'restart';
-  if (has('signal')) return 'signal';
+  if (hasOnChange('restart'))
+    return service.kind === 'job' ? 'later' : updateSettingsOf(service).paused ? 'paused' : 'restart';
+  if (hasOnChange('signal')) return 'signal';
   return uses.some(isReplacedInPlace) ? 'file' : 'later';
 }
 

@@ -39,26 +39,26 @@ export async function refuseOutdatedBuilds(
   { basis: { type }, bundle, keepImages, stack }: StackRequest,
   { services, state: { record }, variables }: StackFacts,
 ): Promise<void> {
-  // A commit is always built, and a rollback is to restore the previous images.
+  // Only edits and the user's own files are checked: a commit is always built, and a rollback restores old images.
   if (type !== 'edit' && (type !== 'own' || keepImages === true)) return;
   const builtNow = type === 'own' ? Object.keys(bundle.built ?? {}) : [];
-  const kept = [...builtImagesOf(services).keys()].filter((image) => !builtNow.includes(image));
-  if (kept.length === 0) return;
+  const reusedImages = [...builtImagesOf(services).keys()].filter((image) => !builtNow.includes(image));
+  if (reusedImages.length === 0) return;
 
   // The files may not have been kept, and a viewer's preview may not read them.
-  const last = await readContent(context, record).catch((thrown: unknown) => {
+  const lastDeployment = await readContent(context, record).catch((thrown: unknown) => {
     const { code } = asPhotonError(thrown);
     if (code !== 'not_found' && code !== 'invalid_record' && !code.endsWith('_denied')) throw thrown;
   });
-  if (!last) return;
+  if (!lastDeployment) return;
   (await import('#compose/bundle.ts')).checkBundle(bundle);
-  const before = await buildsOf(context, stack, last.content);
+  const before = await buildsOf(context, stack, lastDeployment.content);
   const after = await buildsOf(context, stack, { bundle, variables: variables.values });
 
-  const outdated = imagesWithOtherArguments(before, after).filter((image) => kept.includes(image));
+  const outdated = imagesWithOtherArguments(before, after).filter((image) => reusedImages.includes(image));
   if (outdated.length === 0) return;
-  const isEditOfFiles = type === 'edit' && !sameJson(bundle.files, last.content.bundle.files);
-  const first = isEditOfFiles
+  const isEditOfFiles = type === 'edit' && !sameJson(bundle.files, lastDeployment.content.bundle.files);
+  const editHint = isEditOfFiles
     ? `Make this change in ${record.source?.git ? 'the repository' : 'your own files'}. `
     : '';
   throw new PhotonError(
@@ -66,7 +66,7 @@ export async function refuseOutdatedBuilds(
     `the build arguments of ${listed(outdated)} have changed; nothing was written`,
     {
       where: `stack ${stack}`,
-      next: advise`${first}To build and deploy: ${commandToBuild(record)}`,
+      next: advise`${editHint}To build and deploy: ${commandToBuild(record)}`,
     },
   );
 }
@@ -78,34 +78,36 @@ export async function refuseOutdatedBuilds(
  */
 export async function* setBuildVariables(
   context: SecretsContext,
-  read: Stack,
+  stackRecord: Stack,
   content: Content,
   { dryRun, setVariables }: { setVariables: Record<string, string | null> } & DryRun,
 ): AsyncGenerator<MessageEvent, boolean> {
   if (Object.keys(content.bundle.built ?? {}).length === 0) return false;
-  const planned = await planVariables(context, read, setVariables, true);
-  const isFollowing = read.source?.git !== undefined && !read.source.git.paused;
-  const outdated = await findOutdated(context, read, content, planned.values, isFollowing);
+  const planned = await planVariables(context, stackRecord, setVariables, true);
+  const isFollowing = stackRecord.source?.git !== undefined && !stackRecord.source.git.paused;
+  const outdated = await findOutdated(context, stackRecord, content, planned.values, isFollowing);
   if (outdated.length === 0) return false;
 
   const images = listed(outdated);
   if (dryRun) {
-    const how = isFollowing ? 'The cluster would build the latest commit' : advise`It needs: ${commandToBuild(read)}`;
-    yield { type: 'warning', ...messageFields(advise`This changes the build arguments of ${images}. ${how}`) };
+    const consequence = isFollowing
+      ? 'The cluster would build the latest commit'
+      : advise`It needs: ${commandToBuild(stackRecord)}`;
+    yield { type: 'warning', ...messageFields(advise`This changes the build arguments of ${images}. ${consequence}`) };
     return true;
   }
 
-  const variables = await putVariables(context, read, planned);
-  const request = context.random.hex(8);
-  await changeStackRecord(context, read.stack, (record) => {
-    if (!sameJson([record.variables, record.source], [read.variables, read.source]))
+  const variables = await putVariables(context, stackRecord, planned);
+  const buildRequestId = context.random.hex(8);
+  await changeStackRecord(context, stackRecord.stack, (record) => {
+    if (!sameJson([record.variables, record.source], [stackRecord.variables, stackRecord.source]))
       throw new PhotonError('conflict', 'its variables or its source were changed meanwhile; nothing was written', {
-        where: `stack ${read.stack}`,
+        where: `stack ${stackRecord.stack}`,
         next: 'Run the command again',
       });
     const git = record.source?.git;
     return git && isFollowing
-      ? { ...record, variables, source: { git: { ...git, request } } }
+      ? { ...record, variables, source: { git: { ...git, request: buildRequestId } } }
       : { ...record, variables };
   });
   yield isFollowing
@@ -116,7 +118,7 @@ export async function* setBuildVariables(
     : {
         type: 'warning',
         ...messageFields(
-          advise`The change is stored, but not deployed: ${images} must be built with it. Run: ${commandToBuild(read)}`,
+          advise`The change is stored, but not deployed: ${images} must be built with it. Run: ${commandToBuild(stackRecord)}`,
         ),
       };
   return true;
@@ -135,7 +137,8 @@ async function findOutdated(
   const outdated = imagesWithOtherArguments(await buildsOf(context, stackRecord.stack, content), after);
   if (outdated.length > 0 || !isFollowing) return outdated;
 
-  // A build with the current variables may be under way. The removal of damaged ones must not fail.
+  // A build with the stored variables may be under way, so compare with those too. If they are unreadable, skip that:
+  // the user must still be able to remove them.
   const current = await readVariables(context, stackRecord).catch(() => variables);
   return imagesWithOtherArguments(await buildsOf(context, stackRecord.stack, { bundle, variables: current }), after);
 }

@@ -48,11 +48,12 @@ export async function buildProject(
   const { builds, bundle, commit } = project;
   if (builds.length === 0) return bundle;
   const checked = builds.map(checkBuild);
+  // The builder gets only the variables that a build uses: as a secret, or within the value of an argument.
   const isUsed = ([name, value]: [string, string]): boolean =>
     !isServiceVariable(name) &&
     checked.some(
       ({ args, secrets }) =>
-        secrets.some((secret) => secret.name === name) || args.some(([, image]) => image.includes(value)),
+        secrets.some((secret) => secret.name === name) || args.some(([, argument]) => argument.includes(value)),
     );
   const used = Object.fromEntries(Object.entries(variables).filter(isUsed));
   const builders = await findBuilders(context, stack);
@@ -73,7 +74,7 @@ export async function buildProject(
       return { image, id, volumes };
     return builders.refuse();
   });
-  // `deployStack` finds them in the node's record.
+  // `deployStack` looks for the images in the builder's record, so wait until that lists them.
   await untilReported(
     context,
     images.map(({ id }) => ({ image: id, node_id: builders.node, action: 'sent' })),

@@ -27,7 +27,7 @@ const maxMessages = 64;
  * Finds the running builders. Throws `unsupported` if the cluster has none, and `api_unreachable` if none is running.
  */
 export async function findBuilders(context: AgentsContext, stack = ''): Promise<Builders> {
-  const [nodes, sessions] = await Promise.all([readRecords(context, 'node'), readEntries(context, 'liveness')]);
+  const [nodes, livenessEntries] = await Promise.all([readRecords(context, 'node'), readEntries(context, 'liveness')]);
   const builders = nodes
     .filter(({ policy, roles }) => roles?.includes(builderRole) && policy?.git !== false)
     .map((node) => node.node_id);
@@ -35,7 +35,8 @@ export async function findBuilders(context: AgentsContext, stack = ''): Promise<
     throw new PhotonError('unsupported', `no node has the role ${builderRole} and a policy that allows git`, {
       next: advise`An operator adds ${builderRole} to the roles of a node: ${editCommand('node', nodes[0]?.node_id ?? 'NODE')}`,
     });
-  const running = builders.filter((id) => sessions.some(({ key }) => key.endsWith(`/${id}`)));
+  const running = builders.filter((id) => livenessEntries.some(({ key }) => key.endsWith(`/${id}`)));
+  // Rendezvous hashing: a stack keeps its first builder, and so its cache, while that node runs.
   running.sort((a, b) => (sha256Hex(`${stack} ${a}`) < sha256Hex(`${stack} ${b}`) ? -1 : 1));
   if (running.length > 0) return new Builders(context, running);
   throw new PhotonError('api_unreachable', `no builder is running (${builders.join(', ')})`, {
@@ -55,8 +56,8 @@ export class Builders {
   }
 
   /**
-   * Yields the answer of the first builder that is able. If none is, it throws the error of the first one. Throws
-   * `too_large`.
+   * Asks one builder after another, and yields the bytes of the response. It continues with the next builder after an
+   * error that `passesOn` accepts, and throws the first such error if all fail. Throws `too_large` beyond `maxBytes`.
    */
   async *stream(
     { ask, limitMs, passesOn = isFaultOfBuilder }: Question,
@@ -64,15 +65,15 @@ export class Builders {
   ): AsyncGenerator<Uint8Array> {
     const { clock, openAgents, signal } = this.#context;
     const agents = await openAgents();
-    const late = new AbortController();
-    const timer = clock.after(limitMs, () => late.abort());
+    const timeout = new AbortController();
+    const timer = clock.after(limitMs, () => timeout.abort());
     let bytes: number = 0;
-    let first: unknown = undefined;
+    let firstError: unknown = undefined;
     try {
       for (const node of this.#nodes) {
         this.node = node;
         try {
-          for await (const chunk of ask(agents, node, AbortSignal.any([signal, late.signal]))) {
+          for await (const chunk of ask(agents, node, AbortSignal.any([signal, timeout.signal]))) {
             if ((bytes += chunk.length) > maxBytes)
               throw new PhotonError('too_large', `the files have more than ${bytesText(maxBytes)}`);
             yield chunk;
@@ -80,17 +81,19 @@ export class Builders {
           return;
         } catch (thrown) {
           if (!passesOn(asPhotonError(thrown).code)) throw thrown;
-          first ??= thrown;
+          firstError ??= thrown;
         }
       }
-      throw first;
+      throw firstError;
     } finally {
       timer.cancel();
       await agents.close();
     }
   }
 
-  /** Returns an answer of JSON. Throws as `stream`. */
+  /**
+   * Returns a builder's whole response as a JSON object. Throws as `stream`, and `api_unreachable` if it is malformed.
+   */
   async answer(question: Question): Promise<Record<string, unknown>> {
     const chunks: Uint8Array[] = [];
     for await (const chunk of this.stream(question, 2 * maxContent))
@@ -98,7 +101,7 @@ export class Builders {
     return parseJsonObject(Buffer.concat(chunks).toString()) ?? this.refuse();
   }
 
-  /** Throws `api_unreachable` for the last answer. */
+  /** Throws `api_unreachable`, because the builder that was asked last has sent an invalid response. */
   refuse(): never {
     throw new PhotonError('api_unreachable', `the agent of ${this.node} sent no valid response`);
   }

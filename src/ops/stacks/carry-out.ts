@@ -67,11 +67,15 @@ const minWaitMs = 60_000;
 /** The store limits the guards of a transaction. Further instances are checked only when the step begins. */
 const maxGuards = 64;
 
-/** Takes a step, and returns the next state of its deployment. Throws if the step must be repeated. */
+/**
+ * Carries out one step of a deployment, and returns its next state. Throws if the step must be repeated: after a
+ * conflict, or a temporary error within the step's time limit. Any other error becomes a rollback or a failure.
+ */
 export async function takeStep({ deployment, type }: DeploymentStep, input: StepInput): Promise<StatusChange> {
   const { context } = input;
   const { status } = deployment;
   if (type === 'cancel') return { state: 'cancelled', message: 'the stack was deleted' };
+  // A deployment that has failed before it is superseded counts as rolled back.
   if (type === 'supersede')
     return status?.failure
       ? rolledBack(input, deployment)
@@ -82,8 +86,14 @@ export async function takeStep({ deployment, type }: DeploymentStep, input: Step
 
     const desired = await compute(context, () => recordsOf(deployment));
     if (type === 'begin' || !status) return await begin(deployment, desired, input);
-    const steps = { rolling_out: rollOut, verifying: verify, paused: awaitUser, rolling_back: rollBack };
-    return await { ...steps, verifying_rollback: verifyRollback }[type]({ ...input, deployment, status, desired });
+    const steps = {
+      rolling_out: rollOut,
+      verifying: verify,
+      paused: awaitUser,
+      rolling_back: rollBack,
+      verifying_rollback: verifyRollback,
+    };
+    return await steps[type]({ ...input, deployment, status, desired });
   } catch (thrown) {
     context.signal.throwIfAborted();
     const error = asPhotonError(thrown);
@@ -98,7 +108,7 @@ export async function takeStep({ deployment, type }: DeploymentStep, input: Step
 
 /** Returns the status of a deployment after an error in this step: it rolls back, or ends. */
 function afterError({ deployment, type }: DeploymentStep, problem: string): StatusChange {
-  // The errors are worded for an operation that checks all before its first write.
+  // Errors claim that nothing was written, which may be false in the middle of a deployment.
   const message = problem.replace('; nothing was written', '');
   if (type === 'begin') return { state: 'rolling_back', failure: { message } };
   if (type === 'rolling_back')
@@ -128,6 +138,7 @@ function awaitsGrant({ stack, status }: KeptDeployment, { requests }: GrantNeede
   };
 }
 
+/** Parses the services and policies of a deployment. Throws `invalid_record` if one is invalid. */
 function recordsOf({ policies = {}, services }: KeptDeployment): StackRecords {
   const records = { services: servicesIn(services), policies: policiesIn(policies) };
   if (records.services.size + records.policies.size === Object.keys(services).length + Object.keys(policies).length)
@@ -143,8 +154,14 @@ async function readServices(context: SecretsContext): Promise<Map<string, Servic
   return new Map((await readRecords(context, 'service')).map((service) => [service.name, service]));
 }
 
-/** Returns a context whose writes fail with `conflict` once the step is outdated, or the stack's record has changed. */
-async function forWrites({ context, deployment, guards }: Step, more: readonly Guard[] = []): Promise<SecretsContext> {
+/**
+ * Returns a context whose writes fail with `conflict` once this controller no longer leads, or the deployment's status,
+ * the stack's record or a record of `extraGuards` has changed. Throws `conflict` if the deployment is cancelled.
+ */
+async function guardedContext(
+  { context, deployment, guards }: Step,
+  extraGuards: readonly Guard[] = [],
+): Promise<SecretsContext> {
   const outdated = new PhotonError('conflict', 'a record has changed during this step');
   const { key, modRevision, record } = await readValid(context, 'stack', [deployment.stack]).catch(
     (thrown: unknown) => {
@@ -153,9 +170,9 @@ async function forWrites({ context, deployment, guards }: Step, more: readonly G
   );
   if (isCancelled(record, deployment)) throw outdated;
 
-  const all = [...guards, ...more, { key, modRevision }];
+  const allGuards = [...guards, ...extraGuards, { key, modRevision }];
   const commit: SecretsContext['audit']['commit'] = async (group, acts) => {
-    const outcome = await context.audit.commit({ ...group, guards: [...(group.guards ?? []), ...all] }, acts);
+    const outcome = await context.audit.commit({ ...group, guards: [...(group.guards ?? []), ...allGuards] }, acts);
     return outcome.status === 'conflict' ? { status: 'failed', error: outdated } : outcome;
   };
   return { ...context, audit: { commit, close: () => Promise.resolve() } };
@@ -163,7 +180,11 @@ async function forWrites({ context, deployment, guards }: Step, more: readonly G
 
 // ---------------------------------------------------------------- forward
 
-/** Notes what the deployment will change. If nodes must pull images first, `prepareDeployments` continues. */
+/**
+ * Starts a deployment: checks it, and returns the status with the records that it will replace (its baseline). It fails
+ * if a user has changed one of its services or secrets since it was stored. If nodes must pull images first,
+ * `prepareDeployments` continues.
+ */
 async function begin(deployment: KeptDeployment, requested: StackRecords, input: StepInput) {
   const { context, history } = input;
   // A deployer may have written the deployment by hand, and the nodes pull before any write is checked.
@@ -196,10 +217,10 @@ async function begin(deployment: KeptDeployment, requested: StackRecords, input:
 /** Names a secret or a service that a user has changed since a deployment was stored, and that it would replace. */
 async function findLaterChange({ context, deployment, history }: Step, desired: StackRecords) {
   const { number, stack } = deployment;
-  const own = await readValid(context, 'deployment', [stack, String(number)]);
+  const deploymentEntry = await readValid(context, 'deployment', [stack, String(number)]);
   const readLater = async <K extends Kind>(kind: K, ids?: string[]) =>
     (await readEntries(context, kind, ids)).flatMap((entry) =>
-      entry.modRevision > own.modRevision ? [entry.record] : [],
+      entry.modRevision > deploymentEntry.modRevision ? [entry.record] : [],
     );
   const [secrets, services, statuses] = await Promise.all([
     readLater('secret', [stack]),
@@ -212,12 +233,16 @@ async function findLaterChange({ context, deployment, history }: Step, desired: 
   return outdatedService(desired, services, withStatuses(history, statuses));
 }
 
-/** Writes the records that differ, and starts the jobs. */
+/**
+ * Writes the services and policies of a deployment, deletes the services that it replaces, and starts its jobs. If a
+ * user has changed one of its services meanwhile, it writes nothing, and the deployment fails or rolls back.
+ */
 async function rollOut(work: Work): Promise<StatusChange> {
   const { deployment, desired, status } = work;
-  const context = await forWrites(work);
+  const context = await guardedContext(work);
   const stored = await readServices(context);
   const baseline = servicesIn(status.baseline?.services);
+  // The baseline has an entry for each service that the deployment changes or creates.
   const changed = [...desired.services.values()].filter(({ name }) =>
     Object.hasOwn(status.baseline?.services ?? {}, name),
   );
@@ -264,17 +289,20 @@ async function stopOutdatedRuns(context: SecretsContext, jobs: readonly Service[
   }
 }
 
-/** Waits until the changed services are ready, and then deletes those that the files have dropped. */
+/**
+ * Waits until the changed services are ready, deletes the records that the files no longer have, and returns the next
+ * state. A success is `unverified` if a service's route fails now, but failed before the deployment too.
+ */
 async function verify(work: Work): Promise<StatusChange> {
   const { context, deployment, status } = work;
   const { dropped = [], dropped_policies: policies, stack, unused_secrets: secrets } = deployment;
-  const unlessReady = await stateUnlessReady(work, dropped);
-  if (unlessReady) return unlessReady;
+  const stateIfNotReady = await waitForReadiness(work, dropped);
+  if (stateIfNotReady) return stateIfNotReady;
 
-  await deleteRecordsOf(await forWrites(work), stack, { services: dropped, policies, secrets });
-  // A renamed service gets its route only now.
-  const unlessRouted = dropped.length > 0 ? await stateUnlessReady(work, []) : undefined;
-  if (unlessRouted) return unlessRouted;
+  await deleteRecordsOf(await guardedContext(work), stack, { services: dropped, policies, secrets });
+  // A renamed service gets its route only after the old one is deleted, so wait again, now with no service leaving.
+  const stateIfNotRouted = dropped.length > 0 ? await waitForReadiness(work, []) : undefined;
+  if (stateIfNotRouted) return stateIfNotRouted;
 
   const statuses = await readEntries(context, 'service-status');
   const keys = new Set(status.services?.map((name) => keyOf(context.clusterId, 'service-status', name)));
@@ -284,26 +312,28 @@ async function verify(work: Work): Promise<StatusChange> {
 }
 
 /**
- * Waits for the services. Returns undefined if they become ready, and otherwise the next state: paused, cancelled,
- * rolling back, or failed if a rollback is not safe.
+ * Waits for the services of a deployment. Returns undefined if they become ready, and otherwise the next state: paused,
+ * cancelled, rolling back, or failed if a rollback is not safe. `leaving`: services that are deleted afterwards, whose
+ * routes are no conflict.
  */
-async function stateUnlessReady(work: Work, leaving: readonly string[]): Promise<StatusChange | undefined> {
+async function waitForReadiness(work: Work, leaving: readonly string[]): Promise<StatusChange | undefined> {
   const { context, deployment, desired, status } = work;
   const services = status.services ?? [];
-  const { failure, held } = await awaitServices(work, services, leaving);
+  const { failure, held: pauseReason } = await awaitServices(work, services, leaving);
 
   const stored = await readServices(context);
   const changedByUser = services.find((name) => !requestsSameRevision(stored.get(name), desired.services.get(name)));
   if (changedByUser !== undefined) return afterUserChange(work, changedByUser, stored);
-  if (!failure) return held === undefined ? undefined : { state: 'paused', message: held };
+  if (!failure) return pauseReason === undefined ? undefined : { state: 'paused', message: pauseReason };
 
   const { advice, ...cause } = failure;
   const decision = await checkRollback(work);
-  if ('blockedBy' in decision) return { failure: cause, ...adviceFields(advice), ...staysFailed(deployment, decision) };
+  if ('blockedBy' in decision)
+    return { failure: cause, ...adviceFields(advice), ...failedWithoutRollback(deployment, decision) };
 
   // The user need not roll back any more.
-  const remaining = advice && replaceAdvice(advice, rollbackAdvice(deployment.stack), 'deploy a fix');
-  return { state: 'rolling_back', message: 'rolling back', failure: cause, ...adviceFields(remaining) };
+  const adviceAfterRollback = advice && replaceAdvice(advice, rollbackAdvice(deployment.stack), 'deploy a fix');
+  return { state: 'rolling_back', message: 'rolling back', failure: cause, ...adviceFields(adviceAfterRollback) };
 }
 
 /**
@@ -320,7 +350,10 @@ async function afterUserChange(work: Work, name: string, stored: Map<string, Ser
   return { state: 'rolling_back', message: 'rolling back', failure };
 }
 
-/** Gives the verdict of `serviceRows`, which also ends the waits of the CLI. */
+/**
+ * Waits for services by the same rules as the CLI does. Returns their `failure`, even after the time limit; or else
+ * `held`, which is the reason if a rollout waits for a user. Throws `conflict` if the wait was interrupted.
+ */
 async function awaitServices(
   { context, deployment, desired, status }: Work,
   services: string[],
@@ -347,7 +380,10 @@ async function awaitUser({ context, status }: Work): Promise<StatusChange> {
 
 // ---------------------------------------------------------------- back
 
-/** Decides whether a rollback is safe. Its `guards` hold for as long as it stays so. */
+/**
+ * Decides whether a rollback is safe. Returns why not in `blockedBy`; or else the previous and the stored services, and
+ * `guards` that make the rollback's writes fail if a run or an instance behind this decision changes.
+ */
 async function checkRollback({ context, desired, status }: Work) {
   const [stored, instances, revisions, runs] = await Promise.all([
     readServices(context),
@@ -360,13 +396,16 @@ async function checkRollback({ context, desired, status }: Work) {
   const decision = decideRollback(status, { ...facts, instances: instances.map(({ record }) => record) });
   if ('blockedBy' in decision) return decision;
 
-  const kept = [...runs, ...instances]
+  const decisiveEntries = [...runs, ...instances]
     .filter(({ record }) => decision.mustNotChange.includes(record))
     .slice(0, maxGuards);
-  return { baseline, stored, guards: kept.map(({ key, modRevision }) => ({ key, modRevision })) };
+  return { baseline, stored, guards: decisiveEntries.map(({ key, modRevision }) => ({ key, modRevision })) };
 }
 
-function staysFailed({ stack }: KeptDeployment, decision: { blockedBy: string; isForData?: true }): StatusChange {
+function failedWithoutRollback(
+  { stack }: KeptDeployment,
+  decision: { blockedBy: string; isForData?: true },
+): StatusChange {
   const advice = advise`deploy a fix. If the previous version can read the data, roll back: ${commandFor('rollbackStack', { stack })}`;
   const message = `it is not rolled back, because ${decision.blockedBy}`;
   return { state: 'failed', message, ...(decision.isForData && adviceFields(advice)) };
@@ -378,15 +417,19 @@ async function withdraw(step: Step): Promise<StatusChange> {
   return { state: 'failed', message: 'nothing was changed' };
 }
 
-/** Restores the records and the settings from before the deployment. */
+/**
+ * Restores the services, policies, grants and settings from before a deployment, and deletes what it has created.
+ * Returns the state that verifies the rollback, or `failed` if a rollback is no longer safe.
+ */
 async function rollBack(work: Work): Promise<StatusChange> {
   const { deployment, desired, status } = work;
 
   // The rollout has continued since the decision, and a previous leader may have restored some records.
   const decision = await checkRollback(work);
-  if ('blockedBy' in decision) return { ...staysFailed(deployment, decision), partial: await isPartial(work) };
+  if ('blockedBy' in decision)
+    return { ...failedWithoutRollback(deployment, decision), partial: await isPartial(work) };
   const { guards, stored } = decision;
-  const context = await forWrites(work, guards);
+  const context = await guardedContext(work, guards);
 
   const plan = planRollback(status, desired, decision);
   const services: Service[] = [];
@@ -397,7 +440,7 @@ async function rollBack(work: Work): Promise<StatusChange> {
   await writeRecords(context, {
     services,
     policies: [...policiesIn(status.baseline?.policies).values()],
-    // Other services do not start after a run that has failed.
+    // Run the restored jobs again: the services that wait for them do not start after a failed run.
     jobs: services.filter(({ name }) => started.has(name)).filter((job) => awaitedOf(job) === 'run'),
     consent: { grants: await unrevokedGrants(context, status, stored) },
   });
@@ -427,18 +470,22 @@ async function unrevokedGrants(context: SecretsContext, status: DeploymentStatus
   return Object.fromEntries(before.filter(([service]) => granted.has(service) || !stored.has(service)));
 }
 
-/** Restores the variables, the domains and the current deployment of the stack, unless it has a later one by now. */
+/**
+ * Restores the secrets, the variables, the domains and the current deployment of the stack. Does nothing if the stack
+ * has a later deployment by now.
+ */
 async function restoreSettings(step: Step): Promise<void> {
   const { deployment, history } = step;
   const { number, stack } = deployment;
-  const context = await forWrites(step);
+  const context = await guardedContext(step);
   const undone = undoneDeployments(deployment, history);
   const { record } = await readValid(context, 'stack', [stack]);
   if (undone.length === 0 || record.deployment !== number) return;
 
-  // A value that an operator stores counts as that operator's choice.
+  // A deployer's secrets are not restored with an operator's role: they would then count as that operator's choice.
   const trusted = undone.filter((deployment) => isDeployer(context.principal) || !isOfDeployer(deployment));
-  for (const [name, version] of new Map(trusted.flatMap(({ previous }) => Object.entries(previous?.secrets ?? {}))))
+  const previousVersions = new Map(trusted.flatMap(({ previous }) => Object.entries(previous?.secrets ?? {})));
+  for (const [name, version] of previousVersions)
     await withSecrets(context, async (secrets) => {
       const { value } = await secrets.read({ scope: stack, name }, version);
       const stored = await readRecord(context, 'secret', [stack, name]);
@@ -459,17 +506,24 @@ async function restoreSettings(step: Step): Promise<void> {
 /** Returns the settings without the changes of a deployment. Stores the variables if a user has changed some since. */
 async function undoSettings(context: SecretsContext, current: Settings, deployment: KeptDeployment): Promise<Settings> {
   const restored = withoutDeployment(current, deployment);
-  const { found, left } = settingsOf(deployment);
-  const isUndone = [restored, left].some(({ variables }) => variables?.version === found.variables?.version);
+  const { found: settingsBefore, left: settingsAfter } = settingsOf(deployment);
+  const isUndone = [restored, settingsAfter].some(
+    ({ variables }) => variables?.version === settingsBefore.variables?.version,
+  );
   if (isUndone) return restored;
 
   const recordOf = ({ variables }: Settings): Stack => ({ stack: deployment.stack, ...(variables && { variables }) });
   const valuesOf = (settings: Settings) => readVariables(context, recordOf(settings));
-  const changes = undoneVariables(await valuesOf(current), await valuesOf(found), await valuesOf(left));
+  const changes = undoneVariables(
+    await valuesOf(current),
+    await valuesOf(settingsBefore),
+    await valuesOf(settingsAfter),
+  );
   const planned = await planVariables(context, recordOf(current), changes, false);
   return { ...restored, variables: await putVariables(context, recordOf(current), planned) };
 }
 
+/** Waits for the restored services. The deployment ends as `rolled_back` even if they are not ready, with a message. */
 async function verifyRollback(work: Work): Promise<StatusChange> {
   const { failure } = await awaitServices(work, work.status.services ?? [], []);
   const outcome = rolledBack(work, work.deployment);

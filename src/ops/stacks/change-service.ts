@@ -52,17 +52,17 @@ export async function* changeService(context: ChangeContext, input: ChangeInput)
   const changes = { databases, domains, variables };
   const orphanedOverrides = (await readOne(context, 'service', [name]))
     ? undefined
-    : await findLeftOverrides(context, name);
-  if (orphanedOverrides) return yield* removeLeft(context, orphanedOverrides, name, changes, options);
+    : await findStackWithOverrides(context, name);
+  if (orphanedOverrides) return yield* removeOrphanedOverrides(context, orphanedOverrides, name, changes, options);
   const { modRevision, record: service } = await readValid(context, 'service', [name]);
   for (const host of Object.keys(domains)) checkHostName(host);
   checkChanges(service, changes);
   const stack = service.stack === undefined ? undefined : await readStackRecord(context, service.stack);
-  const kept = stack && currentNumber(stack) > 0 && (await readContent(context, stack));
-  if (stack && kept && (await isInFiles(context, stack.stack, kept.content, service)))
-    return yield* changeInStack(context, { record: stack, ...kept }, service, changes, options);
+  const lastDeployment = stack && currentNumber(stack) > 0 && (await readContent(context, stack));
+  if (stack && lastDeployment && (await isInFiles(context, stack.stack, lastDeployment.content, service)))
+    return yield* changeInStack(context, { record: stack, ...lastDeployment }, service, changes, options);
   const hosts = Object.keys(domains).filter((host) => domains[host]);
-  const open = openHostWarnings(service, hosts).map((message) => ({ type: 'warning', message }) as const);
+  const openHostEvents = openHostWarnings(service, hosts).map((message) => ({ type: 'warning', message }) as const);
   if (Object.values(variables).some((value) => value !== null))
     yield {
       type: 'warning',
@@ -77,34 +77,34 @@ export async function* changeService(context: ChangeContext, input: ChangeInput)
   if (hosts.length > 0) await refuseTakenRoutes(context, await planChanges(context, records.manifests));
   const { dryRun, showValues: _plain, ...consent } = options;
   const preview = { ...(await diffRecords(context, records, consent)), warnings: [] };
-  const chosen = chosenJobs(record, changes);
-  const planted = preview.changes.find(
-    ({ action, id, kind }) => kind === 'service' && action === 'create' && !chosen.includes(id),
+  const requestedJobs = chosenJobs(record, changes);
+  const unrequestedJob = preview.changes.find(
+    ({ action, id, kind }) => kind === 'service' && action === 'create' && !requestedJobs.includes(id),
   );
-  if (planted && service.stack !== undefined)
+  if (unrequestedJob && service.stack !== undefined)
     throw refusal(
       service,
-      `its record asks for a new database (${planted.id}), which any deployer of its stack may have written`,
+      `its record asks for a new database (${unrequestedJob.id}), which any deployer of its stack may have written`,
       'Detach that database, or attach it yourself',
     );
   if (dryRun) {
-    yield* open;
+    yield* openHostEvents;
     yield { type: 'preview', preview };
     return [];
   }
   yield { type: 'planned', changes: preview.changes };
   const written = await applyRecords(context, records, consent);
   yield { type: 'written', records: written };
-  if (isComplete(written)) yield* open;
+  if (isComplete(written)) yield* openHostEvents;
   return written;
 }
 
-async function findLeftOverrides(context: ChangeContext, service: string): Promise<Stack | undefined> {
+async function findStackWithOverrides(context: ChangeContext, service: string): Promise<Stack | undefined> {
   return (await readRecords(context, 'stack')).find(({ overrides = {} }) => Object.hasOwn(overrides, service));
 }
 
 /** Removes domains and databases that the record of a stack keeps for a deleted service. */
-async function* removeLeft(
+async function* removeOrphanedOverrides(
   context: ChangeContext,
   stackRecord: Stack,
   name: string,
@@ -135,8 +135,8 @@ async function* removeLeft(
 }
 
 /**
- * Checks whether a deployment would replace the record of a service; manifests can add others to a stack. Throws
- * `invalid_argument` for one whose profile is not enabled.
+ * Checks whether a service comes from the stack's compose files, and not from a manifest. If the files are refused, it
+ * counts as one of theirs. Throws `invalid_argument` for a service whose profile is not enabled.
  */
 async function isInFiles(
   context: ChangeContext,
@@ -166,30 +166,35 @@ async function* changeInStack(
   options: Consent & DryRun,
 ): Changing {
   const { name } = service;
-  const { overrides: all = {}, stack } = record;
-  const before = overridesOf(all, name);
+  const { overrides: allOverrides = {}, stack } = record;
+  const before = overridesOf(allOverrides, name);
   const prefix = serviceVariable(name, '');
-  const names =
+  const variableNames =
     record.variables?.names.flatMap((name) => (name.startsWith(prefix) ? name.slice(prefix.length) : [])) ?? [];
-  const missing = firstMissing(before, names, changes);
+  const missing = firstMissing(before, variableNames, changes);
   if (missing !== undefined) throw refusal(service, `${missing} was not added in the cluster`, whereToChange(record));
-  const own = changedLists(service, before, changes) as ServiceOverrides;
-  const overrides = overridesWith(all, name, own);
+  const serviceOverrides = changedLists(service, before, changes) as ServiceOverrides;
+  const overrides = overridesWith(allOverrides, name, serviceOverrides);
   checkChange('stack', [stack], { ...record, overrides });
   // A database replaces an environment variable with its name.
-  const replaced = names.filter((name) => ownField(changes.databases, name)).map((name) => [name, null] as const);
+  const replacedVariables = variableNames
+    .filter((name) => ownField(changes.databases, name))
+    .map((name) => [name, null] as const);
   const setVariables = Object.fromEntries(
-    [...replaced, ...Object.entries(changes.variables)].map(([key, value]) => [serviceVariable(name, key), value]),
+    [...replacedVariables, ...Object.entries(changes.variables)].map(([key, value]) => [
+      serviceVariable(name, key),
+      value,
+    ]),
   );
-  const others = [
+  const domainAndDatabaseChanges = [
     ...Object.entries(changes.domains).map(([host, domain]) => `${domain ? 'new' : 'removed'} domain ${host}`),
     ...Object.entries(changes.databases).map(([env, database]) => `${database ? 'new' : 'removed'} database in ${env}`),
   ];
   const origin = {
-    type: others.length > 0 ? 'overrides' : 'variables',
-    subject: subjectOf([...others, ...Object.keys(setVariables)]),
+    type: domainAndDatabaseChanges.length > 0 ? 'overrides' : 'variables',
+    subject: subjectOf([...domainAndDatabaseChanges, ...Object.keys(setVariables)]),
   } as const;
-  const jobs = chosenJobs({ ...service, databases: own.databases ?? [] }, changes);
+  const jobs = chosenJobs({ ...service, databases: serviceOverrides.databases ?? [] }, changes);
   const input = { ...options, stack, bundle: content.bundle, basedOn: deployment.number, origin, setVariables };
   return yield* redeploy(context, content, input, { type: 'edit', seen: {}, changed: [], overrides, jobs });
 }

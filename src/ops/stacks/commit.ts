@@ -68,6 +68,7 @@ export async function remoteOf(
     return { url, ...(key && { private_key: key.private_key }), ...(hostKey !== undefined && { host_key: hostKey }) };
   }
   const text = (await readText(context, gitSecret(stack, 'token'))) ?? '';
+  // The secret is `URL\nTOKEN`, so that a token is sent only to the URL for which it was given.
   return text.startsWith(`${url}\n`) ? { url, token: text.slice(url.length + 1) } : { url };
 }
 

@@ -60,7 +60,8 @@ export async function* stackVariables(
 }
 
 /**
- * Selects the services with permanent instances, and the cron jobs. Throws `invalid_argument` if another one is named.
+ * Selects the long-running services and the cron jobs. Other jobs, and services without `run`, are skipped; if the user
+ * has named one, it throws `invalid_argument`.
  */
 async function* selectPermanent(context: OpContext, part: StackPart): AsyncGenerator<MessageEvent, Service[]> {
   const selected = yield* selectServices(context, part);
@@ -99,6 +100,7 @@ function start(context: OpContext, name: string): Promise<Changed> {
   return changeRecord(context, 'service', [name], ({ stopped: _stopped, ...service }) => service);
 }
 
+/** Selects the services to start: all, or the named ones with their stopped dependencies. */
 async function* selectToStart(context: OpContext, part: StackPart): AsyncGenerator<MessageEvent, Service[]> {
   const named = yield* selectPermanent(context, part);
   return part.services?.length
@@ -124,8 +126,8 @@ export async function* restartStack(context: OpContext, part: StackPart): AsyncG
   const selected = yield* selectToStart(context, part);
   // A cron job has no instances to replace.
   const services = selected.filter((service) => awaitedOf(service) === 'instances' || service.stopped);
-  const named = part.services?.length ? selected.find((service) => !services.includes(service)) : undefined;
-  if (named) throw notPermanent(named);
+  const namedCronJob = part.services?.length ? selected.find((service) => !services.includes(service)) : undefined;
+  if (namedCronJob) throw notPermanent(namedCronJob);
   for (const service of services) {
     if (updateSettingsOf(service).paused) throw pausedError(service.name);
     await checkGranted(context, service);

@@ -45,7 +45,10 @@ export interface ConvertedFacts extends StoredFacts {
   composeProject: OldProject | undefined;
 }
 
-/** Yields the findings, and returns the facts with the conversion. Throws as `deployStack`. */
+/**
+ * Converts the compose files to services in two passes: first alone, then with the data, containers and networks that
+ * the nodes already have for them. Yields the findings, and returns all facts for the plan. Throws as `deployStack`.
+ */
 export async function* convertForNodes(
   context: StackContext,
   request: StackRequest,
@@ -53,21 +56,31 @@ export async function* convertForNodes(
 ): AsyncGenerator<StackEvent, ConvertedFacts> {
   const { bundle, isPreview, stack, takeOver } = request;
   const { overrides, services, variables } = stored;
-  const last = await readLastTakeover(context, stack);
-  const earlierTakeover = last.record?.phase === 'running' ? last.record : undefined;
-  const known = isPreview ? [] : services;
+  const lastTakeover = await readLastTakeover(context, stack);
+  const earlierTakeover = lastTakeover.record?.phase === 'running' ? lastTakeover.record : undefined;
+  const alreadyReported = isPreview ? [] : services;
 
-  const input = { bundle, stack, clusterVariables: variables.values, overrides, known, isDeployment: true };
-  const unplaced = yield* beginConversion(context, input, services);
+  const input = {
+    bundle,
+    stack,
+    clusterVariables: variables.values,
+    overrides,
+    known: alreadyReported,
+    isDeployment: true,
+  };
+  const firstPass = yield* beginConversion(context, input, services);
   const isTakenOver = services.length > 0 && earlierTakeover !== undefined;
-  const volumeFacts = await readVolumeFacts(context, request, unplaced.conversion, { present: services, isTakenOver });
+  const volumeFacts = await readVolumeFacts(context, request, firstPass.conversion, { present: services, isTakenOver });
   checkNamedNodes(volumeFacts);
 
-  const composeProject = yield* findOldProject(context, volumeFacts, { isAsked: takeOver !== undefined, last });
+  const composeProject = yield* findOldProject(context, volumeFacts, {
+    isAsked: takeOver !== undefined,
+    last: lastTakeover,
+  });
   const found = { ...stored, volumeFacts, composeProject };
-  const { placed, placement } = yield* findPlaces(context, request, { ...found, conversion: unplaced.conversion });
-  const conversion = yield* finishConversion(unplaced, placement);
-  yield* warnAboutDowntime(conversion.services, known);
+  const { placed, placement } = yield* findPlaces(context, request, { ...found, conversion: firstPass.conversion });
+  const conversion = yield* finishConversion(firstPass, placement);
+  yield* warnAboutDowntime(conversion.services, alreadyReported);
 
   const facts = { ...found, conversion, placed };
   conversion.services = yield* withTakenContainers(context, request, facts, earlierTakeover);
@@ -102,7 +115,10 @@ async function readVolumeFacts(
   };
 }
 
-/** Asks the nodes for the data and the networks that the files name, and places the remaining paths. */
+/**
+ * Decides where the data of a stack is: asks the nodes for existing data and external networks, and chooses a volume or
+ * directory for each remaining relative path. Returns those places, and the input for the second conversion.
+ */
 async function* findPlaces(
   context: StackContext,
   { basis, bundle }: StackRequest,
@@ -163,14 +179,14 @@ async function* withAllowedNames(
   facts: ConvertedFacts,
 ): AsyncGenerator<MessageEvent, Service[]> {
   const { composeProject, conversion, otherServices, volumeFacts } = facts;
-  const staying = prune === true ? inactiveServices(facts) : unlistedServices(facts);
+  const remainingServices = prune === true ? inactiveServices(facts) : unlistedServices(facts);
   const containers = composeProject ? [] : await findOldNames(context, volumeFacts);
-  const holders = { services: [...otherServices, ...staying], containers };
+  const nameOwners = { services: [...otherServices, ...remainingServices], containers };
   const nameFacts = { ...volumeFacts, mayGrant: volumeFacts.mayGrant && basis.type === 'own' };
 
-  const named = await compute(context, () =>
-    conversion.services.map((service) => withAllowedName(service, nameFacts, holders)),
+  const results = await compute(context, () =>
+    conversion.services.map((service) => withAllowedName(service, nameFacts, nameOwners)),
   );
-  for (const { warning: message } of named) if (message !== undefined) yield warning(message);
-  return named.map(({ service }) => service);
+  for (const { warning: message } of results) if (message !== undefined) yield warning(message);
+  return results.map(({ service }) => service);
 }

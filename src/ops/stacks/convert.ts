@@ -53,7 +53,11 @@ export async function* convertRecords(
   return yield* finishConversion(unplaced);
 }
 
-/** Converts the files as far as that needs no node. Throws as `convertRecords`, and yields findings only then. */
+/**
+ * Converts compose files without facts from the nodes, and returns the result with a function that repeats it with
+ * them. `running`: the stack's deployed services. If a key is refused, it yields the findings and throws as
+ * `convertRecords`.
+ */
 export async function* beginConversion(
   context: ParseContext,
   { bundle, clusterVariables = {}, isDeployment = false, known = [], overrides, stack }: ConversionInput,
@@ -73,6 +77,7 @@ export async function* beginConversion(
     overrides,
     ...(stack !== undefined && { stack }),
   };
+  // This pass only finds the images: the conversion needs the volumes that they declare.
   const first = await parse(context, 'compose', bundle, input);
   checkCount(context, first.services.length);
 
@@ -84,7 +89,10 @@ export async function* beginConversion(
   return { conversion, convertWith, built };
 }
 
-/** Yields the findings and returns the records. Throws as `convertRecords`. */
+/**
+ * Repeats the conversion with the facts from the nodes, if there are any, and yields its findings. Returns the records,
+ * with ids in place of the names of built images. Throws as `convertRecords`.
+ */
 export async function* finishConversion(
   unplaced: Unplaced,
   placement?: Placement,
@@ -92,7 +100,7 @@ export async function* finishConversion(
   const conversion = placement ? await unplaced.convertWith(placement) : unplaced.conversion;
   yield* checkFindings(conversion);
 
-  // Other names stay: a deployer could have pinned them in the running services.
+  // Only images that the files build get an id: a deployer could have planted others in the running services.
   const ids = new Map([...unplaced.built].filter(([name]) => conversion.builds.some(({ image }) => image === name)));
   return { ...conversion, services: conversion.services.map((service) => withBuiltImage(service, ids)) };
 }

@@ -53,7 +53,7 @@ export async function* deleteStack(
   await refuseServerInUse(context, names);
   const record = await readRecord(context, 'stack', [stack]);
   const data = [
-    ...describeKept(stack, await readKeptData(context, stack, services)),
+    ...describeHowToDeleteData(stack, await readKeptData(context, stack, services)),
     ...(await describeDatabases(context, stack)),
   ];
   const deletion: Deletion = { stack, names, record, data, purge };
@@ -69,7 +69,7 @@ export async function* deleteStack(
   const secrets = await secretNames(context, stack);
   const records = yield* deleteWithSecrets(context, stack, [...present.services, ...present.policies], secrets);
   const deletesHistory = isComplete(records) && data.length === 0;
-  const failure = deletesHistory ? await deleteRecord(context, stack, secrets) : undefined;
+  const failure = deletesHistory ? await deleteHistory(context, stack, secrets) : undefined;
   if (failure && purge) records.push(failure);
   yield { type: 'deleted', records };
 
@@ -97,7 +97,7 @@ interface Deletion {
 /** Checks whether the record of a stack, or one of that record's secrets, exists. */
 async function hasLeftovers(context: SecretsContext, stack: string): Promise<boolean> {
   if (await readOne(context, 'stack', [stack])) return true;
-  return (await secretNames(context, stack)).some(isOfRecord(stack));
+  return (await secretNames(context, stack)).some(isHistoryOrVariablesSecret(stack));
 }
 
 /** Names what is deleted with the record of a stack. */
@@ -152,11 +152,11 @@ function* describeHistoryAndSecrets(
       message: 'If you deploy it again, its services get the domains and databases that were added to them',
     };
 
-  const created = secrets.filter((name) => !isOfDeployment(name) && !isOfRecord(stack)(name));
-  if (created.length > 0)
+  const userSecrets = secrets.filter((name) => !isOfDeployment(name) && !isHistoryOrVariablesSecret(stack)(name));
+  if (userSecrets.length > 0)
     yield {
       type: 'note',
-      message: `Its secrets stay, and are used if you deploy the stack again: ${created.join(', ')}`,
+      message: `Its secrets stay, and are used if you deploy the stack again: ${userSecrets.join(', ')}`,
     };
 }
 
@@ -181,23 +181,23 @@ function toKeptVolume({ node_id, service, slot, sources }: Volume): KeptVolume {
   return { kind: 'volume', id: `${service}/${slot}`, action: 'kept', node_id, sources };
 }
 
-/** Returns the record of a stack for which the controller deploys nothing more. */
+/** Returns the stack's record without its source, and with all its deployments so far marked as cancelled. */
 function withoutDeployments(record: Stack, [latest]: readonly KeptDeployment[]) {
   const cancelled = Math.max(currentNumber(record), latest?.number ?? 0);
   return { ...record, source: undefined, ...(cancelled > 0 && { cancelled }) };
 }
 
-const isOfRecord = (stack: string) => (name: string) =>
+const isHistoryOrVariablesSecret = (stack: string) => (name: string) =>
   [variablesSecret, deploymentsSecret].some((of) => of(stack).name === name);
 const purgeCommand = (stack: string): Advice => commandFor('deleteStack', { stack, confirm: true, purge: true });
 
 /** Says for each service and slot with data how to delete it. */
-function describeKept(stack: string, { services, slots }: KeptData): (string | Advice)[] {
+function describeHowToDeleteData(stack: string, { services, slots }: KeptData): (string | Advice)[] {
   const ofSlots = slots.map(({ service, slot, sources = [] }) => {
-    const own = sources.filter((source) => stackInName(source) === stack);
-    const commands = own.map((name) => commandFor('deleteVolume', { name, confirm: true }));
+    const stackVolumes = sources.filter((source) => stackInName(source) === stack);
+    const commands = stackVolumes.map((name) => commandFor('deleteVolume', { name, confirm: true }));
     // The cluster deletes no directory of a machine, and other volumes may have other users.
-    if (own.length === 0 || own.length < sources.length)
+    if (stackVolumes.length === 0 || stackVolumes.length < sources.length)
       commands.push(
         advise`delete its files on the node yourself; as an operator: ${releaseVolumeCommand(`${service}/${slot}`)}`,
       );
@@ -214,25 +214,25 @@ function describeKept(stack: string, { services, slots }: KeptData): (string | A
 /** Says for each database that the stack has or may have on a shared server how to delete it. */
 async function describeDatabases(context: SecretsContext, stack: string): Promise<(string | Advice)[]> {
   const all = await readRecords(context, 'service');
-  const seen = all
+  const visibleDatabases = all
     .flatMap((server) => (server.stack === stack ? [] : databasesOn(server, all)))
     .filter((database) => database.stack === stack);
   // A role for stacks hides the server and its jobs, but not the secret with the URL.
-  const hidden = (context.stacks ? await secretNames(context, stack) : []).flatMap((name) => {
+  const hiddenTexts = (context.stacks ? await secretNames(context, stack) : []).flatMap((name) => {
     const [, server] = /^database\.([^.]+)\.[^.]+\.url$/.exec(name) ?? [];
     if (server === undefined || all.some((service) => service.name === server)) return [];
     const command = secretCommand('delete', { scope: stack, name });
     return advise`It may have a database on ${server}, which is deleted or hidden from your role. If that database no longer exists: ${command}`;
   });
-  const visibleTexts = seen.map(
+  const visibleTexts = visibleDatabases.map(
     (database) =>
       advise`For the database ${sqlNameOf(database)}: drop it in ${commandFor('databaseShell', { server: database.server })}; ${commandFor('deleteRecords', { kind: 'service', ids: [jobNameOf(database)] })}`,
   );
-  return [...visibleTexts, ...hidden];
+  return [...visibleTexts, ...hiddenTexts];
 }
 
 /** Deletes the deployments and the record of a stack, and then its secrets. Returns the failure, if there is one. */
-async function deleteRecord(
+async function deleteHistory(
   context: SecretsContext,
   stack: string,
   secrets: readonly string[],
@@ -242,7 +242,7 @@ async function deleteRecord(
     const failure = (await Promise.all(found.map((entry) => deleteFound(context, entry)))).find(({ error }) => error);
     if (failure) return failure;
   }
-  for (const id of secrets.filter(isOfRecord(stack)).map((name) => ({ scope: stack, name }))) {
+  for (const id of secrets.filter(isHistoryOrVariablesSecret(stack)).map((name) => ({ scope: stack, name }))) {
     const failure = await withSecrets(context, (port) => port.delete(id)).then(() => undefined, asPhotonError);
     if (failure)
       return {
@@ -270,6 +270,7 @@ function sharedWithOthers(kept: readonly Volume[], all: readonly Volume[]): stri
   });
 }
 
+/** Returns the lines that list the data that stays, and the commands that delete the stack's own volumes. */
 function describeData(volumes: readonly Volume[], services: readonly Service[]): (string | Advice)[] {
   const places = volumes.map(
     ({ node_id: node, service, slot, sources }) => `  ${service}/${slot} on ${node}: ${sources.join(', ')}`,

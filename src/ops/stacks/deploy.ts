@@ -41,7 +41,11 @@ export async function* deployStack(
   return yield* deployBundle(context, input, { type: 'own' });
 }
 
-/** Deploys as `deployStack` does, also a bundle that its user has not written. */
+/**
+ * Plans a deployment, checks its grants, sends its images and directories to the nodes, and stores it for the
+ * controller. `basis` says where the files come from, such as the user, a commit or a template, and so how far they are
+ * trusted. Returns and throws as `deployStack`.
+ */
 export async function* deployBundle(
   caller: StackContext | (StackContext & ImagesContext),
   input: DeployInput,
@@ -67,7 +71,10 @@ export async function* deployBundle(
   return deployed;
 }
 
-/** Returns the grants that the deployment needs. Throws `GrantNeeded` unless an operator has confirmed them. */
+/**
+ * Returns the grants that the deployment needs. Throws `GrantNeeded` unless an operator has confirmed them, and
+ * `invalid_argument` if they would cover images or files that the operator has not seen.
+ */
 async function authorize(context: StackContext, request: StackRequest, planned: PlannedStack): Promise<GrantChange[]> {
   const { basis, bundle, stack } = request;
   const { changes, facts, takeover } = planned;
@@ -96,16 +103,19 @@ async function* sendToNodes(
   { changes, facts: { placed, services } }: PlannedStack,
 ): AsyncGenerator<StackEvent> {
   const findImage = 'findImage' in context && basis.type === 'own' ? context.findImage : undefined;
-  const running = builtImagesOf(services);
+  const runningImages = builtImagesOf(services);
   const toSend = Object.fromEntries(
-    Object.entries(built).filter(([name, id]) => !isKept(basis) || running.get(name) !== id),
+    Object.entries(built).filter(([name, id]) => !isKept(basis) || runningImages.get(name) !== id),
   );
   if (Object.keys(toSend).length > 0)
     yield* sendBuiltImages(context, { built: toSend, findImage, stack }, servicesOf(changes));
 
   const mounted = services.flatMap(({ run }) => run?.volumes?.map(({ source }) => source) ?? []);
-  const unkept = placed.transfers.filter(({ archive }) => archive.bytes === 0 && !mounted.includes(archive.volume));
-  for (const { name } of unkept)
+  // An archive of 0 bytes is one of which an earlier deployment has kept only the hash.
+  const missingArchives = placed.transfers.filter(
+    ({ archive }) => archive.bytes === 0 && !mounted.includes(archive.volume),
+  );
+  for (const { name } of missingArchives)
     yield {
       type: 'warning',
       message: `${name} was too large to keep. An instance waits if its node no longer has these files`,
@@ -136,11 +146,11 @@ async function readContentToKeep(context: StackContext, request: StackRequest, f
   const { bundle } = request;
   const { conversion, overrides, placed, state, variables } = facts;
   const archives = await readArchives(context.directories, placed.transfers, maxPlainContentBytes / 2);
-  const isOwn = ([name]: [string, string]): boolean => !conversion.usedVariables.includes(name);
+  const isNotFromCluster = ([name]: [string, string]): boolean => !conversion.usedVariables.includes(name);
   const content: Content = {
     bundle: {
       ...bundle,
-      variables: Object.fromEntries(Object.entries(bundle.variables).filter(isOwn)),
+      variables: Object.fromEntries(Object.entries(bundle.variables).filter(isNotFromCluster)),
       built: Object.fromEntries(builtImagesOf(conversion.services)),
       archives: { ...bundle.archives, ...archives },
     },
@@ -165,13 +175,13 @@ function grantOptionsOf(request: StackRequest, { facts, plan }: PlannedStack): G
 function refuseUnseenImages(
   changes: readonly Change[],
   grants: readonly GrantChange[],
-  built: readonly string[],
+  seenImages: readonly string[],
 ): void {
   for (const { base, manifest, record } of changes.filter(isService)) {
     const service = record as Service;
     const { after, before } = grants.find((grant) => grant.service === service.name) ?? {};
     const stored = { service: base as Service | undefined, grant: before };
-    if (after && grantsUnseenImage({ before: stored, after: { service, grant: after } }, built))
+    if (after && grantsUnseenImage({ before: stored, after: { service, grant: after } }, seenImages))
       throw new PhotonError('invalid_argument', 'no grant covers the image of its last build; nothing was written', {
         where: manifest.name,
         next: 'Add --build, so that the grant is for an image that you have built',
@@ -179,7 +189,10 @@ function refuseUnseenImages(
   }
 }
 
-/** Throws `invalid_argument` if a deployment without a build would do nothing but pause the deployments from git. */
+/**
+ * Throws `invalid_argument` if local files without `--build` would change nothing in a stack that follows git. Such a
+ * deployment would only pause the deployments from git, which the user hardly intends.
+ */
 function refuseOnlyPause(request: StackRequest, { changes, facts, plan: { deleted } }: PlannedStack): void {
   const { conversion, state } = facts;
   const { git } = state.record.source ?? {};

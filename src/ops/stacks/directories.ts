@@ -68,16 +68,20 @@ async function archiveOf(files: ComposeBundle['files'], root: string): Promise<B
   return Buffer.concat(chunks);
 }
 
-/** Returns the directories of a bundle, and for all others those of `local`. */
+/**
+ * Returns a reader of directories that prefers the bundle's own content, a template's files or kept archives, and reads
+ * all other paths from `local`.
+ */
 export function withArchives(
   local: LocalDirectories,
   { archives = {}, files, template_files: templateFiles }: ComposeBundle,
 ): LocalDirectories {
-  // From its texts, so that an edit of one counts. The depth limits how many archives have the same text.
-  const isOfTexts = (path: string): boolean =>
+  // A template's directory is packed from its files, so that edits count. The limit on depth bounds how many nested
+  // archives can repeat one file.
+  const isTemplatePath = (path: string): boolean =>
     templateFiles !== undefined && Object.hasOwn(files, path) && path.split('/').length < 16;
   const bytesOf = async (path: string) =>
-    isOfTexts(path)
+    isTemplatePath(path)
       ? archiveOf(files, path)
       : Object.hasOwn(archives, path)
         ? Buffer.from(archives[path] ?? '', 'base64')
@@ -92,7 +96,7 @@ export function withArchives(
       yield* bytes ? [bytes] : local.read(path);
     },
     isMissing: (path) => local.isMissing(path),
-    writers: async (path) => (isOfTexts(path) || Object.hasOwn(archives, path) ? [] : local.writers(path)),
+    writers: async (path) => (isTemplatePath(path) || Object.hasOwn(archives, path) ? [] : local.writers(path)),
   };
 }
 
@@ -167,8 +171,9 @@ const nodesAtOnce = 8;
 type PathFacts = PlaceFacts & { basis: Basis; wasCommit: boolean };
 
 /**
- * Chooses a place for each relative path that was not `found` on a node, and reports it. Writes nothing.
- * Throws `invalid_argument` if a directory or its change can't be sent.
+ * Chooses a volume or a directory for each relative mount path that was not `found` on a node, and yields messages
+ * about that. Returns these places, and the local directories to send. Writes nothing. Throws `invalid_argument` if a
+ * directory or its change can't be sent.
  */
 export async function* placePaths(
   context: StackContext,
@@ -178,10 +183,11 @@ export async function* placePaths(
 ): AsyncGenerator<MessageEvent, Placed> {
   const placed: Placed = { places: new Map(found), transfers: [], unsent: new Map() };
   const copied: RelativePath[] = [];
-  for (const missing of relative.filter(({ path }) => !found.has(path))) {
-    const { isWritten, name, path } = missing;
-    const decision = await compute(context, () => decidePlace(missing, facts));
-    if (decision.state === 'copied') copied.push(missing);
+  for (const relativePath of relative.filter(({ path }) => !found.has(path))) {
+    const { isWritten, name, path } = relativePath;
+    // `copied`: containers get the files without a mount. `filled`: the volume has data already.
+    const decision = await compute(context, () => decidePlace(relativePath, facts));
+    if (decision.state === 'copied') copied.push(relativePath);
     if (!('place' in decision)) continue;
 
     if (decision.moved && (await context.directories.isMissing(decision.place.source))) {
@@ -190,16 +196,16 @@ export async function* placePaths(
       continue;
     }
 
-    const comparison = await compareWithLocal(context.directories, missing, decision, facts);
+    const comparison = await compareWithLocal(context.directories, relativePath, decision, facts);
     const { isCurrent, local, place } = comparison;
     placed.places.set(path, place);
     if (decision.state === 'filled' && !isWritten) placed.unsent.set(place.source, name);
     if (local && isCurrent) {
       const archive = { volume: place.source, ...local };
-      placed.transfers.push({ isWritten, name, path, archive, nodes: nodesFor(missing, facts) });
+      placed.transfers.push({ isWritten, name, path, archive, nodes: nodesFor(relativePath, facts) });
     }
 
-    const message = describePlace(missing, comparison, facts);
+    const message = describePlace(relativePath, comparison, facts);
     if (message) yield message;
   }
 
@@ -295,8 +301,8 @@ function warnAboutUnsentChanges(
 }
 
 /**
- * Reads the records that say where data is. Throws `invalid_record` if the place of the stack's data may be in an
- * invalid one.
+ * Reads the nodes, volumes and grants, and whether the caller may grant. Throws `invalid_record` if a volume record of
+ * one of the stack's services is invalid: the place of its data is then unknown.
  */
 export async function readFacts(
   context: StackContext,
@@ -323,7 +329,10 @@ export async function readFacts(
   };
 }
 
-/** Returns the size and hash of a local path that is sent to a node. Throws if a local container writes to it. */
+/**
+ * Returns the size and hash of a local file or directory; undefined if there is none. Throws if a local container
+ * writes to it. For a volume that is `filled` already, errors are ignored, except in the deployment of a commit.
+ */
 async function measure(
   directories: LocalDirectories,
   { isWritten, kind, name, path }: RelativePath,
@@ -331,7 +340,7 @@ async function measure(
   isCommit: boolean,
 ) {
   if (kind !== 'directory' && kind !== 'file') return undefined;
-  // Its files are only compared. A commit must not succeed without that.
+  // These files are only compared with the volume, not sent. For a commit, that comparison is required.
   if (state === 'filled' && !isCommit) return directories.measure(path).catch(() => undefined);
   const writers = isWritten ? await directories.writers(path) : [];
   if (writers.length === 0) return directories.measure(path);

@@ -34,8 +34,9 @@ export function checkNamedNodes({ dataOn = [], ignoreDataOn = [], nodes }: Exist
 }
 
 /**
- * Returns the data that the services get. Throws as `warningsFor` and `decideExisting`. A commit gets no data of a
- * node, even if an operator approves it: it chooses the names to search for.
+ * Asks the nodes for existing data of the stack, such as from Docker Compose, and returns what the services adopt. A
+ * caller that may not grant gets none, and an error if a node has a project of that name. The same holds for a commit,
+ * even if approved: it chooses the names to search for. Throws as `warningsFor` and `decideExisting`.
  */
 export async function findExisting(
   context: AgentsContext,
@@ -62,23 +63,23 @@ export async function findExisting(
     );
     return decide(answers, errors);
   }
-  const isKnown = await compute(context, () => desired.some((service) => hasRun(service, facts)));
-  const asked = isKnown ? [] : nodes;
+  const hasRunBefore = await compute(context, () => desired.some((service) => hasRun(service, facts)));
+  const asked = hasRunBefore ? [] : nodes;
   const { answers, errors } = await askAll(context, asked, (agents, id, signal) =>
     agents.hasProject(id, stack, signal),
   );
-  const found = nodes.filter(({ node_id: id }) => answers.get(id));
-  if (found.length === 0 && dataOn.length > 0)
+  const nodesWithProject = nodes.filter(({ node_id: id }) => answers.get(id));
+  if (nodesWithProject.length === 0 && dataOn.length > 0)
     throw refusal(
       'only an operator can give a stack the data of a node',
       'Ask an operator to deploy the stack, or leave out --data-on',
     );
-  if (found.length === 0) return decide(new Map(), errors);
+  if (nodesWithProject.length === 0) return decide(new Map(), errors);
   throw refusal(
-    `Docker Compose has data of a project ${stack} on ${found.map(({ node_id: id }) => id).join(', ')}, which only an operator can grant`,
+    `Docker Compose has data of a project ${stack} on ${nodesWithProject.map(({ node_id: id }) => id).join(', ')}, which only an operator can grant`,
     isCommit
       ? 'An operator deploys the stack once from local files, and then with --from and --prune. To deploy without that data, choose another name for the stack'
-      : `Ask an operator to deploy the stack. To deploy without that data, choose another name for the stack; or rename its volumes, and add ${ignoring(found)}`,
+      : `Ask an operator to deploy the stack. To deploy without that data, choose another name for the stack; or rename its volumes, and add ${ignoring(nodesWithProject)}`,
   );
 }
 
@@ -95,7 +96,7 @@ export async function askAll<T>(
   );
 }
 
-/** Checks whether a node will give no response later either. */
+/** Checks whether an error means that a node's policy or configuration refuses the request, so a retry cannot help. */
 export function isTurnedOff(error: PhotonError | undefined): boolean {
   return error?.code === 'policy_refused' || error?.code === 'unsupported';
 }
@@ -113,21 +114,21 @@ function warningsFor(
   const describe = (...ids: string[]): string =>
     `could not ask ${ids.join(', ')} for existing data of the stack: ${errors.get(ids[0] ?? '')?.message}`;
   const isNamed = ({ node_id: id }: Node): boolean => dataOn.includes(id);
-  const failed = nodes.filter((node) => errors.has(node.node_id) && (relevant.includes(node) || isNamed(node)));
-  const silent = failed.filter((node) =>
+  const failedNodes = nodes.filter((node) => errors.has(node.node_id) && (relevant.includes(node) || isNamed(node)));
+  const blockingNodes = failedNodes.filter((node) =>
     isNamed(node) ? relevant.includes(node) : needed.includes(node) && !isTurnedOff(errors.get(node.node_id)),
   );
-  if (silent.length === 0)
-    return failed.map(({ node_id: id }) =>
+  if (blockingNodes.length === 0)
+    return failedNodes.map(({ node_id: id }) =>
       escapeInvisible(`${describe(id)}. The deployment continues without its response`),
     );
-  const problem = describe(...silent.map(({ node_id: id }) => id));
+  const problem = describe(...blockingNodes.map(({ node_id: id }) => id));
   if (isCommit)
     throw new PhotonError('api_unreachable', escapeInvisible(problem), {
       next: 'Start the node, or exclude it with deploy.placement',
     });
   throw refusal(
     problem,
-    `Deploy again when the node responds. If it has no such data, add ${ignoring(silent)}, or exclude it with deploy.placement`,
+    `Deploy again when the node responds. If it has no such data, add ${ignoring(blockingNodes)}, or exclude it with deploy.placement`,
   );
 }

@@ -57,7 +57,10 @@ export interface Facts extends ConvertedFacts, Pick<Provision, 'writeShared'> {
   runs: Map<string, JobRun[]>;
 }
 
-/** Yields the findings and the notes about the input, and returns the facts. Throws as `deployStack`. */
+/**
+ * Collects what the plan of a deployment needs: the stored state of the stack, its converted services, their secrets,
+ * and the changes against the store. Yields findings and notes about the input. Throws as `deployStack`.
+ */
 export async function* gatherFacts(context: StackContext, request: StackRequest): AsyncGenerator<StackEvent, Facts> {
   const stored = yield* readStored(context, request);
   await refuseOutdatedBuilds(context, request, stored);
@@ -68,7 +71,12 @@ export async function* gatherFacts(context: StackContext, request: StackRequest)
   yield* checkInput(context, request, converted);
 
   const trust = decideTrust(request, converted, converted.volumeFacts.mayGrant);
-  const { secrets, writeShared, ...records } = await askVault(context, request.stack, converted.conversion, trust);
+  const { secrets, writeShared, ...records } = await planSecretsAndDatabases(
+    context,
+    request.stack,
+    converted.conversion,
+    trust,
+  );
   const manifests = await compute(context, () => manifestsOf(context, records, { ...converted, trust }));
   const changes = yield* compareWithStore(context, request, { ...converted, manifests, secrets });
 
@@ -86,7 +94,7 @@ async function* readStored(context: StackContext, request: StackRequest): AsyncG
   // Without a name, the conversion would create services that belong to no stack.
   if (typeof stack !== 'string') throw new PhotonError('invalid_argument', 'the name of the stack is missing');
 
-  // Before the services, which a deployment may write meanwhile.
+  // Read before the services, which a concurrent deployment may write meanwhile.
   const state = await readStackState(context, stack);
   refuseOtherBase(state, basedOn);
   const { otherServices, policies, services } = yield* readStack(context, stack);
@@ -102,7 +110,10 @@ async function* readStored(context: StackContext, request: StackRequest): AsyncG
   };
 }
 
-/** Returns a state from which an edit keeps what was scaled or stopped before the upgrade from format 3. */
+/**
+ * Adds the replica counts of the kept files to a state from format 3, which lacks them. An edit can then recognize and
+ * keep what a user has scaled or stopped since.
+ */
 async function withEarlierScaling(context: StackContext, state: StackState): Promise<StackState> {
   if (!lacksReplicasOfFiles(state)) return state;
 
@@ -114,7 +125,10 @@ async function withEarlierScaling(context: StackContext, state: StackState): Pro
   return withReplicasOfFiles(state, services);
 }
 
-/** Yields what the user should know about the input. Throws `invalid_argument` before the vault is asked. */
+/**
+ * Yields notes and warnings about stored input, backup settings, omitted services, renames and labels for Traefik.
+ * Throws `invalid_argument` for an invalid backup schedule or a refused rename.
+ */
 async function* checkInput(
   context: StackContext,
   request: StackRequest,
@@ -148,7 +162,12 @@ function checkBackup({ conversion, state: { lineage, record } }: ConvertedFacts)
 }
 
 /** Returns the services with secrets in place of their variables, and the records and secrets of their databases. */
-async function askVault(context: StackContext, stack: string, conversion: Conversion, { isByDeployer }: Trust) {
+async function planSecretsAndDatabases(
+  context: StackContext,
+  stack: string,
+  conversion: Conversion,
+  { isByDeployer }: Trust,
+) {
   const { secrets, services } = await protectValues(context, stack, conversion);
   const fileSecrets = secrets.map((secret) => ({ ...secret, isByDeployer }));
   const { contents, ...provision } = await planDatabases(context, services);
@@ -175,7 +194,10 @@ function manifestsOf(
   }));
 }
 
-/** Compares the manifests with the store, with the images that their tags name in the registries and on the nodes. */
+/**
+ * Returns the changes of the manifests against the store. Tags are resolved to digests by their pull policies, a
+ * rollback restores its digests, and a service whose local image was rebuilt on a node gets a new revision.
+ */
 async function* compareWithStore(
   context: StackContext,
   { basis, keepImages, stack }: StackRequest,

@@ -125,7 +125,7 @@ export async function* diffRepository(
   const preview = yield* diffBundle({ ...context, directories: repository.directories(commit) }, deployment, {
     type: 'commit',
   });
-  // Only `approveCommit` grants.
+  // A commit gets host access only by `approveCommit`, so its requests become warnings here.
   const { host_access: requests, refusal, warnings, ...rest } = preview;
   return {
     ...rest,
@@ -147,7 +147,11 @@ export async function* diffRepository(
 /** The placeholder for the id of an image that is not built yet. */
 const unbuiltImage = `sha256:${'0'.repeat(64)}`;
 
-/** Checks a source, and resolves its ref. Writes only a deploy key, and with `isDryRun` not even that. */
+/**
+ * Merges the input with the stack's previous git settings, and checks that a builder can read the repository and its
+ * files. Returns the old and the new settings, the latest commit, and the repository. Writes only a deploy key, and
+ * with `isDryRun` not even that.
+ */
 async function* openSource(context: StackContext, input: ConnectInput, isDryRun: boolean) {
   const { fingerprint, newKey, prune, stack, token, url, variables: _variables, ...settings } = input;
   checkStackName(stack);
@@ -163,9 +167,9 @@ async function* openSource(context: StackContext, input: ConnectInput, isDryRun:
     throw new PhotonError('invalid_argument', `the stack ${stack} has services from other files; nothing was written`, {
       next: advise`To replace them with those of the repository, add --prune. Set the values of your local .env first: ${commandFor('setStackVariable', { stack, name: 'NAME' })}`,
     });
-  const { host_key: _pinned, paused: _paused, ...kept } = before ?? {};
-  const setFields = Object.fromEntries(Object.entries(settings).filter(([, value]) => value !== undefined));
-  const git: GitSource = { ref: 'HEAD', ...kept, ...setFields, url, request: context.random.hex(8) };
+  const { host_key: _pinned, paused: _paused, ...previousSettings } = before ?? {};
+  const givenSettings = Object.fromEntries(Object.entries(settings).filter(([, value]) => value !== undefined));
+  const git: GitSource = { ref: 'HEAD', ...previousSettings, ...givenSettings, url, request: context.random.hex(8) };
   validated('stack', { stack, source: { git } });
   if (isSsh) git.host_key = yield* pinHostKey(context, input, before);
   if (isSsh && isDryRun && (newKey || !(await readDeployKey(context, stack))))
@@ -174,7 +178,7 @@ async function* openSource(context: StackContext, input: ConnectInput, isDryRun:
     });
   const publicKey = isSsh ? await ensureDeployKey(context, stack, newKey === true) : undefined;
   const remote = { ...(await remoteOf(context, stack, git)), ...(token !== undefined && { token }) };
-  // GitHub accepts a token in place of the user, and viewers read the URL.
+  // A user in the URL without a separate token may itself be a token, as GitHub allows, and viewers can read the URL.
   if (!isSsh && user !== undefined && (remote.token ?? user) === user)
     throw new PhotonError('invalid_argument', 'the URL has a user or a token; nothing was written', {
       next: 'Remove it, and give the token with --token-file. A user belongs into the URL only together with a token',
@@ -207,7 +211,9 @@ async function* pinHostKey(
   const { fingerprint, host_key: key } = await (
     await openRepository(context, { stack, remote: { url } })
   ).scanHostKey();
-  if (expected === undefined ? (pinned ?? key) !== key : expected !== fingerprint)
+  // Without a fingerprint from the user or a pinned key, the first key is trusted.
+  const isOtherKey = expected === undefined ? (pinned ?? key) !== key : expected !== fingerprint;
+  if (isOtherKey)
     throw new PhotonError(
       'host_key_changed',
       `${host} has the host key ${fingerprint}, not ${expected ?? 'the pinned one'}`,
@@ -221,8 +227,8 @@ async function* pinHostKey(
 }
 
 /** Creates the deploy key of a stack unless it has one, and returns its public part. */
-async function ensureDeployKey(context: SecretsContext, stack: string, isNew: boolean): Promise<string> {
-  const found = isNew ? undefined : await readDeployKey(context, stack);
+async function ensureDeployKey(context: SecretsContext, stack: string, replacesKey: boolean): Promise<string> {
+  const found = replacesKey ? undefined : await readDeployKey(context, stack);
   if (found) return found.public_key;
   // Without a record, `stack delete` would not find the key.
   await changeStackRecord(context, stack, (record) => ({ source: {}, ...record }));
@@ -322,6 +328,7 @@ export async function stackWebhook(
   context: SecretsContext,
   { rotate, stack }: { stack: string; rotate?: boolean },
 ): Promise<Webhook> {
+  // Throws unless the stack follows a repository.
   gitOf(stack, await readStackRecord(context, stack));
   const id = gitSecret(stack, 'webhook');
   const secret = (rotate === true ? undefined : await readText(context, id)) ?? context.random.hex(32);
@@ -394,12 +401,15 @@ export async function* waitCommit(
       return { state: 'done', text: `commit ${shortCommit(attempt.commit)}: building` };
     const entry = mirroredEntry(clusterId, mirror, 'stack', stack);
     const progress = commitProgress(entry && { record: entry.record, revision: entry.modRevision, status }, request);
-    const number = progress.state === 'waiting' && attempt?.state === 'deploying' ? attempt.deployment : undefined;
-    if (number === undefined) return progress;
+    const deploymentNumber =
+      progress.state === 'waiting' && attempt?.state === 'deploying' ? attempt.deployment : undefined;
+    if (deploymentNumber === undefined) return progress;
 
-    const deployment = mirroredEntry(clusterId, mirror, 'deployment-status', stack, String(number))?.record;
-    const awaited = deployment?.state === 'verifying' ? (deployment.services ?? []) : [];
-    const [obstacle = deployment?.message] = awaited.flatMap((name) => describeObstacle(clusterId, mirror, name) ?? []);
+    const deployment = mirroredEntry(clusterId, mirror, 'deployment-status', stack, String(deploymentNumber))?.record;
+    const servicesBeingVerified = deployment?.state === 'verifying' ? (deployment.services ?? []) : [];
+    const [obstacle = deployment?.message] = servicesBeingVerified.flatMap(
+      (name) => describeObstacle(clusterId, mirror, name) ?? [],
+    );
     return obstacle === undefined ? progress : { ...progress, text: `${progress.text}; ${obstacle}` };
   };
   const servicePrefixes = [

@@ -42,29 +42,29 @@ export async function handBackStack(
 async function checkReturn(context: AgentsContext, takeover: Takeover, force: boolean): Promise<void> {
   const { containers, node_id: node, project, stack } = takeover;
   const query = { projects: [project], directory: '/' };
-  const all = await withAgents(context, (agents) =>
+  const containersOnNode = await withAgents(context, (agents) =>
     withTimeLimit(context, answerMs, (signal) => agents.findContainers(node, query, signal)),
   );
   const missing = containers.filter(
-    ({ id, is_running: isRunning }) => isRunning && !all.some((container) => container.id === id),
+    ({ id, is_running: isRunning }) => isRunning && !containersOnNode.some((container) => container.id === id),
   );
-  const cutOff = all.find(
+  const containerWithoutNetwork = containersOnNode.find(
     ({ id, lacks_network: network }) =>
       network !== undefined && containers.some((container) => container.id === id && container.is_running),
   );
-  const leave =
+  const removeCommand =
     takeover.phase === 'running'
       ? commandFor('deleteStack', { stack, confirm: true, wait: true })
       : commandFor('deleteRecords', { kind: 'takeover', ids: [stack], force: true });
-  const byHand = advise`To return by hand, run ${leave}. Then run docker compose up --detach --force-recreate`;
+  const byHand = advise`To return by hand, run ${removeCommand}. Then run docker compose up --detach --force-recreate`;
   if (missing.length > 0)
     throw refusal(
       `${node} no longer has the container ${missing.map(({ name }) => name).join(', ')}`,
       advise`${byHand}, after you have named each anonymous volume in the compose file, as an external one`,
     );
-  if (cutOff)
+  if (containerWithoutNetwork)
     throw refusal(
-      `the container ${cutOff.name} cannot start, because its network ${cutOff.lacks_network} was removed`,
+      `the container ${containerWithoutNetwork.name} cannot start, because its network ${containerWithoutNetwork.lacks_network} was removed`,
       byHand,
     );
   const [services, volumes] = await Promise.all([readRecords(context, 'service'), readRecords(context, 'volume')]);
@@ -74,7 +74,7 @@ async function checkReturn(context: AgentsContext, takeover: Takeover, force: bo
   );
   const changes = changesSince(
     takeover,
-    all.filter((container) => container.project === project),
+    containersOnNode.filter((container) => container.project === project),
     { services, volumes },
   );
   if (changes.length > 0 && !force)
@@ -84,7 +84,7 @@ async function checkReturn(context: AgentsContext, takeover: Takeover, force: bo
     );
 }
 
-/** Lets the controller begin the way back. `problem`: why, unless a user has asked for it. */
+/** Asks the controller to hand a stack back to Docker Compose. `problem`: the cause, unless a user has asked for it. */
 export function requestReturn(context: OpContext, stack: string, problem?: string): Promise<Changed> {
   const now = timestamp(context.clock.now());
   return changeRecord(context, 'takeover', [stack], (takeover) => returning(takeover, now, problem));

@@ -91,18 +91,19 @@ export async function compareDeployments(
 ): Promise<Compared> {
   const { history, record } = await readStackState(context, stack);
   if (bundle) (await import('#compose/bundle.ts')).checkBundle(bundle);
-  const next = bundle
+  // The newer side is the given bundle, or else a kept deployment. The first deployment has no older side.
+  const newer = bundle
     ? { content: { bundle, variables: await readVariables(context, record), overrides: record.overrides } }
     : await readContent(context, record, input.to);
-  const to = 'deployment' in next ? next.deployment.number : undefined;
-  const from = input.from ?? ('deployment' in next ? next.deployment.previous?.deployment : undefined);
-  const previous = to !== undefined && from === undefined ? undefined : await readContent(context, record, from);
-  const changes = await parse(context, 'comparison', stack, previous?.content, next.content);
-  const commits = [previous?.deployment, 'deployment' in next ? next.deployment : undefined].flatMap((deployment) => {
+  const to = 'deployment' in newer ? newer.deployment.number : undefined;
+  const from = input.from ?? ('deployment' in newer ? newer.deployment.previous?.deployment : undefined);
+  const older = to !== undefined && from === undefined ? undefined : await readContent(context, record, from);
+  const changes = await parse(context, 'comparison', stack, older?.content, newer.content);
+  const commits = [older?.deployment, 'deployment' in newer ? newer.deployment : undefined].flatMap((deployment) => {
     const origin = deployment && originOfFiles(history, deployment);
     return origin?.type === 'commit' ? `deployment ${deployment?.number} has ${describeOrigin(origin)}` : [];
   });
-  const sides = { ...(previous && { from: previous.deployment.number }), ...(to !== undefined && { to }) };
+  const sides = { ...(older && { from: older.deployment.number }), ...(to !== undefined && { to }) };
   return { ...sides, ...(commits.length > 0 && { commits }), changes };
 }
 

@@ -17,40 +17,47 @@ export interface LeftFacts extends ExistingFacts {
   inactive: readonly string[];
 }
 
-/** Adds a note to each service that leaves such data. Throws `invalid_argument` if it is a database. */
+/**
+ * Finds data that a changed service would stop using, after an update, a rename or a changed path, and adds a note
+ * about it to the change. For a database it throws `invalid_argument`, unless the agent checks that database itself, or
+ * the user ignores its node.
+ */
 export async function checkLeftData(context: OpContext, services: readonly Change[], facts: LeftFacts): Promise<void> {
-  const { declared, ignoreDataOn = [], inactive, nodes, present, volumes } = facts;
+  const { declared: imageVolumePaths, ignoreDataOn = [], inactive, nodes, present, volumes } = facts;
   if (volumes.length === 0) return;
   const desired = services.map(({ record }) => record as Service);
   for (const { base, notes, record, unusedVolumes } of services) {
-    const noted = new Set(unusedVolumes);
+    const notedSources = new Set(unusedVolumes);
     const before = base as Service | undefined;
     const after = record as Service;
     // The same revision keeps its image, whatever its tag names now.
-    if (!declared.has(after.name) || (before && revisionOf(before) === revisionOf(after))) continue;
-    const change = { before, after, declared: declared.get(after.name) };
+    if (!imageVolumePaths.has(after.name) || (before && revisionOf(before) === revisionOf(after))) continue;
+    const change = { before, after, declared: imageVolumePaths.get(after.name) };
     const orphans = [
       ...leftByUpdate(change, volumes, before ? await readInstances(context, after.name) : []),
-      ...leftByRename(change, volumes, { names: [...declared.keys(), ...inactive], present }),
+      ...leftByRename(change, volumes, { names: [...imageVolumePaths.keys(), ...inactive], present }),
     ].filter((data) => !isHandedOver(data, change, desired));
-    for (const { isDatabase, record: volume, source, undo } of [...orphans, ...leftByPath(change, volumes)]) {
+    for (const { isDatabase, record: volume, source, undo: howToUndo } of [
+      ...orphans,
+      ...leftByPath(change, volumes),
+    ]) {
       const { node_id: id, service, slot } = volume;
       const node = nodes.find((node) => node.node_id === id);
-      const keep =
+      const howToKeep =
         volumePrefixOf(source) === undefined
           ? 'mount it as before'
           : service === after.name
             ? `mount that volume at the path of the data, with "name: ${source}" in the top-level volumes`
             : `keep the name that ${service} had in the compose file`;
       // The agent sees whether the slot still uses its database, which no guess from an image or a path can know.
-      const isObserved = service === after.name && volume.databases !== undefined;
-      if (isDatabase && !isObserved && node && !ignoreDataOn.includes(id))
+      const isCheckedByAgent = service === after.name && volume.databases !== undefined;
+      if (isDatabase && !isCheckedByAgent && node && !ignoreDataOn.includes(id))
         throw refusal(
-          `${after.name} ${undo ? 'may' : 'would'} start without the database in the volume ${source} on ${id}`,
-          `To use it, ${undo ?? keep}. To deploy anyway, add ${ignoring([node])}; the volume stays`,
+          `${after.name} ${howToUndo ? 'may' : 'would'} start without the database in the volume ${source} on ${id}`,
+          `To use it, ${howToUndo ?? howToKeep}. To deploy anyway, add ${ignoring([node])}; the volume stays`,
         );
-      if (undo || noted.has(source)) continue;
-      noted.add(source);
+      if (howToUndo || notedSources.has(source)) continue;
+      notedSources.add(source);
       notes.push(unusedDataNote([source], `${service}/${slot} on ${id}`));
     }
   }

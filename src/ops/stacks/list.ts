@@ -38,12 +38,15 @@ export async function listStacks(context: OpContext): Promise<StackSummary[]> {
   return [...stacks]
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([stack, services]) => {
-      const own = services.flatMap((found) => (found.ok && states.get(String(found.ids['name']))) || []);
+      const serviceStates = services.flatMap((found) => (found.ok && states.get(String(found.ids['name']))) || []);
       // A paused cron job says nothing about the other services.
-      const paused = recordsIn(services).flatMap(({ name, schedule }) => (schedule?.paused ? name : []));
-      const deciding = own.filter(({ service, state }) => state === 'failed' || !paused.includes(service));
-      const counted = own.filter((state) => state.state !== 'scheduled');
-      const state = services.length === 0 ? 'waiting' : worstOf(deciding.length > 0 ? deciding : own);
+      const pausedJobs = recordsIn(services).flatMap(({ name, schedule }) => (schedule?.paused ? name : []));
+      const relevantStates = serviceStates.filter(
+        ({ service, state }) => state === 'failed' || !pausedJobs.includes(service),
+      );
+      const counted = serviceStates.filter((state) => state.state !== 'scheduled');
+      const state =
+        services.length === 0 ? 'waiting' : worstOf(relevantStates.length > 0 ? relevantStates : serviceStates);
       return { stack, ready: counted.filter(isDone).length, services: counted.length, state };
     });
 }

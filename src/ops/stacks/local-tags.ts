@@ -29,15 +29,15 @@ export async function* withRebuiltImages(
   plan: (manifests: readonly Manifest[]) => Promise<Change[]>,
 ): AsyncGenerator<MessageEvent, Change[]> {
   const candidates = await readCandidates(context, changes);
-  const { errors, outdated } = await askNodes(context, candidates);
+  const { errors, outdated: outdatedNodes } = await askNodes(context, candidates);
   for (const [node, { message }] of errors)
     yield { type: 'warning', message: `could not check whether ${node} has rebuilt images: ${message}` };
-  const rebuilt = candidates.filter((candidate) => outdated.has(candidate));
+  const rebuilt = candidates.filter((candidate) => outdatedNodes.has(candidate));
   if (rebuilt.length === 0) return [...changes];
   yield* warnOfJobs(changes, rebuilt);
 
   const candidateOf = (change: Change) => rebuilt.find((candidate) => candidate.change === change);
-  const restarted = await plan(
+  const replanned = await plan(
     changes.map((change) => {
       const { manifest } = change;
       const restart = candidateOf(change)?.restart;
@@ -46,17 +46,17 @@ export async function* withRebuiltImages(
   );
   return changes.map((change) => {
     const candidate = candidateOf(change);
-    const next = candidate && restarted.find(({ manifest }) => manifest.key === change.manifest.key);
+    const next = candidate && replanned.find(({ manifest }) => manifest.key === change.manifest.key);
     if (!next) return change;
-    const note = `${candidate.service.run?.image} names a new image on ${listed(outdated.get(candidate) ?? [])}`;
+    const note = `${candidate.service.run?.image} names a new image on ${listed(outdatedNodes.get(candidate) ?? [])}`;
     const notes = new Map([...change.notes, ...next.notes, note].map((each) => [textOf(each), each]));
     return { ...next, notes: [...notes.values()] };
   });
 }
 
 /**
- * Returns the changed services whose instances would keep running an image with a local tag, with those instances by
- * node.
+ * Returns the services whose instances this deployment would leave running on a tag that only their node resolves. Each
+ * has those instances by node, and the value of `restart` that would replace them.
  */
 async function readCandidates(context: AgentsContext, changes: readonly Change[]): Promise<Candidate[]> {
   const candidates: Candidate[] = [];

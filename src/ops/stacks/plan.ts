@@ -48,7 +48,10 @@ export async function* planStack(
   return { facts, plan, changes, takeover };
 }
 
-/** Returns the changes with the drift that they keep, and without the pauses that a rollback ends. */
+/**
+ * Returns the changes to write: with the direct changes of users (drift) that the plan keeps, and for a rollback
+ * without pauses. For an edit, it adds notes about failed revisions that it builds on.
+ */
 async function changesToWrite(
   context: OpContext,
   { basis }: StackRequest,
@@ -65,7 +68,7 @@ async function changesToWrite(
   return changes;
 }
 
-/** Returns a change with another record. */
+/** Plans a change again for another record. Its notes stay, unless nothing changes any more. */
 async function withRecord(context: OpContext, change: Change, record: Service): Promise<Change> {
   const { manifest, notes } = change;
   const options = { whole: true, supplied: manifest.supplied ?? [] };
@@ -104,7 +107,10 @@ async function checkChanges(
   await refuseUnstartable(context, changes, [...plan.deleted.replaced, ...plan.deleted.dropped], facts);
 }
 
-/** Returns the changes, or their parts, that the user has not chosen. */
+/**
+ * Returns the changes that another author may have shaped: all of them for untrusted input or a template, and otherwise
+ * only what the stack's stored overrides add. The database jobs that the user has asked for are left out.
+ */
 function untrustedChanges({ basis }: StackRequest, { overrides, trust }: Facts, changes: readonly Change[]): Change[] {
   const chosenJobs = basis.type === 'edit' ? (basis.jobs ?? []) : [];
   const others = changes.filter(({ manifest }) => !chosenJobs.includes(manifest.ids[0] ?? ''));

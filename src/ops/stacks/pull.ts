@@ -36,7 +36,7 @@ export async function* pullStack(
   await refuseOldFormat(context);
   const state = await readStackState(context, stack);
   const [current] = state.lineage;
-  // The services that run are not yet those that it has.
+  // Until the current deployment has written its services, a pull would start from outdated ones.
   if (current && !hasOutcome(current.status) && !isRolledOut(current))
     throw new PhotonError('conflict', `deployment ${current.number} is under way; nothing was written`, {
       where: `stack ${stack}`,

@@ -28,24 +28,25 @@ export interface PullInput {
 }
 
 /**
- * Plans the manifests with the pins of their services. Writes nothing. Throws `image_missing` if the digest for an
- * update is unknown.
+ * Asks the registries for the digests of the tags that are to be pulled, pins each service to its digest, and returns
+ * the changes against the store. Writes nothing. If a registry does not respond, it warns, or throws `image_missing` if
+ * the service was to be updated.
  */
 export async function* planPulls(context: SecretsContext, input: PullInput): AsyncGenerator<MessageEvent, Change[]> {
-  const { manifests, otherwise, plan, stack } = input;
-  const first = await plan(manifests);
-  const all = await readFacts(context, first, input);
-  const asked = all.flatMap((facts) => {
+  const { manifests, otherwise: fallbackAdvice, plan, stack } = input;
+  const unpinnedChanges = await plan(manifests);
+  const pullFacts = await readFacts(context, unpinnedChanges, input);
+  const tagsToResolve = pullFacts.flatMap((facts) => {
     const image = input.digestOf?.(facts.desired) === undefined ? tagToAsk(facts) : undefined;
     return image === undefined ? [] : [{ service: facts.desired.name, image }];
   });
-  const answers = await askRegistries(context, stack, asked);
-  for (const { desired } of all) {
+  const answers = await askRegistries(context, stack, tagsToResolve);
+  for (const { desired } of pullFacts) {
     const digest = input.digestOf?.(desired);
     if (digest !== undefined) answers.set(desired.name, { digest });
   }
   const pulls = new Map(
-    all.map((facts) => [facts.desired.name, { ...facts, ...decidePull(facts, answers.get(facts.desired.name)) }]),
+    pullFacts.map((facts) => [facts.desired.name, { ...facts, ...decidePull(facts, answers.get(facts.desired.name)) }]),
   );
   for (const { desired, unchecked } of pulls.values()) {
     if (!unchecked) continue;
@@ -53,7 +54,7 @@ export async function* planPulls(context: SecretsContext, input: PullInput): Asy
     if (unchecked.isFatal)
       throw new PhotonError('image_missing', `${problem}; nothing was written`, {
         where: `service/${desired.name}`,
-        next: advise`${unchecked.advice ?? 'Check the name of the image and its registry'}. ${otherwise}`,
+        next: advise`${unchecked.advice ?? 'Check the name of the image and its registry'}. ${fallbackAdvice}`,
       });
     yield { type: 'warning', message: `service/${desired.name}: ${problem}` };
   }
@@ -64,14 +65,14 @@ export async function* planPulls(context: SecretsContext, input: PullInput): Asy
     const { restart, run } = pull.service;
     return { ...manifest, record: { ...(manifest.record as Service), run, ...(restart !== undefined && { restart }) } };
   };
-  const withAuthorOfImage = (manifest: Manifest): Manifest => {
+  const markIfDeployerChoseImage = (manifest: Manifest): Manifest => {
     const pull = pullOf(manifest);
     if (!pull || manifest.isByDeployer || !keepsDeployerDigest(pull, answers.get(pull.desired.name))) return manifest;
     const advice = advise`A deployer may have chosen the image that it keeps. To update it: ${commandFor('pullStack', { stack, services: [pull.desired.name] })}`;
     return { ...manifest, isByDeployer: true, deployerInput: advice };
   };
-  const pinned = manifests.map(withPin).map(withAuthorOfImage);
-  const changes = pinned.every((manifest, at) => manifest === manifests[at]) ? first : await plan(pinned);
+  const pinned = manifests.map(withPin).map(markIfDeployerChoseImage);
+  const changes = pinned.every((manifest, at) => manifest === manifests[at]) ? unpinnedChanges : await plan(pinned);
   for (const { manifest, notes } of changes) {
     const { note } = pullOf(manifest) ?? {};
     if (note !== undefined) notes.push(note);

@@ -114,6 +114,7 @@ export function changeStackRecord(
   return retryOnConflict(async () => {
     const found = await readOne(context, 'stack', [stack]);
     const before = found && validOf(found, 'stack', [stack]).record;
+    // The round trip through JSON drops the undefined fields.
     const after = JSON.parse(JSON.stringify(change(before ?? { stack }))) as Stack;
     if (sameJson(before ?? { stack }, after)) return after;
     checkChange('stack', [stack], after);
@@ -157,12 +158,12 @@ export async function readVariables(
  * enough.
  */
 export function encodeContent({ bundle: { archives = {}, ...bundle }, ...content }: Content): Buffer {
-  const kept = Object.entries(archives).sort(([, a], [, b]) => a.length - b.length);
-  // By halves, so that hundreds of archives need few attempts.
-  for (let count = kept.length; ; count = count > 8 ? count >> 1 : count - 1) {
+  const smallestFirst = Object.entries(archives).sort(([, a], [, b]) => a.length - b.length);
+  // Keep fewer archives until it fits: half as many each time, and from 8 on one fewer.
+  for (let count = smallestFirst.length; ; count = count > 8 ? count >> 1 : count - 1) {
     const text = JSON.stringify({
       ...content,
-      bundle: { ...bundle, archives: Object.fromEntries(kept.slice(0, count)) },
+      bundle: { ...bundle, archives: Object.fromEntries(smallestFirst.slice(0, count)) },
     });
     const value = Buffer.byteLength(text) <= maxPlainContentBytes ? gzipSync(text) : undefined;
     if (value && value.length <= maxContentBytes) return value;
@@ -202,9 +203,9 @@ export async function readContent(
     const found = parseJson(gunzipSync(value, { maxOutputLength: maxPlainContentBytes }).toString()) as Content;
     checkBundle(found.bundle);
     const { directories, overrides = {}, source = {}, variables } = found;
-    const isSource =
+    const hasValidSettings =
       validateRecord('stack', { stack, source, overrides }, { unknownFields: 'refuse' }).ok && !source.git;
-    return isSource && [variables, directories].every(isTextsByName) ? found : undefined;
+    return hasValidSettings && [variables, directories].every(isTextsByName) ? found : undefined;
   });
   if (content) return { deployment, content };
   throw new PhotonError('invalid_record', `the files of deployment ${deployment.number} are damaged`, {

@@ -20,9 +20,13 @@ function stackOf(found: Found<'service' | 'policy'>): string | undefined {
   return recordIn(found)?.stack;
 }
 
-/** Checks whether a stack exists even without services. The record of a deleted one may stay with its data. */
-function isExpected(record: Stack): boolean {
+/**
+ * Checks whether a record means that its stack exists, even without services: it has a source, or a deployment that no
+ * deletion has cancelled. The record of a deleted stack may stay with its data.
+ */
+function existsWithoutServices(record: Stack): boolean {
   const { cancelled = 0, deployment = Infinity, deployments, source } = record;
+  // Only a record of format 3 has `deployments`.
   return source !== undefined || (deployments === undefined && deployment > cancelled);
 }
 
@@ -31,7 +35,7 @@ export async function servicesByStack(context: OpContext): Promise<Map<string, F
   const services = await listKind(context, 'service');
   if (services.length === 0) await checkExists(context);
   const stacks = new Map<string, Found<'service'>[]>(
-    (await readRecords(context, 'stack')).filter(isExpected).map(({ stack }) => [stack, []]),
+    (await readRecords(context, 'stack')).filter(existsWithoutServices).map(({ stack }) => [stack, []]),
   );
   for (const service of services) {
     const stack = stackOf(service);

@@ -103,7 +103,7 @@ export async function deployRebuilt(
   { basedOn, content, images, stack }: RebuiltImages,
 ): Promise<void> {
   const bundle = { ...content.bundle, built: { ...content.bundle.built, ...Object.fromEntries(images) } };
-  // Unlike a commit, this origin keeps a pause.
+  // With this origin, unlike that of a commit, deployments from git stay paused if they are.
   const origin = { type: 'pull', subject: 'rebuild of lost images' } as const;
   const deployment = deployBundle(
     { ...context, directories: keptDirectories(content.directories) },

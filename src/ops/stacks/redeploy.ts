@@ -69,7 +69,9 @@ export interface StackFile {
 }
 
 /**
- * Looks up a file, by default the first compose file. Throws `invalid_argument` if an edit of it could have no effect.
+ * Looks up a file in a deployment's content, by default the first compose file. Returns its absolute `path`, its entry
+ * (`found`), its relative name (`file`), and the names of all text `files`. Throws `invalid_argument` if it is no text
+ * file, or is in a mounted directory: an edit would have no effect.
  */
 function fileIn({ bundle, directories }: Content, stack: string, name: string | undefined) {
   const resolve = (from: string, path: string): string =>
@@ -79,9 +81,8 @@ function fileIn({ bundle, directories }: Content, stack: string, name: string | 
   const path = name === undefined ? first : resolve(directory, name);
   const found = Object.hasOwn(bundle.files, path) ? bundle.files[path] : undefined;
   const file = relativePath(directory, path);
-  if (
-    found ? found.text === undefined : Object.keys(directories).some((key) => key !== directory && isWithin(path, key))
-  )
+  const isInMountedDirectory = () => Object.keys(directories).some((key) => key !== directory && isWithin(path, key));
+  if (found ? found.text === undefined : isInMountedDirectory())
     throw new PhotonError(
       'invalid_argument',
       `${file} is no text file of the deployment, or is in a mounted directory`,
@@ -165,29 +166,29 @@ export async function* setStackVariables(
   input: { stack: string; setVariables: Record<string, string | null> } & Consent & DryRun,
 ): Redeployed {
   const { setVariables, stack } = input;
-  const { lineage, record: read } = await readStackState(context, stack);
+  const { lineage, record: stackRecord } = await readStackState(context, stack);
   const names = Object.keys(setVariables);
-  const { names: stored = [] } = read.variables ?? {};
-  if (names.some((name) => setVariables[name] === null && !stored.includes(name)))
+  const { names: storedNames = [] } = stackRecord.variables ?? {};
+  if (names.some((name) => setVariables[name] === null && !storedNames.includes(name)))
     throw new PhotonError('not_found', 'that variable is not set in the cluster; nothing was written', {
       where: `stack ${stack}`,
-      next: advise`It has ${stored.join(', ') || 'none'}. To change those of .env: ${commandFor('editStackFile', { stack, file: '.env' })}`,
+      next: advise`It has ${storedNames.join(', ') || 'none'}. To change those of .env: ${commandFor('editStackFile', { stack, file: '.env' })}`,
     });
   const { services } = yield* readStack(context, stack);
   const isDeployed = services.length > 0 || (lineage.length > 0 && !hasOutcome(lineage[0]?.status));
   if (isDeployed && lineage[0]?.version !== undefined) {
-    const { content, deployment } = await readContent(context, read);
-    if (yield* setBuildVariables(context, read, content, input)) return [];
+    const { content, deployment } = await readContent(context, stackRecord);
+    if (yield* setBuildVariables(context, stackRecord, content, input)) return [];
     const origin = { type: 'variables', subject: subjectOf(names) } as const;
     const deployInput = { ...input, bundle: content.bundle, basedOn: deployment.number, origin };
     return yield* redeploy(context, content, deployInput, { type: 'edit', seen: {}, changed: [] });
   }
-  if (input.dryRun) await planVariables(context, read, setVariables, true);
-  else await storeVariables(context, read, setVariables);
-  const isNew = !read.source && !read.variables && lineage.length === 0;
+  if (input.dryRun) await planVariables(context, stackRecord, setVariables, true);
+  else await storeVariables(context, stackRecord, setVariables);
+  const isNew = !stackRecord.source && !stackRecord.variables && lineage.length === 0;
   const why =
     services.length > 0 ? 'has no kept files' : `${isNew ? 'did not exist until now, and ' : ''}has no services yet`;
-  const next = advise`its next deployment${read.source?.git ? advise`. To start that: ${commandFor('resumeStack', { stack })}` : ''}`;
+  const next = advise`its next deployment${stackRecord.source?.git ? advise`. To start that: ${commandFor('resumeStack', { stack })}` : ''}`;
   yield {
     type: 'warning',
     ...messageFields(advise`The stack ${stack} ${why}, so the change of ${listed(names)} takes effect with ${next}`),
@@ -228,7 +229,7 @@ export interface RollbackInput extends Consent, DryRun, Pick<DeployInput, 'stack
  */
 export async function* rollbackStack(
   context: RedeployContext,
-  { restoreAllEnv, restoreEnv: named = [], to, ...input }: RollbackInput,
+  { restoreAllEnv, restoreEnv: namedVariables = [], to, ...input }: RollbackInput,
 ): Redeployed {
   const { stack } = input;
   const { history: deployments, lineage, record } = await readStackState(context, stack);
@@ -241,16 +242,17 @@ export async function* rollbackStack(
   const { content, deployment } = await readContent(context, record, number);
   const { bundle, source, variables } = content;
   const isRepeated = to === undefined && number === lastChange(deployments)?.number;
-  const restored = (to === undefined && deployment.origin.to) || number;
+  // If the default target was itself a rollback, name the deployment that it restored.
+  const originalNumber = (to === undefined && deployment.origin.to) || number;
   const stored = await readVariables(context, record);
   const { usedVariables } = await parse(context, 'compose', bundle, {
     stack,
     clusterVariables: { ...stored, ...variables },
   });
-  const then = new Map(Object.entries(variables));
-  const now = new Map(Object.entries(stored));
-  const differing = usedVariables.filter((name) => then.get(name) !== now.get(name));
-  const restoreEnv = restoreAllEnv === true ? differing : named;
+  const valuesThen = new Map(Object.entries(variables));
+  const valuesNow = new Map(Object.entries(stored));
+  const differing = usedVariables.filter((name) => valuesThen.get(name) !== valuesNow.get(name));
+  const restoreEnv = restoreAllEnv === true ? differing : namedVariables;
   if (restoreEnv.some((name) => !differing.includes(name)))
     throw new PhotonError(
       'invalid_argument',
@@ -259,34 +261,41 @@ export async function* rollbackStack(
         next: `Of those that it uses, these have: ${differing.join(', ') || 'none'}. For another deployment, add --to`,
       },
     );
-  const kept = differing.filter((name) => !restoreEnv.includes(name));
-  const variable = kept.length === 1 ? kept.join() : 'NAME';
-  const toRestore = advise`To undo the change of a variable: ${commandFor('rollbackStack', { stack, to: number, restoreEnv: [variable] })}`;
-  if (to === undefined && restoreEnv.length === 0 && kept.length > 0 && onlyVariablesSince(deployments, number))
+  const unrestored = differing.filter((name) => !restoreEnv.includes(name));
+  const variable = unrestored.length === 1 ? unrestored.join() : 'NAME';
+  const restoreAdvice = advise`To undo the change of a variable: ${commandFor('rollbackStack', { stack, to: number, restoreEnv: [variable] })}`;
+  if (to === undefined && restoreEnv.length === 0 && unrestored.length > 0 && onlyVariablesSince(deployments, number))
     throw new PhotonError(
       'invalid_argument',
-      `the last change was that of ${listed(kept)}, which a rollback keeps; nothing was written`,
+      `the last change was that of ${listed(unrestored)}, which a rollback keeps; nothing was written`,
       {
-        next: advise`${toRestore}. For older files with the current variables, choose one of ${commandFor('stackHistory', { stack })} with --to`,
+        next: advise`${restoreAdvice}. For older files with the current variables, choose one of ${commandFor('stackHistory', { stack })} with --to`,
       },
     );
-  const further = isRepeated
+  const repeatHint = isRepeated
     ? ' again, because the last change was this rollback. For another deployment, add --to'
     : '';
-  yield { type: 'note', message: `stack/${stack} rolls back to deployment ${restored}${further}` };
-  if (kept.length > 0)
+  yield { type: 'note', message: `stack/${stack} rolls back to deployment ${originalNumber}${repeatHint}` };
+  if (unrestored.length > 0)
     yield {
       type: 'warning',
-      ...messageFields(advise`It keeps the later change of ${listed(kept)} in the cluster. ${toRestore}`),
+      ...messageFields(advise`It keeps the later change of ${listed(unrestored)} in the cluster. ${restoreAdvice}`),
     };
-  const given: DeployInput & DryRun = {
+  const deployInput: DeployInput & DryRun = {
     ...input,
     bundle,
     basedOn: input.basedOn ?? currentNumber(record),
-    origin: { type: 'rollback', to: restored, ...(deployment.origin.commit && { commit: deployment.origin.commit }) },
-    setVariables: Object.fromEntries(restoreEnv.map((name) => [name, then.get(name) ?? null])),
+    origin: {
+      type: 'rollback',
+      to: originalNumber,
+      ...(deployment.origin.commit && { commit: deployment.origin.commit }),
+    },
+    setVariables: Object.fromEntries(restoreEnv.map((name) => [name, valuesThen.get(name) ?? null])),
     ...(source && !record.source?.git && { source }),
   };
-  const rollingBack = redeploy(context, content, given, { type: 'rollback', images: imagesAfter(lineage, number) });
+  const rollingBack = redeploy(context, content, deployInput, {
+    type: 'rollback',
+    images: imagesAfter(lineage, number),
+  });
   return yield* isRepeated ? rollingBack : warnIfUnchanged(rollingBack, 'The rollback changes no service');
 }

@@ -144,7 +144,7 @@ export class Repository {
   }: ProjectQuery): Promise<GitProject> {
     const directory = directoryOf(path);
     const { author, subject } = await this.#ask({ type: 'describe', commit });
-    const line = (text: unknown): string =>
+    const sanitize = (text: unknown): string =>
       plainText(typeof text === 'string' ? text.slice(0, 200) : '').toWellFormed();
     const project = {
       directory,
@@ -154,9 +154,10 @@ export class Repository {
       variables,
       stack: this.#source.stack,
     };
-    const known = new Map<string, RepositoryFile | undefined>();
+    // Each round parses with the files so far, and fetches those that the parser still lacks.
+    const fetchedFiles = new Map<string, RepositoryFile | undefined>();
     for (let [round, size] = [0, 0]; round < maxRounds && size <= maxContent; round++) {
-      const packed = await parse(this.#context, 'repository', project, known);
+      const packed = await parse(this.#context, 'repository', project, fetchedFiles);
       if ('bundle' in packed) {
         const { builds, bundle, images } = packed;
         const volumes = await this.imageVolumes(
@@ -164,8 +165,8 @@ export class Repository {
         );
         return {
           commit,
-          author: line(author),
-          subject: line(subject),
+          author: sanitize(author),
+          subject: sanitize(subject),
           bundle: { ...bundle, image_volumes: volumes },
           builds,
         };
@@ -174,7 +175,7 @@ export class Repository {
       for (const missingPath of packed.missing) {
         const file = ownField(files, missingPath);
         if (file !== undefined && !isFile(file)) return this.#builders.refuse();
-        known.set(missingPath, file);
+        fetchedFiles.set(missingPath, file);
         size += missingPath.length + (file?.base64?.length ?? 0);
       }
     }

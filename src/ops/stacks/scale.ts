@@ -15,7 +15,7 @@ export interface Scaled extends Changed {
   note?: string;
 }
 
-const apart =
+const unsharedVolumeNote =
   'replicas on different machines do not share a volume; to keep them together, set placement (deploy.placement in a compose file)';
 
 /**
@@ -35,10 +35,12 @@ export async function scaleServices(
     const { key, record } = await readValid(context, 'service', [name]);
     checkChange('service', [name], scaled(record, count));
     planned.push({ kind: 'service' as const, key, before: record, record: scaled(record, count) });
-    const isApart = count > Math.max(1, replicasOf(record)) && hasCommonVolume(record.run) && !isOnOneNode(record);
+    const maySplitVolume =
+      count > Math.max(1, replicasOf(record)) && hasCommonVolume(record.run) && !isOnOneNode(record);
     notes.set(
       name,
-      (await scaledDatabaseNote(context, record, scaled(record, count))) ?? (isApart ? apart : undefined),
+      (await scaledDatabaseNote(context, record, scaled(record, count))) ??
+        (maySplitVolume ? unsharedVolumeNote : undefined),
     );
   }
   await checkServers(context, planned);

@@ -12,8 +12,9 @@ import { writtenByOthers } from '#plan/volumes/second-writers.ts';
 import type { LeftFacts } from './left-behind.ts';
 
 /**
- * Throws `invalid_argument` until the other service is deleted and has no instance: `stack start` or `scale` would run
- * a stopped one again. `others`: the services outside of the stack.
+ * Throws `invalid_argument` if a service would write to data on a node that belongs to another service. That holds
+ * until the other one is deleted and has no instance: a stopped one could start again. `others`: the services outside
+ * of the stack.
  */
 export async function refuseSecondWriters(
   context: OpContext,
@@ -26,13 +27,13 @@ export async function refuseSecondWriters(
   for (const change of services) {
     const before = change.base as Service | undefined;
     const after = change.record as Service;
-    for (const { record, source, writer } of writtenByOthers({ before, after }, volumes, known)) {
+    for (const { record, source, writer: existingWriter } of writtenByOthers({ before, after }, volumes, known)) {
       const { node_id: id, service } = record;
       if (!nodes.some((node) => node.node_id === id && mayRun(after, node, facts))) continue;
-      if (!writer && (await readInstances(context, service)).length === 0) continue;
+      if (!existingWriter && (await readInstances(context, service)).length === 0) continue;
       throw refusal(
         `${service} has its data in ${source} on ${id}, and ${after.name} would write to it too`,
-        writer
+        existingWriter
           ? advise`If ${after.name} replaces it, delete it first, which keeps its data: ${commandFor('deleteRecords', { kind: 'service', ids: [service], wait: true })}. Otherwise mount other data, or add :ro`
           : 'Deploy again when its instances have stopped',
       );

@@ -30,8 +30,9 @@ export type PlannedSecret = SecretContent & SecretVersionId;
 const hasVariables = ({ run }: Service): boolean => Object.keys(run?.env ?? {}).length > 0;
 
 /**
- * Moves the variables of each service into a secret. Writes nothing. Throws `api_unreachable`, `api_denied` and
- * `too_large`.
+ * Moves the environment variables of each service into a secret, and leaves their fingerprints in its record. Returns
+ * the services, and these secrets with those of the compose files. Writes nothing. Throws `api_unreachable`,
+ * `api_denied` and `too_large`.
  */
 export async function protectValues(
   context: SecretsContext,
@@ -39,15 +40,15 @@ export async function protectValues(
   { secrets: converted, services }: Conversion,
 ): Promise<{ services: Service[]; secrets: PlannedSecret[] }> {
   if (converted.length === 0 && !services.some(hasVariables)) return { services, secrets: [] };
-  return withController(context, stack, async (port) => {
+  return withController(context, stack, async (vault) => {
     const contents = converted.map(({ name, value }) => ({ scope: stack, name, value }));
-    const versions = await port.versionsOf(contents);
+    const versions = await vault.versionsOf(contents);
     const secrets = contents.map((content, at) => ({ ...content, version: versions[at] ?? '' }));
     const protect = async (service: Service): Promise<Service> => {
       const { env = {}, ...run } = service.run ?? {};
       if (!hasVariables(service)) return service;
       const content = { scope: stack, name: deploymentSecretName('env', service.name), value: encodeVariables(env) };
-      const { variables, version } = await port.fingerprintsOf(content);
+      const { variables, version } = await vault.fingerprintsOf(content);
       secrets.push({ ...content, version });
       return {
         ...service,
@@ -67,13 +68,13 @@ export async function putSecrets(
   secrets: readonly PlannedSecret[],
 ): Promise<void> {
   if (secrets.length === 0) return;
-  await withController(context, stack, async (port) => {
-    for (const secret of secrets) await port.put(secret);
+  await withController(context, stack, async (vault) => {
+    for (const secret of secrets) await vault.put(secret);
   });
 }
 
 /** Calls `use` with a controller's secrets. If none responds or allows it, the error says that nothing was changed. */
-function withController<R>(context: SecretsContext, stack: string, use: (port: Secrets) => Promise<R>): Promise<R> {
+function withController<R>(context: SecretsContext, stack: string, use: (vault: Secrets) => Promise<R>): Promise<R> {
   return withSecrets(context, use).catch((thrown: unknown) => {
     if (!(thrown instanceof PhotonError) || !['api_unreachable', 'api_denied'].includes(thrown.code)) throw thrown;
     throw new PhotonError(
@@ -136,9 +137,9 @@ async function* deleteUnused(
   names: readonly string[],
   services: readonly Found<'service'>[],
 ): AsyncGenerator<MessageEvent, Written[]> {
-  const own = names.filter(isOfDeployment);
-  const users = await findUsers(context, scope, own);
-  const unused = own.filter((name) => !users.some((user) => user.name === name));
+  const deploymentSecrets = names.filter(isOfDeployment);
+  const consumers = await findUsers(context, scope, deploymentSecrets);
+  const unused = deploymentSecrets.filter((name) => !consumers.some((user) => user.name === name));
   if (unused.length === 0) return [];
   const kept = await readKeptData(context, scope, services);
   if (kept.slots.length + kept.services.length > 0) {
@@ -151,9 +152,9 @@ async function* deleteUnused(
   }
   const deleted: Written[] = [];
   try {
-    await withSecrets(context, async (port) => {
+    await withSecrets(context, async (vault) => {
       for (const name of unused) {
-        await port.delete({ scope, name });
+        await vault.delete({ scope, name });
         deleted.push({ ...recordOfSecret(context, { scope, name }), action: 'deleted' });
       }
     });

@@ -59,7 +59,8 @@ export async function refuseOldFormat(context: OpContext): Promise<void> {
 }
 
 /**
- * Stores a deployment with its files and secrets, and returns as `deployStack`. Throws as `refuseChanged` and
+ * Stores the files, variables and secrets of a planned deployment, then its record, and makes it the stack's current
+ * one. Returns that record; if nothing changes, what the user should wait for instead. Throws as `refuseChanged` and
  * `Secrets.put`.
  */
 export async function* storeDeployment(
@@ -68,13 +69,14 @@ export async function* storeDeployment(
 ): AsyncGenerator<StackEvent, Written[]> {
   const { files, state } = draft;
   const { stack } = state.record;
+  // Only a record of format 3 has `deployments`.
   if (state.record.deployments)
     throw new PhotonError('conflict', 'no controller has converted its history yet; nothing was written', {
       where: `stack ${stack}`,
       next: advise`Run ${commandFor('finishUpgrade')}, and then this command again. If that fails too, see: ${commandFor('clusterStatus')}`,
     });
 
-  // The records name the versions of these two, which count only from then on.
+  // These two secrets are stored first, but take effect only once the records name their versions.
   const variables = files ? await putVariables(context, state.record, files.variables) : state.record.variables;
   const version = files ? yield* putContent(context, draft, files.content) : state.lineage[0]?.version;
 
@@ -132,7 +134,7 @@ async function switchStack(
 ): Promise<Stack> {
   const { files, state } = draft;
   const { stack } = state.record;
-  // Before the deployment, because its record keeps the services from starting.
+  // The takeover is written first, because its record keeps the new services from starting too early.
   if (files?.takeover) await requestTakeover(context, files.takeover);
 
   const change = (record: Stack) => {
@@ -184,7 +186,10 @@ function unchangedResult(context: OpContext, { changes, state }: DraftToStore): 
   }));
 }
 
-/** Stores the content, and returns its version; undefined after a warning that it was not kept. */
+/**
+ * Stores the files of a deployment for later rollbacks and edits, and returns their version. If that fails, it warns
+ * and returns undefined; but it throws if the files exist nowhere else.
+ */
 async function* putContent(
   context: SecretsContext,
   { origin, state }: Draft,
@@ -196,7 +201,7 @@ async function* putContent(
     return (await withSecrets(context, (secrets) => secrets.put({ ...deploymentsSecret(stack), value }))).version;
   } catch (thrown) {
     const { advice: next, code, message } = asPhotonError(thrown);
-    // The others are still on a machine, in a repository, or in the history.
+    // For these origins, this was the only copy. Other files are still on a machine, in git, or in the history.
     if (['edit', 'variables', 'overrides', 'template'].includes(origin.type))
       throw new PhotonError(code, `could not keep the files: ${message}; no service was changed`, {
         where: `stack ${stack}`,

@@ -112,8 +112,8 @@ function adviseOnRefusal(stack: string, basis: Basis, variables: readonly string
 }
 
 /**
- * Stores the variables of the services that need a grant beside their current ones, so that the operator can read them
- * first.
+ * Stores the new environment variables of the services that need a grant, without making them current, so that the
+ * operator can review them before granting.
  */
 export async function stageVariables(
   context: SecretsContext,

@@ -55,18 +55,19 @@ export async function readLastTakeover(context: OpContext, stack: string): Promi
 }
 
 /**
- * Returns the project that a new stack replaces; undefined for any other deployment. Throws `invalid_argument` if it
- * can't be taken over, or if it runs in the directory of the files and the user has not asked for a takeover.
+ * Looks for the containers of Docker Compose that a new stack would replace, and lists them in notes. With `isAsked`
+ * (`--take-over`), returns them with their data, or throws `invalid_argument` if they can't be taken over. Without it,
+ * returns undefined, or throws if such a project runs. For an update of a stack, it returns undefined.
  */
 export async function* findOldProject(
   context: AgentsContext,
   facts: ExistingFacts,
   { isAsked, last }: { isAsked: boolean; last: OldProject['last'] },
 ): AsyncGenerator<MessageEvent, OldProject | undefined> {
-  const { dataOn = [], ignoreDataOn = [], machineId, mayGrant, present, project, stack } = facts;
+  const { dataOn = [], ignoreDataOn = [], machineId, mayGrant, present: deployedServices, project, stack } = facts;
   if (isAsked && !mayGrant)
     throw refusal('only an operator can take over containers', 'Ask an operator to deploy the stack');
-  if (isAsked && present.length > 0) {
+  if (isAsked && deployedServices.length > 0) {
     if (last.record?.phase !== 'running')
       throw refusal(
         `the stack ${stack} exists already`,
@@ -74,11 +75,11 @@ export async function* findOldProject(
       );
     yield { type: 'note', message: `The stack ${stack} has taken over its containers before, so this is an update` };
   }
-  if (!mayGrant || present.length > 0) return undefined;
-  const isNamed = isAsked && dataOn.length > 0;
+  if (!mayGrant || deployedServices.length > 0) return undefined;
+  const hasNamedNodes = isAsked && dataOn.length > 0;
   const nodes = facts.nodes
     .filter(({ machine_id: machine, node_id: id }) =>
-      isNamed ? dataOn.includes(id) : machine !== undefined && machine === machineId,
+      hasNamedNodes ? dataOn.includes(id) : machine !== undefined && machine === machineId,
     )
     .filter(
       (node) =>
@@ -95,17 +96,17 @@ export async function* findOldProject(
       `could not ask ${id} for its containers: ${message}`,
       'Repair that; or stop the project, and deploy without --take-over',
     );
-  const found = nodes.filter(({ node_id: id }) =>
+  const nodesWithContainers = nodes.filter(({ node_id: id }) =>
     answers.get(id)?.some((container) => isAsked || container.is_running),
   );
-  const [node] = found;
+  const [node] = nodesWithContainers;
   if (!node && !isAsked) return undefined;
   if (!node)
     throw refusal(
       `Docker Compose has no container of the project ${project.name} on ${nodes.map(({ node_id: id }) => id).join(', ') || 'a node of this machine'}`,
       'If it runs on another node, add --data-on NODE. Otherwise leave out --take-over',
     );
-  if (isNamed && found.length > 1)
+  if (hasNamedNodes && nodesWithContainers.length > 1)
     throw refusal('several nodes have containers of the project', 'Name only one with --data-on');
   const containers = projectAmong(answers.get(node.node_id) ?? [], facts);
   if (!isAsked && !containers.some((container) => container.is_running)) return undefined;
@@ -118,7 +119,7 @@ export async function* findOldProject(
   if (!isAsked)
     throw refusal(
       `Docker Compose runs the project in ${project.directory}`,
-      `To replace its containers and keep their data, add --take-over. To run a copy beside them, deploy from another directory, with another name for the stack and ${ignoring(found)}`,
+      `To replace its containers and keep their data, add --take-over. To run a copy beside them, deploy from another directory, with another name for the stack and ${ignoring(nodesWithContainers)}`,
     );
   checkProject({ node, containers }, facts, await readRecords(context, 'takeover'));
   const { sources } = searchFor({ ...facts, dataOn: [node.node_id] });
@@ -149,19 +150,22 @@ export async function withOldImages(
   return services.map((service) => {
     // With containerd's image store, an image that no registry has gets a digest too.
     const isRefused = 'refusal' in (answers.get(service.name) ?? {});
-    const withData = composeProject.containers.filter(
+    const containersWithData = composeProject.containers.filter(
       ({ record, written }) => record === service.name && written.length > 0,
     );
     return withOldImage(
       composeProject,
-      withOldHostname(service, withData),
+      withOldHostname(service, containersWithData),
       files,
       isRefused ? undefined : oldDigestOf(composeProject, service, files),
     );
   });
 }
 
-/** Returns the services of a later deployment with the images that they have by id since the takeover, and says so. */
+/**
+ * Returns the services of a deployment after a takeover. Unless its `pull_policy` is `always`, a service keeps the
+ * image id that it took over from Docker Compose, with a note.
+ */
 export function* withTakenImages(
   takeover: Takeover,
   { pullPolicies, services }: Conversion,
@@ -180,7 +184,7 @@ export function* withTakenImages(
   return kept;
 }
 
-/** Returns the services of a later deployment with the host names that they have kept, even after `stack delete`. */
+/** Gives services the host names that they kept from their containers in an earlier takeover. */
 export function withTakenHostnames({ containers }: Takeover, services: readonly Service[]): Service[] {
   const kept = containers.filter((container) => container.has_kept_hostname);
   return services.map((service) =>
@@ -199,16 +203,19 @@ export async function requestTakeover(context: OpContext, { record, replaces }: 
   await commitWrite(context, { key: keyOf(context.clusterId, 'takeover', record.stack), expect: replaces, value });
 }
 
-/** Returns the names of the containers that Docker Compose has for the files, on the nodes that answer. */
+/**
+ * Returns the names of the containers that Docker Compose has for these files, which a new `container_name` could
+ * collide with. Asks only nodes that may run a service whose `container_name` changes, and only for an operator.
+ */
 export async function findOldNames(context: AgentsContext, facts: ExistingFacts): Promise<string[]> {
   const { desired, ignoreDataOn = [], mayGrant, project, stack } = facts;
-  const naming = desired.filter(
+  const servicesWithNewName = desired.filter(
     ({ name, run }) =>
       run?.container_name !== facts.present.find((service) => service.name === name)?.run?.container_name,
   );
   const nodes = facts.nodes
     .filter(({ last_heartbeat: seen, node_id: id }) => mayGrant && seen !== undefined && !ignoreDataOn.includes(id))
-    .filter((node) => naming.some((service) => mayRun(service, node, facts)));
+    .filter((node) => servicesWithNewName.some((service) => mayRun(service, node, facts)));
   const query = { projects: [stack, project.name], directory: project.directory };
   const { answers } = await askAll(context, nodes, (agents, id, signal) => agents.findContainers(id, query, signal));
   return [...answers.values()].flat().map(({ name }) => name);

@@ -49,17 +49,17 @@ async function askNodes(
 /** Returns the lines that say how to replace a service's unused labels for Traefik with routes. */
 function describe(
   service: string,
-  { hasFields, isPortGuessed, middlewares, routers, routes }: TraefikRoutes,
+  { hasFields: hasExtensionBlock, isPortGuessed, middlewares, routers, routes }: TraefikRoutes,
 ): string[] {
   const unread = `${service} has labels for Traefik, but no Traefik shares its network, so nothing reads them`;
   const items = routes.map((route) =>
     Object.entries(route).map(([name, value]) => `${name}: ${JSON.stringify(value)}`),
   );
   const field = `routes: [${items.map((fields) => `{ ${fields.join(', ')} }`).join(', ')}]`;
-  const add = `${unread}. To publish it without Traefik, add this to ${hasFields ? 'its x-photoncloud' : 'the service'}:`;
+  const add = `${unread}. To publish it without Traefik, add this to ${hasExtensionBlock ? 'its x-photoncloud' : 'the service'}:`;
   return [
     ...(routes.length > 0
-      ? [add, `  ${hasFields ? field : `x-photoncloud: { ${field} }`}`]
+      ? [add, `  ${hasExtensionBlock ? field : `x-photoncloud: { ${field} }`}`]
       : [`${unread}. Run Traefik on that network, or write a route: see docs/guides/routes.md`]),
     ...(isPortGuessed ? ['  The compose file names no port: check that the app listens at the one in the route'] : []),
     ...(middlewares.length > 0

@@ -16,16 +16,16 @@ export async function readUrls(
 ): Promise<(routes?: Service['routes']) => string[]> {
   const { acme } = (await readRecord(context, 'cluster', [])) ?? {};
   const ingress = (await readRecords(context, 'node')).find(({ caddy }) => caddy !== undefined);
-  const { plain = installPorts.routes, secure } = ingress
+  const { plain: httpPort = installPorts.routes, secure: httpsPort } = ingress
     ? ingressPortsOf(ingress)
     : { secure: installPorts.secureRoutes };
-  const chosen = new Map(
+  const tlsByHost = new Map(
     services.flatMap(({ routes = [] }) => routes.flatMap(({ host, tls }) => (tls ? [[host, tls] as const] : []))),
   );
   const urlOf = (host: string): string =>
-    (chosen.get(host) ?? defaultTls(host, acme)) !== 'off' && secure !== undefined
+    (tlsByHost.get(host) ?? defaultTls(host, acme)) !== 'off' && httpsPort !== undefined
       ? `https://${host}`
-      : `http://${host}${plain === 80 ? '' : `:${plain}`}`;
+      : `http://${host}${httpPort === 80 ? '' : `:${httpPort}`}`;
   return (routes = []) =>
     routes
       .flatMap(({ host, path = '', redirect }) => (host === undefined || redirect ? [] : urlOf(host) + path))

@@ -14,7 +14,10 @@ async function storedIn(context: SecretsContext, record: Stack | undefined): Pro
   return { values: await readVariables(context, record), of_operators: record?.variables?.of_operators ?? [] };
 }
 
-/** Returns the variables after a change, as `variablesAfter` does. Writes nothing. Throws `invalid_argument`. */
+/**
+ * Returns the stack's variables after `changes`, in which null removes one. `isChosen`: the user has chosen these
+ * values, unlike those of a rollback. Writes nothing. Throws `invalid_argument`.
+ */
 export async function planVariables(
   context: SecretsContext,
   record: Stack,
@@ -24,16 +27,12 @@ export async function planVariables(
   const requested = Object.entries(changes);
   const isOperator = requested.length > 0 && (await new GrantRecords(context).mayGrant());
   const { names = [] } = record.variables ?? {};
-  // The removal of all does not read them, so it also ends damaged ones.
-  const unread = names.every((name) => changes[name] === null) && Object.fromEntries(names.map((name) => [name, '']));
-  const planned = variablesAfter(
-    unread ? { values: unread, of_operators: [] } : await storedIn(context, record),
-    changes,
-    {
-      isChosen,
-      isOperator,
-    },
-  );
+  // If all are removed, their values are not read, so that the user can remove damaged ones.
+  const removesAll = names.every((name) => changes[name] === null);
+  const before: StoredVariables = removesAll
+    ? { values: Object.fromEntries(names.map((name) => [name, ''])), of_operators: [] }
+    : await storedIn(context, record);
+  const planned = variablesAfter(before, changes, { isChosen, isOperator });
   const isName = (name: string): boolean => isVariableName(name) || isServiceVariable(name);
   if (
     requested.some(([name, value]) => !isName(name) || value?.includes('\0')) ||
@@ -46,7 +45,8 @@ export async function planVariables(
 }
 
 /**
- * Stores the values, and returns the field of the record. They count once the record has it. Throws as `Secrets.put`.
+ * Stores the values as a secret, and returns the `variables` field for the stack's record; undefined if there are none.
+ * They take effect once the record has that field. Throws as `Secrets.put`.
  */
 export async function putVariables(
   context: SecretsContext,

@@ -52,17 +52,17 @@ async function* followDeployment(context: OpContext, [stack = '', number = '']: 
     status = stored?.uid === uid ? stored : undefined;
     return uid === undefined ? { state: 'failed', text: 'its record was deleted' } : progressOfDeployment(status);
   };
-  const own = { name: `deployment ${number}`, about: `stack/${stack}`, evaluate };
+  const deploymentRow = { name: `deployment ${number}`, about: `stack/${stack}`, evaluate };
 
   // Until the controller has written them, the services show the previous deployment.
   const untilWritten = (mirror: Mirror): Progress => {
     const progress = evaluate(mirror);
     return progress.state === 'waiting' && status?.state === 'verifying' ? { ...progress, state: 'done' } : progress;
   };
-  let result = yield* waitRows(context, { rows: [{ ...own, evaluate: untilWritten }], watched }, timeoutMs);
+  let result = yield* waitRows(context, { rows: [{ ...deploymentRow, evaluate: untilWritten }], watched }, timeoutMs);
   if (result.outcome === 'done') {
     const services = await stackRows(context, { stack });
-    const rows = [own, ...services.rows.map((row) => besideDeployment(clusterId, row, () => status))];
+    const rows = [deploymentRow, ...services.rows.map((row) => serviceRowOfDeployment(clusterId, row, () => status))];
     const remainingMs = Math.max(1, untilMs - clock.monotonic());
     result = yield* waitRows(context, { rows, watched: [...watched, ...services.watched] }, remainingMs);
   }
@@ -71,11 +71,11 @@ async function* followDeployment(context: OpContext, [stack = '', number = '']: 
   return service === undefined ? result : { ...result, unfinished: [service] };
 }
 
-/** Converts the status of a deployment to the progress of a wait: waiting, done or failed. */
+/** Converts the status of a deployment to the progress of a wait. One that is paused for a user counts as done. */
 function progressOfDeployment(status: DeploymentStatus | undefined): Progress {
   const text = describeStatus(status);
   if (status?.state === 'succeeded' || status?.state === 'paused') return { state: 'done', text };
-  // The outcome has the cause.
+  // While it rolls back, the cause is left out: the final text has it.
   if (status?.failure && !hasOutcome(status))
     return { state: 'waiting', text: status.message === undefined ? 'failed' : `failed; ${status.message}` };
   if (status?.pulled) return { state: 'waiting', text, share: status.pulled.bytes / status.pulled.total_bytes };
@@ -83,21 +83,25 @@ function progressOfDeployment(status: DeploymentStatus | undefined): Progress {
   return { state: 'failed', text, ...adviceFields(adviceIn(status)) };
 }
 
-/** Returns the row of a service that leaves the verdict to its deployment, unless that has succeeded. */
-function besideDeployment(clusterId: string, row: Row, statusOf: () => DeploymentStatus | undefined): Row {
-  let shown: Progress = { state: 'waiting', text: 'waiting' };
+/**
+ * Wraps the progress row of a service so that its deployment decides the outcome. Until that has succeeded, a failure
+ * of the service does not end the wait: the row keeps its last progress. After a rollback, it shows the restored
+ * service.
+ */
+function serviceRowOfDeployment(clusterId: string, row: Row, statusOf: () => DeploymentStatus | undefined): Row {
+  let lastProgress: Progress = { state: 'waiting', text: 'waiting' };
   const evaluate = (mirror: Mirror): Progress => {
     const status = statusOf();
     const isRestored = status?.state === 'rolled_back' && status.services?.includes(row.name);
     if (isRestored) return restoredProgress(clusterId, mirror, row.name);
     // A rollback replaces the change that the row waits for.
-    if (status?.failure) return shown;
+    if (status?.failure) return lastProgress;
 
     const progress = row.evaluate(mirror);
     if (status?.state === 'succeeded') return progress;
     if (status?.state === 'paused') return { ...progress, state: 'done' };
-    if (progress.state !== 'failed') shown = progress;
-    return shown;
+    if (progress.state !== 'failed') lastProgress = progress;
+    return lastProgress;
   };
   return { ...row, evaluate };
 }
@@ -168,19 +172,19 @@ export async function* waitStack(
 ): AsyncGenerator<WaitEvent, StackWaitResult> {
   const { rows, watched } = await stackRows(context, selection);
   const latest = new Map<Row, Progress & { held: string | undefined }>();
-  const untilHeld = (row: Row): Row => ({
+  const doneIfAwaitingUser = (row: Row): Row => ({
     ...row,
     evaluate(mirror) {
       const progress = row.evaluate(mirror);
-      const held = holdOf(context.clusterId, mirror, row.service ?? '');
+      const held = awaitedUserAction(context.clusterId, mirror, row.service ?? '');
       latest.set(row, { ...progress, held: held?.text });
       return held === undefined ? progress : { ...progress, state: 'done' };
     },
   });
-  const result = yield* waitRows(context, { rows: rows.map(untilHeld), watched }, timeoutMs);
+  const result = yield* waitRows(context, { rows: rows.map(doneIfAwaitingUser), watched }, timeoutMs);
 
-  const open = [...latest].filter(([, { held, state }]) => held === undefined && state !== 'done');
-  const [row, progress] = open.find(([, { state }]) => state === 'failed') ?? open[0] ?? [];
+  const unfinishedRows = [...latest].filter(([, { held, state }]) => held === undefined && state !== 'done');
+  const [row, progress] = unfinishedRows.find(([, { state }]) => state === 'failed') ?? unfinishedRows[0] ?? [];
   const held = [...latest.values()].find((progress) => progress.held !== undefined)?.held;
   const problem = `${row?.service}: ${progress?.text}`;
   return { ...result, ...(row?.service !== undefined && { unfinished: [row.service] }), problem, held };
@@ -191,7 +195,7 @@ export function waitResumed(context: OpContext, services: readonly string[]): Wa
   const rows = services.map((name) => ({
     name,
     evaluate(mirror: Mirror): Progress {
-      const held = holdOf(context.clusterId, mirror, name);
+      const held = awaitedUserAction(context.clusterId, mirror, name);
       return held === undefined ? { state: 'done', text: 'continues' } : { state: 'waiting', text: textOf(held) };
     },
   }));
@@ -199,7 +203,7 @@ export function waitResumed(context: OpContext, services: readonly string[]): Wa
 }
 
 /** Returns what a user must do so that the rollout of a service continues; undefined if it waits for no user. */
-function holdOf(clusterId: string, mirror: Mirror, name: string): Advice | undefined {
+function awaitedUserAction(clusterId: string, mirror: Mirror, name: string): Advice | undefined {
   const service = name === '' ? undefined : mirroredEntry(clusterId, mirror, 'service', name);
   const status = service && mirroredEntry(clusterId, mirror, 'service-status', name)?.record;
   if (!service || !status || status.observed_mod_revision < service.modRevision) return undefined;

@@ -38,9 +38,9 @@ interface Writes {
 }
 
 /**
- * Writes records, and starts jobs. A job starts after its dependencies have changed, or it would run against the old
- * ones. It starts before the services that wait for it change, or these would start after a run of the old revision.
- * Throws `GrantNeeded`, and the first error of a write.
+ * Writes the policies and jobs, then the other services in dependency order, and starts the jobs in between: after
+ * their dependencies have changed, and before the services that wait for them do. So neither runs against an old
+ * revision. Throws `GrantNeeded`, and the first error of a write.
  */
 export async function writeRecords(context: OpContext, writes: Writes): Promise<void> {
   const { consent, jobs, leaving = [], policies, services } = writes;
@@ -71,8 +71,8 @@ export async function writeRecords(context: OpContext, writes: Writes): Promise<
 }
 
 /**
- * Returns the services of a deployment by name, with the mark of their author. Writes nothing, and throws as
- * `checkClaims` and `checkQuotas`.
+ * Checks the claims and quotas of a deployment's services, and returns them by name as they would be written, with the
+ * mark of their author. Writes nothing, and throws as `checkClaims` and `checkQuotas`.
  */
 export async function checkServices(
   context: OpContext,
@@ -113,7 +113,10 @@ function checkWritten(records: readonly Written[]): void {
     if (error) throw new PhotonError(error.code, error.message, { where: `${kind}/${id}` });
 }
 
-/** Returns the record of a rollback, which waits neither for `rollout resume` nor for `rollout promote`. */
+/**
+ * Returns a service as a rollback writes it: not paused, and with its canaries promoted, so that its rollout needs no
+ * user. A job, a new service and an unchanged one stay as they are.
+ */
 export async function withoutHolds(
   context: OpContext,
   service: Service,

@@ -25,7 +25,10 @@ export async function retryOnConflict<T>(act: () => Promise<T>): Promise<T> {
 /** An act for the audit log; `commitAudited` adds the operator as the actor. */
 export type OwnAct = Omit<Act, 'actor' | 'result'>;
 
-/** Returns the audit entry for a write. `before`: the record's current text; undefined if it does not exist. */
+/**
+ * Returns the audit entry for a write; one without a value is a deletion. `before`: the record's current text;
+ * undefined if it does not exist.
+ */
 export function changeOf({ clusterId }: OpContext, { key, value }: Write, before: string | undefined): OwnAct {
   const parsed = parseKey(clusterId, key);
   if (parsed?.kind === 'grant') return grantAct(nameOf('grant', Object.values(parsed.ids)), fieldsIn(before), value);
@@ -41,16 +44,16 @@ export function changeOf({ clusterId }: OpContext, { key, value }: Write, before
  * would be cut.
  */
 function grantAct(subject: string, before: unknown, value: string | undefined): OwnAct {
-  const [had, has] = [before, fieldsIn(value)].map((fields) => {
+  const [oldGrant, newGrant] = [before, fieldsIn(value)].map((fields) => {
     const { access, granted_at: _at, granted_by: _by, service: _service, ...terms } = isObject(fields) ? fields : {};
     return { access: Array.isArray(access) ? (access as unknown[]) : [], terms };
   });
-  const granted = has?.access ?? [];
-  const previous = had?.access ?? [];
+  const granted = newGrant?.access ?? [];
+  const previous = oldGrant?.access ?? [];
   const changed = auditedChanges([
     ...granted.map((after) => ({ path: '$.access', after })),
     ...previous.filter((access) => !granted.includes(access)).map((access) => ({ path: '$.access', before: access })),
-    ...differences(had?.terms, has?.terms),
+    ...differences(oldGrant?.terms, newGrant?.terms),
   ]);
   return { action: value === undefined ? 'host_access_revoked' : 'host_access_granted', subject, changed };
 }

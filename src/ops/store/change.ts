@@ -80,8 +80,8 @@ export function checkChange(kind: Kind, ids: readonly string[], next: AnyRecord)
 }
 
 /**
- * Changes a record with its audit record; may call `change` several times. Throws `not_found`, `invalid_record`, and as
- * `write`.
+ * Reads a record, applies `change`, and writes the result with its audit record, unless it is the same. After a
+ * concurrent write, it calls `change` again. Throws `not_found`, `invalid_record`, and as `write`.
  */
 export async function changeRecord<K extends Kind>(
   context: OpContext,
@@ -90,7 +90,7 @@ export async function changeRecord<K extends Kind>(
   change: (record: RecordByKind[K]) => RecordByKind[K],
   write: UpdateOptions['write'] = (write, text) => commitChange(context, write, text),
 ): Promise<Changed> {
-  const all = await listKind(context, kind);
+  const recordsForSuggestion = await listKind(context, kind);
   const key = keyOf(context.clusterId, kind, ...ids);
   let next!: AnyRecord;
   const { before, changed, revision } = await updateRecord(
@@ -98,7 +98,7 @@ export async function changeRecord<K extends Kind>(
     key,
     (kv) => {
       const parsed = kv && parseEntry(context.clusterId, kv);
-      if (!kv || !parsed) throw notFound(context, kind, ids, all);
+      if (!kv || !parsed) throw notFound(context, kind, ids, recordsForSuggestion);
       const current = validOf(parsed as Found<K>, kind, ids).record;
       next = change(current);
       if (sameJson(current, next)) return { keep: true };

@@ -18,7 +18,7 @@ export interface Difference {
  */
 export function differences(before: unknown, after: unknown, path = '$'): Difference[] {
   if (sameJson(before, after)) return [];
-  // The first secret has the variables of a stack's service, which a whole list would hide.
+  // `run.secrets` is always compared entry by entry, so that the changed variables in its first entry show.
   if (Array.isArray(before) && Array.isArray(after) && (before.length === after.length || path === '$.run.secrets')) {
     const longer = before.length < after.length ? after : before;
     return longer.flatMap((_, at) => differences(before[at], after[at], childPath(path, at)));
@@ -32,24 +32,22 @@ export function differences(before: unknown, after: unknown, path = '$'): Differ
 
 /** Formats one line: `$.replicas: 3 → 5`. Passwords in variables are hidden, because logs of a pipeline keep them. */
 export function describeDifference({ path, ...difference }: Difference): string {
-  const [, variable] = /^\$\.run\.secrets\[\d+\]\.variables(?:\.|(?=\[))(.+)/.exec(path) ?? [];
+  const [, encryptedVariable] = /^\$\.run\.secrets\[\d+\]\.variables(?:\.|(?=\[))(.+)/.exec(path) ?? [];
   const verb = 'before' in difference ? ('after' in difference ? 'changed' : 'removed') : 'added';
-  // Its fingerprints say no more than this.
-  if (variable !== undefined) return `variable ${variable.replace(/^\[(.*)\]$/, '$1')} ${verb}`;
-  const listed = path.startsWith('$.run.secrets')
+  // The record has only fingerprints of encrypted variables, so there is no value to show.
+  if (encryptedVariable !== undefined) return `variable ${encryptedVariable.replace(/^\[(.*)\]$/, '$1')} ${verb}`;
+  const variableNames = path.startsWith('$.run.secrets')
     ? listedIn(difference.before ?? difference.after, path.endsWith('.variables'))
     : [];
-  if (listed.length > 0) return `${path} ${verb}, with the variables ${listed.join(', ')}`;
-  const [, name] = /(?:^|[.\]])env[.[]"?([^"]*)/.exec(path) ?? [];
-  const text = (value: unknown): string => show(withoutPasswords(value, name, path.endsWith('.env')));
+  if (variableNames.length > 0) return `${path} ${verb}, with the variables ${variableNames.join(', ')}`;
+  const [, envName] = /(?:^|[.\]])env[.[]"?([^"]*)/.exec(path) ?? [];
+  const text = (value: unknown): string => show(withoutPasswords(value, envName, path.endsWith('.env')));
   if (!('before' in difference)) return `${path}: ${text(difference.after)} added`;
   if (!('after' in difference)) return `${path}: ${text(difference.before)} removed`;
   return `${path}: ${text(difference.before)} → ${text(difference.after)}`;
 }
 
-/**
- * Formats the differences of one record, without the version of a secret whose changed environment variables they name.
- */
+/** Formats the differences of one record. A secret's new version is left out if its changed variables are listed. */
 export function differenceLines(all: readonly Difference[]): string[] {
   const isExplained = ({ path }: Difference): boolean =>
     path.endsWith('].version') && all.some((other) => other.path.startsWith(path.replace(/version$/, 'variables')));
@@ -69,7 +67,10 @@ export const isPasswordName = (name: string): boolean =>
 /** Hides the password of each URL in a text. */
 export const withoutUrlPasswords = (text: string): string => text.replace(/(:\/\/[^:/@\s]*:)[^/\s]+@/g, '$1(hidden)@');
 
-/** Hides what looks like a password. `variable`: the name of the environment variable with this value. */
+/**
+ * Hides what looks like a password, at any depth. `variable`: the name of the environment variable with this value.
+ * `isEnv`: the value is an `env` object, whose keys are such names.
+ */
 function withoutPasswords(value: unknown, variable?: string, isEnv = false): unknown {
   if (typeof value === 'string' && variable !== undefined)
     return isPasswordName(variable) ? '(hidden)' : withoutUrlPasswords(value);

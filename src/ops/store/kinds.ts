@@ -113,8 +113,8 @@ export function parseIds(kind: Kind, argument: string): string[] {
   const parts = argument.split(kind === 'job-run' ? /[./]/ : '/');
   const fields = idFields(kind);
   const [first = '', ...rest] = parts;
-  const named = first === kind || (parts.length > fields.length && findKind(first) === kind);
-  const ids = named && rest.length > 0 ? rest : parts;
+  const startsWithKind = first === kind || (parts.length > fields.length && findKind(first) === kind);
+  const ids = startsWithKind && rest.length > 0 ? rest : parts;
   if (ids.length > fields.length || ids.includes('')) {
     throw new PhotonError('invalid_argument', `${JSON.stringify(argument)} is not a valid ${kind} id`, {
       expected: idsFormat(kind),

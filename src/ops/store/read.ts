@@ -24,9 +24,9 @@ export async function checkExists({ store, clusterId }: OpContext): Promise<void
   const { kvs } = await store.list(`${root}/`, { keysOnly: true }).catch(() => ({ kvs: [] }));
   const keys = new Set(kvs.map(({ key }) => key));
   const ids = new Set(kvs.map(({ key }) => key.slice(root.length + 1).split('/')[0] ?? ''));
-  const known = [...ids].filter((id) => keys.has(keyOf(id, 'cluster')));
+  const otherClusters = [...ids].filter((id) => keys.has(keyOf(id, 'cluster')));
   throw new PhotonError('invalid_argument', `cluster ${clusterId} has no meta record, so no controller manages it`, {
-    ...(known.length > 0 && { expected: `one of ${known.join(', ')}` }),
+    ...(otherClusters.length > 0 && { expected: `one of ${otherClusters.join(', ')}` }),
     next: advise`Check --cluster, or create the cluster: ${commandFor('init', { environment: 'ENV' })}`,
   });
 }
@@ -40,18 +40,18 @@ export async function listKind<K extends Kind>(
   ids: readonly string[] = [],
 ): Promise<Found<K>[]> {
   const { store, clusterId } = context;
-  if (isReportedKind(kind)) return among(await listReported(context, kind, ids), kind, ids);
+  if (isReportedKind(kind)) return filterByKindAndIds(await listReported(context, kind, ids), kind, ids);
   if (ids.length === idFields(kind).length) {
     const found = await readOne(context, kind, ids);
     return found ? [found] : [];
   }
-  // The run specs of a service are beside its assignments.
+  // Assignments need their run specs, which are beside them under the node's prefix, so list that whole prefix.
   const { kvs } = await store.list(prefixOf(clusterId, kind, ...(kind === 'assignment' ? ids.slice(0, 1) : ids)));
   // Other kinds may share the prefix.
-  return among(await parseAll(context, kvs), kind, ids);
+  return filterByKindAndIds(await parseAll(context, kvs), kind, ids);
 }
 
-function among<K extends Kind>(all: readonly Found[], kind: K, ids: readonly string[]): Found<K>[] {
+function filterByKindAndIds<K extends Kind>(all: readonly Found[], kind: K, ids: readonly string[]): Found<K>[] {
   return all.filter(
     (found) => entryKindOf(found) === kind && ids.every((id, at) => keyIdsOf(found)[at] === id),
   ) as Found<K>[];
@@ -191,6 +191,7 @@ export function documentOf(
     ...Object.keys(fields).filter((name) => !order.includes(name)),
   ];
   const title = kind === 'service' && fields['kind'] === 'job' ? 'Job' : documentKind(kind);
+  // An event has a `kind` of its own, that of its subject.
   const document: Record<string, unknown> = kind === 'event' ? {} : { kind: title };
   // A service's own field `kind` is already part of the document's `kind`: Service or Job.
   for (const name of names) if (kind !== 'service' || name !== 'kind') document[name] = fields[name];

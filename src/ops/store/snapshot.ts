@@ -70,27 +70,27 @@ export function snapshotOf(
   };
 }
 
-/** Builds tables from a mirror. Parses a record only if it has changed. */
+/** Returns a function that builds the planner's tables from a mirror. It parses a record again only after a change. */
 export function tableReader(
   clusterId: string,
   prefixes: readonly string[],
 ): (mirror: { entries(prefix: string): Iterable<KeyValue> }) => ClusterTables {
-  let known = new Map<string, { modRevision: number; parsed: ParsedEntry | undefined }>();
+  let previousCache = new Map<string, { modRevision: number; parsed: ParsedEntry | undefined }>();
   return (mirror) => {
     const tables = emptyTables(clusterId);
-    const now: typeof known = new Map();
+    const nextCache: typeof previousCache = new Map();
     for (const prefix of prefixes) {
       for (const kv of mirror.entries(prefix)) {
-        const before = known.get(kv.key);
+        const before = previousCache.get(kv.key);
         const entry =
           before?.modRevision === kv.modRevision
             ? before
             : { modRevision: kv.modRevision, parsed: parseEntry(clusterId, kv) };
-        now.set(kv.key, entry);
+        nextCache.set(kv.key, entry);
         if (entry.parsed) putParsed(tables, entry.parsed);
       }
     }
-    known = now;
+    previousCache = nextCache;
     return tables;
   };
 }

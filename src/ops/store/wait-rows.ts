@@ -74,50 +74,53 @@ function explainFailure(thrown: unknown): unknown {
   });
 }
 
-/** Evaluates the rows after each change of the mirror, and emits their progress, until the wait ends or times out. */
+/**
+ * Evaluates the rows after each change of the mirror, and emits their progress, until all are done, one fails, the time
+ * is over or the signal fires. Returns the outcome, with the unfinished row that best explains it.
+ */
 async function evaluateRows(
   context: OpContext,
   mirror: Mirror,
-  { isTimeoutPerRow, rows: source }: WaitFor,
+  { isTimeoutPerRow, rows: rowSource }: WaitFor,
   timeoutMs: number,
   emit: (event: WaitEvent) => void,
 ): Promise<WaitResult> {
   const { clock, signal } = context;
   const { promise, reject, resolve } = Promise.withResolvers<WaitResult['outcome']>();
   const startTimer = () => clock.after(timeoutMs, () => resolve('timed_out'));
-  let rows = Array.isArray(source) ? source : [];
-  let isListed = false;
-  let all: (Progress & { name: string })[] = [];
+  let rows = Array.isArray(rowSource) ? rowSource : [];
+  let isMirrorReady = false;
+  let latestProgress: (Progress & { name: string })[] = [];
   let isOver = false;
   /** An evaluation waits for its turn, and will see the latest records. */
   let isQueued = false;
-  const progress = (): typeof all => {
+  const computeProgress = (): typeof latestProgress => {
     isQueued = false;
-    if (isOver) return all;
-    if (!Array.isArray(source)) rows = source(mirror);
+    if (isOver) return latestProgress;
+    if (!Array.isArray(rowSource)) rows = rowSource(mirror);
     return rows.map((row) => ({ name: row.name, ...row.evaluate(mirror) }));
   };
-  const report = (next: typeof all): void => {
+  const report = (next: typeof latestProgress): void => {
     if (isOver) return;
-    if (!sameJson(all, next)) emit({ type: 'progress', rows: next });
-    if (isTimeoutPerRow && countDone(next) > countDone(all)) {
+    if (!sameJson(latestProgress, next)) emit({ type: 'progress', rows: next });
+    if (isTimeoutPerRow && countDone(next) > countDone(latestProgress)) {
       timer.cancel();
       timer = startTimer();
     }
-    all = next;
-    if (all.some(({ state }) => state === 'failed')) resolve('failed');
-    else if (all.every(({ state }) => state === 'done')) resolve('done');
+    latestProgress = next;
+    if (latestProgress.some(({ state }) => state === 'failed')) resolve('failed');
+    else if (latestProgress.every(({ state }) => state === 'done')) resolve('done');
   };
   const evaluate = (): void => {
-    if (!isListed || isQueued) return;
+    if (!isMirrorReady || isQueued) return;
     isQueued = true;
-    compute(context, progress)
+    compute(context, computeProgress)
       .then(report)
       .catch((thrown: unknown) => reject(explainFailure(thrown)));
   };
   mirror.ready.then(
     () => {
-      isListed = true;
+      isMirrorReady = true;
       evaluate();
     },
     () => undefined,
@@ -134,16 +137,18 @@ async function evaluateRows(
     changes.cancel();
   });
   const isUnreachable = outcome === 'timed_out' && mirror.state() !== 'live';
-  const open = rows.map((row, at) => ({ ...row, ...all[at] })).filter(({ state }) => state !== 'done');
-  const blocked = open.filter(({ advice, state }) => state === 'failed' || advice !== undefined);
-  const first = blocked.find(({ state }) => state === 'failed') ?? blocked[0] ?? open[0];
-  const unfinished = (outcome === 'failed' ? blocked : open).flatMap(({ service }) => service ?? []);
+  const unfinishedRows = rows
+    .map((row, at) => ({ ...row, ...latestProgress[at] }))
+    .filter(({ state }) => state !== 'done');
+  const blocked = unfinishedRows.filter(({ advice, state }) => state === 'failed' || advice !== undefined);
+  const mostUrgent = blocked.find(({ state }) => state === 'failed') ?? blocked[0] ?? unfinishedRows[0];
+  const unfinished = (outcome === 'failed' ? blocked : unfinishedRows).flatMap(({ service }) => service ?? []);
   return {
     outcome,
-    ...(first && {
+    ...(mostUrgent && {
       pending: {
-        ...(first.about !== undefined && { about: first.about }),
-        ...adviceFields(adviceIn(first)),
+        ...(mostUrgent.about !== undefined && { about: mostUrgent.about }),
+        ...adviceFields(adviceIn(mostUrgent)),
       },
     }),
     ...(unfinished.length > 0 && { unfinished }),

@@ -48,20 +48,23 @@ export async function bindVolume(context: AgentsContext, input: Binding): Promis
   const id = input.slot;
   const node = idOf('node', input.node);
   const [service = '', slot = ''] = parseWholeIds('volume', id);
-  const [{ record }, found] = await Promise.all([
+  const [{ record }, nodeEntry] = await Promise.all([
     readValid(context, 'service', [service]),
     readValid(context, 'node', [node]),
   ]);
   const subject = { run: record.run, slot: Number(slot) };
-  const named = volumesWithData(runOfSlot(subject.run, subject.slot)).map(({ source }) => source);
-  if (named.length === 0 && subject.run?.image_volumes === undefined)
+  const declaredSources = volumesWithData(runOfSlot(subject.run, subject.slot)).map(({ source }) => source);
+  if (declaredSources.length === 0 && subject.run?.image_volumes === undefined)
     throw new PhotonError('invalid_argument', `service/${service} has no volume with data`);
-  const imageVolumes = (found.record.unrecorded_volumes ?? []).filter((name) => isImageVolume(name, subject));
-  const sources = [...new Set([...named, ...imageVolumes])].slice(0, maxSources);
+  const imageVolumes = (nodeEntry.record.unrecorded_volumes ?? []).filter((name) => isImageVolume(name, subject));
+  const sources = [...new Set([...declaredSources, ...imageVolumes])].slice(0, maxSources);
+  // A slot that has a volume record is bound already, and can only switch to another copy.
   if (await readOne(context, 'volume', [service, slot]))
     return adopt(context, { service, slot: subject.slot }, { ...input, node });
-  const own = sources.filter((source) => imageVolumes.includes(source) || namedVolumesOf(subject).includes(source));
-  const { warnings } = await checkData(context, node, own);
+  const sourcesToCheck = sources.filter(
+    (source) => imageVolumes.includes(source) || namedVolumesOf(subject).includes(source),
+  );
+  const { warnings } = await checkData(context, node, sourcesToCheck);
   const volume = validated('volume', {
     service,
     slot,
@@ -75,8 +78,8 @@ export async function bindVolume(context: AgentsContext, input: Binding): Promis
 }
 
 /**
- * Returns those of these volumes that are missing or empty on a node. Its record has only names, and may be a minute
- * old.
+ * Asks a node's agent which of these volumes are missing or empty there: the node's record has only names, and may be a
+ * minute old. Returns them, with a warning for each. If the agent cannot be asked, returns only a warning.
  */
 async function checkData(
   context: AgentsContext,
@@ -106,8 +109,8 @@ async function checkData(
 }
 
 /**
- * Binds a slot, and all that share its data, to the copy on a node. The next app that starts there reports its
- * identity.
+ * Binds a slot that is bound already, and all slots that share its data, to the copy of that data on `binding.node`.
+ * The next app that starts there reports the copy's identity. Throws if the node has no data in these volumes.
  */
 async function adopt(context: AgentsContext, slot: SlotId, binding: Binding): Promise<Bound> {
   const { tables } = (await readSnapshot(context)).snapshot;
@@ -123,12 +126,13 @@ async function adopt(context: AgentsContext, slot: SlotId, binding: Binding): Pr
       advise`See how to restore a backup, or to start empty: ${commandFor('explainSubject', { subject: slot.service })}`,
     );
   const changes = records.map(({ key, modRevision, record }) => {
-    const { disks: _disks, ...rest } = withNewCopies(record, Object.keys(record.copies ?? {}));
+    const { disks: _disks, ...withoutDisks } = withNewCopies(record, Object.keys(record.copies ?? {}));
     const disks = desiredDisks(tables, record);
+    // On the same node, only the volumes that are reported missing get new copies. On another node, all do.
     const next =
       record.node_id === binding.node
         ? withNewCopies(record, missingOf(dataFactsOf(tables), record))
-        : { ...rest, node_id: binding.node, previous_node_id: record.node_id, ...(disks && { disks }) };
+        : { ...withoutDisks, node_id: binding.node, previous_node_id: record.node_id, ...(disks && { disks }) };
     return { record, write: { key, expect: modRevision, value: encodeRecord(withDatabases(next, [])) } };
   });
   const audited = changes.map(({ record, write }) => changeOf(context, write, encodeRecord(record)));
@@ -142,8 +146,8 @@ function refusalOf(id: string): (why: string, next: string | Advice) => PhotonEr
 }
 
 /**
- * Returns the records that change together, and the volumes that the slot adopts. Throws `invalid_argument` unless they
- * may.
+ * Checks that a bound slot may switch to the copy of its data on `node`, and throws `invalid_argument` if not. Returns
+ * the names of the volumes that it takes over there, and the volume records of all slots that share its data.
  */
 function recordsToAdopt(
   tables: ClusterTables,
@@ -151,9 +155,9 @@ function recordsToAdopt(
   { machineIsOff, node, slot: id }: Binding,
 ): { adopted: string[]; records: readonly Entry<Volume>[] } {
   const refusal = refusalOf(id);
-  const own = tables.volumes.get(slot.service)?.get(String(slot.slot))?.record;
-  const group = own && groupOfSlot(tables, slot, own.node_id);
-  if (!own || !group)
+  const slotVolume = tables.volumes.get(slot.service)?.get(String(slot.slot))?.record;
+  const group = slotVolume && groupOfSlot(tables, slot, slotVolume.node_id);
+  if (!slotVolume || !group)
     throw refusal('its record is invalid', advise`Correct it: ${commandFor('readForEdit', { kind: 'volume', id })}`);
   if (tables.meta?.record.restore?.confirmed === false)
     throw refusal('the cluster is frozen', advise`First run: ${commandFor('confirmRestore')}`);
@@ -168,32 +172,34 @@ function recordsToAdopt(
       advise`Wait, or cancel that: ${commandFor('cancelActivity', { kind: 'move', name: id })}`,
     );
   const facts = dataFactsOf(tables);
-  const why = whyUnusable(facts, own);
-  if (!why)
+  const unusableReason = whyUnusable(facts, slotVolume);
+  if (!unusableReason)
     throw refusal(
-      `it is bound to node ${own.node_id} already`,
+      `it is bound to node ${slotVolume.node_id} already`,
       advise`To move its data: ${commandFor('moveVolume', { name: id, to: 'NODE' })}`,
     );
-  const usable = group.records
+  const usableSharedVolume = group.records
     .map(({ record }) => record)
-    .find((volume) => !whyUnusable(facts, volume) && volume.sources.some((source) => !own.sources.includes(source)));
-  if (usable && node !== own.node_id)
+    .find(
+      (volume) => !whyUnusable(facts, volume) && volume.sources.some((source) => !slotVolume.sources.includes(source)),
+    );
+  if (usableSharedVolume && node !== slotVolume.node_id)
     throw refusal(
-      `${usable.service}/${usable.slot} runs with it, and may have current data on node ${own.node_id}`,
-      advise`To do without that data: ${commandFor('releaseVolumes', { slots: [`${usable.service}/${usable.slot}`] })}`,
+      `${usableSharedVolume.service}/${usableSharedVolume.slot} runs with it, and may have current data on node ${slotVolume.node_id}`,
+      advise`To do without that data: ${commandFor('releaseVolumes', { slots: [`${usableSharedVolume.service}/${usableSharedVolume.slot}`] })}`,
     );
   const target = facts.liveNodes.find((candidate) => candidate.node_id === node);
-  const isTaken = (record: Volume): boolean =>
+  const conflictsOnTarget = (record: Volume): boolean =>
     !!target && record.node_id !== node && conflictsOn(facts, record, target);
-  const adopted = target ? adoptableOn(facts, own, target) : [];
-  if (adopted.length === 0 || group.records.some(({ record }) => isTaken(record)))
+  const adopted = target ? adoptableOn(facts, slotVolume, target) : [];
+  if (adopted.length === 0 || group.records.some(({ record }) => conflictsOnTarget(record)))
     throw refusal(
       `node ${node} reports no copy of all its named volumes that is unmarked and of no other replica`,
       advise`See the copies: ${commandFor('listVolumes')}`,
     );
-  if (why === 'silent' && !machineIsOff)
+  if (unusableReason === 'silent' && !machineIsOff)
     throw refusal(
-      `node ${own.node_id}, which its record names, does not report, and its instance may still run`,
+      `node ${slotVolume.node_id}, which its record names, does not report, and its instance may still run`,
       advise`Make sure that the machine is off, and confirm that: ${commandFor('bindVolume', { slot: id, node, machineIsOff: true })}`,
     );
   return { adopted, records: group.records };

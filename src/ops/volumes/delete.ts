@@ -57,57 +57,57 @@ async function deleteThrough(
 ): Promise<DeletedVolume[]> {
   // Unlike an invalid service, a frozen one shows which volumes it uses, so it need not protect all.
   const found = await readVolumes(context, agents, { readsFrozen: true });
-  const named = rowsNamed(found, name);
-  const rows = named.filter((row) => node === undefined || row.node_id === node);
-  const problem = found.problems.get(node ?? '');
-  if (rows.length === 0 && problem !== undefined)
-    throw new PhotonError('api_unreachable', `could not ask ${node} for the volume ${name}: ${problem}`, {
+  const allCopies = rowsNamed(found, name);
+  const selectedCopies = allCopies.filter((row) => node === undefined || row.node_id === node);
+  const nodeProblem = found.problems.get(node ?? '');
+  if (selectedCopies.length === 0 && nodeProblem !== undefined)
+    throw new PhotonError('api_unreachable', `could not ask ${node} for the volume ${name}: ${nodeProblem}`, {
       next: advise`To see the cause: ${commandFor('explainSubject', { subject: `node/${node}` })}`,
     });
-  if (rows.length === 0) throw new PhotonError('not_found', `there is no volume ${name} on ${node}`);
+  if (selectedCopies.length === 0) throw new PhotonError('not_found', `there is no volume ${name} on ${node}`);
   // Several agents may use the engine of one machine.
-  const machines = new Set(rows.map((row) => machineOf(found.tables, row.node_id)));
-  const outdated = named.find((row) => isLeftBehind(row) && row.services.length === 0);
-  if (node === undefined && outdated && named.some((row) => row.services.length > 0))
-    stopAt(
+  const machines = new Set(selectedCopies.map((row) => machineOf(found.tables, row.node_id)));
+  const outdated = allCopies.find((row) => isLeftBehind(row) && row.services.length === 0);
+  if (node === undefined && outdated && allCopies.some((row) => row.services.length > 0))
+    throwRefusal(
       outdated,
       'a service uses the current copy',
       advise`To delete only this one: ${commandFor('deleteVolume', { name, node: outdated.node_id })}`,
     );
-  for (const row of named) if (machines.has(machineOf(found.tables, row.node_id))) refuseUsed(row, found);
-  for (const row of rows) refuse(row, found);
+  for (const row of allCopies) if (machines.has(machineOf(found.tables, row.node_id))) refuseUsed(row, found);
+  for (const row of selectedCopies) refuseUndeletable(row, found);
   if (confirm !== true) {
-    const what = rows
+    const what = selectedCopies
       .map((row) => `${row.size_bytes === undefined ? 'its data' : bytesText(row.size_bytes)} on ${row.node_id}`)
       .join(', ');
-    const unique = rows.some(({ mark }) => mark === 'diverged')
+    const divergedWarning = selectedCopies.some(({ mark }) => mark === 'diverged')
       ? ', with writes that no other copy or backup may have'
       : '';
-    throw new PhotonError('unconfirmed', `this deletes ${what} permanently${unique}`, {
+    throw new PhotonError('unconfirmed', `this deletes ${what} permanently${divergedWarning}`, {
       where: `volume ${name}`,
       next: advise`To confirm: ${commandFor('deleteVolume', { name, node, confirm: true })}`,
     });
   }
-  for (const row of rows) {
-    await deleteAt(context, agents, row);
-    await forget(context, found, row);
+  for (const row of selectedCopies) {
+    await deleteOnNode(context, agents, row);
+    await removeFromRecords(context, found, row);
   }
-  return rows.map((row) => ({ volume: name, node_id: row.node_id, action: 'deleted' }));
+  return selectedCopies.map((row) => ({ volume: name, node_id: row.node_id, action: 'deleted' }));
 }
 
-function stopAt({ node_id: node, volume }: VolumeRow, problem: string, next: string | Advice): never {
+function throwRefusal({ node_id: node, volume }: VolumeRow, problem: string, next: string | Advice): never {
   throw new PhotonError('unsupported', problem, { where: `volume ${volume} on ${node}`, next });
 }
 
-/** Throws if a service uses the volume, or may use it. */
+/** Throws if a service or an instance uses the volume or may use it, or if the volume is a bind mount. */
 function refuseUsed(row: VolumeRow, { tables }: Volumes): void {
   const { in_use: isUsed, node_id: node, services, volume } = row;
-  // The agent then removes only the mark, once the directory is gone.
+  // A bind mount with a mark, such as `outdated`, passes: the agent removes only the mark, once the directory is gone.
   if (volume.startsWith('/') && row.mark === undefined)
-    stopAt(row, 'it is a bind mount, whose directory PhotonCloud never deletes', `Delete its files on ${node}`);
+    throwRefusal(row, 'it is a bind mount, whose directory PhotonCloud never deletes', `Delete its files on ${node}`);
   if (services.length > 0) {
     const [first = ''] = services;
-    stopAt(
+    throwRefusal(
       row,
       `${services.join(', ')} ${services.length === 1 ? 'uses' : 'use'} it`,
       advise`Delete the service first: ${commandFor('deleteRecords', { kind: 'service', ids: [first], wait: true })}; or remove the volume from its record`,
@@ -116,17 +116,21 @@ function refuseUsed(row: VolumeRow, { tables }: Volumes): void {
   const invalid = [...tables.invalid.values()].find(({ kind }) => kind === 'service' || kind === 'assignment');
   if (invalid) {
     const name = nameOf(invalid.kind, Object.values(invalid.ids));
-    stopAt(row, `nothing was deleted, because ${name} is invalid and may use it`, 'Fix or delete this record first');
+    throwRefusal(
+      row,
+      `nothing was deleted, because ${name} is invalid and may use it`,
+      'Fix or delete this record first',
+    );
   }
-  if (isUsed) stopAt(row, 'an instance that uses it has not ended yet', 'Run the command again in a while');
+  if (isUsed) throwRefusal(row, 'an instance that uses it has not ended yet', 'Run the command again in a while');
 }
 
 /** Throws if the agent of its node does not respond, or did not create the volume. */
-function refuse(row: VolumeRow, { problems, tables }: Volumes): void {
+function refuseUndeletable(row: VolumeRow, { problems, tables }: Volumes): void {
   const { is_own: isOwn, node_id: node, volume } = row;
   const problem = tables.nodes.has(node) ? problems.get(node) : 'the record of its node is missing or invalid';
   if (problem !== undefined)
-    stopAt(
+    throwRefusal(
       row,
       `nothing was deleted, because the node can't be asked: ${problem}`,
       tables.nodes.has(node)
@@ -134,27 +138,32 @@ function refuse(row: VolumeRow, { problems, tables }: Volumes): void {
         : advise`If the node is deleted, release its data: ${releaseVolumeCommand(...row.data_of)}`,
     );
   if (isOwn === false && !(row.mark && volume.startsWith('/')))
-    stopAt(
+    throwRefusal(
       row,
       'PhotonCloud did not create it, so it does not delete it',
       `Delete it on ${node}: docker volume rm ${volume}`,
     );
 }
 
-async function deleteAt(context: OpContext, agents: Agents, { node_id: node, volume }: VolumeRow): Promise<void> {
+async function deleteOnNode(context: OpContext, agents: Agents, { node_id: node, volume }: VolumeRow): Promise<void> {
   await agents.deleteVolume(node, volume, context.signal).catch((thrown: unknown) => {
     // An earlier command, or another program, has deleted it.
     if (asPhotonError(thrown).code !== 'not_found') throw thrown;
   });
 }
 
-/** Removes the volume from the records of the data on its node. */
-async function forget(context: OpContext, { tables }: Volumes, { node_id: node, volume }: VolumeRow): Promise<void> {
+/** Removes the volume from the volume records of its node, and deletes each record that has no other volume. */
+async function removeFromRecords(
+  context: OpContext,
+  { tables }: Volumes,
+  { node_id: node, volume }: VolumeRow,
+): Promise<void> {
   const entries = [...tables.volumes.values()].flatMap((row) => [...row.values()]);
   const concerned = entries.filter(({ record }) => record.node_id === node && record.sources.includes(volume));
   for (const { key, modRevision, record } of concerned) {
     const sources = record.sources.filter((source) => source !== volume);
     const next: Volume = { ...withoutCopies(record, [volume]), sources };
+    // A write without a value deletes the record.
     const write = { key, expect: modRevision, ...(sources.length > 0 && { value: encodeRecord(next) }) };
     await commitWrite(context, write, encodeRecord(record));
   }

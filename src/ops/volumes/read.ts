@@ -78,8 +78,8 @@ async function* selectVolumes(
 }
 
 /**
- * Asks all nodes at the same time, and then reads the records. With `readsFrozen`, a frozen record counts as valid.
- * Throws `too_large`, as `compute`.
+ * Asks all nodes for their volumes at the same time, and combines the responses with the records. With `readsFrozen`, a
+ * frozen record counts as valid. Throws `too_large`, as `compute`.
  */
 export async function readVolumes(context: OpContext, agents: Agents, { readsFrozen = false } = {}): Promise<Volumes> {
   const { nodes } = (await readSnapshot(context)).snapshot.tables;

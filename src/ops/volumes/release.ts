@@ -22,17 +22,18 @@ const noVolumes = 'No slot in this cluster has data on a node yet';
  * @role operator for stacks, changes
  */
 export async function releaseVolumes(context: OpContext, { slots }: { slots: readonly string[] }): Promise<Written[]> {
-  const named = new Map(slots.map((slot) => parseWholeIds('volume', slot)).map((ids) => [ids.join('/'), ids]));
-  if (named.size === 0)
+  const idsBySlot = new Map(slots.map((slot) => parseWholeIds('volume', slot)).map((ids) => [ids.join('/'), ids]));
+  if (idsBySlot.size === 0)
     throw new PhotonError('invalid_argument', 'the slot is missing', { expected: 'one or more of SERVICE/SLOT' });
   const releases: [Found, string | undefined][] = [];
-  for (const ids of named.values()) {
+  for (const ids of idsBySlot.values()) {
     const found = await readExisting(context, 'volume', ids, noVolumes);
     const volume = recordIn(found);
-    const all = new Set(named.keys());
+    const releasedSlots = new Set(idsBySlot.keys());
     releases.push([
       found,
-      volume && ((await checkMember(context, volume, all)) ?? (await describeFiles(context, volume, all))),
+      volume &&
+        ((await checkMember(context, volume, releasedSlots)) ?? (await describeFiles(context, volume, releasedSlots))),
     ]);
   }
   const records = await Promise.all(releases.map(([found, note]) => deleteFound(context, found, note)));
@@ -40,8 +41,8 @@ export async function releaseVolumes(context: OpContext, { slots }: { slots: rea
 }
 
 /**
- * Throws if a running service needs the copy of this member. Returns what becomes of the member; undefined if the slot
- * has none.
+ * Checks the release of a slot of a running service that replicates its data. Throws if no copy would remain, or if the
+ * slot is the live primary. Returns a note on what happens to the slot's instance; undefined for any other service.
  */
 async function checkMember(
   context: OpContext,
@@ -60,10 +61,11 @@ async function checkMember(
       `${service} would have no copy of its data`,
       'Keep one slot. To release all, first set stopped: true',
     );
-  const own = (await readRecords(context, 'instance', [service])).filter(
+  const readyInstances = (await readRecords(context, 'instance', [service])).filter(
     (instance) => String(instance.slot) === slot && instance.state === 'ready',
   );
-  const isPrimary = own.some((instance) => subsetOf(instance) === record?.subsets?.[0]?.name);
+  // The first subset of the service is its primary.
+  const isPrimary = readyInstances.some((instance) => subsetOf(instance) === record?.subsets?.[0]?.name);
   // During a mass loss, instances keep their last state.
   if (isPrimary && (await readOne(context, 'liveness', [node])))
     throw refusal(

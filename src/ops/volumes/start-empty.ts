@@ -52,8 +52,8 @@ export async function startEmpty(context: OpContext, { slots }: { slots: string 
   );
   const [first] = waiting;
   const backups = tables.backups.get(service)?.values() ?? [];
-  const partial = [...backups].find(({ record }) => record.missing && (slot ?? record.slot) === record.slot);
-  if (!first && partial) return abandonDatabases(context, tables, partial.record);
+  const partlyRestored = [...backups].find(({ record }) => record.missing && (slot ?? record.slot) === record.slot);
+  if (!first && partlyRestored) return abandonDatabases(context, tables, partlyRestored.record);
   if (!first)
     throw new PhotonError(
       'invalid_argument',
@@ -67,6 +67,8 @@ export async function startEmpty(context: OpContext, { slots }: { slots: string 
       expected: `SERVICE/SLOT, such as ${service}/${first.slot}`,
     });
   if (isHeldForDatabase(first)) return acceptNewDatabase(context, tables, first);
+
+  // The instance lacks volumes: the records of its node stop expecting their copies.
   const { instance_id: id, node_id: node } = first;
   const assignment = tables.assignments.get(service)?.get(keyOf(context.clusterId, 'assignment', node, service, id));
   const volumes = missingCopies(first).filter((source) => copiesOf(assignment?.record).has(source));
@@ -93,9 +95,9 @@ export async function startEmpty(context: OpContext, { slots }: { slots: string 
   const audited = changes.map(({ record, write }) => changeOf(context, write, encodeRecord(record)));
   if (changes.length > 0) await commitAudited(context, { writes: changes.map(({ write }) => write) }, audited);
   const backup = backupOf(tables, { service, slot: first.slot ?? 0 });
-  const last =
+  const lastBackup =
     (backup?.saved_sources ?? backup?.sources)?.some((source) => volumes.includes(source)) && backup?.snapshots[0];
-  return { node_id: node, volumes, ...(last && { last_backup: last.id }) };
+  return { node_id: node, volumes, ...(lastBackup && { last_backup: lastBackup.id }) };
 }
 
 /** Lets the slot of a held instance use its new database. The controller then replaces the instance. */

@@ -89,12 +89,14 @@ export async function checkQuotas(
   for (const name of stacks) {
     const isMember = ({ stack }: Service): boolean => stack === name;
     const quota = quotas.get(name);
-    const was = before.filter(isMember);
-    const is = after.filter(isMember);
+    const stackBefore = before.filter(isMember);
+    const stackAfter = after.filter(isMember);
     refuse(
       await compute(
         context,
-        () => (quota && changeBeyondQuota(quota, was, is)) ?? changeBeyondSize('stack', name, was, is),
+        () =>
+          (quota && changeBeyondQuota(quota, stackBefore, stackAfter)) ??
+          changeBeyondSize('stack', name, stackBefore, stackAfter),
       ),
     );
   }

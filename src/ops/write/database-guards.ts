@@ -24,8 +24,8 @@ function errorOf({ message, next, service }: Objection, verb: 'written' | 'delet
 }
 
 /**
- * Throws if the change adds instances to a single database server, or removes members of a replicated one, even a
- * deleted one.
+ * Throws if the change adds instances to a single database server, or removes members of a replicated one. That
+ * includes a deleted server that is created again with fewer members than its remaining volumes show.
  */
 export async function refuseScaledServer(
   context: OpContext,
@@ -33,11 +33,11 @@ export async function refuseScaledServer(
   after: Service,
 ): Promise<void> {
   const isSingle = ({ run }: Assignment): boolean => !replicatedVolumeOf(run);
-  const hasBegun =
+  const hasBegunReplicating =
     !!replicatedVolumeOf(before?.run) &&
     !(await readRecords(context, 'assignment')).some((record) => record.service === after.name && isSingle(record));
   const keptVolumes = !before && isServer(after) ? await readRecords(context, 'volume', [after.name]) : [];
-  const refusal = membersRefusal(before, after, hasBegun) ?? returnRefusal(after, keptVolumes);
+  const refusal = membersRefusal(before, after, hasBegunReplicating) ?? returnRefusal(after, keptVolumes);
   if (refusal) throw errorOf(refusal, 'written');
   if (scalesServer(before, after)) throw errorOf(scaleRefusal(after, await readRecords(context, 'service')), 'written');
 }

@@ -63,19 +63,19 @@ export async function deleteRecords(
       },
     );
   }
-  const single = idFields(kind).length === 0;
-  if (args.length === 0 && !single)
+  const isSingleton = idFields(kind).length === 0;
+  if (args.length === 0 && !isSingleton)
     throw new PhotonError('invalid_argument', `the id of the ${kind} is missing`, {
       expected: `${commandLine('deleteRecords', { kind, ids: [idsFormat(kind)] })}, with one or more ids`,
     });
-  const named = args.length === 0 ? [[]] : [...new Set(args)].map((argument) => parseWholeIds(kind, argument));
+  const idsOfRecords = args.length === 0 ? [[]] : [...new Set(args)].map((argument) => parseWholeIds(kind, argument));
   const deletions: [Found, string | Advice | undefined][] = [];
-  for (const ids of named) {
+  for (const ids of idsOfRecords) {
     const found = await readExisting(context, kind, ids);
-    if (force !== true) await checkMayGo(context, kind, ids, found);
+    if (force !== true) await refuseIfNeeded(context, kind, ids, found);
     deletions.push([found, kind === 'service' ? await describeData(context, ids[0] ?? '') : undefined]);
   }
-  if (kind === 'service' && force !== true) await refuseServerInUse(context, named.flat());
+  if (kind === 'service' && force !== true) await refuseServerInUse(context, idsOfRecords.flat());
   return Promise.all(deletions.map(([found, note]) => deleteFound(context, found, note)));
 }
 
@@ -86,10 +86,10 @@ async function describeData(context: OpContext, service: string): Promise<string
 }
 
 /**
- * Refuses to delete the cluster's meta record, a node that still has instances or data, its peer, or a grant without a
- * confirmation.
+ * Throws `unsupported` if the cluster still needs a record: its meta record, a grant, the WireGuard peer of a node, or
+ * a node that has instances or data. The caller skips this check for `force`.
  */
-async function checkMayGo(context: OpContext, kind: Kind, ids: readonly string[], found: Found): Promise<void> {
+async function refuseIfNeeded(context: OpContext, kind: Kind, ids: readonly string[], found: Found): Promise<void> {
   if (kind === 'cluster') {
     throw new PhotonError('unsupported', 'without this record, agents and controllers freeze', {
       where: nameOf(kind, ids),
@@ -132,15 +132,15 @@ function commitDeletions(context: OpContext, all: readonly Found[]): Promise<Out
 async function deleteWithGrant(context: OpContext, found: Found, notes: (string | Advice)[]): Promise<Outcome> {
   const ids = keyIdsOf(found);
   const grant = entryKindOf(found) === 'service' ? await readOne(context, 'grant', ids) : undefined;
-  const isOperator = grant !== undefined && (await new GrantRecords(context).mayGrant());
-  const outcome = await commitDeletions(context, isOperator ? [found, grant] : [found]);
+  const deletesGrant = grant !== undefined && (await new GrantRecords(context).mayGrant());
+  const outcome = await commitDeletions(context, deletesGrant ? [found, grant] : [found]);
   const { key, modRevision } = keyAndRevisionOf(found);
-  // Only the grant has changed: the controller adds its image once.
-  if (isOperator && outcome.status === 'conflict' && outcome.current.get(key)?.modRevision === modRevision)
+  // Retry if only the grant has changed meanwhile. The controller adds the image to a grant once.
+  if (deletesGrant && outcome.status === 'conflict' && outcome.current.get(key)?.modRevision === modRevision)
     return deleteWithGrant(context, found, notes);
   if (grant && outcome.status === 'done')
     notes.push(
-      isOperator
+      deletesGrant
         ? 'its grant is deleted too'
         : advise`its grant stays until an operator runs: ${commandFor('revokeGrant', { service: ids.join('/') })}`,
     );
@@ -159,9 +159,9 @@ export async function deleteFound(context: OpContext, found: Found, note?: strin
     return { ...record, action: 'failed', error: { code: outcome.error.code, message: outcome.error.explain() } };
   if (outcome.status === 'fenced')
     return { ...record, action: 'failed', error: { code: 'internal', message: 'was not deleted' } };
-  const current = outcome.status === 'conflict' ? outcome.current.get(key) : undefined;
+  const changedMeanwhile = outcome.status === 'conflict' ? outcome.current.get(key) : undefined;
   const revoked = revocationIn({ ...record, before: found.ok ? found.entry.record : undefined, after: undefined });
-  if (!current) return { ...record, action: 'deleted', ...revoked, ...noteFields(notes) };
-  const message = `was changed meanwhile (mod_revision ${modRevision} → ${current.modRevision}) and was not deleted`;
+  if (!changedMeanwhile) return { ...record, action: 'deleted', ...revoked, ...noteFields(notes) };
+  const message = `was changed meanwhile (mod_revision ${modRevision} → ${changedMeanwhile.modRevision}) and was not deleted`;
   return { ...record, action: 'conflict', error: { code: 'conflict', message } };
 }

@@ -175,7 +175,10 @@ export interface WriteFacts {
   author?: Author;
 }
 
-/** Merges a document into the current record: takes the operator's fields from the document and keeps all others. */
+/**
+ * Merges a document into the current record: takes the operator's fields from the document and keeps all others.
+ * Returns the record to write, with a note for each field of the document that is ignored.
+ */
 export function desiredRecord(
   kind: Kind,
   document: AnyRecord,
@@ -184,7 +187,7 @@ export function desiredRecord(
 ): Desired {
   const desired = { ...(document as unknown as Fields) };
   const notes: string[] = [];
-  if (kind === 'node') takeDrain(desired, current as Fields | undefined, notes);
+  if (kind === 'node') moveDrainToIntent(desired, current as Fields | undefined, notes);
   if (kind === 'service' && current) keepRollout(desired, current as unknown as Fields);
   if (kind === 'grant' && current) keepImage(desired, current as unknown as Fields);
   // The fields of a stack name versions of secrets, which a document of another cluster does not bring.
@@ -192,6 +195,7 @@ export function desiredRecord(
     const existing = (current ?? {}) as Fields;
     for (const name of new Set([...Object.keys(existing), ...Object.keys(desired)])) {
       const owner = ownerOf(kind, name, facts);
+      // The document decides the operator's fields, the `kept` ones that it sets, and a `first` one that is missing.
       if (owner === 'operator' || (owner === 'kept' && Object.hasOwn(desired, name))) continue;
       if (owner === 'first' && !Object.hasOwn(existing, name)) continue;
       if (Object.hasOwn(desired, name) && !sameJson(desired[name], existing[name]))
@@ -200,18 +204,18 @@ export function desiredRecord(
       else delete desired[name];
     }
   }
-  if (kind === 'policy') stamp(desired, current as Fields | undefined, facts.nowMs);
+  if (kind === 'policy') setUpdatedAt(desired, current as Fields | undefined, facts.nowMs);
   const record = completed(kind, desired, facts.nowMs) as unknown as AnyRecord;
   if (kind !== 'service' || !current) return { record, notes };
   return { record: withPinOfRestart(record as Service, current as Service, facts.author), notes };
 }
 
 /**
- * Keeps the pin of `rollout restart --keep-image` until a document replaces the instances anyway. A deployment decides
- * that for a stack.
+ * Returns the desired service with the `pinned_image` that `rollout restart --keep-image` has set, unless the document
+ * changes the revision anyway. For a service of a stack, the deployment decides that.
  */
 function withPinOfRestart(desired: Service, current: Service, author: Author | undefined): Service {
-  // This document removes the mark, and a deployer may have chosen the pin.
+  // A reviewer's document removes `by_deployer`, so it must not keep an image that a deployer may have pinned.
   if (author === 'reviewer' && current.run?.by_deployer) return desired;
 
   const pin = current.run?.pinned_image;
@@ -230,7 +234,7 @@ function whyIgnored(owner: ReturnType<typeof ownerOf>): string {
 }
 
 /** Defaults for required fields that a document may omit. */
-const madeUp: Partial<Record<Kind, (nowMs: number, fields: Fields) => Fields>> = {
+const requiredDefaults: Partial<Record<Kind, (nowMs: number, fields: Fields) => Fields>> = {
   cluster: (nowMs) => ({ created_at: timestamp(nowMs) }),
   instance: () => ({ state: 'starting' }),
   // A job or a queue worker has no callers.
@@ -243,12 +247,12 @@ const madeUp: Partial<Record<Kind, (nowMs: number, fields: Fields) => Fields>> =
 
 /** Adds the defaults for required fields. */
 export function completed(kind: Kind, fields: Fields, nowMs: number): Fields {
-  return { ...madeUp[kind]?.(nowMs, fields), ...fields };
+  return { ...requiredDefaults[kind]?.(nowMs, fields), ...fields };
 }
 
 /**
- * Returns the operator's fields of a record: a concurrent change to them is a conflict. With a `document`, those that
- * it would replace: the controller may fill in others, such as a node's `arch`.
+ * Returns the fields of a record that an operator can set: a concurrent change to them is a conflict. With a
+ * `document`, leaves out the `kept` fields that it omits: the controller may fill in those, such as a node's `arch`.
  */
 export function operatorPart(kind: Kind, record: AnyRecord, facts: WriteFacts, document?: AnyRecord): Fields {
   const fields = Object.entries(record as unknown as Fields).filter(([name]) => {
@@ -267,7 +271,7 @@ export function ownerOf(kind: Kind, name: string, facts: WriteFacts): Owner | 'n
 }
 
 /** Turns a manual `state: draining` into `intent: draining`, because the controller owns `state`. */
-function takeDrain(desired: Fields, current: Fields | undefined, notes: string[]): void {
+function moveDrainToIntent(desired: Fields, current: Fields | undefined, notes: string[]): void {
   if (desired['state'] !== 'draining' || current?.['state'] === 'draining' || desired['intent'] !== undefined) return;
   desired['intent'] = 'draining';
   notes.push('$.state: draining becomes $.intent: draining, because $.state belongs to the controller');
@@ -294,7 +298,7 @@ function keepImage(desired: Fields, { image, spec_sha256: spec }: Fields): void 
 }
 
 /** Sets `updated_at` of a changed policy if the document omits it: among policies of equal rank, the newest wins. */
-function stamp(desired: Fields, current: Fields | undefined, nowMs: number): void {
+function setUpdatedAt(desired: Fields, current: Fields | undefined, nowMs: number): void {
   if (desired['updated_at'] !== undefined) return;
   const { updated_at: before, ...rest } = current ?? {};
   desired['updated_at'] = current && before !== undefined && sameJson(rest, desired) ? before : timestamp(nowMs);

@@ -58,8 +58,8 @@ export class GrantRecords {
   }
 
   /**
-   * Returns what is reserved once the pending services have their grants. Only an operator's change frees a granted
-   * alias.
+   * Returns what grants reserve for their services, as it is once the pending services have theirs. If aliases are
+   * reserved and this user cannot write grants, the stored grants count: only an operator's change frees an alias.
    */
   reserved(): Promise<Reserved> {
     return (this.#reserved ??= this.valid('grant').then(async (grants) => {
@@ -94,28 +94,35 @@ export class GrantRecords {
     return { reserved, revisions: [], registered };
   }
 
-  /** Returns the versions in `after` that this user neither supplies now nor has set. */
+  /**
+   * Returns the versions of secrets that the service `after` uses, except those that this user has set or supplies with
+   * this operation. `is_new` marks a version that the service did not use before.
+   */
   async othersSecrets(
     after: Service,
     before: Service | undefined,
     supplied: readonly SecretVersionId[],
   ): Promise<OthersSecret[]> {
-    const used = new Map(
+    const secretIdByVersion = new Map(
       secretsOf(after).flatMap(({ version, ...id }) => (version === undefined ? [] : [[version, id] as const])),
     );
-    const secrets = used.size === 0 ? [] : await this.valid('secret');
-    const since = (used.size > 0 && (await this.#context.operatorSince?.())) || '';
-    return [...used].flatMap(([version, id]) => {
+    const secrets = secretIdByVersion.size === 0 ? [] : await this.valid('secret');
+    const userSince = (secretIdByVersion.size > 0 && (await this.#context.operatorSince?.())) || '';
+    return [...secretIdByVersion].flatMap(([version, id]) => {
       const stored = secrets
         .find((secret) => secretKey(secret) === secretKey(id))
         ?.versions.find((candidate) => candidate.version === version);
-      const isOwn = stored?.created_by === this.#context.operator && stored.created_at >= since;
-      if (isOwn || supplied.some((id) => id.version === version)) return [];
+      const isSetByUser = stored?.created_by === this.#context.operator && stored.created_at >= userSince;
+      if (isSetByUser || supplied.some((id) => id.version === version)) return [];
       const isNew = !secretsOf(before ?? {}).some((secret) => secret.version === version);
       return { name: id.name, version, ...(stored && { created_by: stored.created_by }), is_new: isNew };
     });
   }
 
+  /**
+   * Reads what may still run under a service's grant: its assignments, the revision that a rollout replaces, and its
+   * unfinished job runs. `isIncomplete`: one of the records is invalid, so there may be more.
+   */
   async inUse(name: string): Promise<InUse> {
     const kinds = ['assignment', 'service-status', 'job-run', 'revision'] as const;
     const found = await Promise.all(kinds.map((kind) => this.stored(kind, name)));

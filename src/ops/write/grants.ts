@@ -77,8 +77,9 @@ export type GrantOptions = Consent & {
 };
 
 /**
- * Writes nothing. Throws as `checkServers` and `checkQuotas`, and `invalid_argument` if every node refuses a service,
- * or if a Grant among the subjects does not cover its service.
+ * Plans the writes of grants that changed records need, and the requests that an operator must confirm for them. Writes
+ * nothing. Throws as `checkServers` and `checkQuotas`, and `invalid_argument` if every node refuses a service, or if a
+ * Grant among the subjects does not cover its service.
  */
 export async function planGrants(
   context: OpContext,
@@ -91,43 +92,46 @@ export async function planGrants(
   const records = new GrantRecords(context, subjects, options.laterRevisions);
   await checkAuthors(context, records, subjects);
   const plan: GrantPlan = { changes: [], requests: [], mayGrant: true };
-  for (const [name, own] of Map.groupBy(subjects, serviceOf)) {
+  for (const [name, serviceSubjects] of Map.groupBy(subjects, serviceOf)) {
     await context.giveWay?.();
-    const found = name === undefined ? undefined : await changeOfService(records, name, own, options);
+    const found = name === undefined ? undefined : await changeOfService(records, name, serviceSubjects, options);
     if (!found) continue;
-    const { change, carrier } = found;
+    const { change, carrier: carrierKey } = found;
     await checkPolicies(records, change);
-    if (own.some(({ kind }) => kind === 'grant')) {
-      await checkDocument(records, change, own);
+    if (serviceSubjects.some(({ kind }) => kind === 'grant')) {
+      await checkDocument(records, change, serviceSubjects);
       continue;
     }
     const verdict = grantVerdict(change);
     if (verdict === 'keep') continue;
     const mayGrant = await records.mayGrant();
+    // A user who cannot write grants skips a renewal, as long as the present grant covers the change.
     if (!mayGrant && verdict === 'renew' && !gapAfter(change)) continue;
     if (!mayGrant) plan.mayGrant = false;
-    const isUnreviewed = own.some((subject) => subject.isUnreviewed);
-    const isOwn = options.hasDocuments === true && !isUnreviewed && own.some(({ kind }) => kind === 'service');
-    const asks =
-      verdict === 'ask' && !(isOwn && isConsentImplied(change, (await records.valid('cluster'))[0]?.environment));
-    const supplied = own.flatMap((subject) => subject.supplied ?? []);
-    if (!mayGrant || asks)
+    const isUnreviewed = serviceSubjects.some((subject) => subject.isUnreviewed);
+    const isUsersOwnDocument =
+      options.hasDocuments === true && !isUnreviewed && serviceSubjects.some(({ kind }) => kind === 'service');
+    const needsConfirmation =
+      verdict === 'ask' &&
+      !(isUsersOwnDocument && isConsentImplied(change, (await records.valid('cluster'))[0]?.environment));
+    const supplied = serviceSubjects.flatMap((subject) => subject.supplied ?? []);
+    if (!mayGrant || needsConfirmation)
       plan.requests.push({
         ...accessRequestOf(termsAfter(change), change, supplied),
         ...(isUnreviewed && { is_stored: true }),
       });
-    plan.changes.push({ ...(await grantChangeOf(context, records, change)), with: carrier });
+    plan.changes.push({ ...(await grantChangeOf(context, records, change)), with: carrierKey });
   }
   const hasGrants = plan.changes.length > 0 || subjects.some(({ kind }) => kind === 'grant');
-  if (hasGrants && plan.mayGrant) await checkOthers(records, subjects, options.deleted ?? []);
+  if (hasGrants && plan.mayGrant) await refuseReservingUsedResources(records, subjects, options.deleted ?? []);
   return plan;
 }
 
 /**
- * Throws if a grant would reserve what another service uses, and so stop it. A deployer may have written that one, so
- * it gets no grant.
+ * Throws if the planned grants would reserve a volume, alias or join that a service outside this operation uses, and so
+ * stop it. That service gets no grant automatically, because a deployer may have written it.
  */
-async function checkOthers(
+async function refuseReservingUsedResources(
   records: GrantRecords,
   subjects: readonly Subject[],
   deleted: readonly string[],
@@ -138,23 +142,24 @@ async function checkOthers(
   const after = { grants: await records.grants(), reserved: await records.reserved() };
   if (sameJson(before, after)) return;
   const written = new Set(subjects.map((subject) => `${subject.kind}/${serviceOf(subject)}`));
-  const services = (await records.valid('service')).filter(
+  const otherServices = (await records.valid('service')).filter(
     ({ name }) => !written.has(`service/${name}`) && !deleted.includes(name),
   );
-  const uses = services.flatMap((service) => {
+  const conflicts = otherServices.flatMap((service) => {
     const { name } = service;
     const workloadIn = ({ reserved }: typeof before): Workload =>
       requestedWorkload(service, { reserved, registered: [], revisions: [] });
     const grantIn = ({ grants }: typeof before): Grant | undefined => grants.find((grant) => grant.service === name);
-    const [had, has] = [before, after].map((state) => requestGap(grantIn(state), service, workloadIn(state)));
-    if (had || !has) return [];
-    if (written.has(`grant/${name}`)) throw uncoveredError(name, has, workloadIn(after));
-    return `service/${name} uses ${escapeInvisible(has.access.filter(isIndirect).join(', '))}`;
+    const [gapBefore, newGap] = [before, after].map((state) => requestGap(grantIn(state), service, workloadIn(state)));
+    // A gap is access that the service's grant does not cover. Only a gap that this operation causes counts.
+    if (gapBefore || !newGap) return [];
+    if (written.has(`grant/${name}`)) throw uncoveredError(name, newGap, workloadIn(after));
+    return `service/${name} uses ${escapeInvisible(newGap.access.filter(isIndirect).join(', '))}`;
   });
-  if (uses.length === 0) return;
+  if (conflicts.length === 0) return;
   throw new PhotonError(
     'invalid_argument',
-    `a grant would reserve what other services use: ${uses.join('; ')}; nothing was written`,
+    `a grant would reserve what other services use: ${conflicts.join('; ')}; nothing was written`,
     {
       next: advise`Apply them in the same file, or name them all in ${commandName('addGrant')}; or remove the volume, alias or join from them`,
     },
@@ -174,16 +179,20 @@ export async function confirmedGrants(
   return changes;
 }
 
-/** Returns the change of a service as its grant sees it; undefined if its subjects do not affect the grant. */
+/**
+ * Gathers the facts that decide a service's grant, from the records that this operation writes for the service.
+ * `carrier` is the key of the record in whose transaction the grant is written. Returns undefined if these records do
+ * not affect the grant, as for a service without host access.
+ */
 async function changeOfService(
   records: GrantRecords,
   name: string,
-  own: readonly Subject[],
+  subjects: readonly Subject[],
   { hasUntrustedInput = false, laterRevisions = false }: GrantOptions,
 ): Promise<{ change: ServiceChange; carrier: string } | undefined> {
-  const serviceSubject = own.find(({ kind }) => kind === 'service');
-  const other = own.find(({ before, kind }) => kind === 'instance' || (kind === 'job-run' && !before));
-  const carrier = serviceSubject ?? other;
+  const serviceSubject = subjects.find(({ kind }) => kind === 'service');
+  const instanceOrNewRun = subjects.find(({ before, kind }) => kind === 'instance' || (kind === 'job-run' && !before));
+  const carrier = serviceSubject ?? instanceOrNewRun;
   if (!carrier) return undefined;
   const after = (serviceSubject?.record as Service | undefined) ?? (await records.valid('service', name))[0];
   if (!after || (carrier.kind === 'instance' && after.run)) return undefined;
@@ -207,8 +216,8 @@ async function changeOfService(
 }
 
 /**
- * Checks the access against the nodes' policies, which no grant goes beyond. Without `host_access`, a policy allows
- * everything.
+ * Throws if the policy of every node refuses the host access that a service requests: no grant overrides a policy. A
+ * policy without `host_access` allows everything.
  */
 async function checkPolicies(records: GrantRecords, change: ServiceChange): Promise<void> {
   const { access } = requestedWorkload(change.after, change);
@@ -229,7 +238,10 @@ async function checkPolicies(records: GrantRecords, change: ServiceChange): Prom
   );
 }
 
-/** Throws if a service would become a deployer's, and the nodes that it needs refuse that. Its instances then stay. */
+/**
+ * Throws if a write would newly mark a service `by_deployer`, and the nodes that it needs refuse the services of
+ * deployers. The refusal keeps its instances running.
+ */
 async function checkAuthors(context: OpContext, records: GrantRecords, subjects: readonly Subject[]): Promise<void> {
   for (const subject of subjects.filter(({ kind }) => kind === 'service')) {
     await context.giveWay?.();
@@ -250,13 +262,20 @@ async function checkAuthors(context: OpContext, records: GrantRecords, subjects:
   }
 }
 
-/** Throws unless a Grant document covers its service, because it is written as it is. */
-async function checkDocument(records: GrantRecords, change: ServiceChange, own: readonly Subject[]): Promise<void> {
+/**
+ * Checks a Grant that the user supplies as a document, which is written unchanged. Throws if it does not cover its
+ * service, and `GrantNeeded` if the stored grant does not suffice and this user cannot write grants.
+ */
+async function checkDocument(
+  records: GrantRecords,
+  change: ServiceChange,
+  subjects: readonly Subject[],
+): Promise<void> {
   const gap = gapAfter(change);
-  const stored = own.find(({ kind }) => kind === 'grant')?.before as Grant | undefined;
-  const unwritten = { ...change, grant: stored };
-  if (gapAfter(unwritten) && !(await records.mayGrant()))
-    throw new GrantNeeded([accessRequestOf(termsAfter(unwritten), unwritten)], false);
+  const stored = subjects.find(({ kind }) => kind === 'grant')?.before as Grant | undefined;
+  const withStoredGrant = { ...change, grant: stored };
+  if (gapAfter(withStoredGrant) && !(await records.mayGrant()))
+    throw new GrantNeeded([accessRequestOf(termsAfter(withStoredGrant), withStoredGrant)], false);
   if (gap) throw uncoveredError(change.after.name, gap, requestedWorkload(change.after, change));
 }
 
@@ -313,14 +332,14 @@ export function commitGranted(
   before: string | undefined,
   grant?: GrantChange,
 ): Promise<Outcome> {
-  const own = write.value === undefined ? [] : [{ write, before }];
+  const recordWrites = write.value === undefined ? [] : [{ write, before }];
   const writes = grant
     ? [
-        ...own,
+        ...recordWrites,
         { write: grant.write, before: grant.write.expect === 0 ? undefined : JSON.stringify(grant.before ?? {}) },
       ]
-    : own;
-  const guards = own.length === 0 ? [{ key: write.key, modRevision: write.expect }] : [];
+    : recordWrites;
+  const guards = recordWrites.length === 0 ? [{ key: write.key, modRevision: write.expect }] : [];
   return commitActs(
     context,
     { writes: writes.map((write) => write.write), guards },

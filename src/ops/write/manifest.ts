@@ -176,7 +176,10 @@ function piecesOf(document: Document.Parsed, label: string, lines: LineCounter):
   }));
 }
 
-/** Limits aliases, so that a small file can't expand into a huge one. */
+/**
+ * Converts a YAML document to a plain value, and limits aliases, so that a small file can't expand into a huge one. If
+ * that fails, returns the error's message as the value.
+ */
 function toValue(document: Document.Parsed): unknown {
   try {
     return isCollection(document.contents) || isNode(document.contents)
@@ -223,10 +226,15 @@ function parsePiece(
   }
   const kind = kindIn(fields, options, (message) => refuse(['kind'], '', message));
   if (!kind) return undefined;
-  const { mod_revision: readAt, ...named } = fields;
-  const { kind: said, ...rest } = named;
+  const { mod_revision: readAt, ...withoutRevision } = fields;
+  const { kind: statedKind, ...withoutKind } = withoutRevision;
   // An event has a field `kind` of its own, and `kind: Job` means a service of the kind `job`.
-  const record = kind === 'event' ? named : kind === 'service' && isJobName(said) ? { ...rest, kind: 'job' } : rest;
+  const record =
+    kind === 'event'
+      ? withoutRevision
+      : kind === 'service' && isJobName(statedKind)
+        ? { ...withoutKind, kind: 'job' }
+        : withoutKind;
   const title = kinds[kind].title;
   if (readAt !== undefined && !(Number.isSafeInteger(readAt) && Number(readAt) > 0)) {
     return refuse(
@@ -246,45 +254,49 @@ function parsePiece(
   if (!ids) return refuse([], title, 'the record does not contain its id; add the id to the command line');
   const keyIds = Object.fromEntries(idFields(kind).map((field, at) => [field, ids[at] ?? '']));
   const candidate = record as unknown as AnyRecord;
-  const schedule = kind === 'service' || kind === 'cluster' || kind === 'stack' ? scheduleProblems(candidate) : [];
-  for (const problem of schedule) refuse(segmentsOf(problem.path), name, describeProblem(problem));
-  if (schedule.length > 0) return undefined;
-  const disagreements = idProblems(options.clusterId, kind, keyIds, candidate);
-  for (const problem of disagreements) refuse(segmentsOf(problem.path), name, describeProblem(problem));
-  if (disagreements.length > 0) return undefined;
+  const invalidSchedules =
+    kind === 'service' || kind === 'cluster' || kind === 'stack' ? scheduleProblems(candidate) : [];
+  for (const problem of invalidSchedules) refuse(segmentsOf(problem.path), name, describeProblem(problem));
+  if (invalidSchedules.length > 0) return undefined;
+  const idMismatches = idProblems(options.clusterId, kind, keyIds, candidate);
+  for (const problem of idMismatches) refuse(segmentsOf(problem.path), name, describeProblem(problem));
+  if (idMismatches.length > 0) return undefined;
   const key = keyOf(options.clusterId, kind, ...ids);
   return { kind, ids, key, name, record: candidate, where, ...(readAt !== undefined && { readAt: Number(readAt) }) };
 }
 
-/** Returns the kind from the document or the command line. */
+/**
+ * Returns the kind of a document, from its field `kind` or from the command line. Calls `refuse` if it is missing or
+ * unknown, contradicts the command line, or is not for operators to write.
+ */
 function kindIn(
   fields: Record<string, unknown>,
   options: ReadOptions,
   refuse: (message: string) => undefined,
 ): Kind | undefined {
   const { expected } = options;
-  const named = expected?.kind === 'event' ? undefined : fields['kind'];
-  if (named === undefined) {
+  const statedKind = expected?.kind === 'event' ? undefined : fields['kind'];
+  if (statedKind === undefined) {
     if (expected) return expected.kind;
     return refuse('$.kind is missing; set it to Service, Node, MTLSPolicy or another kind');
   }
-  if (typeof named !== 'string') return refuse(`$.kind must be a string; found ${JSON.stringify(named)}`);
-  const kind = findKind(named);
+  if (typeof statedKind !== 'string') return refuse(`$.kind must be a string; found ${JSON.stringify(statedKind)}`);
+  const kind = findKind(statedKind);
   if (!kind) {
     try {
-      return kindOf(named);
+      return kindOf(statedKind);
     } catch (thrown) {
       return refuse(`$.kind ${thrown instanceof PhotonError ? thrown.explain() : String(thrown)}`);
     }
   }
   // Two kinds have the title CertificateBinding: the command line decides.
   if (expected && kind !== expected.kind && kinds[kind].title !== kinds[expected.kind].title) {
-    return refuse(`$.kind is ${named}, but the command line says ${expected.kind}`);
+    return refuse(`$.kind is ${statedKind}, but the command line says ${expected.kind}`);
   }
   const chosen = expected?.kind ?? kind;
   if (!options.anyKind && !isOperatorKind(chosen)) {
     return refuse(
-      `$.kind ${named} is written by ${textOf(writerOf(chosen))}, not by an operator; to write it anyway: ${commandLine('apply', { kind: chosen, files: ['FILE'], force: true })}`,
+      `$.kind ${statedKind} is written by ${textOf(writerOf(chosen))}, not by an operator; to write it anyway: ${commandLine('apply', { kind: chosen, files: ['FILE'], force: true })}`,
     );
   }
   return chosen;

@@ -15,26 +15,28 @@ import type { Found } from '#ops/store/read.ts';
 /** Throws `unsupported` if the node still has instances or data. */
 export async function refuseNodeInUse(context: OpContext, id: string, found: Found): Promise<void> {
   const tables = await readTables(context);
-  const left = leftOnNodes(tables, new Set([id])).get(id)?.length ?? 0;
-  const data = dataOn(tables, id);
-  const waits = data.some((slot) => tables.services.get(slot.split('/')[0] ?? '')?.record.mode !== 'global');
-  if (left === 0 && data.length > 0)
+  const instanceCount = leftOnNodes(tables, new Set([id])).get(id)?.length ?? 0;
+  const slotsWithData = dataOn(tables, id);
+  const wouldWait = slotsWithData.some(
+    (slot) => tables.services.get(slot.split('/')[0] ?? '')?.record.mode !== 'global',
+  );
+  if (instanceCount === 0 && slotsWithData.length > 0)
     throw new PhotonError(
       'unsupported',
-      `the node has the data of ${data.join(', ')}${waits ? ', and the service would wait for it' : ''}`,
+      `the node has the data of ${slotsWithData.join(', ')}${wouldWait ? ', and the service would wait for it' : ''}`,
       {
         where: nameOf('node', [id]),
-        next: advise`Release the data: ${releaseVolumeCommand(...data)}; or use --force`,
+        next: advise`Release the data: ${releaseVolumeCommand(...slotsWithData)}; or use --force`,
       },
     );
-  if (left === 0) return;
+  if (instanceCount === 0) return;
   const node = found.ok && found.kind === 'node' ? found.entry.record : undefined;
   // A drain needs the agent.
   const next =
     node?.state === 'failed' || !tables.liveness.has(id)
       ? advise`The node does not respond. ${lostMachineAdvice(id)}. Services with data on its disk keep waiting until you recover it, as ${commandFor('listProblems')} says`
       : advise`Drain it first: ${commandFor('drainNode', { node: id, wait: true })}; or use --force`;
-  throw new PhotonError('unsupported', `the node has ${count(left, 'instance')}`, {
+  throw new PhotonError('unsupported', `the node has ${count(instanceCount, 'instance')}`, {
     where: nameOf('node', [id]),
     next,
   });

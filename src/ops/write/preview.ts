@@ -60,7 +60,10 @@ const underWay: ReadonlySet<string> = new Set(['moving', 'rebalancing']);
 /** Limit of planning passes. Each pass assumes that the writes of the previous pass succeeded. */
 const maxPasses = 8;
 
-/** Runs the controller's planner with and without the changes, and returns the difference. */
+/**
+ * Runs the controller's planner with and without the changes, and returns the difference. If the same user's write
+ * would be refused, the preview has that error as `refusal`.
+ */
 export async function previewChanges(
   context: OpContext,
   changes: readonly Change[],
@@ -68,20 +71,20 @@ export async function previewChanges(
 ): Promise<Preview> {
   const { principal } = context;
   // A viewer may preview what it can't write.
-  const isDeployed = ({ record }: Change): boolean =>
+  const mayDeploy = ({ record }: Change): boolean =>
     !!principal && 'stack' in record && hasRole(principal, 'deployer', record.stack);
-  await checkClaims(context, changes.filter(isDeployed).map(grantSubject));
+  await checkClaims(context, changes.filter(mayDeploy).map(grantSubject));
   const planned = await planGrants(context, changes.map(grantSubject), consent);
   // A deployer can't write the grants, so the preview shows that its services would wait for them.
   const grants = planned.mayGrant ? planned : { ...planned, changes: [] };
   const preview = await holdCluster(context, () => comparePlans(context, changes, grants));
   const isViewer = principal && !hasRole(principal, 'deployer') && stacksWith(principal, 'deployer').length === 0;
   const keys = isViewer ? [] : firstKeysOf(changes);
-  const denied =
+  const storeDenial =
     keys.length === 0 ? undefined : await testWrite(context.store, keys).then(() => undefined, asPhotonError);
-  const refused = planned.mayGrant ? denied : new GrantNeeded(planned.requests, false);
-  if (!refused) return preview;
-  const { code, message, next } = refused;
+  const refusal = planned.mayGrant ? storeDenial : new GrantNeeded(planned.requests, false);
+  if (!refusal) return preview;
+  const { code, message, next } = refusal;
   return { ...preview, refusal: { code, message, ...(next !== undefined && { next }) } };
 }
 
@@ -92,36 +95,39 @@ async function comparePlans(
   grants: { changes: readonly GrantChange[]; requests: AccessRequest[] },
 ): Promise<Preview> {
   const { kvs, revision } = await context.store.list(clusterPrefix(context.clusterId));
-  const without = await passes(context, await Draft.of(context, kvs), revision);
+  const withoutChanges = await planUntilSettled(context, await Draft.of(context, kvs), revision);
   const draft = await Draft.of(context, kvs);
   for (const { manifest, record, verdict } of changes) {
     await context.giveWay?.();
     if (verdict !== 'unchanged') draft.put(manifest.key, encodeRecord(record), revision + 1);
   }
   for (const { name, scope, version } of new Set(changes.flatMap(({ manifest }) => manifest.supplied ?? []))) {
-    const kept = draft.tables.secrets.get(secretKey({ scope, name }))?.record.versions ?? [];
-    const versions = [{ version, created_at: timestamp(context.clock.now()), created_by: context.operator }, ...kept];
+    const storedVersions = draft.tables.secrets.get(secretKey({ scope, name }))?.record.versions ?? [];
+    const versions = [
+      { version, created_at: timestamp(context.clock.now()), created_by: context.operator },
+      ...storedVersions,
+    ];
     draft.put(keyOf(context.clusterId, 'secret', scope, name), encodeRecord({ scope, name, versions }), revision + 1);
   }
   for (const { write } of grants.changes) {
     if (write.value === undefined) draft.remove(write.key);
     else draft.put(write.key, write.value, revision + 1);
   }
-  const withChanges = await passes(context, draft, revision + 1);
-  const dueActions = new Set(without.actions.map(nameOfAction));
-  const waiting = new Set(without.blocked.map(nameOfBlocked));
+  const withChanges = await planUntilSettled(context, draft, revision + 1);
+  const actionsDueAnyway = new Set(withoutChanges.actions.map(nameOfAction));
+  const blockedAnyway = new Set(withoutChanges.blocked.map(nameOfBlocked));
   // The write also starts the job of a database, which the draft does not.
-  const jobs = new Set<unknown>(
+  const newDatabaseJobs = new Set<unknown>(
     changes.flatMap(({ manifest, verdict }) => (manifest.isInternal && verdict === 'create' ? manifest.ids : [])),
   );
   const awaitsDatabase = ({ details, reason }: Blocked): boolean =>
-    reason === 'waiting_for_dependency' && [details?.['services']].flat().every((name) => jobs.has(name));
-  const fresh = withChanges.actions.filter((action) => !dueActions.has(nameOfAction(action)));
+    reason === 'waiting_for_dependency' && [details?.['services']].flat().every((name) => newDatabaseJobs.has(name));
+  const causedActions = withChanges.actions.filter((action) => !actionsDueAnyway.has(nameOfAction(action)));
   return {
     changes: [...changes.map(plannedOf), ...grants.changes.map(plannedGrant)],
     host_access: grants.requests,
     // Later passes write the same status again: show it once.
-    actions: [...new Map(fresh.map((action) => [nameOfAction(action), action])).values()].map(
+    actions: [...new Map(causedActions.map((action) => [nameOfAction(action), action])).values()].map(
       ({ kind, key, reason }) => ({
         kind,
         key,
@@ -132,10 +138,10 @@ async function comparePlans(
       .filter(
         (obstacle) =>
           underWay.has(obstacle.reason) ||
-          (!waiting.has(nameOfBlocked(obstacle)) && !timers.has(obstacle.reason) && !awaitsDatabase(obstacle)),
+          (!blockedAnyway.has(nameOfBlocked(obstacle)) && !timers.has(obstacle.reason) && !awaitsDatabase(obstacle)),
       )
       .map(({ key, reason, message }) => ({ key, reason, message })),
-    due_anyway: withChanges.actions.filter((action) => dueActions.has(nameOfAction(action))).length,
+    due_anyway: withChanges.actions.filter((action) => actionsDueAnyway.has(nameOfAction(action))).length,
     rollout: withChanges.blocked.some((obstacle) => obstacle.reason === rolloutReason),
     canaries: changes.flatMap(({ manifest: { ids, kind }, verdict }) =>
       kind === 'service' && verdict !== 'unchanged'
@@ -190,8 +196,11 @@ class Draft {
   }
 }
 
-/** Plans until there is nothing left to write. Applies the writes of each pass to the draft. */
-async function passes(
+/**
+ * Runs the planner and applies its writes to the draft, until nothing is left to write or `maxPasses` is reached.
+ * Returns the actions of all passes, and what is blocked in the last one.
+ */
+async function planUntilSettled(
   context: OpContext,
   draft: Draft,
   revision: number,

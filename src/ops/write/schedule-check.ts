@@ -9,6 +9,7 @@ import { type Problem, show } from '#model/core/problem.ts';
 export function scheduleProblems(record: AnyRecord): Problem[] {
   const { schedule: cron = '@daily', time_zone = 'UTC', verify } = (record as Service).backup ?? {};
   const { follow } = (record as Service).update ?? {};
+  // Each entry has a schedule, and the paths of the two fields that it comes from.
   return [
     {
       schedule: follow && { cron: follow.schedule, time_zone: follow.time_zone ?? 'UTC' },

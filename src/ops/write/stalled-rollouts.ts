@@ -9,13 +9,16 @@ import { listKind, readRecord } from '#ops/store/read.ts';
 import { failedUpdateOf } from '#plan/apps/rollouts/requested-revision.ts';
 import { keyIdsOf, recordIn } from '#plan/core/entries.ts';
 
-/** Adds notes to the changes. */
+/**
+ * Adds a note to each updated service whose rollout is paused, and to each unchanged service whose last rollout has
+ * failed or was rolled back. The note says how to continue.
+ */
 export async function noteStalledRollouts(context: OpContext, changes: readonly Change[]): Promise<void> {
   const services = changes.filter(({ manifest }) => manifest.kind === 'service');
   const isPaused = ({ record }: Change): boolean => updateSettingsOf(record as Service).paused;
   for (const change of services) {
     if (change.verdict === 'update' && isPaused(change))
-      change.notes.push(advise`its rollout is paused; to resume it: ${resume(change)}`);
+      change.notes.push(advise`its rollout is paused; to resume it: ${resumeAdvice(change)}`);
   }
   const unchanged = services.filter(({ verdict }) => verdict === 'unchanged');
   if (unchanged.length === 0) return;
@@ -32,7 +35,7 @@ export async function noteStalledRollouts(context: OpContext, changes: readonly 
       change.notes.push(advise`nothing changes, and its update failed; ${adviceOn(update.type, {}, update.details)}`);
       continue;
     }
-    const how = isPaused(change) ? resume(change) : commandFor('restartService', { service: nameOf(change) });
+    const how = isPaused(change) ? resumeAdvice(change) : commandFor('restartService', { service: nameOf(change) });
     change.notes.push(
       advise`nothing changes, and its rollout ${state === 'failed' ? 'failed' : 'was rolled back'}; to retry: ${how}`,
     );
@@ -56,4 +59,4 @@ export async function noteFailedBases(context: OpContext, changes: readonly Chan
 }
 
 const nameOf = ({ manifest }: Change): string => manifest.ids.join('/');
-const resume = (change: Change): Advice => adviceOn('rollout_paused', { service: nameOf(change) });
+const resumeAdvice = (change: Change): Advice => adviceOn('rollout_paused', { service: nameOf(change) });

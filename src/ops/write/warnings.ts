@@ -92,8 +92,10 @@ async function warnWithClusterSettings(context: OpContext, changes: readonly Cha
   const stoppingInOutage = services.filter((change) => serviceOf(change).disconnect?.stop_after_s !== undefined);
   const callers = services.filter(hasUpstreams);
   const policies = changedOfKind(changes, 'policy');
-  const closing = changedOfKind(changes, 'cluster').filter(({ base, record }) => isClosed(record) && !isClosed(base));
-  if ([stoppingInOutage, callers, policies, closing].every(({ length }) => length === 0)) return;
+  const switchesToDeny = changedOfKind(changes, 'cluster').filter(
+    ({ base, record }) => deniesCallsByDefault(record) && !deniesCallsByDefault(base),
+  );
+  if ([stoppingInOutage, callers, policies, switchesToDeny].every(({ length }) => length === 0)) return;
 
   const newMeta = changes.find(({ manifest }) => manifest.kind === 'cluster')?.record as ClusterMeta | undefined;
   const meta = newMeta ?? (await readRecord(context, 'cluster', []));
@@ -103,7 +105,7 @@ async function warnWithClusterSettings(context: OpContext, changes: readonly Cha
   }
 
   const newPolicies = policies.map((change) => change.record as MTLSPolicy);
-  for (const change of closing) await warnAboutClosingMesh(context, change, newPolicies);
+  for (const change of switchesToDeny) await warnAboutClosingMesh(context, change, newPolicies);
   if (policies.length === 0 && callers.length === 0) return;
 
   const mesh = await readMesh(context, changes, newPolicies, meta);
@@ -172,8 +174,8 @@ function warnAboutPolicy(
 }
 
 /**
- * Throws if a service has an upstream that can't be called, and adds a note to each service that can't be called any
- * more.
+ * Throws if a change leaves a service with an upstream that has no ports, or lacks the named port. Adds a note to each
+ * service that loses its ports, because it can't be called any more.
  */
 async function checkPorts(context: OpContext, changes: readonly Change[], changed: readonly Change[]): Promise<void> {
   const isPortless = (record: Change['base']): boolean =>
@@ -195,12 +197,12 @@ async function checkPorts(context: OpContext, changes: readonly Change[], change
     changed.every((change) => (serviceOf(change).upstreams ?? []).length === 0)
   )
     return;
-  const all = await servicesWith(context, changes);
-  const names = new Set(changed.map((change) => serviceOf(change).name));
-  for (const [name, caller] of all)
+  const servicesAfter = await servicesWith(context, changes);
+  const changedNames = new Set(changed.map((change) => serviceOf(change).name));
+  for (const [name, caller] of servicesAfter)
     for (const [at, { port, service }] of (caller?.upstreams ?? []).entries()) {
-      const target = all.get(service);
-      if (!names.has(name) && !names.has(service)) continue;
+      const target = servicesAfter.get(service);
+      if (!changedNames.has(name) && !changedNames.has(service)) continue;
       if (target && port !== undefined && hasEveryPort(target)) continue;
       if (target && port !== undefined && !extraPortsOf(target).some((candidate) => candidate.port === port))
         throw new PhotonError(
@@ -251,7 +253,8 @@ function warnAboutAnonymousCallers({ notes }: Change, query: Omit<PolicyQuery, '
   );
 }
 
-const isClosed = (record: Change['base']): boolean => (record as ClusterMeta | undefined)?.mesh_access === 'deny';
+const deniesCallsByDefault = (record: Change['base']): boolean =>
+  (record as ClusterMeta | undefined)?.mesh_access === 'deny';
 
 /** Adds notes about calls of the last day that a cluster with `mesh_access: deny` refuses. */
 async function warnAboutClosingMesh(
@@ -274,11 +277,12 @@ async function warnAboutClosingMesh(
   if (incomplete !== undefined) notes.push(`$.mesh_access: ${incomplete}`);
 }
 
-/** Returns all services after the changes, and the routes that one of them then does not get. */
-async function settleChanged(context: OpContext, changes: readonly Change[]) {
+/** Returns all services as they are after the changes, and the conflicts: routes that another service gets. */
+async function findRouteConflicts(context: OpContext, changes: readonly Change[]) {
   const entries = new Map((await readEntries(context, 'service')).map((entry) => [entry.key, entry]));
   for (const { manifest, record } of changes) {
     const { key, kind } = manifest;
+    // The highest store revision makes the change count as the newest write.
     const created = { key, createRevision: Number.MAX_SAFE_INTEGER, lease: '0', unknown: [] };
     if (kind === 'service')
       entries.set(key, {
@@ -303,7 +307,7 @@ export async function refuseTakenRoutes(
   changes: readonly Change[],
   leaving: readonly Service[] = [],
 ): Promise<void> {
-  for (const conflict of (await settleChanged(context, changes)).conflicts) {
+  for (const conflict of (await findRouteConflicts(context, changes)).conflicts) {
     const change = changes.find(({ manifest }) => manifest.key === conflict.key);
     if (!change || leaving.some(({ name }) => name === conflict.holder)) continue;
     if ((change.base as Service | undefined)?.routes?.some(({ host }) => host === conflict.claim.host)) continue;
@@ -325,7 +329,7 @@ async function warnAboutRoutes(
   services: readonly Change[],
 ): Promise<void> {
   if (!services.some((change) => (serviceOf(change).routes ?? []).length > 0)) return;
-  const { all, conflicts } = await settleChanged(context, changes);
+  const { all, conflicts } = await findRouteConflicts(context, changes);
   for (const conflict of conflicts) {
     const change = services.find(({ manifest }) => manifest.key === conflict.key);
     const advice = adviceOn(conflict.owner ? 'host_taken' : 'route_conflict', {
@@ -372,7 +376,7 @@ async function warnAboutStreams(
   }
 }
 
-/** Adds a note to each module that no node can run. */
+/** Adds a note to each service that is a WASI module, if no node has the driver for it. */
 async function warnAboutModules(context: OpContext, services: readonly Change[]): Promise<void> {
   const modules = services.filter((change) => abilitiesOf(serviceOf(change).run ?? {}).isModule);
   if (modules.length === 0) return;
@@ -384,7 +388,8 @@ async function warnAboutModules(context: OpContext, services: readonly Change[])
 }
 
 /**
- * Adds a note to each service whose backups begin to copy changing files. `stack`: a record that the caller writes too.
+ * Adds a note to each service whose backups, from this change on, copy files while the app changes them. `stack`: a
+ * stack record that the caller writes too.
  */
 async function warnAboutBackups(
   context: OpContext,
@@ -424,30 +429,32 @@ async function checkProxyProtocol(context: OpContext, { base, record }: Change):
   }
 }
 
-/** Adds a note about existing data if a service is applied again, has fewer instances, or no longer uses a volume. */
+/**
+ * Adds a note about existing data if a service is applied again, has fewer instances, or no longer uses a volume. Also
+ * adds the warnings about its passwords, and sets `change.unusedVolumes`.
+ */
 async function warnAboutExistingData(context: OpContext, change: Change): Promise<void> {
   const { base, notes, record } = change;
   const before = base as Service | undefined;
   const after = record as Service;
   notes.push(...(await compute(context, () => passwordWarnings(before, after))));
-  const [had, has] = [before, after].map((service) => dataVolumes(service?.run).map(({ source }) => source)) as [
-    string[],
-    string[],
-  ];
+  const [sourcesBefore, sourcesAfter] = [before, after].map((service) =>
+    dataVolumes(service?.run).map(({ source }) => source),
+  ) as [string[], string[]];
   const hadImageVolumes = before?.run?.image_volumes !== undefined;
-  if (had.length === 0 && !hadImageVolumes && (before || has.length === 0)) return;
+  if (sourcesBefore.length === 0 && !hadImageVolumes && (before || sourcesAfter.length === 0)) return;
   const places = await dataOf(context, after.name);
   if (places === undefined) return;
   if (!before) notes.push(advise`it gets its previous data: ${places}; ${toStartWithout}`);
-  const left = hadImageVolumes
+  const leftImageVolumes = hadImageVolumes
     ? leftByUpdate(
         { before, after },
         await readRecords(context, 'volume', [after.name]),
         await readInstances(context, after.name),
       )
     : [];
-  const dropped = had.filter((source) => !has.includes(source));
-  const unused = [...new Set([...dropped, ...left.map(({ source }) => source)])];
+  const dropped = sourcesBefore.filter((source) => !sourcesAfter.includes(source));
+  const unused = [...new Set([...dropped, ...leftImageVolumes.map(({ source }) => source)])];
   change.unusedVolumes = unused;
   if (unused.length > 0) notes.push(unusedDataNote(unused, places));
   else if (before && replicasOf(after) < replicasOf(before))
@@ -533,41 +540,45 @@ async function checkDependencies(
   dependent: readonly Change[],
 ): Promise<void> {
   if (dependent.length === 0) return;
-  const after = new Map<string, readonly string[]>();
+  const dependenciesByService = new Map<string, readonly string[]>();
   const known = new Set<string>();
   for (const found of await listKind(context, 'service')) {
     const ids = found.ok ? found.ids : found.invalid.ids;
     known.add(ids['name'] ?? '');
     const record = recordIn(found);
-    if (record) after.set(record.name, dependenciesOf(record));
+    if (record) dependenciesByService.set(record.name, dependenciesOf(record));
   }
   for (const change of changes) {
     if (change.manifest.kind !== 'service') continue;
     const service = serviceOf(change);
     known.add(service.name);
-    after.set(service.name, dependenciesOf(service));
+    dependenciesByService.set(service.name, dependenciesOf(service));
   }
   const isAbsent = (name: string): boolean => !known.has(name) && !mayBeHidden(context, known, name);
   for (const change of dependent) {
     await context.giveWay?.();
     const service = serviceOf(change);
     const { name, upstreams = [] } = service;
-    const way = await compute(context, () => cycleOf(name, (dependent) => after.get(dependent) ?? []));
-    if (way)
+    const cycle = await compute(context, () =>
+      cycleOf(name, (dependent) => dependenciesByService.get(dependent) ?? []),
+    );
+    if (cycle)
       throw new PhotonError(
         'invalid_record',
-        `$.${dependencyFieldOf(service, way[1])}: ${explain('dependency_cycle', { services: way }).message}`,
+        `$.${dependencyFieldOf(service, cycle[1])}: ${explain('dependency_cycle', { services: cycle }).message}`,
         {
           where: `${change.manifest.where}: ${change.manifest.name}`,
           expected: 'services that do not wait for each other',
           next: nextStep('dependency_cycle'),
         },
       );
-    const unknown = dependenciesOf(service).filter(isAbsent);
-    for (const [field, missing] of Map.groupBy(unknown, (dependency) => dependencyFieldOf(service, dependency)))
+    const absentDependencies = dependenciesOf(service).filter(isAbsent);
+    for (const [field, missing] of Map.groupBy(absentDependencies, (dependency) =>
+      dependencyFieldOf(service, dependency),
+    ))
       change.notes.push(`$.${field}: no instance starts until these services exist: ${missing.join(', ')}`);
-    const uncalled = upstreams.map((upstream) => upstream.service).filter(isAbsent);
-    if (uncalled.length > 0)
-      change.notes.push(`$.upstreams: calls fail until these services exist: ${uncalled.join(', ')}`);
+    const absentUpstreams = upstreams.map((upstream) => upstream.service).filter(isAbsent);
+    if (absentUpstreams.length > 0)
+      change.notes.push(`$.upstreams: calls fail until these services exist: ${absentUpstreams.join(', ')}`);
   }
 }

@@ -6,8 +6,8 @@ import type { UpdateOptions } from '#store/update.ts';
 import { commitGranted, confirmedGrants, type GrantChange, type GrantOptions } from './grants.ts';
 
 /**
- * Writes the record together with the grant that it needs. The write throws as `confirmedGrants`, and calls `onAttempt`
- * before each commit.
+ * Returns a write function for `updateRecord` that commits the record together with the grant that it needs. That
+ * function throws as `confirmedGrants`, and calls `onAttempt` before each commit of a valid record.
  */
 export function writeWithGrant(
   context: OpContext,

@@ -42,10 +42,10 @@ const readsAtOnce = 32;
 const maxValidationMs = 1000;
 
 /**
- * Compares each manifest with the store without writing. Throws `conflict` if an operator has changed the record since
- * the document's mod_revision. Unless `whole`, services get the versions of their secrets, and it throws as
- * `pinVersions`. `supplied`: the versions that the caller stores before it writes the changes, and `stack` the record
- * of their stack by then.
+ * Compares each manifest with the store, and returns the changes with their warnings. Writes nothing. Throws `conflict`
+ * if an operator has changed the record since the document's mod_revision, and as `pinVersions`. `whole`: documents
+ * replace their records as they are, without pinned secret versions or warnings. `supplied` and `stack`: the secret
+ * versions and the stack record that the caller stores before it writes the changes.
  */
 export async function planChanges(
   context: OpContext,
@@ -91,7 +91,10 @@ export async function planChanges(
   return changes;
 }
 
-/** Returns the author of the user's own documents. */
+/**
+ * Returns in which capacity this user writes documents. An operator is a `reviewer` if a node's policy limits
+ * deployers: then even an unchanged document removes `by_deployer` from a service.
+ */
 async function readWriter(context: OpContext, manifests: readonly Manifest[]): Promise<Author> {
   if (isDeployer(context.principal)) return 'deployer';
   const nodes = manifests.some(({ kind }) => kind === 'service') ? await readRecords(context, 'node') : [];
@@ -124,7 +127,8 @@ async function recordBefore(context: OpContext, kv: KeyValue): Promise<AnyRecord
 
 /**
  * Merges a document with the stored record, and returns the change: the record to write, its verdict and its
- * differences.
+ * differences. `whole`: the document replaces the record. `lastValid`: the last valid version, if the stored record is
+ * invalid.
  */
 function decide(
   context: OpContext,
@@ -132,10 +136,10 @@ function decide(
   kv: KeyValue | undefined,
   facts: Change['facts'],
   whole: boolean,
-  before?: AnyRecord,
+  lastValid?: AnyRecord,
 ): Change {
   const existing = kv && existingRecord(context, kv, manifest.kind);
-  const base = existing && !existing.valid && before ? { record: before, valid: false } : existing;
+  const base = existing && !existing.valid && lastValid ? { record: lastValid, valid: false } : existing;
   const desired = whole
     ? { record: manifest.record, notes: [] }
     : desiredRecord(manifest.kind, manifest.record, base?.record, facts);
@@ -147,7 +151,7 @@ function decide(
       : desired.record;
   if (base && !base.valid)
     notes.push(
-      `replaces an invalid record${before && !whole ? '; fields of controllers and agents are restored from its last valid version' : ''}`,
+      `replaces an invalid record${lastValid && !whole ? '; fields of controllers and agents are restored from its last valid version' : ''}`,
     );
   const unchanged = sameMeaning(manifest.kind, stored, record);
   const verdict = unchanged ? 'unchanged' : kv ? 'update' : 'create';
@@ -165,7 +169,7 @@ function decide(
     isValid: base?.valid === true,
     record,
     verdict,
-    differences: withoutMark(differences(base?.record ?? {}, record)),
+    differences: withoutDeployerMark(differences(base?.record ?? {}, record)),
     notes,
     facts,
     whole,
@@ -173,7 +177,7 @@ function decide(
 }
 
 /** Leaves out `run.by_deployer` if it only follows from other differences. */
-function withoutMark(found: Difference[]): Difference[] {
+function withoutDeployerMark(found: Difference[]): Difference[] {
   return found.length > 1 ? found.filter(({ path }) => path !== '$.run.by_deployer') : found;
 }
 
@@ -192,10 +196,10 @@ function existingRecord(
   if (parsed?.ok) return { record: parsed.entry.record, valid: true };
   const raw = parseJsonObject(kv.value);
   // A repair keeps the valid fields of controllers and agents.
-  return { record: raw && soundFields(kind, raw), valid: false };
+  return { record: raw && validFieldsOf(kind, raw), valid: false };
 }
 
-function soundFields(kind: Kind, raw: Record<string, unknown>): AnyRecord {
+function validFieldsOf(kind: Kind, raw: Record<string, unknown>): AnyRecord {
   const result = validateRecord(kind, raw, { unknownFields: 'keep' });
   const broken = result.ok ? [] : result.problems.map(({ path }) => /^\$\.([A-Za-z0-9_]+)/.exec(path)?.[1]);
   return Object.fromEntries(Object.entries(raw).filter(([name]) => !broken.includes(name))) as unknown as AnyRecord;
@@ -230,9 +234,9 @@ async function checkReadAt(
     });
   const previous = await previousRecord(context, key, readAt);
   const current = parseEntry(context.clusterId, kv);
-  const again = { where, next: 'Read it again and repeat the change' };
+  const retryAdvice = { where, next: 'Read it again and repeat the change' };
   if (!previous?.ok || !current?.ok)
-    throw new PhotonError('conflict', `${name} has ${changed} (now ${kv.modRevision})`, again);
+    throw new PhotonError('conflict', `${name} has ${changed} (now ${kv.modRevision})`, retryAdvice);
   const changes = differences(
     operatorPart(kind, previous.entry.record, facts),
     operatorPart(kind, current.entry.record, facts),
@@ -241,7 +245,7 @@ async function checkReadAt(
     throw new PhotonError(
       'conflict',
       `${name} has ${changed} (now ${kv.modRevision}): ${changes.map(describeDifference).join('; ')}`,
-      again,
+      retryAdvice,
     );
 }
 
@@ -311,7 +315,7 @@ async function writeRound(
     const previous = readAt === 0 ? undefined : JSON.stringify(base ?? {});
     const outcome = await commitGranted(context, write, previous, grant);
     if (grant && outcome.status === 'done') writtenGrants.push(writtenGrant(grant, outcome.revision));
-    return { manifest, next: settle(context, change, outcome, round) };
+    return { manifest, next: resultOrRetry(context, change, outcome, round) };
   };
 
   // Instances come last: the write of one grants its port to the service as that is stored then.
@@ -339,8 +343,11 @@ function writtenGrant({ after, service, write: { expect, key } }: GrantChange, r
     : { ...record, action: 'deleted' };
 }
 
-/** Returns the result of a write, or a new change to write if only controllers or agents have changed the record. */
-function settle(context: OpContext, change: Change, outcome: Outcome, round: number): Written | Change {
+/**
+ * Converts the outcome of a write to its result. After a conflict that leaves the operator's fields untouched, returns
+ * a change instead, for the caller to write in the next round.
+ */
+function resultOrRetry(context: OpContext, change: Change, outcome: Outcome, round: number): Written | Change {
   if (outcome.status === 'done') return done(change, change.verdict === 'unchanged' ? change.readAt : outcome.revision);
   if (outcome.status === 'failed') return failed(change, outcome.error);
   if (outcome.status !== 'conflict')
@@ -357,20 +364,20 @@ function settle(context: OpContext, change: Change, outcome: Outcome, round: num
   if ((kv?.modRevision ?? 0) === change.readAt && round < maxRounds) return change;
   if (!kv) return conflict('was deleted meanwhile');
   if (!current?.ok) return conflict('was replaced by an invalid record meanwhile');
-  const decided = decide(context, manifest, kv, facts, whole);
-  if (decided.verdict === 'unchanged') return decided;
-  if (change.readAt === 0) return conflict(`was created meanwhile: ${describeDifferences(decided.differences)}`);
+  const replanned = decide(context, manifest, kv, facts, whole);
+  if (replanned.verdict === 'unchanged') return replanned;
+  if (change.readAt === 0) return conflict(`was created meanwhile: ${describeDifferences(replanned.differences)}`);
   const before = change.base ? operatorPart(manifest.kind, change.base, facts, manifest.record) : {};
-  const meanwhile = whole
+  const concurrentChanges = whole
     ? differences(change.base, current.entry.record)
     : differences(before, operatorPart(manifest.kind, current.entry.record, facts, manifest.record));
-  if (meanwhile.length > 0)
+  if (concurrentChanges.length > 0)
     return conflict(
-      `was changed meanwhile (mod_revision ${change.readAt} → ${kv.modRevision}): ${describeDifferences(meanwhile)}`,
+      `was changed meanwhile (mod_revision ${change.readAt} → ${kv.modRevision}): ${describeDifferences(concurrentChanges)}`,
     );
   if (round >= maxRounds)
     return conflict(`was changed by other clients during all ${maxRounds + 1} attempts to write it`);
-  return decided;
+  return replanned;
 }
 
 function describeDifferences(found: readonly Difference[]): string {

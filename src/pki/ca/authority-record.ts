@@ -31,8 +31,8 @@ export function generationFacts({ root, issuing }: Authorities): GenerationFacts
 }
 
 /**
- * Returns the root and issuing CA of a generation. Its root is to be trusted at once; `state` is that of the issuing
- * CA.
+ * Returns the records of a generation's root and issuing CA. The root is `published`, so nodes trust it at once; the
+ * issuing CA gets `state`.
  */
 export function recordsOf(
   { root, issuing }: GenerationFacts,

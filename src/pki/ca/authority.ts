@@ -57,6 +57,8 @@ export function generationOf(rootPem: string, issuingPem: string, key: KeyObject
     const issuing = { certPem: issuingPem, certificate: new X509Certificate(issuingPem), key, caId };
     return { clusterId, root, issuing };
   }
+  // An external CA: `rootPem` is its anchor, a self-signed certificate for its own key. `issuingPem` has the PKI's
+  // chain, which ends with the PKI's root.
   const chain = readCertificates(issuingPem).map((bytes) => writePem(bytes, 'CERTIFICATE'));
   const issuing = { externalRootPem: chain.pop() ?? '', certPem: chain.join(''), certificate, key, caId };
   return { clusterId, root, issuing };
@@ -175,6 +177,7 @@ export async function loadGeneration(dir: string, passphrase?: string): Promise<
   const root = await loadCertificate(join(dir, authorityFiles.rootCert));
   const isExternal = anchoredCluster(root.certificate) !== undefined;
   const issuingFile = join(dir, authorityFiles.issuingCert);
+  // The root of an external CA is its anchor: a self-signed certificate with the name and the key of the issuing CA.
   const issuing = isExternal ? root : await loadCertificate(issuingFile);
   if (!root.certificate.checkIssued(root.certificate) || !root.certificate.verify(root.certificate.publicKey)) {
     throw refused(join(dir, authorityFiles.rootCert), 'the certificate is not self-signed, so it is not a root');

@@ -63,9 +63,9 @@ export class CaDirectory {
    */
   signing(): Authority {
     const { authorities } = this.#storeRecord();
-    const named = signingCa({ authorities });
-    const found = this.#generations.find(({ issuing }) => issuing.caId === named?.ca_id);
-    if (!found) throw this.#foreign(named?.ca_id);
+    const signingRecord = signingCa({ authorities });
+    const found = this.#generations.find(({ issuing }) => issuing.caId === signingRecord?.ca_id);
+    if (!found) throw this.#missingCaError(signingRecord?.ca_id);
     return found.issuing;
   }
 
@@ -78,7 +78,7 @@ export class CaDirectory {
   trusted(): readonly Authorities[] {
     const ids = new Set(trustedRoots(this.#storeRecord()).map(({ ca_id }) => ca_id));
     const found = this.#generations.filter(({ root }) => ids.has(root.caId));
-    if (found.length === 0) throw this.#foreign(signingCa(this.#storeRecord())?.ca_id);
+    if (found.length === 0) throw this.#missingCaError(signingCa(this.#storeRecord())?.ca_id);
     return found;
   }
 
@@ -89,7 +89,7 @@ export class CaDirectory {
 
   rootOf({ caId }: Authority): RootAuthority {
     const found = this.#generations.find(({ issuing }) => issuing.caId === caId);
-    if (!found) throw this.#foreign(caId);
+    if (!found) throw this.#missingCaError(caId);
     return found.root;
   }
 
@@ -130,7 +130,7 @@ export class CaDirectory {
   }
 
   /** Returns the error for a signing CA that is not recorded, or that this controller lacks. */
-  #foreign(caId: string | undefined): PhotonError {
+  #missingCaError(caId: string | undefined): PhotonError {
     const { caDir } = this.#options;
     if (caId === undefined)
       return new PhotonError('store_foreign', 'the store has no record of a signing CA for this cluster');
@@ -150,7 +150,7 @@ export class CaDirectory {
 
   async #reread(): Promise<void> {
     const before = this.caIds().join();
-    await this.#read().catch((error: unknown) => this.#refuse(this.#options.caDir, asPhotonError(error)));
+    await this.#read().catch((error: unknown) => this.#logUnusableOnce(this.#options.caDir, asPhotonError(error)));
     if (this.#closed) return;
     if (this.caIds().join() !== before) {
       this.#options.log.info({ ca_ids: this.caIds() }, 'the CA directory has changed');
@@ -176,14 +176,14 @@ export class CaDirectory {
       } catch (thrown) {
         const error = asPhotonError(thrown);
         refusals.push(error);
-        this.#refuse(caId, error);
+        this.#logUnusableOnce(caId, error);
       }
     }
     this.#generations = found.sort((a, b) => createdAt(a) - createdAt(b));
     return refusals;
   }
 
-  #refuse(what: string, error: PhotonError): void {
+  #logUnusableOnce(what: string, error: PhotonError): void {
     if (this.#loggedErrors.get(what) === error.message) return;
     this.#loggedErrors.set(what, error.message);
     this.#options.log.error({ err: error }, 'ignoring an unusable generation of the CA');

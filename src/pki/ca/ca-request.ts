@@ -56,22 +56,22 @@ export interface WrittenRequest {
  * another kind of file.
  */
 export async function writeRequest(place: Place, clusterId: string, file: string): Promise<WrittenRequest> {
-  const before = await readFile(file, 'utf8').catch(() => '');
-  if (before !== '' && !before.startsWith('-----BEGIN CERTIFICATE REQUEST-----'))
+  const existingText = await readFile(file, 'utf8').catch(() => '');
+  if (existingText !== '' && !existingText.startsWith('-----BEGIN CERTIFICATE REQUEST-----'))
     throw new PhotonError('already_exists', 'the file exists, and is no certificate request', {
       where: file,
       next: 'Name another file',
     });
   const keyFile = keyFileOf(place);
-  const kept = await readKey(place);
-  const key = kept ?? generateKey().privateKey;
+  const existingKey = await readKey(place);
+  const key = existingKey ?? generateKey().privateKey;
   makeDirectory(dirname(keyFile));
-  if (!kept) await writeNew(keyFile, writePrivateKey(key, place.passphrase), 0o600);
+  if (!existingKey) await writeNew(keyFile, writePrivateKey(key, place.passphrase), 0o600);
   await writeFile(file, requestAuthority(clusterId, key)).catch(async (thrown: unknown) => {
-    if (!kept) await rm(dirname(keyFile), { recursive: true });
+    if (!existingKey) await rm(dirname(keyFile), { recursive: true });
     throw fileError(file, thrown);
   });
-  return { csr_file: resolve(file), key_file: keyFile, is_repeated: kept !== undefined };
+  return { csr_file: resolve(file), key_file: keyFile, is_repeated: existingKey !== undefined };
 }
 
 /** Describes a request and the next steps. `command`: the command line that takes the answer. */
@@ -113,7 +113,10 @@ export async function findAnswered(
   return dir === undefined ? undefined : loadGeneration(dir, passphrase);
 }
 
-/** Checks whether the CA directory has this answer. A prolonged certificate for the same key is another answer. */
+/**
+ * Checks whether the CA directory already has the certificate that the PKI has returned. A renewed certificate for the
+ * same key does not count.
+ */
 export async function hasAnswer(place: Place, answer: readonly X509Certificate[]): Promise<boolean> {
   const saved = await findAnswered(place, answer);
   return saved !== undefined && answer.some(({ raw }) => raw.equals(new X509Certificate(saved.issuing.certPem).raw));

@@ -78,12 +78,14 @@ function chainOf(certificates: readonly X509Certificate[], key: KeyObject): [X50
     );
   const chain: [X509Certificate, ...X509Certificate[]] = [last];
   do {
-    const at: X509Certificate = last;
-    const issuers = latestFirst.filter((certificate) => !chain.includes(certificate) && isIssuedBy(at, certificate));
+    const current: X509Certificate = last;
+    const issuers = latestFirst.filter(
+      (certificate) => !chain.includes(certificate) && isIssuedBy(current, certificate),
+    );
     last = issuers.find((issuer) => isIssuedBy(issuer, issuer)) ?? issuers[0];
     if (!last)
       throw refused(
-        `the certificate of the issuer ${oneLine(at.issuer)} is missing`,
+        `the certificate of the issuer ${oneLine(current.issuer)} is missing`,
         'its whole chain with the root, and name those files too',
       );
     if (chain.push(last) > maxChain)
@@ -143,10 +145,10 @@ async function tryHandshake(issuing: Authority, names: readonly string[], now: n
   const dns = names.filter((name) => isIP(name) === 0);
   const ips = names.filter((name) => isIP(name) !== 0);
   const cert = issueServerCertificate(issuing, { dns, ips, publicKey, now }).certPem + issuing.certPem;
-  const [near, far] = duplexPair();
+  const [clientSide, serverSide] = duplexPair();
   try {
-    const server = new TLSSocket(far, { isServer: true, secureContext: createSecureContext({ cert, key }) });
-    const client = connect({ socket: near, ca: issuing.externalRootPem, checkServerIdentity: () => undefined });
+    const server = new TLSSocket(serverSide, { isServer: true, secureContext: createSecureContext({ cert, key }) });
+    const client = connect({ socket: clientSide, ca: issuing.externalRootPem, checkServerIdentity: () => undefined });
     server.on('error', (error: Error) => client.destroy(error));
     await once(client, 'secureConnect');
   } catch (thrown) {
@@ -155,7 +157,7 @@ async function tryHandshake(issuing: Authority, names: readonly string[], now: n
       'a chain with SHA-256 or better, RSA keys of 2048 bits or more, no unknown critical extension, and name constraints only for DNS names and addresses',
     );
   } finally {
-    near.destroy();
-    far.destroy();
+    clientSide.destroy();
+    serverSide.destroy();
   }
 }

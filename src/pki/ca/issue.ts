@@ -242,8 +242,9 @@ function issue(
   issuer: Authority | { key: KeyObject },
   { publicKey, now, lifetimeMs, subject, extensions, keyId }: ToIssue,
 ): IssuedCertificate {
-  const from = 'certificate' in issuer ? issuerFacts(issuer) : { name: subject, keyId: undefined, validity: undefined };
-  const validity = validityOf({ now, lifetimeMs, ...(from.validity && { issuer: from.validity }) });
+  const signer =
+    'certificate' in issuer ? issuerFacts(issuer) : { name: subject, keyId: undefined, validity: undefined };
+  const validity = validityOf({ now, lifetimeMs, ...(signer.validity && { issuer: signer.validity }) });
   if (!validity)
     throw new PhotonError(
       'certificate_invalid',
@@ -256,12 +257,13 @@ function issue(
   const publicKeyDer = publicKeyInfo(publicKey);
   const ownKeyId = keyId ?? keyIdentifier(publicKeyDer);
   const algorithm = der.sequence(der.oid(ext.oids.ecdsaWithSha256));
-  const all = [...extensions, ext.subjectKeyId(ownKeyId), ext.authorityKeyId(from.keyId ?? ownKeyId)];
+  const all = [...extensions, ext.subjectKeyId(ownKeyId), ext.authorityKeyId(signer.keyId ?? ownKeyId)];
+  // The TBSCertificate of RFC 5280 §4.1. It begins with the version, where 2 means X.509 v3.
   const body = der.sequence(
     der.explicit(0, der.integer(Buffer.from([2]))),
     der.integer(serial),
     algorithm,
-    from.name,
+    signer.name,
     der.sequence(der.time(validity.notBefore), der.time(validity.notAfter)),
     subject,
     der.parseDer(publicKeyDer),

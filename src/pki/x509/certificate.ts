@@ -65,6 +65,7 @@ export function readCertificate(bytes: Uint8Array): CertificateFacts {
   const version = der.contextElementsOf(body[0], 0, 'the version of the certificate');
   if (der.smallIntegerOf(version[0], 'the version of the certificate') !== 2)
     throw der.malformed('the certificate must have version 3');
+  // The body has: 0 version, 1 serial, 2 signature algorithm, 3 issuer, 4 validity, 5 subject, 6 public key.
   const validity = der.elementsOf(body[4], der.tags.sequence, 'the validity');
   const last = body.at(-1);
   const extensions = der.isContext(last, 3)
@@ -93,11 +94,11 @@ export function readCertificate(bytes: Uint8Array): CertificateFacts {
     subjectKeyId: read(ext.oids.subjectKeyId, ext.readSubjectKeyId)?.toString('hex'),
     authorityKeyId: read(ext.oids.authorityKeyId, ext.readAuthorityKeyId)?.toString('hex'),
     nameConstraints: extensions.get(ext.oids.nameConstraints)?.value,
-    critical: new Set([...extensions].filter(([id, extension]) => isBinding(id, extension)).map(([id]) => id)),
+    critical: new Set([...extensions].filter(([id, extension]) => mustBeUnderstood(id, extension)).map(([id]) => id)),
   };
 }
 
-function isBinding(id: string, { critical, value }: ext.Extension): boolean {
+function mustBeUnderstood(id: string, { critical, value }: ext.Extension): boolean {
   return critical || (id === ext.oids.nameConstraints && !value.equals(der.encodeDer(ext.withoutRoutes)));
 }
 

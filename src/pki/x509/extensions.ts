@@ -191,6 +191,7 @@ export function permitsName(value: Uint8Array | undefined, name: string): boolea
   const what = 'nameConstraints';
   const lists = value ? der.elementsOf(der.parseDer(value), der.tags.sequence, what) : [];
   const address = isIP(name) === 0 ? undefined : ipBytes(name);
+  // Tag 0 has the permitted subtrees, and tag 1 the excluded ones. Only those of the name's own type count.
   const [permitted = [], excluded = []] = [0, 1].map((tag) =>
     lists
       .flatMap((list) => (der.isContext(list, tag) ? der.contextElementsOf(list, tag, what) : []))
@@ -237,6 +238,7 @@ function asciiOf(node: Asn1, what: string): string {
 function ipBytes(ip: string): Buffer {
   if (isIP(ip) === 4) return Buffer.from(ip.split('.').map(Number));
   if (isIP(ip) !== 6 || ip.includes('%')) throw der.malformed(`${JSON.stringify(ip)} is not an address`);
+  // An IPv6 address may end with a dotted IPv4 address, which makes two groups.
   const dotted = /^(.*:)(\d+)\.(\d+)\.(\d+)\.(\d+)$/.exec(ip);
   const hex = (high: string | undefined, low: string | undefined) => ((Number(high) << 8) | Number(low)).toString(16);
   const plain = dotted ? `${dotted[1]}${hex(dotted[2], dotted[3])}:${hex(dotted[4], dotted[5])}` : ip;

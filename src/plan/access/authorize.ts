@@ -89,29 +89,33 @@ export function whyForbidden(principal: Principal, request: Request, facts: Acce
   switch (request.type) {
     case 'operation': {
       const { rule, stack } = request;
-      if (!rule.forStacks) return lackOf(principal, rule.role);
-      if (stack !== undefined) return lackOf(principal, rule.role, stack);
+      if (!rule.forStacks) return describeMissingRole(principal, rule.role);
+      if (stack !== undefined) return describeMissingRole(principal, rule.role, stack);
       if (stacksWith(principal, rule.role).length > 0) return undefined;
-      const isOfStacks = !roleIn(principal) && stacksWith(principal, 'viewer').length > 0;
-      return isOfStacks
+      const hasOnlyStackRoles = !roleIn(principal) && stacksWith(principal, 'viewer').length > 0;
+      return hasOnlyStackRoles
         ? `this needs the role ${rule.role}, and you have it for no stack`
-        : lackOf(principal, rule.role);
+        : describeMissingRole(principal, rule.role);
     }
     case 'read':
       return mayRead(principal, request, facts) ? undefined : 'your roles do not show it';
     case 'write':
       return writeRefusal(principal, request, facts);
     case 'delete-range':
-      return isInReportsOfNode(request, facts) ? lackOf(principal, 'operator') : 'only the controller deletes ranges';
+      return isInReportsOfNode(request, facts)
+        ? describeMissingRole(principal, 'operator')
+        : 'only the controller deletes ranges';
     case 'agent':
       return agentRefusal(principal, request, facts);
     case 'secret': {
       const stack = stackOfScope(request.id.scope);
       const role = roleIn(principal, stack);
-      return role ? secretRefusal(role, request.id, request.isChange) : lackOf(principal, 'deployer', stack);
+      return role
+        ? secretRefusal(role, request.id, request.isChange)
+        : describeMissingRole(principal, 'deployer', stack);
     }
     case 'master-key':
-      return lackOf(principal, 'operator');
+      return describeMissingRole(principal, 'operator');
   }
 }
 
@@ -124,7 +128,7 @@ function isInReportsOfNode({ end, key }: { key: string; end: string }, { cluster
 }
 
 /** Returns a sentence about the role that a user lacks, for the cluster or a stack; undefined if the user has it. */
-function lackOf(principal: Principal, needed: UserRole, stack?: string): string | undefined {
+function describeMissingRole(principal: Principal, needed: UserRole, stack?: string): string | undefined {
   if (hasRole(principal, needed, stack)) return undefined;
   const where =
     stacksWith(principal, 'viewer').length === 0
@@ -174,8 +178,8 @@ function mayRead(
   if (principal.roles.length === 0) return false;
   if (!parsed) return key === leaderKey(clusterId);
   let fields: Record<string, unknown> | undefined;
-  const shown = { ids: parsed.ids, fields: () => (fields ??= parseJsonObject(value)) };
-  return rule?.isSeen?.(stackScopeOf(principal, 'viewer', facts), shown) ?? false;
+  const storedRecord = { ids: parsed.ids, fields: () => (fields ??= parseJsonObject(value)) };
+  return rule?.isSeen?.(stackScopeOf(principal, 'viewer', facts), storedRecord) ?? false;
 }
 
 function recordIn(clusterId: string, key: string, value: string | undefined): AnyRecord | undefined {
@@ -187,8 +191,8 @@ function recordIn(clusterId: string, key: string, value: string | undefined): An
 }
 
 /**
- * Returns what the user sees of a value that the user may read; undefined if that is all of it. An invalid one
- * becomes empty.
+ * Returns a function that removes from a stored value what concerns other stacks than the user's. It turns an invalid
+ * value into an empty text. Returns undefined if the user may see the whole value.
  */
 export function redactionOf(
   principal: Principal,
@@ -201,7 +205,8 @@ export function redactionOf(
   return (value) => {
     const record = recordIn(facts.clusterId, key, value);
     const redacted = record && rule.redact?.(stackScopeOf(principal, 'viewer', facts), record);
-    return redacted === record && record ? value : redacted ? encodeRecord(redacted) : '';
+    if (!redacted) return '';
+    return redacted === record ? value : encodeRecord(redacted);
   };
 }
 
@@ -239,15 +244,16 @@ function writeRefusal(
 
   // A role for the whole cluster suffices. A role for stacks does only if the kind has a rule for that.
   const role = rule.toWrite ?? 'operator';
-  const lack = lackOf(principal, role);
+  const missingClusterRole = describeMissingRole(principal, role);
   const stacks = stacksWith(principal, role);
-  if (lack === undefined || !rule.changeRefusal || stacks.length === 0) return lack;
+  if (missingClusterRole === undefined || !rule.changeRefusal || stacks.length === 0) return missingClusterRole;
 
   // The key of a new policy need not be visible: for a caller of another stack, its id can begin with that stack.
   const isNewPolicy = parsed.kind === 'policy' && before === undefined && after !== undefined;
   const withStackRoles = { name: principal.name, roles: stacks.map((stack) => ({ role, stack })) };
   if (!isNewPolicy && !mayRead(withStackRoles, { key, value: before }, facts))
     return `it is outside the stacks in which you are ${role}: ${stacks.join(', ')}`;
+  // An empty value only asks whether any value could be written.
   if (after === '') return undefined;
 
   const [previous, next] = [before, after].map((value) => recordIn(clusterId, key, value));
@@ -287,29 +293,30 @@ function agentRefusal(principal: Principal, call: AgentCall, facts: AccessFacts)
   const role = agentFunctions[call.function];
   const namesStack = call.stack !== undefined;
   if (namesStack && (service === undefined || !hasRole(principal, role, call.stack)))
-    return lackOf(principal, role, call.stack);
+    return describeMissingRole(principal, role, call.stack);
 
   // A role for the whole cluster allows everything below.
-  const lack = lackOf(principal, role);
-  if (lack === undefined) return undefined;
+  const missingClusterRole = describeMissingRole(principal, role);
+  if (missingClusterRole === undefined) return undefined;
 
   // A terminal has the access of its app, and a tunnel reaches what an app with the host network does.
   const reachesMachine = role === 'operator' && hasGrant;
   const stack = service === undefined || reachesMachine ? undefined : limitingStackOf(principal, service, facts);
-  if (stack !== undefined && !hasRole(principal, role, stack)) return lackOf(principal, role, stack);
-  if (stacksWith(principal, role).length === 0) return lack;
+  if (stack !== undefined && !hasRole(principal, role, stack)) return describeMissingRole(principal, role, stack);
+  if (stacksWith(principal, role).length === 0) return missingClusterRole;
 
   // The user has the role for some stacks, to which the subject of the call must belong.
   const scope = stackScopeOf(principal, role, facts);
   if (volume !== undefined)
     return scope.hasVolume(volume) ? undefined : `the volume ${volume} is outside the stacks in which you are ${role}`;
-  if (service === undefined) return isFiltered ? undefined : lack;
+  if (service === undefined) return isFiltered ? undefined : missingClusterRole;
   // An agent finds the output of an instance by its id alone.
   if (!scope.hasService(service) || (instance !== undefined && !isInstanceIdOf(service, instance)))
     return `${instance ?? service} is outside the stacks in which you are ${role}`;
 
   // The archive of an agent may have output from a time when another stack had this name.
   if (call.function === 'logs' && !namesStack) return 'with a role for a stack, add stack=NAME to the request';
-  if (call.refusesDeployers) return `policy.deployers of the node lacks the stack of ${service}, so ${lack}`;
-  return reachesMachine ? `${service} has access to its machine, so ${lack}` : undefined;
+  if (call.refusesDeployers)
+    return `policy.deployers of the node lacks the stack of ${service}, so ${missingClusterRole}`;
+  return reachesMachine ? `${service} has access to its machine, so ${missingClusterRole}` : undefined;
 }

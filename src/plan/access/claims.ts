@@ -73,7 +73,10 @@ export function stackInName(name: string): string | undefined {
   return /^([a-z0-9-]+)_/.exec(name)?.[1];
 }
 
-/** Returns the keys under which a service is found. A name has one for all its networks, of which there can be many. */
+/**
+ * Returns the keys under which `Claimants` indexes a service. A name on networks has one key for all of them, because
+ * there can be many.
+ */
 function keysOf(service: Service): string[] {
   const claims = [...portClaims(service), ...volumeClaims(service)];
   return [

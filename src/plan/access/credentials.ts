@@ -58,7 +58,7 @@ export function includesRoles(own: readonly RoleBinding[], asked: readonly RoleB
   return asked.every(({ role, stack }) => hasRole({ name: '', roles: own }, role, stack));
 }
 
-/** Returns what both `asked` and `own` allow. */
+/** Returns the roles that both `asked` and `own` allow: for each overlap, the lower role in the narrower scope. */
 function commonRoles(asked: readonly RoleBinding[], own: readonly RoleBinding[]): RoleBinding[] {
   return asked.flatMap((binding) => {
     if (includesRoles(own, [binding])) return [binding];
@@ -122,21 +122,22 @@ export function holderOfDirectAccess({ certificate, hasCaKeys, hasPassword, list
 }
 
 /**
- * Checks whether a credential ends when a user of the store gets the role `kept`, or none. `listed`: its certificates
- * before the change. A renewal ends no invitation: root invites with an operator's certificate.
+ * Checks whether a credential ends when a user with direct access to the store is reduced to the role `kept`, or to
+ * none. `listed`: the user's certificates before the change. An invitation by the user ends only if the user loses all
+ * access or the role admin. A renewal ends none, because root invites with an operator's certificate.
  */
 export function endsWithDirectAccess(
-  { inviter, roles, user: owner }: Credential,
+  { inviter, roles, user: credentialUser }: Credential,
   { kept, listed, user }: { user: string; kept: RoleBinding['role'] | undefined; listed: readonly ClientCertificate[] },
 ): boolean {
   if (inviter?.user === user)
     return kept === undefined || (kept !== 'admin' && listed.some(({ role }) => role === 'admin'));
-  return owner === user && !includesRoles(kept ? [{ role: kept }] : [], roles);
+  return credentialUser === user && !includesRoles(kept ? [{ role: kept }] : [], roles);
 }
 
 /**
- * Returns the user and the roles of a credential. No session depends on a link or an invitation, which work only once,
- * or on a password.
+ * Returns the logged-in user that a credential represents. Its `sources` are the credentials that must stay valid for
+ * it. They include this one, unless it is a link or an invitation, which work only once, or a password.
  */
 export function holderOfCredential({
   expires_at,
@@ -149,15 +150,15 @@ export function holderOfCredential({
   type,
   user,
 }: Credential): Holder {
-  const end = type === 'token' ? expires_at : root_expires_at;
-  const own = ['link', 'invitation', 'password'].includes(type) ? [] : [`${type}/${id}`];
+  const rootExpiry = type === 'token' ? expires_at : root_expires_at;
+  const ownSource = ['link', 'invitation', 'password'].includes(type) ? [] : [`${type}/${id}`];
   return {
     user,
     roles,
-    sources: [...sources, ...own],
+    sources: [...sources, ...ownSource],
     ...(groups && { groups }),
     ...(oidc_subject !== undefined && { oidc_subject }),
-    ...(end !== undefined && { root_expires_at: end }),
+    ...(rootExpiry !== undefined && { root_expires_at: rootExpiry }),
   };
 }
 
@@ -173,7 +174,10 @@ export function sourceIdOf(
   return sources.findLast((source) => source.startsWith(`${type}/`))?.slice(type.length + 1);
 }
 
-/** Returns the fields that bind an invitation to its creator. It outlives only that creator's sessions and passkeys. */
+/**
+ * Returns the fields that make an invitation end with its creator's access. The end of a session or a passkey of the
+ * creator does not end it.
+ */
 export function boundToInviter({
   groups,
   root_expires_at: end,
@@ -193,8 +197,8 @@ export function inviterOf({ inviter }: Pick<Credential, 'inviter'>): Holder | un
 }
 
 /**
- * Returns the fields that bind a pipeline's token to its creator. It ends with a pipeline's token, and outlives all
- * other logins.
+ * Returns the fields that bind a new pipeline token to its creator. If another pipeline token has created it, it ends
+ * with that token. It outlives every other kind of login.
  */
 export function boundToPipeline(holder: Holder): Pick<Holder, 'sources' | 'root_expires_at'> {
   const { root_expires_at: end, sources } = holder;
@@ -284,7 +288,10 @@ export interface SourceRecords {
   user?: User | undefined;
 }
 
-/** Checks whether a source of the credential still exists; a certificate or a provider also with all its roles. */
+/**
+ * Checks whether one source of a credential is still valid: the user, certificate, OIDC provider or other credential
+ * that it came from. A listed certificate or a provider must also still give all its roles.
+ */
 export function isBackedBy(
   { groups = [], roles }: Holder,
   source: string,
@@ -302,24 +309,25 @@ export function isBackedBy(
 }
 
 /**
- * Returns the credentials to delete to make room for a new one of their type, or a refusal as text. A session displaces
- * its user's oldest like it, or in a full cluster the oldest of the user who has the most.
+ * Returns the credentials to delete before a new one of their type is added: ended ones, and sessions that it
+ * displaces. A session displaces its user's oldest like it, or in a full cluster the oldest of the user who has the
+ * most. If a limit is reached and nothing can be displaced, returns the refusal as text.
  */
 export function makeRoom(existing: readonly Credential[], added: Credential, nowMs: number): Credential[] | string {
   const { type } = added;
-  const { most, maxOfUser } = credentialRules[type];
+  const { most: maxInCluster, maxOfUser } = credentialRules[type];
   const valid =
     type === 'token' ? liveTokens(existing, nowMs) : existing.filter((credential) => !isExpired(credential, nowMs));
   const expired = new Set(existing).difference(new Set(valid));
   const newestFirst = valid.toSorted((a, b) => b.created_at.localeCompare(a.created_at));
 
-  const own = newestFirst.filter((record) => accountOf(record) === accountOf(added));
-  const displaced = own.filter((record) => isDirectLogin(record) === isDirectLogin(added)).slice(maxOfUser - 1);
+  const ofSameUser = newestFirst.filter((record) => accountOf(record) === accountOf(added));
+  const displaced = ofSameUser.filter((record) => isDirectLogin(record) === isDirectLogin(added)).slice(maxOfUser - 1);
   if (displaced.length > 0 && type !== 'session') return `you have ${maxOfUser} ${type}s already`;
 
-  const limit = isOfAdmin(added) ? most : most * shareBelowAdmin;
+  const limit = isOfAdmin(added) ? maxInCluster : maxInCluster * shareBelowAdmin;
   if (displaced.length === 0 && valid.length >= limit) {
-    const surplus = type === 'session' ? findSurplusSession(newestFirst, own.length) : undefined;
+    const surplus = type === 'session' ? findSurplusSession(newestFirst, ofSameUser.length) : undefined;
     if (!surplus) return `the cluster has ${limit} ${type}s already`;
     displaced.push(surplus);
   }

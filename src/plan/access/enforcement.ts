@@ -54,7 +54,7 @@ export interface AppliedState {
 export function laggingBehind(applied: AppliedState, { id, isInSidecars, kind, record }: CurrentRecord): Enforcer[] {
   if (applied.snapshot.trustLevel !== 'trusted') return ['store'];
   if (kind === 'peer') return hasPeer(applied, id, record as Peer | undefined) ? [] : ['wireguard'];
-  if (kind === 'grant') return obeysGrant(applied, id, record as Grant | undefined) ? [] : ['instances'];
+  if (kind === 'grant') return enforcesGrant(applied, id, record as Grant | undefined) ? [] : ['instances'];
 
   const lagging: Enforcer[] = isInSidecars ? [] : ['sidecar'];
   if (!isInRules(applied, { id, kind, record }) || !isFirewallWritten(applied)) lagging.push('firewall');
@@ -66,7 +66,7 @@ function hasPeer({ peers }: AppliedState, address: string, current: Peer | undef
 }
 
 /** Checks whether an agent has applied a service's current grant, and runs no instance that exceeds it. */
-function obeysGrant(
+function enforcesGrant(
   { snapshot: { grants }, work }: AppliedState,
   service: string,
   current: Grant | undefined,
@@ -81,7 +81,10 @@ function obeysGrant(
   return (known === undefined || sameJson(known, current)) && !work.some(isBeyond);
 }
 
-/** Checks whether the pass has planned the firewall with this version of a record. */
+/**
+ * Checks whether the agent's last pass has planned the firewall with this version of a record: the cluster's, a policy,
+ * a service's address, or a revoked certificate.
+ */
 function isInRules(
   { callRules, snapshot }: AppliedState,
   { id, kind, record }: Omit<CurrentRecord, 'isInSidecars'>,
@@ -96,11 +99,14 @@ function isInRules(
     const address = record as ServiceAddress | undefined;
     return !address || callRules.networksOf(address.service).every((name) => joinedNetworksOf(address).includes(name));
   }
+
+  // A revocation concerns the firewall only if it bars a service on this node, without a new certificate.
   const { node_id: node, reissue, subject = '' } = (record as RevokedCertificate | undefined) ?? {};
   const service = subject.split('/service/')[1];
   return reissue !== false || node !== snapshot.nodeId || service === undefined || snapshot.mesh.barred.has(service);
 }
 
+/** Checks whether the planned firewall rules are in effect: no write has failed, runs or is due. */
 function isFirewallWritten({ plan, snapshot }: AppliedState): boolean {
   if (filterFailureOf(snapshot) !== undefined) return false;
   if (!snapshot.firewall?.view.known) return true;

@@ -117,10 +117,14 @@ export const isFlawed = (version: string): boolean => flaws.some(({ mended }) =>
 /** Returns the limits of this store, most severe first. */
 export function storeLimits({ version, peerUrls }: StoreFacts): StoreLimit[] {
   if (isEmbedded({ peerUrls })) return always.filter(({ id }) => !etcdOnlyLimits.has(id));
-  const found = flaws.filter(({ mended }) => !hasFix(version, mended));
+  const unfixed = flaws.filter(({ mended }) => !hasFix(version, mended));
   const upgrade = `Upgrade etcd ${version} to ${fixedEtcd}`;
-  const open = peerUrls.length > 1 && peerUrls.some((url) => url.startsWith('http:'));
-  return [...found.map(({ id, message }) => ({ id, message, next: upgrade })), ...(open ? [openPeers] : []), ...always];
+  const hasPlaintextPeers = peerUrls.length > 1 && peerUrls.some((url) => url.startsWith('http:'));
+  return [
+    ...unfixed.map(({ id, message }) => ({ id, message, next: upgrade })),
+    ...(hasPlaintextPeers ? [openPeers] : []),
+    ...always,
+  ];
 }
 
 const openPeers: StoreLimit = {
@@ -130,11 +134,11 @@ const openPeers: StoreLimit = {
 };
 
 /** Checks whether an etcd version has the fix for a flaw. An unreadable version is not etcd's, and counts as fixed. */
-function hasFix(version: string, mended: Flaw['mended']): boolean {
+function hasFix(version: string, fixedIn: Flaw['mended']): boolean {
   const [, major, minor, patch] = /^v?(\d+)\.(\d+)\.(\d+)/.exec(version) ?? [];
   if (major === undefined) return true;
-  const first = mended[`${major}.${minor}`];
-  if (first !== undefined) return Number(patch) >= first;
-  const order = (version: string): number => Number(version.split('.')[0]) * 1000 + Number(version.split('.')[1]);
-  return order(`${major}.${minor}`) > Math.max(...Object.keys(mended).map(order));
+  const firstFixedPatch = fixedIn[`${major}.${minor}`];
+  if (firstFixedPatch !== undefined) return Number(patch) >= firstFixedPatch;
+  const rankOf = (version: string): number => Number(version.split('.')[0]) * 1000 + Number(version.split('.')[1]);
+  return rankOf(`${major}.${minor}`) > Math.max(...Object.keys(fixedIn).map(rankOf));
 }

@@ -12,7 +12,10 @@ export interface KeptData {
   services: string[];
 }
 
-/** Returns the data that stays. `existing`: the names of the services that are not deleted. */
+/**
+ * Returns the data that stays after services of a stack are deleted: the stack's slots whose service no longer exists,
+ * and the deleted services that may have other data. `existing`: the names of the services that are not deleted.
+ */
 export function keptData(
   stack: string,
   facts: { deleted: readonly Service[]; existing: readonly string[]; slots: readonly Slot[]; stacks: readonly Stack[] },
@@ -21,6 +24,7 @@ export function keptData(
   const isOwn = (slot: Slot): boolean => {
     if (deleted.some(({ name }) => name === slot.service)) return true;
     const owners = stacksOf(slot, stacks);
+    // A name such as `shop-eu-db` fits the stacks `shop` and `shop-eu`.
     return (
       slot.service.startsWith(`${stack}-`) &&
       (owners.includes(stack) || !owners.some((owner) => owner.length > stack.length))

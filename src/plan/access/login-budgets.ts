@@ -48,8 +48,8 @@ export function withDevice({ known }: AttemptHashes, knownDevices: readonly stri
 }
 
 /**
- * Returns when a budget is full again, after one more attempt. If it is used up, returns the milliseconds until it
- * allows one.
+ * Counts one attempt against a budget, which is stored as the time `fullAt` at which it has refilled. Returns the new
+ * `fullAt` as a timestamp or, if the budget is used up, the milliseconds to wait as a number.
  */
 export function spend(
   { burst, refillMs }: Omit<Budget, 'id'>,

@@ -32,13 +32,13 @@ export function admitClaims(
   )?.['email'];
   const user = `oidc/${typeof email === 'string' && email.includes('@') ? email : signed.sub.replaceAll(/[%@]/g, encodeURIComponent)}`;
   const claim = groupsClaimOf(settings);
-  const stated = signed[claim] ?? info[claim];
-  if (stated === undefined) {
-    const known = Object.keys({ ...signed, ...info })
+  const claimedGroups = signed[claim] ?? info[claim];
+  if (claimedGroups === undefined) {
+    const presentClaims = Object.keys({ ...signed, ...info })
       .sort()
       .join(', ')
       .slice(0, 400);
-    const refusal = `the claim "${claim}" is missing in the ID token and in the user info, which have: ${known}`;
+    const refusal = `the claim "${claim}" is missing in the ID token and in the user info, which have: ${presentClaims}`;
     return {
       user,
       reason: 'missing_claim',
@@ -46,13 +46,13 @@ export function admitClaims(
       next: 'Ask an admin to add it at the provider, or to change scopes or groups_claim in OidcSettings',
     };
   }
-  const all = [stated].flat().filter((group) => typeof group === 'string');
-  const groups = [...new Set(all)].filter((name) => settings.roles.some(({ group }) => group === name));
+  const groupNames = [claimedGroups].flat().filter((group) => typeof group === 'string');
+  const groups = [...new Set(groupNames)].filter((name) => settings.roles.some(({ group }) => group === name));
   if (groups.length > 0) {
     const subject = sha256Hex(JSON.stringify([settings.issuer, signed.sub]));
     const roles = rolesOfGroups(settings, groups);
     return { user, roles, groups, oidc_subject: subject, sources: [oidcSource(provider)] };
   }
-  const refusal = `no group in the claim "${claim}" has a role in this cluster: ${all.join(', ').slice(0, 400) || 'it is empty'}`;
+  const refusal = `no group in the claim "${claim}" has a role in this cluster: ${groupNames.join(', ').slice(0, 400) || 'it is empty'}`;
   return { user, reason: 'no_role', refusal, next: 'Ask an admin to add one of your groups to roles in OidcSettings' };
 }

@@ -66,7 +66,7 @@ export class Owners {
     this.services.delete(name);
     this.#byStack.get(service.stack)?.delete(service);
     this.claimants.delete(service);
-    if (service.stack !== this.#maxStackLength(name, [])) this.#previous.set(name, service.stack);
+    if (service.stack !== this.#longestStackPrefix(name, [])) this.#previous.set(name, service.stack);
   }
 
   /**
@@ -75,11 +75,14 @@ export class Owners {
   stackOf(name: string, stacks: readonly string[]): string | undefined {
     const service = this.services.get(name);
     if (service) return service.stack;
-    const known = [
+
+    // Without a service, its backups or its previous record decide, and else the beginning of the name.
+    const rememberedStacks = [
       ...(this.#withBackups.get(name)?.values() ?? []),
       ...(this.#previous.has(name) ? [this.#previous.get(name)] : []),
     ];
-    const stack = known.length > 0 ? known[0] : this.#maxStackLength(name, stacks);
+    const stack = rememberedStacks.length > 0 ? rememberedStacks[0] : this.#longestStackPrefix(name, stacks);
+    // The result is a guess: a service that this index has not received yet would overrule it.
     if (stack !== undefined && stacks.includes(stack)) this.guesses++;
     return stack;
   }
@@ -103,7 +106,8 @@ export class Owners {
     if (stack !== undefined) this.#stacks.add(stack);
   }
 
-  #maxStackLength(name: string, stacks: readonly string[]): string | undefined {
+  /** Returns the longest known stack, or one of `stacks`, with which the name begins before a hyphen. */
+  #longestStackPrefix(name: string, stacks: readonly string[]): string | undefined {
     for (let end = name.lastIndexOf('-'); end > 0; end = name.lastIndexOf('-', end - 1)) {
       const stack = name.slice(0, end);
       if (this.#stacks.has(stack) || stacks.includes(stack)) return stack;

@@ -36,8 +36,8 @@ export function firstCreatorOf(token: Credential): string | undefined {
 }
 
 /**
- * Returns the tokens of pipelines, the users and the certificate that came from the withdrawn access, and go beyond
- * what is kept.
+ * Returns the pipeline tokens, invited users and certificate that stem from a revoked token, or from a user who has
+ * lost a login or a role. For a user, only those count that the remaining roles could not create.
  */
 export function remainsOf(
   withdrawn: Withdrawn,
@@ -45,26 +45,29 @@ export function remainsOf(
 ): Remains {
   const name = 'user' in withdrawn ? withdrawn.user : undefined;
   const certificate = name && certificateNameOf(name);
-  const inStore = certificate && storeUser(clusterId, { kind: 'operator', name: certificate });
-  const isFromIt = (
+  const storeUserName = certificate && storeUser(clusterId, { kind: 'operator', name: certificate });
+  const stemsFromWithdrawn = (
     creator: string | undefined,
     tokens: readonly string[] | undefined,
     roles: RoleBinding[],
   ): boolean =>
     'token' in withdrawn
       ? tokens?.includes(withdrawn.token) === true
-      : (creator === name || creator === inStore) && !includesRoles(withdrawn.kept, [{ role: 'operator' }, ...roles]);
-  const isItsToken = (credential: Credential): boolean =>
+      : (creator === name || creator === storeUserName) &&
+        !includesRoles(withdrawn.kept, [{ role: 'operator' }, ...roles]);
+  const isAffectedToken = (credential: Credential): boolean =>
     credential.type === 'token' &&
     !isOfUser(credential) &&
-    isFromIt(firstCreatorOf(credential), credential.created_with, credential.roles);
+    stemsFromWithdrawn(firstCreatorOf(credential), credential.created_with, credential.roles);
   const invited = users.filter(
-    (user) => user.name !== name && isFromIt(user.invited_by, user.invited_with, [{ role: 'admin' }]),
+    (user) => user.name !== name && stemsFromWithdrawn(user.invited_by, user.invited_with, [{ role: 'admin' }]),
   );
-  const hasCertificate = certificates.some(({ role, user }) => user === inStore && isFromIt(user, [], [{ role }]));
+  const hasCertificate = certificates.some(
+    ({ role, user }) => user === storeUserName && stemsFromWithdrawn(user, [], [{ role }]),
+  );
   return {
-    tokens: valid.filter(isItsToken),
-    endedTokens: ended.filter((credential) => 'token' in withdrawn && isItsToken(credential)),
+    tokens: valid.filter(isAffectedToken),
+    endedTokens: ended.filter((credential) => 'token' in withdrawn && isAffectedToken(credential)),
     users: invited.filter((user) => ['active', 'invited'].includes(stateOf(user, valid))).map((user) => user.name),
     // Not from `ended`: a controller deletes such an invitation at once.
     endedInvitations: invited.filter((user) => stateOf(user, valid) === 'expired').map((user) => user.name),

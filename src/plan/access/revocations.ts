@@ -57,6 +57,7 @@ export function leavesNetwork(before: Member, after: Member): boolean {
 
 const isDenying = (meta: AnyRecord): boolean => meshAccessOf(meta as ClusterMeta) === 'deny';
 
+/** Checks whether the creation, update or deletion of a policy may refuse a call that was allowed before. */
 function mayRefuseCalls(before: MTLSPolicy | undefined, after: MTLSPolicy | undefined): boolean {
   if (!after) return before?.access !== 'deny';
   if (after.access === 'deny' || after.mode === 'strict' || after.mtls_required) return true;

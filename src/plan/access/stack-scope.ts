@@ -71,7 +71,10 @@ export class StackScope {
     return undefined;
   }
 
-  /** Returns why the user's stacks must not claim a port, volume or network, or undefined. */
+  /**
+   * Returns why these stacks must not claim a host name, port, volume, network or name on a network; undefined if they
+   * may.
+   */
   #claimRefusal(claim: Claim): string | undefined {
     const { network, type, value } = claim;
     // Other stacks are guests on a network that is named after one of these.
@@ -79,10 +82,12 @@ export class StackScope {
     if (type === 'network' || (type === 'volume' && !this.hasStack(stackInName(value))))
       return `the name of the ${type} ${value} must begin with that of its stack and an underscore`;
     const records = type === 'volume' ? [...this.#owners.volumes.values()] : [];
-    const withData = records.filter(({ sources }) => sources.some((source) => volumeClaim(source).value === value));
-    if (withData.some(({ service }) => this.hasService(service))) return undefined;
-    const isTaken = this.#owners.claimants.hasRival(claim, ({ stack }) => !this.hasStack(stack));
-    if (withData.length === 0 && !isTaken) return undefined;
+    const recordsOfVolume = records.filter(({ sources }) =>
+      sources.some((source) => volumeClaim(source).value === value),
+    );
+    if (recordsOfVolume.some(({ service }) => this.hasService(service))) return undefined;
+    const isClaimedByOthers = this.#owners.claimants.hasRival(claim, ({ stack }) => !this.hasStack(stack));
+    if (recordsOfVolume.length === 0 && !isClaimedByOthers) return undefined;
     return `the ${type} ${value}${network === undefined ? '' : ` on the network ${network}`} is in use outside its stack`;
   }
 
@@ -95,13 +100,15 @@ export class StackScope {
     if (stack !== undefined && !this.hasStack(stack)) return `its stack is ${stack}`;
     if (!this.#hasPolicyId(policy)) return 'its id must begin with the name of its stack and a hyphen';
     if (this.hasService(target)) return undefined;
-    const isRepeated = (other: MTLSPolicy): boolean =>
+    const hasSameDecision = (other: MTLSPolicy): boolean =>
       (['stack', 'target_service', 'environment', 'access', 'mode', 'mtls_required'] as const).every(
         (field) => other[field] === policy[field],
       ) && this.hasService(other.source_service);
     // With a stack, it is deleted when its service no longer has the database.
-    const isShared = stack !== undefined && access === 'allow' && !hasMode(policy) && this.#mayUseServer(target);
-    if (this.hasService(source) && (isShared || [...this.#owners.policies.values()].some(isRepeated))) return undefined;
+    const allowsSharedServer =
+      stack !== undefined && access === 'allow' && !hasMode(policy) && this.#mayUseServer(target);
+    if (this.hasService(source) && (allowsSharedServer || [...this.#owners.policies.values()].some(hasSameDecision)))
+      return undefined;
     return `its target ${target} is outside your stacks`;
   }
 
@@ -117,9 +124,9 @@ export class StackScope {
   /** Checks whether these stacks may delete or replace a policy. */
   hasPolicy(policy: MTLSPolicy): boolean {
     const { access, source_service: source, target_service: target } = policy;
-    const isOwnLoss = (access === 'allow' && !hasMode(policy)) || !this.#owners.services.has(source);
+    const affectsOnlyCaller = (access === 'allow' && !hasMode(policy)) || !this.#owners.services.has(source);
     if (this.hasService(target)) return policy.stack !== undefined || this.#hasPolicyId(policy);
-    return this.hasService(source) && isOwnLoss && this.#hasPolicyId(policy);
+    return this.hasService(source) && affectsOnlyCaller && this.#hasPolicyId(policy);
   }
 
   #hasPolicyId({ policy_id: id, source_service: source, target_service: target }: MTLSPolicy): boolean {

@@ -87,7 +87,10 @@ export class StoreUsage {
     );
   }
 
-  /** Returns why a share has no room for the changes; undefined if all have. `stacks`: those of the writer. */
+  /**
+   * Returns an error if the changes would exceed a stack's share of the store; undefined if they fit. It leaves the
+   * counted usage unchanged. `stacks`: those of the writer.
+   */
   refusal(changes: readonly RecordChange[], stacks: readonly string[]): PhotonError | undefined {
     const charges = new Map<string, Charge>();
     const payers = new Set<string>();
@@ -105,9 +108,9 @@ export class StoreUsage {
     }
 
     // What a job adds depends on its runs, and the reverse. So the changes are counted together, and then undone.
-    const counted = [...charges].map(([key, charge]) => [key, this.#replace(key, charge)] as const);
+    const previousCharges = [...charges].map(([key, charge]) => [key, this.#replace(key, charge)] as const);
     const refusal = this.#exceededShare(payers);
-    for (const [key, charge] of counted) this.#replace(key, charge);
+    for (const [key, charge] of previousCharges) this.#replace(key, charge);
     return refusal;
   }
 

@@ -37,7 +37,7 @@ export interface SavedUsers {
   roles: Record<string, Record<string, StoreRight>>;
 }
 
-/** Adds the missing users, roles and rights in another store. */
+/** Returns the steps that add the saved users, roles and rights that another store lacks. */
 export function stepsToRestore({ users, roles }: SavedUsers, found: StoreUsers): StoreUserStep[] {
   return [
     ...Object.entries(roles).flatMap(([role, rights]) => roleSteps(role, new Map(Object.entries(rights)), found)),
@@ -45,7 +45,10 @@ export function stepsToRestore({ users, roles }: SavedUsers, found: StoreUsers):
   ];
 }
 
-/** Adds what these clients lack, and revokes excess rights of their roles. */
+/**
+ * Returns the steps that give these clients their etcd users, roles and rights, and revoke excess rights of their
+ * roles.
+ */
 export function stepsToGrant(clusterId: string, clients: readonly StoreClient[], found: StoreUsers): StoreUserStep[] {
   const steps: StoreUserStep[] = [];
   const roles = new Map(
@@ -79,11 +82,13 @@ function operatorSteps(
   found: StoreUsers,
 ): StoreUserStep[] {
   const user = storeUser(clusterId, client);
-  const has = found.users.get(user) ?? [];
-  const role = client.role ?? userRoleOf(clusterId, has) ?? 'operator';
+  const currentRoles = found.users.get(user) ?? [];
+  const role = client.role ?? userRoleOf(clusterId, currentRoles) ?? 'operator';
   const desired = storeRoles(clusterId, { kind: 'operator', role }).map(({ name }) => name);
   const excess = new Set(
-    rolesFor(clusterId, client).flatMap(({ name }) => (has.includes(name) && !desired.includes(name) ? [name] : [])),
+    rolesFor(clusterId, client).flatMap(({ name }) =>
+      currentRoles.includes(name) && !desired.includes(name) ? [name] : [],
+    ),
   );
   return [
     ...[...excess].map((name) => ({ step: 'revoke_role', user, role: name }) as const),
@@ -133,8 +138,8 @@ function userSteps(user: string, roles: readonly string[], found: StoreUsers): S
 }
 
 /**
- * Deletes users and the roles that only they have. A node's role is deleted last, as it shows which node the user
- * belonged to.
+ * Returns the steps that delete the etcd users of these clients, and the roles that only they have. A node's role is
+ * deleted last, as it shows which node the user belonged to.
  */
 export function stepsToRevoke(clusterId: string, clients: readonly StoreClient[], found: StoreUsers): StoreUserStep[] {
   return clients.flatMap((client) => {

@@ -25,14 +25,14 @@ export function requestActivity(tables: ClusterTables, request: BackupRequest): 
 
 /** Returns the status of a request for a backup: its results, or that of the first slot without one. */
 function requestStatus(tables: ClusterTables, request: BackupRequest): ActivityStatus {
-  const { ended_at: endedAt, results = [], service, slot: only } = request;
+  const { ended_at: endedAt, results = [], service, slot: requestedSlot } = request;
   if (endedAt !== undefined && results.length > 0) {
     const hasFailed = results.some((result) => result.problem !== undefined);
     return { state: hasFailed ? 'failed' : 'succeeded', message: describeResults(request) };
   }
 
   const openSlot = recordsIn(tables.backups.get(service)).find(
-    ({ slot }) => (only ?? slot) === slot && !results.some((result) => result.slot === slot),
+    ({ slot }) => (requestedSlot ?? slot) === slot && !results.some((result) => result.slot === slot),
   );
   if (openSlot) return slotStatus(tables, request, openSlot);
   if (results.length > 0) return { state: 'running', message: describeResults(request) };

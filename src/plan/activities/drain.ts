@@ -13,7 +13,7 @@ import { type Activity, type ActivityStatus, waitingForController } from '#model
 import type { Node } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 
-const shown = 3;
+const maxInstancesShown = 3;
 
 export function drainActivity(tables: ClusterTables, nodeId: string): Activity {
   const since = drainConditionOf(tables.nodes.get(nodeId)?.record)?.since;
@@ -40,20 +40,20 @@ function drainStatus(tables: ClusterTables, nodeId: string): ActivityStatus {
   if (!node) return { state: 'failed', message: 'its record was deleted' };
 
   const remaining = leftOnNodes(tables, new Set([nodeId])).get(nodeId) ?? [];
-  const leftMessage = leftText(tables, remaining);
+  const leftMessage = describeRemaining(tables, remaining);
   if (intentOf(node) !== 'draining' && nodeStateOf(node) !== 'draining')
     return { state: 'cancelled', message: `the drain was cancelled: its intent is ${intentOf(node)}; ${leftMessage}` };
   const condition = drainConditionOf(node);
   if (!condition) return { state: 'queued', message: `${waitingForController}; ${leftMessage}` };
 
   // Without an agent, instances can't drain: the controller replaces them when the node counts as failed.
-  const lost = node.conditions?.some(({ type }) => type === 'node_lost') ? '; the node is lost' : '';
+  const lostNote = node.conditions?.some(({ type }) => type === 'node_lost') ? '; the node is lost' : '';
   const moves = movesOf(tables).flatMap(({ record }) =>
     record.from === nodeId && !hasEnded(record) ? viewMove(tables, record) : [],
   );
-  const share = moves.length > 0 && { share: copiedShare(moves) };
-  if (remaining.length > 0) return { state: 'running', message: `${leftMessage}${lost}`, ...share };
-  if (moves[0]) return { state: 'running', message: `no instance left; ${moves[0].message}`, ...share };
+  const progress = moves.length > 0 && { share: copiedShare(moves) };
+  if (remaining.length > 0) return { state: 'running', message: `${leftMessage}${lostNote}`, ...progress };
+  if (moves[0]) return { state: 'running', message: `no instance left; ${moves[0].message}`, ...progress };
   if (condition.reason === 'floating_not_moved')
     return {
       state: 'running',
@@ -66,7 +66,7 @@ function drainStatus(tables: ClusterTables, nodeId: string): ActivityStatus {
 }
 
 /** Describes the instances that are still on a draining node, and why. */
-function leftText(tables: ClusterTables, remaining: readonly LeftOver[]): string {
+function describeRemaining(tables: ClusterTables, remaining: readonly LeftOver[]): string {
   if (remaining.length === 0) return 'no instance left';
   const held = remaining.map((leftover) => ({
     name: `${leftover.service}/${leftover.instance}`,
@@ -75,8 +75,8 @@ function leftText(tables: ClusterTables, remaining: readonly LeftOver[]): string
   // Instances that end by themselves come last: the operator has nothing to do about them.
   held.sort((a, b) => Number(a.reason === 'ending') - Number(b.reason === 'ending'));
   const texts = held
-    .slice(0, shown)
+    .slice(0, maxInstancesShown)
     .map(({ message, name, reason }) => (reason === 'moving' ? message : `${name}: ${message}`));
-  const more = held.length > shown ? `; and ${held.length - shown} more` : '';
+  const more = held.length > maxInstancesShown ? `; and ${held.length - maxInstancesShown} more` : '';
   return `${count(remaining.length, 'instance')} left: ${[...new Set(texts)].join('; ')}${more}`;
 }

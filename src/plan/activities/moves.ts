@@ -58,6 +58,7 @@ function moveStatus(tables: ClusterTables, move: Move): ActivityStatus {
 
 /** Returns how much of the data of these moves is copied, from 0 to 1. */
 export function copiedShare(moves: readonly MoveView[]): number {
+  // After the first pass, or once the app is stopped, a move counts as fully copied.
   const copied = ({ bytes = 0, copied_bytes: part = 0, pass = 1, stopped_at: stoppedAt }: MoveView): number =>
     stoppedAt || pass > 1 ? bytes : Math.min(part, bytes);
   const total = moves.reduce((sum, { bytes = 0 }) => sum + bytes, 0);

@@ -31,6 +31,7 @@ export function rebootActivity(run: RollingReboot): Activity {
   };
 }
 
+/** Returns the status of a rolling reboot: that of the machine in progress, or all results once every one is done. */
 function runStatus(run: RollingReboot, machines: NonNullable<Activity['machines']>): ActivityStatus {
   const current = machines[run.done];
   if (!current)

@@ -41,6 +41,7 @@ function takeoverStatus(takeover: Takeover): ActivityStatus {
   const { phase, problem, stack } = takeover;
   if (isUnderWay(takeover))
     return { state: phase === 'returning' ? 'rolling_back' : 'running', message: takeover.message ?? phase };
+  // The phase `running` is the successful end: the stack runs in place of the old containers.
   if (phase === 'running') {
     const warning = advise`Do not run docker compose up again; to undo it: ${commandFor('handBackStack', { stack })}`;
     return {

@@ -60,8 +60,9 @@ export const causesPerHour = 10;
 const maxLengths = { details: 2000, message: 1000, cause: 200 };
 
 /**
- * Plans the entry of an event; undefined if there is nothing to save. `last`: the latest entry with its key. The store
- * counts all occurrences of an event, and an entry gets those since the previous entry.
+ * Plans the history entry of an event from the store; undefined if it is too old or already saved. `last`: the latest
+ * entry with its key, which a repetition within `repeatMs` replaces. The store counts all occurrences of an event, and
+ * an entry gets those since the previous entry.
  */
 export function planEvent(
   source: SourcedEvent,
@@ -73,20 +74,23 @@ export function planEvent(
   const { count: total, first_at: began, id, kind, last_at: stamp, mark, reason, stack = null } = event;
   const [beganMs = 0, lastMs = 0] = [began, stamp].map((at) => {
     const ms = Math.min(nowMs, parseTimestamp(at) ?? nowMs);
-    // The store keeps a node's events for hours, so its clock is wrong.
+    // The store keeps a node's events only for hours, so an older time means that the node's clock is wrong.
     return node !== undefined && ms < nowMs - keptMs ? nowMs : ms;
   });
-  // Only the moment of the failure shows it: the record of the stack does not.
+  // Keep the entry of a failed deployment: the record of the stack does not show the failure later.
   if (node === undefined && last?.value.reason === 'deployment_failed') return undefined;
-  const isKnown = last?.total === total && last.stamp === stamp;
+  const isAlreadyCounted = last?.total === total && last.stamp === stamp;
   // The outcome of a deployment changes its message, but not its key or its time.
-  if ((isKnown && last.value.message === event.message) || lastMs < nowMs - keptMs) return undefined;
-  const isContinued = last?.began === began && total > last.total;
-  const isMerged = last !== undefined && !isKnown && lastMs >= last.last_ms && lastMs - last.first_ms < repeatMs;
-  const firstMs = isMerged ? last.first_ms : isContinued ? lastMs : Math.min(beganMs, lastMs);
-  const count = total - (isContinued ? last.total : 0) + (isMerged ? last.value.count : 0);
-  const kept = details && JSON.stringify(details).length <= maxLengths.details ? { details } : {};
-  const value = { ...event, ...kept, count, first_at: timestamp(firstMs), last_at: timestamp(lastMs) };
+  if ((isAlreadyCounted && last.value.message === event.message) || lastMs < nowMs - keptMs) return undefined;
+
+  const continuesLastCount = last?.began === began && total > last.total;
+  const mergesIntoLast =
+    last !== undefined && !isAlreadyCounted && lastMs >= last.last_ms && lastMs - last.first_ms < repeatMs;
+  const firstMs = mergesIntoLast ? last.first_ms : continuesLastCount ? lastMs : Math.min(beganMs, lastMs);
+  const count = total - (continuesLastCount ? last.total : 0) + (mergesIntoLast ? last.value.count : 0);
+  const detailsIfSmall = details && JSON.stringify(details).length <= maxLengths.details ? { details } : {};
+  const value = { ...event, ...detailsIfSmall, count, first_at: timestamp(firstMs), last_at: timestamp(lastMs) };
+
   const service = kind === 'service' ? id : (event.service ?? null);
   const about = {
     writer: node ?? '',
@@ -96,10 +100,11 @@ export function planEvent(
     kind: mark === 'gap' ? mark : kind,
     id,
   };
+  // 0 is routine, 1 notable only for its subject, 2 notable for the cluster.
   const rank = mark ? (event.is_detail ? 1 : 2) : 0;
   const topic = mark === 'crash' || mark === 'failure' ? `${node ?? ''} ${service ?? id} ${reason}` : key;
   const entry = { key, ...about, rank, topic, first_ms: firstMs, last_ms: lastMs, total, began, stamp, value };
-  return { entry, replaces: isKnown || isMerged };
+  return { entry, replaces: isAlreadyCounted || mergesIntoLast };
 }
 
 /** Returns the start of the keys of all problems that have this one's subject. */
@@ -136,8 +141,8 @@ export function diffProblems<O extends Pick<ProblemEntry, 'key'> & Pick<ClusterP
 }
 
 /**
- * Returns the entry that a new cause displaces: the shortest, if its subject has had too many within an hour. `ended`:
- * the subject's last `causesPerHour` entries that have ended.
+ * Returns the entry to delete to make room for a new problem, if its subject has had too many within an hour: the one
+ * that lasted the shortest time. `ended`: the subject's last `causesPerHour` entries that have ended.
  */
 export function displacedOf<E extends Pick<ProblemEntry, 'first_ms' | 'last_ms'>>(
   ended: readonly E[],
@@ -157,21 +162,22 @@ export function planProblem(
   nowMs: number,
 ): EntryWrite<ProblemEntry> {
   const { message, reason, severity, since = '', stack, subject } = problem;
-  const isSame = last !== undefined && nowMs - last.last_ms < relapseMs;
-  const firstMs = isSame
+  const isRelapse = last !== undefined && nowMs - last.last_ms < relapseMs;
+  const firstMs = isRelapse
     ? last.first_ms
     : Math.min(nowMs, Math.max(parseTimestamp(since) ?? nowMs, endedMs, last?.last_ms ?? 0));
-  const found = {
+  const current = {
     subject,
     ...(stack !== undefined && { stack }),
     severity,
     reason,
     message: message.slice(0, maxLengths.message),
   };
-  const value = isSame && bySeverity(found, last.value) >= 0 ? last.value : found;
+  // A problem that returns keeps its previous text, unless it is more severe now.
+  const value = isRelapse && bySeverity(current, last.value) >= 0 ? last.value : current;
   const [kind = '', id = ''] = recordOfSubject(subject).split('/');
   const service = ['service', 'backup', 'archive'].includes(kind) ? id : null;
   const owner = `problems/${stack ?? service ?? ''}`;
   const about = { writer: kind === 'node' ? id : '', owner, stack: stack ?? null, service, kind, id };
-  return { entry: { key, ...about, rank: 2, first_ms: firstMs, last_ms: openMs, value }, replaces: isSame };
+  return { entry: { key, ...about, rank: 2, first_ms: firstMs, last_ms: openMs, value }, replaces: isRelapse };
 }

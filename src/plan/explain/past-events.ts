@@ -80,8 +80,9 @@ function isOwn({ details, id, kind, reason }: Event, node: string): boolean {
 }
 
 /**
- * Adds its mark to an event of the store. `node`: the one that has reported it. `service`: the one that it names, if
- * that exists.
+ * Adds to an event of the store the mark that says why it matters to users, such as `crash`, if it has one. `is_detail`
+ * keeps it out of the cluster's list. `node`: the one that has reported it; undefined for a controller. `service`: the
+ * one that it names, if that exists.
  */
 export function markEvent(event: Event, node: string | undefined, service: Service | undefined): ListedEvent {
   const marks = node === undefined ? controllerMarks : agentMarks;
@@ -94,13 +95,16 @@ export function markEvent(event: Event, node: string | undefined, service: Servi
   return { ...event, ...(mark && { mark }), ...(isDetail && { is_detail: true }) };
 }
 
-function once(kind: ListedEvent['kind'], id: string, explained: Explained, at: string, mark: Mark): ListedEvent {
+function singleEvent(kind: ListedEvent['kind'], id: string, explained: Explained, at: string, mark: Mark): ListedEvent {
   return { kind, id, ...explained, count: 1, first_at: at, last_at: at, mark };
 }
 
 /** Returns the event for a time in which a controller could not record. */
 export function gapEvent(clusterId: string, fromMs: number, toMs: number): ListedEvent {
-  return { ...once('cluster', clusterId, explain('history_gap'), timestamp(fromMs), 'gap'), last_at: timestamp(toMs) };
+  return {
+    ...singleEvent('cluster', clusterId, explain('history_gap'), timestamp(fromMs), 'gap'),
+    last_at: timestamp(toMs),
+  };
 }
 
 /** The only problem that no record can show. */
@@ -121,7 +125,7 @@ export function deploymentEvent(deployment: KeptDeployment): ListedEvent {
   const details = { number, user, origin: origin.type, commit: origin.commit, to: origin.to, outcome };
   const hasFailed = status?.state === 'failed' || status?.state === 'rolled_back';
   const explained = explain(hasFailed ? 'deployment_failed' : 'deployed', details);
-  return { ...once('stack', stack, explained, at, hasFailed ? 'failed_deployment' : 'deployment'), stack };
+  return { ...singleEvent('stack', stack, explained, at, hasFailed ? 'failed_deployment' : 'deployment'), stack };
 }
 
 /**
@@ -139,8 +143,9 @@ function fieldsOf(changes: NonNullable<AuditRecord['changes']>): string[] {
 }
 
 /**
- * Returns the event of an audited change of a user or a service; undefined for other acts. `service`, and the
- * `history` of its stack: as they are now.
+ * Converts an audit record into the event of a change to a user or a service; undefined for other or failed actions,
+ * and for internal jobs. A change within a deployment is only a detail. `service` and `history`, the deployments of its
+ * stack, are as they are now.
  */
 export function eventOfAct(
   act: AuditRecord,
@@ -151,7 +156,7 @@ export function eventOfAct(
   const [kind, id = ''] = subject.split('/');
   const verb = /^(?:record|user)_(.+)/.exec(action)?.[1];
   if (verb === undefined || result !== 'done') return undefined;
-  if (kind === 'user') return once(kind, id, explain('changed_by', { verb, user }), at, 'change');
+  if (kind === 'user') return singleEvent(kind, id, explain('changed_by', { verb, user }), at, 'change');
   // The record of a deleted job no longer says whether it was internal.
   const isInternal = service ? isInternalJob(service) : changes.some(({ path }) => path === '$.kind');
   if (kind !== 'service' || isInternal) return undefined;
@@ -166,7 +171,7 @@ export function eventOfAct(
     deployment?.origin.type === 'rollback' &&
     fields.some((field) => !/^(replicas|stopped|restart|run\.secrets)\b/.test(field));
   const explained = explain('changed_by', { verb: isRollback ? 'rolled_back' : verb, user, fields });
-  const event = once(kind, id, explained, at, isRollout ? 'deployment' : 'change');
+  const event = singleEvent(kind, id, explained, at, isRollout ? 'deployment' : 'change');
   return deployment ? { ...event, is_detail: true } : event;
 }
 
@@ -180,7 +185,7 @@ export interface Share {
 const sum = (sizes: readonly number[]): number => sizes.reduce((all, size) => all + size, 0);
 
 /** Returns the size to which the largest ones must shrink, so that all together lose `surplus`. */
-function levelOf(sizes: readonly number[], surplus: number): number {
+function sizeCapFor(sizes: readonly number[], surplus: number): number {
   const sorted = sizes.toSorted((a, b) => b - a);
   let kept = -surplus;
   for (const [at, size] of sorted.entries()) {
@@ -191,16 +196,19 @@ function levelOf(sizes: readonly number[], surplus: number): number {
 }
 
 /**
- * Returns the part that shares must lose to free a tenth of all bytes: the largest shares of the writers with the most.
- * A node gains nothing by naming many stacks.
+ * Plans how to free a tenth of the history's bytes, and returns the fraction (`part`) that each affected share must
+ * lose. It cuts the writers with the most bytes, and of those their largest shares, so that a node gains nothing by
+ * naming many stacks.
  */
 export function planTrim<S extends Share>(shares: readonly S[]): { share: S; part: number }[] {
   const sizesOf = (group: readonly S[]): number[] => group.map(({ bytes }) => bytes);
   const writers = [...Map.groupBy(shares, ({ writer }) => writer).values()];
-  const totals = writers.map((own) => sum(sizesOf(own)));
-  const perWriter = levelOf(totals, sum(totals) / 10);
-  return writers.flatMap((own) => {
-    const level = levelOf(sizesOf(own), sum(sizesOf(own)) - perWriter);
-    return own.flatMap((share) => (share.bytes > level ? { share, part: 1 - level / share.bytes } : []));
+  const totals = writers.map((writerShares) => sum(sizesOf(writerShares)));
+  const capPerWriter = sizeCapFor(totals, sum(totals) / 10);
+  return writers.flatMap((writerShares) => {
+    const capPerShare = sizeCapFor(sizesOf(writerShares), sum(sizesOf(writerShares)) - capPerWriter);
+    return writerShares.flatMap((share) =>
+      share.bytes > capPerShare ? { share, part: 1 - capPerShare / share.bytes } : [],
+    );
   });
 }

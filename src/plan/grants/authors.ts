@@ -15,7 +15,11 @@ import { secretsOf } from '#plan/secrets/consumers.ts';
  */
 export type Author = 'deployer' | 'stored' | 'operator' | 'reviewer';
 
-/** Returns a service with the mark that it has after a write. `before`: the stored record, if it is valid. */
+/**
+ * Returns the service to store, with `run.by_deployer` set if a deployer has decided what it executes. A write that
+ * executes the same keeps that mark as it was, except for a `reviewer`. `stored` means that an operator writes back
+ * what the store had. `before`: the stored record, if it is valid.
+ */
 export function withAuthor(after: Service, before: Service | undefined, author: Author): Service {
   if (!after.run || author === 'reviewer') return after;
   const wasMarked = before?.run?.by_deployer === true;
@@ -44,16 +48,17 @@ export function deployerSecretFinder(
 }
 
 /**
- * Returns the `run` of a new instance of a revision, with what it takes from the service. That includes secrets and
- * backup commands, so the service's mark holds for all its revisions.
+ * Returns the `run` of a new instance of a revision, with the secret versions of the current service. As secrets and
+ * backup commands come from the service, its `by_deployer` mark holds for all its revisions.
  */
 export function runOfRevision(service: Service, spec: ServiceRevision['spec']): Run {
   const run = withVersionsOf(spec.run, service.run);
-  if (service.run?.by_deployer) return marked(run, true);
+  if (service.run?.by_deployer) return withDeployerMark(run, true);
   // An operator may have deployed the same spec since the revision was recorded.
-  return run.by_deployer && revisionOf(spec) === revisionOfStored(service) ? marked(run, false) : run;
+  return run.by_deployer && revisionOf(spec) === revisionOfStored(service) ? withDeployerMark(run, false) : run;
 }
 
+/** Returns the parts of a service that decide what it executes, for comparison. */
 function executedBy(service: Service): object {
   return {
     run: service.run && canonicalRun(service.run),
@@ -65,14 +70,14 @@ function executedBy(service: Service): object {
 }
 
 function withMark(service: Service, isMarked: boolean): Service {
-  const run = service.run && marked(service.run, isMarked);
+  const run = service.run && withDeployerMark(service.run, isMarked);
   return !run || run === service.run ? service : { ...service, run };
 }
 
-function marked(run: Run, isMarked: boolean): Run {
+function withDeployerMark(run: Run, isMarked: boolean): Run {
   const { by_deployer: wasMarked = false, ...rest } = run;
   // A process or a module needs a grant anyway.
-  const isDue = isMarked && abilitiesOf(run).isContainer;
-  if (isDue === wasMarked) return run;
-  return isDue ? { ...rest, by_deployer: true } : rest;
+  const needsMark = isMarked && abilitiesOf(run).isContainer;
+  if (needsMark === wasMarked) return run;
+  return needsMark ? { ...rest, by_deployer: true } : rest;
 }

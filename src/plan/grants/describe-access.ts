@@ -8,7 +8,7 @@ const fullControl = 'full control of the machine';
 /**
  * Each path, what is below it and the directories above it lead to root, even if read-only: sockets, keys and devices.
  */
-const controlling = [
+const leadingToRoot = [
   '/run',
   '/var/run',
   '/etc/shadow',
@@ -25,7 +25,7 @@ const controlling = [
 const ownData = /^\/var\/lib\/(photoncloud|chainfire)/;
 
 /** Root executes or trusts their files. */
-const executed = [
+const trustedByRoot = [
   '/etc',
   '/usr',
   '/bin',
@@ -67,10 +67,10 @@ function overlaps(path: string, other: string): boolean {
 function describePath(path: string, isWritable: boolean): [string, string] {
   const readOnly = isWritable ? '' : ', even read-only';
   const subject = path.endsWith('/docker.sock') ? `the Docker socket ${path}` : path;
-  if (path.endsWith('.sock') || ownData.test(path) || controlling.some((directory) => overlaps(path, directory)))
+  if (path.endsWith('.sock') || ownData.test(path) || leadingToRoot.some((directory) => overlaps(path, directory)))
     return [`${subject}${readOnly}`, fullControl];
   if (!isWritable) return [`${path}, read-only`, 'reads every file there, and uses every socket there'];
-  if (executed.some((directory) => overlaps(path, directory))) return [`${path}, writable`, fullControl];
+  if (trustedByRoot.some((directory) => overlaps(path, directory))) return [`${path}, writable`, fullControl];
   return [`${path}, writable`, 'reads, changes and deletes every file there, and uses every socket there'];
 }
 

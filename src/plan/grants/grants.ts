@@ -62,16 +62,22 @@ function workloadOf(
 }
 
 /**
- * Returns the access that needs a grant. If there is any, it includes all volumes and the join, so that the grant
- * reserves them.
+ * Returns the host access that needs a grant: that of `run`, and `extraAccess`. A service also needs one if it uses a
+ * volume, a namespace or a name that a grant reserves. If there is any access, it includes all volumes and shared
+ * namespaces, so that the grant reserves them.
  */
-function accessOf(service: string, run: Run, reserved: Reserved, more: readonly string[]): Workload {
-  const asked = [...new Set([...hostAccessOf(run), ...more])];
-  const shared = [...sharedAccessOf(run), ...(reserved.joined.includes(service) ? [`namespaces:${service}`] : [])];
-  const own = asked.length > 0 ? asked : (reserved.names.find(([name]) => name === service)?.[1] ?? []);
-  const free = shared.filter((access) => !isReserved(access, reserved));
-  if (own.length === 0 && free.length === shared.length) return { access: [] };
-  return { access: [...own, ...shared].sort(), ...(free.length > 0 && { unreserved: free }) };
+function accessOf(service: string, run: Run, reserved: Reserved, extraAccess: readonly string[]): Workload {
+  const hostAccess = [...new Set([...hostAccessOf(run), ...extraAccess])];
+  const sharedAccess = [
+    ...sharedAccessOf(run),
+    ...(reserved.joined.includes(service) ? [`namespaces:${service}`] : []),
+  ];
+  // A service with a reserved name needs the access that is recorded with that name.
+  const directAccess =
+    hostAccess.length > 0 ? hostAccess : (reserved.names.find(([name]) => name === service)?.[1] ?? []);
+  const unreserved = sharedAccess.filter((access) => !isReserved(access, reserved));
+  if (directAccess.length === 0 && unreserved.length === sharedAccess.length) return { access: [] };
+  return { access: [...directAccess, ...sharedAccess].sort(), ...(unreserved.length > 0 && { unreserved }) };
 }
 
 /** Returns the access that a grant for later revisions must list: such a grant reserves nothing itself. */
@@ -111,9 +117,12 @@ export function workloadOfService(
   );
 }
 
-/** Checks whether an operator has seen what the service executes: a grant for later revisions does not show that. */
+/**
+ * Checks whether the grant has the digest of exactly what the service executes, which shows that an operator has seen
+ * it. A grant for later revisions does not show that.
+ */
 export function isGrantedAsItIs(service: Service, grant: Grant | undefined): boolean {
-  // A confined workload has no digest, and a joiner needs its grant only because of another one.
+  // A confined workload has no digest. Listing the service as joined gives it host access, and therefore a digest.
   const { spec } = workloadOfService(service, { ...nothingReserved, joined: [service.name] });
   return grant?.spec_sha256 !== undefined && grant.spec_sha256 === spec;
 }
@@ -138,14 +147,14 @@ export function grantedByRegistering(service: Service): NonNullable<ServiceInsta
  * way could lead to another program, or let callers forge the header with their identity.
  */
 export function registeredAccessOf(service: Service, { instance, node }: Registered): string[] {
-  const { granted_for: granted = 'none', ip, port } = instance;
+  const { granted_for: grantedFor = 'none', ip, port } = instance;
   const hasSidecar = meshModeOf(service) !== 'none';
-  const isLocal = node !== undefined && (isLoopback(node.ip) || (hasSidecar && appAddrOf(node) !== node.ip));
-  const isBeyond = granted === 'none' ? isLocal : granted !== grantedByRegistering(service);
-  const extra = extraPortsOf(service).map((port) => port.host_port ?? port.port);
+  const isLocalOnly = node !== undefined && (isLoopback(node.ip) || (hasSidecar && appAddrOf(node) !== node.ip));
+  const ownPortNeedsGrant = grantedFor === 'none' ? isLocalOnly : grantedFor !== grantedByRegistering(service);
+  const extraPorts = extraPortsOf(service).map((port) => port.host_port ?? port.port);
   // All users of the machine reach these ports, so a deployer could answer in place of a local program.
-  const binds = hasSidecar ? (service.upstreams ?? []).flatMap(({ bind }) => bind ?? []) : [];
-  return loopbackAccessOf(ip, port, [...(isBeyond ? [port] : []), ...extra, ...binds]);
+  const upstreamPorts = hasSidecar ? (service.upstreams ?? []).flatMap(({ bind }) => bind ?? []) : [];
+  return loopbackAccessOf(ip, port, [...(ownPortNeedsGrant ? [port] : []), ...extraPorts, ...upstreamPorts]);
 }
 
 const workloads = new WeakMap<Assignment, { reserved: Reserved; workload: Workload }>();
@@ -204,11 +213,12 @@ export const withoutSpec = sha256Hex('');
 /** Returns what a grant lacks to cover a workload: access, its spec or its image. Undefined if it covers it. */
 function gapIn(terms: Terms, workload: Workload): GrantGap | undefined {
   const { access, image, spec } = workload;
-  const beyond = accessBeyond(terms.access, terms.later_revisions ? accessForLater(workload) : access);
-  if (beyond.length > 0) return { lacks: 'access', access: beyond };
+  const missingAccess = accessBeyond(terms.access, terms.later_revisions ? accessForLater(workload) : access);
+  if (missingAccess.length > 0) return { lacks: 'access', access: missingAccess };
   // An app may pull from a loopback port, or listen there, which is no reason to publish the program at that port.
-  const isOfApp = !terms.later_revisions && (terms.spec_sha256 ?? withoutSpec) !== withoutSpec;
-  if (spec === undefined && isOfApp && access.some((access) => access.startsWith('loopback:')))
+  // A workload without a spec digest is a registered instance, which the grant of an app must not cover.
+  const isGrantForApp = !terms.later_revisions && (terms.spec_sha256 ?? withoutSpec) !== withoutSpec;
+  if (spec === undefined && isGrantForApp && access.some((access) => access.startsWith('loopback:')))
     return { lacks: 'spec', access };
   if (terms.later_revisions || spec === undefined) return undefined;
   if (terms.spec_sha256 !== spec) return { lacks: 'spec', access };

@@ -44,8 +44,9 @@ const maxLinks = 40;
 export const userFiles = ['/etc/passwd', '/etc/group'];
 
 /**
- * Returns why the container must not start with an old runc; undefined if it may. `paths`: others that runc resolves as
- * root, such as the working directory.
+ * Returns why a container must not start with an old runc; undefined if it may. It resolves each mount target through
+ * symlinks, in Docker's order, and refuses one that is unsafe or depends on that order. `paths`: others that runc
+ * resolves as root, such as the working directory.
  */
 export async function targetProblem<Mount extends TargetMount>(
   mounts: readonly Mount[],
@@ -61,26 +62,29 @@ export async function targetProblem<Mount extends TargetMount>(
     ({ target }) => (target.startsWith('/') ? normalizePath(target) : target).split('/').length,
   );
   for (const [, level] of [...levels].sort(([a], [b]) => a - b)) {
-    const next: Placed<Mount>[] = [];
+    const placedInLevel: Placed<Mount>[] = [];
     for (const mount of level) {
-      const found = await follow(mount, placed, files);
-      if (typeof found === 'string') return `the mount at ${mount.target} ${found}`;
-      if (found.place === '/') return `the mount at ${mount.target} leads into /`;
-      const other = next.find((mount) => passes(mount, found) || passes(found, mount));
-      if (other) return `a symlink leads the mounts at ${other.mount.target} and ${mount.target} into each other`;
-      next.push({ ...found, mount });
+      const resolved = await resolveTarget(mount, placed, files);
+      if (typeof resolved === 'string') return `the mount at ${mount.target} ${resolved}`;
+      if (resolved.place === '/') return `the mount at ${mount.target} leads into /`;
+      const overlapping = placedInLevel.find(
+        (mount) => passesThrough(mount, resolved) || passesThrough(resolved, mount),
+      );
+      if (overlapping)
+        return `a symlink leads the mounts at ${overlapping.mount.target} and ${mount.target} into each other`;
+      placedInLevel.push({ ...resolved, mount });
     }
-    placed.push(...next);
+    placed.push(...placedInLevel);
   }
 
   // Apps often work in a shared volume. Its symlinks can change after any check, so they are not read.
-  const steady: ContainerFiles<Mount> = {
+  const withoutSharedLinks: ContainerFiles<Mount> = {
     linkAt: async (mount, path) => (mount && files.isShared(mount) ? undefined : files.linkAt(mount, path)),
     isShared: () => false,
   };
   for (const path of paths) {
-    const found = await follow({ target: normalizePath(path), isGranted: false }, placed, steady);
-    if (typeof found === 'string') return `${path} ${found}`;
+    const resolved = await resolveTarget({ target: normalizePath(path), isGranted: false }, placed, withoutSharedLinks);
+    if (typeof resolved === 'string') return `${path} ${resolved}`;
   }
   return undefined;
 }
@@ -94,9 +98,9 @@ export async function userFileProblem(
   isHarmless: (path: string) => Promise<boolean>,
 ): Promise<string | undefined> {
   for (const target of userFiles) {
-    const found = await followUnmounted(target, linkAt);
+    const found = await resolveWithoutMounts(target, linkAt);
     if (typeof found === 'string') return `${target} ${found}`;
-    // There `follow` reads no links, as runc does not see them. Docker does.
+    // `resolveTarget` reads no links below /dev, as runc does not see them. Docker does.
     if (found.way.some((path) => isWithin(path, '/dev'))) return `${target} leads into /dev`;
     if (!(await isHarmless(found.place))) return `${target} is not a regular file of a usual size`;
   }
@@ -125,25 +129,32 @@ export async function placeOf(
   target: string,
   linkAt: (path: string) => Promise<string | undefined>,
 ): Promise<string | undefined> {
-  const found = await followUnmounted(target, linkAt);
+  const found = await resolveWithoutMounts(target, linkAt);
   return typeof found === 'string' ? undefined : found.place;
 }
 
-function followUnmounted(
+function resolveWithoutMounts(
   target: string,
   linkAt: (path: string) => Promise<string | undefined>,
 ): Promise<Route | string> {
-  return follow({ target, isGranted: false }, [], { linkAt: (_mount, path) => linkAt(path), isShared: () => false });
+  return resolveTarget({ target, isGranted: false }, [], {
+    linkAt: (_mount, path) => linkAt(path),
+    isShared: () => false,
+  });
 }
 
-function passes({ way }: Route, { place }: Route): boolean {
+/** Checks whether the first route visits the place where the second one ends, or a path below it. */
+function passesThrough({ way }: Route, { place }: Route): boolean {
   return way.some((path) => isWithin(path, place));
 }
 
-/** Returns where a mount ends up, or its problem. */
-async function follow<Mount extends TargetMount>(
+/**
+ * Resolves the target of a mount as runc does: name by name, through symlinks and the mounts before it. Returns where
+ * it ends and the paths that it visited, or a text that says why it is unsafe.
+ */
+async function resolveTarget<Mount extends TargetMount>(
   mount: TargetMount,
-  before: readonly Placed<Mount>[],
+  earlierMounts: readonly Placed<Mount>[],
   files: ContainerFiles<Mount>,
 ): Promise<Route | string> {
   const names = mount.target.split('/');
@@ -151,23 +162,25 @@ async function follow<Mount extends TargetMount>(
   if (names.includes('..')) return 'has .. in its path';
   const way: string[] = [];
   let place = '/';
-  let links = 0;
-  const isAllowed = (path: string): boolean => (mount.isGranted && links === 0) || !isRuntimePath(path);
+  let linkCount = 0;
+  // Only a granted target that follows no symlink may be among the paths that runc itself uses.
+  const isAllowed = (path: string): boolean => (mount.isGranted && linkCount === 0) || !isRuntimePath(path);
   for (let name = names.shift(); name !== undefined; name = names.shift()) {
     const path = normalizePath(`${place}/${name}`);
     if (path !== '/dev' && !isAllowed(path)) return `leads into ${path}`;
-    const outer = before.findLast((mount) => isWithin(path, mount.place));
-    const inside = path.slice((outer?.place.length ?? 0) + 1);
+    const enclosing = earlierMounts.findLast((mount) => isWithin(path, mount.place));
+    const relativePath = path.slice((enclosing?.place.length ?? 0) + 1);
     // runc has mounted its own file systems over those of the image.
-    const isEntry = inside !== '' && (outer !== undefined || !/^\/(dev|proc|sys)(\/|$)/.test(path));
-    // That of a joiner comes from its target, where it may be a directory with links.
-    if (isEntry && outer && isNetworkFile(outer.mount.target)) return `is inside the file ${outer.mount.target}`;
-    if (isEntry && outer && files.isShared(outer.mount))
-      return `is inside the shared volume at ${outer.mount.target}, where another container can replace it with a symlink`;
-    const link = isEntry ? await files.linkAt(outer?.mount, inside) : undefined;
+    const mayBeSymlink = relativePath !== '' && (enclosing !== undefined || !/^\/(dev|proc|sys)(\/|$)/.test(path));
+    // A joiner gets its network files from the container that it joins, where one may be a directory with links.
+    if (mayBeSymlink && enclosing && isNetworkFile(enclosing.mount.target))
+      return `is inside the file ${enclosing.mount.target}`;
+    if (mayBeSymlink && enclosing && files.isShared(enclosing.mount))
+      return `is inside the shared volume at ${enclosing.mount.target}, where another container can replace it with a symlink`;
+    const link = mayBeSymlink ? await files.linkAt(enclosing?.mount, relativePath) : undefined;
     way.push(path);
     if (link === undefined) place = path;
-    else if (++links > maxLinks) return 'has too many symlinks';
+    else if (++linkCount > maxLinks) return 'has too many symlinks';
     else {
       names.unshift(...link.split('/'));
       if (link.startsWith('/')) place = '/';

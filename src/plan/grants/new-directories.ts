@@ -21,8 +21,8 @@ export function mayCreate(named: string, real: string): boolean {
 const emptiedAtBoot = /^(\/tmp|\/run\/lock|\/run(?!\/media(?:\/|$))|\/dev\/shm)\//;
 
 /**
- * Checks whether a boot may delete a directory with its files. One on a file system of its own is only hidden until
- * that is mounted again.
+ * Checks whether a boot may delete a directory with its files, as below /tmp. One on a file system of its own is only
+ * hidden until that is mounted again. `real`: its path without symlinks. `mounted`: the current mount points.
  */
 export function isScratch(real: string, mounted: readonly string[]): boolean {
   const top = emptiedAtBoot.exec(real)?.[1];
@@ -41,19 +41,20 @@ export function mountPointsIn(table: string): string[] {
 }
 
 /**
- * Returns those of `points` that hold a branch of the mergerfs union in /etc/fstab that has `path`. A branch may be a
- * pattern.
+ * Finds the mergerfs pool in `fstab` that contains `path`, and returns those of `mountPoints` on which its branches
+ * are. A branch may be a glob pattern.
  */
-export function branchesOf(table: string, path: string, points: readonly string[]): string[] {
-  return table.split('\n').flatMap((line) => {
+export function branchesOf(fstab: string, path: string, mountPoints: readonly string[]): string[] {
+  return fstab.split('\n').flatMap((line) => {
     const [device = '', , type = ''] = line.trim().split(/\s+/);
     if (!/^(fuse\.)?mergerfs$/.test(type) || !mountPointsIn(line).some((point) => isWithin(path, point))) return [];
     return device.split(':').flatMap((branch) => {
+      // A branch may end with its mode, such as `=RW`.
       const names = normalizePath(branch.replace(/=.*/, '')).split('/');
       const patterns = names.map(
         (name) => new RegExp(`^${name.replaceAll(/[.+^$(){}|\\]/g, '\\$&').replaceAll(/[*?]/g, '.$&')}$`),
       );
-      return points.filter((point) => point.split('/').every((name, at) => patterns[at]?.test(name)));
+      return mountPoints.filter((point) => point.split('/').every((name, index) => patterns[index]?.test(name)));
     });
   });
 }

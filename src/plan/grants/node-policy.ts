@@ -28,7 +28,7 @@ type Rules = { readonly [R in Exclude<keyof NodePolicy, PolicySwitch>]-?: Rule<R
 const lowestOpenPort = 1024;
 const pathKinds = ['read', 'write', 'device'];
 
-const pushed = ({ build, image = '' }: Run): string | undefined =>
+const describeImageWithoutRegistry = ({ build, image = '' }: Run): string | undefined =>
   build ? 'a built image' : isImageId(image) ? 'a pushed image' : undefined;
 
 /** Returns the rule of a policy that forbids pushed images, which have neither a registry nor a signature. */
@@ -43,8 +43,8 @@ export function functionRefusal(asked: PolicySwitch | 'push' | 'takeover', polic
     return policy.host_access
       ? 'the policy of this node does not allow it (policy.host_access)'
       : functionRefusal('volumes', policy);
-  const against = asked === 'push' ? ruleAgainstPushes(policy) : policy[asked] === false ? asked : undefined;
-  return against && `the policy of this node does not allow it (policy.${against})`;
+  const forbiddingRule = asked === 'push' ? ruleAgainstPushes(policy) : policy[asked] === false ? asked : undefined;
+  return forbiddingRule && `the policy of this node does not allow it (policy.${forbiddingRule})`;
 }
 
 /** Checks whether `policy.deployers` lets the deployers of a stack decide what a container executes. */
@@ -64,10 +64,10 @@ const rules: Rules = {
       : undefined,
   registries: (allowed, run, { image_digest: digest }) =>
     abilitiesOf(run).hasImage
-      ? (pushed(run) ?? registriesOf(run.image, digest).find((host) => !allowed.includes(host)))
+      ? (describeImageWithoutRegistry(run) ?? registriesOf(run.image, digest).find((host) => !allowed.includes(host)))
       : undefined,
   // Only the agent can check signatures, once it has the image.
-  signed_by: (_keys, run) => pushed(run),
+  signed_by: (_keys, run) => describeImageWithoutRegistry(run),
   // It decides the way of calls.
   local_calls: () => undefined,
   // It decides what the agent saves.
@@ -100,8 +100,8 @@ export function authorRefusal(
 }
 
 /**
- * Returns why a node refuses an assignment, even of an instance that is registered at loopback; undefined if it may run
- * there.
+ * Returns why a node's policy refuses an assignment; undefined if it may run there. For an instance that was only
+ * registered, it checks the loopback ports and the granted access against `policy.host_access`.
  */
 export function assignmentRefusal(policy: NodePolicy, assignment: Assignment): PolicyRefusal | undefined {
   if (assignment.managed) return policyRefusal(policy, assignment);
@@ -129,6 +129,10 @@ export function beyondCeiling(ceiling: readonly string[], needed: readonly strin
   return counted.find((access) => !ceiling.some((entry) => covers(entry, access)));
 }
 
+/**
+ * Checks whether an entry of `policy.host_access` allows an access. `write` includes `read`, a path includes all below
+ * it, and an entry without a value allows its whole kind.
+ */
 function covers(entry: string, access: string): boolean {
   const allowed = parseAccess(entry);
   const needed = parseAccess(access);

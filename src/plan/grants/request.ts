@@ -33,7 +33,11 @@ export interface AccessRequest extends GrantTerms {
   >;
 }
 
-/** Returns the request for a grant with these terms. `supplied`: the secrets that the same operation stores. */
+/**
+ * Returns the request that an operator must confirm for a grant with these terms. Its `id` is a digest of the terms and
+ * of what the service executes, so a confirmation holds for nothing else. `after`: the service after the change.
+ * `supplied`: the secrets that the same operation stores.
+ */
 export function accessRequestOf(
   terms: GrantTerms,
   {
@@ -44,18 +48,18 @@ export function accessRequestOf(
   }: { after: Service; grant: Grant | undefined; othersSecrets: readonly OthersSecret[]; reserved: Reserved },
   supplied: readonly SecretId[] = [],
 ): AccessRequest {
-  // The call that carries the confirmation draws the passwords of new databases again, so the id leaves out the
+  // The call that carries the confirmation generates the passwords of new databases again, so the id leaves out the
   // versions of their URLs.
-  const drawn = new Set(requestedDatabasesOf(after).map(urlSecretOf).map(secretKey)).intersection(
+  const newUrlSecrets = new Set(requestedDatabasesOf(after).map(urlSecretOf).map(secretKey)).intersection(
     new Set(supplied.map(secretKey)),
   );
-  const stable = withVersions(after, (used) => (drawn.has(secretKey(used)) ? '' : undefined));
-  const spec = terms.spec_sha256 && workloadOfService(stable, reserved).spec;
-  const beyond = accessBeyond(grant?.access ?? [], terms.access);
+  const withoutUrlVersions = withVersions(after, (used) => (newUrlSecrets.has(secretKey(used)) ? '' : undefined));
+  const spec = terms.spec_sha256 && workloadOfService(withoutUrlVersions, reserved).spec;
+  const notYetGranted = accessBeyond(grant?.access ?? [], terms.access);
   return {
     ...terms,
-    id: sha256Hex(canonicalJson({ terms: { ...terms, spec_sha256: spec }, executes: executesOf(stable) })),
-    granted: terms.access.filter((access) => !beyond.includes(access)),
+    id: sha256Hex(canonicalJson({ terms: { ...terms, spec_sha256: spec }, executes: executesOf(withoutUrlVersions) })),
+    granted: terms.access.filter((access) => !notYetGranted.includes(access)),
     executes: executesOf(after),
     ...(othersSecrets.length > 0 && { secrets: [...othersSecrets] }),
     ...(after.stack !== undefined && { stack: after.stack }),

@@ -38,11 +38,12 @@ type Holder = Pick<Grant, 'service' | 'access' | 'later_revisions' | 'previous'>
 
 /**
  * Returns the volumes, namespaces and names that these grants reserve, including those of the previous revisions that
- * they cover.
+ * they cover. It starts with the grants that have host access, and adds each grant that shares something with those,
+ * until none is added.
  */
 export function reservedBy(grants: readonly Holder[]): Reserved {
   if (grants.length === 0) return nothingReserved;
-  const open = new Set(grants.map(claimOf));
+  const pendingClaims = new Set(grants.map(claimOf));
   const volumes = new Set<string>();
   const callers = new Set<string>();
   const joined = new Set<string>();
@@ -50,16 +51,16 @@ export function reservedBy(grants: readonly Holder[]): Reserved {
   // Two services can be in the same stack only if their names begin with the same word.
   const mayBeCalled = (service: string): boolean =>
     [...callers].some((caller) => caller.split('-')[0] === service.split('-')[0]);
-  for (let before = -1; before !== open.size; ) {
-    before = open.size;
-    for (const claim of open) {
+  for (let previousSize = -1; previousSize !== pendingClaims.size; ) {
+    previousSize = pendingClaims.size;
+    for (const claim of pendingClaims) {
       const isTrusted =
         claim.volumes.some((volume) => volumes.has(volume)) || (claim.names.length > 0 && mayBeCalled(claim.service));
       const isJoined = claim.namespaces.some(
         (namespace) => joined.has(namespace) || (namespace !== claim.service && callers.has(namespace)),
       );
       if (!claim.hasHostAccess && !isTrusted && !isJoined) continue;
-      open.delete(claim);
+      pendingClaims.delete(claim);
       if (claim.names.length > 0) names.push([claim.service, claim.names]);
       callers.add(claim.service);
       for (const volume of claim.volumes) volumes.add(volume);
@@ -79,6 +80,7 @@ export function isName(access: string): boolean {
   return parseAccess(access).kind === 'name';
 }
 
+/** Returns what a grant would reserve. A grant for later revisions counts only with its previous terms. */
 function claimOf({ access, later_revisions: isLater, previous = [], service }: Holder) {
   const own = isLater ? [] : access;
   const all = [...own, ...previous.flatMap((terms) => terms.access)];
@@ -122,16 +124,17 @@ export function clusterVolumesOf({ image_volumes: prefix, volumes = [] }: Run): 
 }
 
 /**
- * Returns the aliases and fixed addresses that need a grant, as `name:ALIAS`. A deployer can move a service to each
- * stack with which its name starts.
+ * Returns the aliases with a dot and the fixed addresses of a service as `name:ALIAS`, if they need a grant: they could
+ * answer a call of a granted service (`callers`) to a host outside the cluster. Each caller whose name starts with the
+ * stack's name counts, as a deployer can move it into that stack.
  */
 export function nameAccessOf(
   service: Pick<Service, 'aliases' | 'fixed_addresses' | 'stack'>,
   { callers }: Reserved,
 ): string[] {
   const { aliases = [], fixed_addresses: fixed = {}, stack } = service;
-  const outside = [...new Set([...aliases.filter((alias) => alias.includes('.')), ...Object.values(fixed)])];
-  return outside.length > 0 && callers.some((caller) => caller.startsWith(`${stack}-`))
-    ? outside.map((alias) => `name:${alias}`)
+  const externalNames = [...new Set([...aliases.filter((alias) => alias.includes('.')), ...Object.values(fixed)])];
+  return externalNames.length > 0 && callers.some((caller) => caller.startsWith(`${stack}-`))
+    ? externalNames.map((alias) => `name:${alias}`)
     : [];
 }

@@ -5,7 +5,7 @@ import { maxPushedImages } from './pushes.ts';
 import { fullReference } from './reference.ts';
 
 /** Records that name images. */
-const naming: ReadonlySet<Kind> = new Set(['service', 'revision', 'assignment', 'stack', 'deployment']);
+const kindsWithImages: ReadonlySet<Kind> = new Set(['service', 'revision', 'assignment', 'stack', 'deployment']);
 /** Of the images of kept deployments in the whole cluster: they must leave a node room for new ones. */
 const maxForRollbacks = maxPushedImages / 4;
 
@@ -21,7 +21,7 @@ export function neededImages({
   services,
   stacks,
 }: ClusterTables): ReadonlySet<string> | undefined {
-  if ([...invalid.values()].some(({ kind }) => naming.has(kind))) return undefined;
+  if ([...invalid.values()].some(({ kind }) => kindsWithImages.has(kind))) return undefined;
   const needed = new Set<string>();
   const add = (image: string | undefined): void => void (image !== undefined && needed.add(fullReference(image)));
   for (const { record } of services.values()) add(record.run?.image);
@@ -35,10 +35,13 @@ export function neededImages({
     ...[...deployments.values()].map((kept) => [...kept.values()].map(({ record }) => record)),
     ...[...stacks.values()].map(({ record }) => record.deployments ?? []),
   ];
-  const built = histories.flatMap((history) => {
-    const ids = history.toSorted((a, b) => b.number - a.number).flatMap(({ built_images: own = [] }) => own);
+  // Each image gets its rank in its stack's history, so that the limit takes the newest of all stacks first.
+  const rankedImages = histories.flatMap((history) => {
+    const ids = history
+      .toSorted((a, b) => b.number - a.number)
+      .flatMap(({ built_images: builtImages = [] }) => builtImages);
     return [...[...new Set(ids)].slice(0, maxForRollbacks).entries()];
   });
-  for (const [, id] of built.sort(([a], [b]) => a - b).slice(0, maxForRollbacks)) add(id);
+  for (const [, id] of rankedImages.sort(([a], [b]) => a - b).slice(0, maxForRollbacks)) add(id);
   return needed;
 }

@@ -13,7 +13,10 @@ export function canSend(node: Node): boolean {
   return node.api_port !== undefined && node.joined_from === undefined;
 }
 
-/** Returns the nodes that can send an image now. */
+/**
+ * Returns the live nodes that have an image and can send it now. Only an image id has senders: others come from a
+ * registry.
+ */
 export function sendersOf(tables: ClusterTables, image = ''): Node[] {
   const nodes = isImageId(image) ? [...tables.nodes.values()].map(({ record }) => record) : [];
   const senders = nodes.filter(
@@ -52,8 +55,8 @@ function isForeign({ revisions, services }: ClusterTables, image: string, servic
 }
 
 /**
- * Returns the senders that the placement of a service counts on. During an update none: no instance stops for an image
- * that may not arrive.
+ * Returns the nodes that placement may count on to send a service's image. None while instances still run another
+ * image: no instance must stop for an image that may not arrive.
  */
 export function sendersFor(tables: ClusterTables, service: string, image: string | undefined): Node[] {
   const senders = sendersOf(tables, image);
@@ -61,7 +64,10 @@ export function sendersFor(tables: ClusterTables, service: string, image: string
   return assignments.some(({ record }) => record.desired === 'running' && record.run?.image !== image) ? [] : senders;
 }
 
-/** Returns the agents that may send an image to a node. */
+/**
+ * Returns the other agents that may send an image to a node. None unless an assignment or an order of that node names
+ * the image, for a service whose stack may use it.
+ */
 export function imageSourcesFor(tables: ClusterTables, image: string, receiver: string): ImageSource[] {
   const assigned = [...tables.assignments.values()].flatMap((row) =>
     [...row.values()].filter(({ record }) => record.node_id === receiver),

@@ -27,7 +27,7 @@ export interface CheckedBuild {
   ignored: string[];
 }
 
-const passed = [
+const allowedFlags = [
   '--target',
   '--platform',
   '--label',
@@ -40,7 +40,7 @@ const passed = [
 ];
 /** The builder has its own cache. */
 const ignored = ['--cache-from', '--cache-to'];
-const keysOfFlags: Readonly<Record<string, string>> = {
+const composeKeyOfFlag: Readonly<Record<string, string>> = {
   '--allow': 'build.entitlements or build.privileged',
   '--network': 'this build.network',
   '--ssh': 'build.ssh',
@@ -51,14 +51,14 @@ const maxInputs = 32;
 
 const isImage = (name: string): boolean => name.length <= 256 && imageReference.test(name);
 
-function splitAt(text: string): [string, string] {
+function splitAtEquals(text: string): [string, string] {
   const at = text.indexOf('=');
   return at < 0 ? [text, ''] : [text.slice(0, at), text.slice(at + 1)];
 }
 
 /**
- * Checks the arguments of `docker build`, of which the last is the context. Throws `invalid_argument`, without quoting
- * a value.
+ * Checks the arguments of `docker build`, of which the last is the context, and sorts them into a `CheckedBuild`.
+ * Throws `invalid_argument`, without quoting a value, for an unknown flag or a path outside the repository.
  */
 export function checkBuild({
   args,
@@ -78,13 +78,14 @@ export function checkBuild({
       },
     );
   };
-  const inside = (path: string, what: string): string =>
+  const pathInRepository = (path: string, what: string): string =>
     path.startsWith('/') && isWithin(normalizePath(path), repositoryRoot)
       ? normalizePath(path)
       : refuse(`${what} outside the repository`);
   if (!isImage(image)) refuse('this name of an image');
   if (args.some((arg) => arg.includes('\0'))) refuse('a null character');
-  const context = inside(args.at(-1) ?? '', 'a context');
+  const context = pathInRepository(args.at(-1) ?? '', 'a context');
+
   const build: CheckedBuild = {
     image,
     context,
@@ -97,25 +98,25 @@ export function checkBuild({
     ignored: [],
   };
   for (const arg of args.slice(0, -1)) {
-    const [flag, value] = splitAt(arg);
-    const [name, named] = splitAt(value);
+    const [flag, value] = splitAtEquals(arg);
+    const [name, assignedValue] = splitAtEquals(value);
     // Without `=`, a flag would take the next argument as its value.
-    const isWhole = arg !== flag || ['--no-cache', '--pull'].includes(flag);
-    if ((passed.includes(flag) && isWhole) || arg === '--network=none' || (flag === '--tag' && isImage(value)))
+    const isComplete = arg !== flag || ['--no-cache', '--pull'].includes(flag);
+    if ((allowedFlags.includes(flag) && isComplete) || arg === '--network=none' || (flag === '--tag' && isImage(value)))
       build.flags.push(arg);
     else if (ignored.includes(flag)) build.ignored.push(flag);
-    else if (flag === '--build-arg') build.args.push([name, named]);
-    else if (flag === '--file') build.dockerfile = value === '-' ? value : inside(value, 'a Dockerfile');
-    else if (flag === '--build-context' && named.startsWith('docker-image://')) build.flags.push(arg);
-    else if (flag === '--build-context') build.contexts.push([name, inside(named, 'a context')]);
+    else if (flag === '--build-arg') build.args.push([name, assignedValue]);
+    else if (flag === '--file') build.dockerfile = value === '-' ? value : pathInRepository(value, 'a Dockerfile');
+    else if (flag === '--build-context' && assignedValue.startsWith('docker-image://')) build.flags.push(arg);
+    else if (flag === '--build-context') build.contexts.push([name, pathInRepository(assignedValue, 'a context')]);
     else if (flag === '--secret') {
       const [, id = refuse('this name of a secret'), from, source = ''] =
         /^id=([\w./-]+),(src|env)=(.*)$/s.exec(value) ?? [];
       build.secrets.push(
-        from === 'env' ? { id, from, name: source } : { id, from: 'src', name: inside(source, 'a secret') },
+        from === 'env' ? { id, from, name: source } : { id, from: 'src', name: pathInRepository(source, 'a secret') },
       );
     } else if (arg !== '--network=default')
-      refuse(Object.hasOwn(keysOfFlags, flag) ? `${keysOfFlags[flag]}` : `this ${flag.slice(0, 40)}`);
+      refuse(Object.hasOwn(composeKeyOfFlag, flag) ? `${composeKeyOfFlag[flag]}` : `this ${flag.slice(0, 40)}`);
   }
   return build.secrets.length + build.contexts.length > maxInputs
     ? refuse(`more than ${maxInputs} secrets and contexts`)
@@ -124,6 +125,7 @@ export function checkBuild({
 
 /** Returns the words of a Dockerfile and its arguments that may be a registry. `docker.io` is the first. */
 export function registryWordsOf(dockerfile: string, { args, flags }: CheckedBuild): string[] {
+  // Splits at line ends without a backslash, and keeps the instructions that can name an image.
   const lines = dockerfile.split(/(?<!\\\r?)\n/).filter((line) => /^\s*(from\s|arg\s|#\s*syntax)|from=/i.test(line));
   // An argument is often a secret, which must not become the host in a request.
   const images = args.flatMap(([, value]) =>
@@ -213,8 +215,9 @@ export interface FreeSpace {
 }
 
 /**
- * Returns why a fetch or a build must not begin or, with `running`, must stop. It begins only with more room than it
- * may leave.
+ * Returns why the disk is too full for a fetch or a build; undefined if it has room. A start needs 1.5 times the
+ * reserved space. A `running` build must stop at the reserve, or once the free space has fallen from `firstBytes` by
+ * more than its limit.
  */
 export function diskShortage(
   { bytes, inodes }: FreeSpace,
@@ -235,8 +238,8 @@ export interface BuildStart {
 }
 
 /**
- * Checks whether the files of a stopped build have used half of its room. Any app can change the free space, so that
- * does not count.
+ * Checks whether a stopped build has itself used more than half of its room: its files (`ownBytes`) minus its cache
+ * before the build. The free space of the disk does not count, as any app can change it.
  */
 export function hasFilledDisk({ cacheBytes, roomBytes }: BuildStart, ownBytes: number | undefined): boolean {
   return cacheBytes !== undefined && ownBytes !== undefined && ownBytes - cacheBytes > roomBytes / 2;

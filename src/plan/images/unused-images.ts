@@ -24,7 +24,7 @@ const hourMs = 3_600_000;
 
 /**
  * Returns the pulled images that are still the agent's own: not those that are deleted, or that another program uses or
- * has tagged.
+ * has tagged. One that the cluster uses gets `nowMs` as the time of its last use.
  */
 export function stillPulled(
   pulled: readonly PulledImage[],
@@ -61,7 +61,10 @@ export interface ImageFacts {
   nowMs: number;
 }
 
-/** Returns the images to remove, the least recently used first. */
+/**
+ * Returns the agent's own images that no container uses, no service needs, and whose time to keep is over; the least
+ * recently used first. That time is shorter if the disk is full, or the node or a stack has many pushed images.
+ */
 export function unusedImages({ pulled, stored, needed, disk, settings, nowMs }: ImageFacts): UnusedImage[] {
   const isFull = disk !== undefined && usedPercent(disk) > settings.disk_percent;
   // Frequent builds must not use up the room for pushes.
@@ -70,13 +73,13 @@ export function unusedImages({ pulled, stored, needed, disk, settings, nowMs }: 
     pulled.filter(({ id, stacks }) => stacks && pushed.has(id)),
     ({ stacks }) => stacks?.[0],
   );
-  const busyStackImages = [...byStack.values()].flatMap((own) =>
-    own.length > maxOfStack / 2 ? own.map(({ id }) => id) : [],
+  const busyStackImages = [...byStack.values()].flatMap((images) =>
+    images.length > maxOfStack / 2 ? images.map(({ id }) => id) : [],
   );
-  const crowded = pushed.size > maxPushedImages / 2 ? pushed : new Set(busyStackImages);
+  const removedEarly = pushed.size > maxPushedImages / 2 ? pushed : new Set(busyStackImages);
   const keepMs = ({ id }: StoredImage): number =>
     hourMs *
-    (isFull || crowded.has(id) ? settings.keep_at_least_h : Math.max(settings.keep_h, settings.keep_at_least_h));
+    (isFull || removedEarly.has(id) ? settings.keep_at_least_h : Math.max(settings.keep_h, settings.keep_at_least_h));
   const usedAtMs = new Map(stillPulled(pulled, stored, nowMs).map((image) => [image.id, image.usedAtMs]));
   return stored
     .flatMap((image) => {
@@ -105,13 +108,13 @@ export function isAlmostFull(disk: DiskSpace): boolean {
 }
 
 /**
- * Removes the image that was found last. `others`: the other actions of this plan, because starts and stops of
- * instances go first.
+ * Plans the removal of the unused image in the snapshot. It waits while instances start or stop, including in
+ * `otherActions` of this plan, while the store is not trusted, or if an assignment names the image.
  */
-export function planImages(snapshot: NodeSnapshot, others: readonly NodeAction[]): Steps {
+export function planImages(snapshot: NodeSnapshot, otherActions: readonly NodeAction[]): Steps {
   const { assignments, busy, leaving, trustLevel, unusedImage: image } = snapshot;
   const isWorking =
-    [...busy].some((key) => key.startsWith('instance/')) || others.some((action) => 'instance' in action);
+    [...busy].some((key) => key.startsWith('instance/')) || otherActions.some((action) => 'instance' in action);
   if (!image || trustLevel !== 'trusted' || isWorking || isAssigned(image, [...assignments, ...leaving]))
     return { actions: [], blocked: [] };
   const { id, names, sizeBytes, usedAtMs } = image;

@@ -44,33 +44,33 @@ export function compareAddresses(
   const normalized = (all: readonly string[]): string[] => [
     ...new Set(all.flatMap((address) => normalizedIp(address) ?? [])),
   ];
-  const ours = normalized(own);
+  const ingressAddresses = normalized(own);
   const { inside = [], outside = [] } = Object.groupBy(normalized(found), (address) =>
-    ours.includes(address) ? 'inside' : 'outside',
+    ingressAddresses.includes(address) ? 'inside' : 'outside',
   );
-  const others = outside.filter(isPublic).join(', ');
-  const target = ours.some(isPublic)
-    ? ours.filter(isPublic).join(', ')
-    : `${ours.join(', ')}, or to the router that forwards ports 80 and 443 there`;
-  if (others !== '')
+  const publicOutside = outside.filter(isPublic).join(', ');
+  const suggestedTarget = ingressAddresses.some(isPublic)
+    ? ingressAddresses.filter(isPublic).join(', ')
+    : `${ingressAddresses.join(', ')}, or to the router that forwards ports 80 and 443 there`;
+  if (publicOutside !== '')
     return {
       state: 'elsewhere',
-      message: `${host} resolves to ${others}, not to an ingress node. Unless that is your load balancer, point it to ${target}`,
+      message: `${host} resolves to ${publicOutside}, not to an ingress node. Unless that is your load balancer, point it to ${suggestedTarget}`,
     };
   if (inside.length > 0 && outside.length > 0)
     return {
       state: 'elsewhere',
       message: `${host} resolves to an ingress node, but also to another address. Remove that DNS record`,
     };
-  const hidden = inside.filter((address) => !isPublic(address)).join(', ');
-  if (hidden !== '')
+  const privateInside = inside.filter((address) => !isPublic(address)).join(', ');
+  if (privateInside !== '')
     return {
       state: 'private',
-      message: `${host} resolves to ${hidden}, a private address of an ingress node. Clients on the internet and a public CA can't reach it there`,
+      message: `${host} resolves to ${privateInside}, a private address of an ingress node. Clients on the internet and a public CA can't reach it there`,
     };
   if (inside.length > 0) return { state: 'cluster', message: `${host} resolves to ${inside.join(', ')}` };
   return {
     state: 'missing',
-    message: `${host} has no public address, and none of an ingress node. Add a DNS record that points to ${target}`,
+    message: `${host} has no public address, and none of an ingress node. Add a DNS record that points to ${suggestedTarget}`,
   };
 }

@@ -46,10 +46,12 @@ export function floatingStateOf(
   if (address === undefined) return undefined;
   const living = nodes.filter(({ floating, node_id: id }) => floating?.address === address && alive.has(id));
   const { holding = [], standby = [] } = Object.groupBy(living, ({ floating }) => floating?.state ?? 'waiting');
-  const lastMs = Math.max(...holding.map(takenAtMs));
-  // The report of a dead holder stays until its lease ends, and an election in the store renews all leases.
-  const isRecent = Math.abs(nowMs - lastMs) < 2000 * timingsOf(meta).lease_s;
-  const holders = idsOf(holding.filter((node) => !isRecent || takenAtMs(node) === lastMs));
+  const lastTakenMs = Math.max(...holding.map(takenAtMs));
+  // Within two leases of a failover only the latest holder counts: the report of a dead one stays until its lease ends,
+  // and an election in the store renews all leases.
+  const leaseMs = 1000 * timingsOf(meta).lease_s;
+  const wasJustTaken = Math.abs(nowMs - lastTakenMs) < 2 * leaseMs;
+  const holders = idsOf(holding.filter((node) => !wasJustTaken || takenAtMs(node) === lastTakenMs));
   return { address, holders, standbys: idsOf(standby.filter((node) => !givesWay(node))) };
 }
 
@@ -68,6 +70,7 @@ export function floatingProblemOf(
   if (owner !== undefined) return reasonOf('floating_of_node', { address, node: owner });
   if (holders.length > 0)
     return holders.length > 1 ? reasonOf('floating_split', { address, nodes: holders }) : undefined;
+  // The report of an absent agent is outdated, except that its node is `outside` the address's subnet.
   const states = nodes.flatMap(({ floating, node_id: id }) =>
     floating?.address !== address ? [] : alive.has(id) || floating.state === 'outside' ? floating.state : 'unknown',
   );
@@ -100,21 +103,22 @@ export function floatingProgressOf(
   const ingress = all.filter(
     (node) => node.roles?.includes(ingressRole) && node.joined_from === undefined && liveness.has(node.node_id),
   );
-  const open = ingress.filter(
+  // Neither holder nor standby yet, although the address is in their subnet.
+  const pendingNodes = ingress.filter(
     ({ floating, node_id: id }) =>
       ![...holders, ...standbys].includes(id) && !(floating?.address === address && floating.state === 'outside'),
   );
   const problem = floatingProblemOf(state, all, liveness);
   // Each node begins as a standby.
   const isElecting = problem?.code === 'floating_unheld' && standbys.length > 0;
-  if (problem && !isElecting && (open.length === 0 || problem.code === 'floating_of_node'))
+  if (problem && !isElecting && (pendingNodes.length === 0 || problem.code === 'floating_of_node'))
     return { state: 'failed', text: sentenceOf(problem), ...adviceFields(adviceOn(problem.code)) };
-  for (const { conditions = [], node_id: node } of open) {
+  for (const { conditions = [], node_id: node } of pendingNodes) {
     const fault = conditions.find(({ reason, type }) => type.startsWith('floating_') || routeProblems.has(reason));
     if (fault)
       return { state: 'waiting', text: `${node}: ${fault.message}`, ...adviceFields(adviceOn(fault.reason, { node })) };
   }
-  if (open.length === 0 && holders.length === 1) return { state: 'done', text: describeFloating(state) };
+  if (pendingNodes.length === 0 && holders.length === 1) return { state: 'done', text: describeFloating(state) };
   const holding = idsOf(
     ingress.filter(({ floating }) => floating?.address === address && floating.state === 'holding'),
   );
@@ -124,11 +128,11 @@ export function floatingProgressOf(
       text: `waiting until only one of ${holding.join(', ')} holds it`,
       ...adviceFields(adviceOn('floating_split')),
     };
-  const text = `waiting for ${idsOf(open).join(', ') || 'a holder'}`;
+  const text = `waiting for ${idsOf(pendingNodes).join(', ') || 'a holder'}`;
   return {
     state: 'waiting',
     text,
-    ...adviceFields(commandFor('explainSubject', { subject: `node/${idsOf(open)[0] ?? 'NODE'}` })),
+    ...adviceFields(commandFor('explainSubject', { subject: `node/${idsOf(pendingNodes)[0] ?? 'NODE'}` })),
   };
 }
 

@@ -45,8 +45,9 @@ export function requireQuorum(members: readonly Member[]): void {
 }
 
 /**
- * Returns the named addresses that must join, in order. If there are none, the members are only updated. Throws
- * `invalid_argument`.
+ * Returns the addresses that must join the control plane, in order: a member that has not finished joining comes first.
+ * Empty if all `named` ones are members already. Throws `invalid_argument` without a quorum, for an unhealthy member,
+ * or if the result is not three or five machines.
  */
 export function planAdd(members: readonly Member[], named: readonly string[]): string[] {
   requireQuorum(members);
@@ -175,7 +176,11 @@ export interface ControllerFile {
 /** Where a machine that joins keeps the passphrase of the CA, if it has one. */
 export const passphraseFile = `${installPaths.settings}/ca-passphrase`;
 
-/** Copies the settings of another controller, with the addresses of this machine. */
+/**
+ * Copies the settings of another controller, with the addresses of this machine. The health endpoint keeps a loopback
+ * or wildcard address, and takes another port if its own is in use. `place`: this machine's place in the WireGuard
+ * mesh, if any.
+ */
 export function controllerFileFor(
   other: ControllerFile,
   ip: string,

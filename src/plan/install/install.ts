@@ -46,37 +46,38 @@ export function planInstall(facts: MachineFacts, files: ClusterFiles, request: I
   const running = isRestore ? [] : facts.running;
   const isUnused = !files.hasStore && !configured.includes('photoncloud-agent');
   const isNew = isRestore || (isUnused && (files.hasUnfinishedStore || !files.hasKeys));
-  const isFirst = isNew || files.hasStore;
-  const runs: Partial<Record<UnitProgram, boolean>> = {
-    'photoncloud-chainfire': isFirst,
-    'photoncloud-controller': isFirst,
-    'photoncloud-agent': isFirst,
+  const hostsStore = isNew || files.hasStore;
+  const required: Partial<Record<UnitProgram, boolean>> = {
+    'photoncloud-chainfire': hostsStore,
+    'photoncloud-controller': hostsStore,
+    'photoncloud-agent': hostsStore,
   };
-  const programs = unitProgramNames.filter((program) => runs[program] === true || configured.includes(program));
-  const joins = isFirst && !files.hasJoined;
+  const programs = unitProgramNames.filter((program) => required[program] === true || configured.includes(program));
+  const mustJoin = hostsStore && !files.hasJoined;
   // The store of a killed run may still listen.
   const listeners = facts.listeners.filter(({ port }) => !files.hasUnfinishedStore || port !== installPorts.store);
   const machine = planMachine(
     { ...facts, listeners },
-    { programs, isIngress: joins && request.isIngress, isInMesh: !!request.mesh },
+    { programs, isIngress: mustJoin && request.isIngress, isInMesh: !!request.mesh },
   );
   const mesh = planMesh(facts, request, isNew);
-  const created = isRestore ? planRestore(facts, files) : planCluster(facts, request);
-  const cluster = isNew ? created : { troubles: checkFiles(facts, files), changes: [] };
-  const others = programs.filter((program) => program !== 'photoncloud-agent');
-  const start = (program: UnitProgram): ClusterChange[] =>
+  const newCluster = isRestore ? planRestore(facts, files) : planCluster(facts, request);
+  const cluster = isNew ? newCluster : { troubles: checkFiles(facts, files), changes: [] };
+  const controlPlanePrograms = programs.filter((program) => program !== 'photoncloud-agent');
+  const startIfStopped = (program: UnitProgram): ClusterChange[] =>
     programs.includes(program) && !running.includes(program) ? [{ change: 'start_unit', program }] : [];
+
   const changes: InstallChange[] = [
     ...machine.changes,
     ...mesh.changes,
     ...cluster.changes,
-    ...(others.length > 0 && (isNew || !files.hasUsers) ? [{ change: 'create_users' } as const] : []),
-    ...others
+    ...(controlPlanePrograms.length > 0 && (isNew || !files.hasUsers) ? [{ change: 'create_users' } as const] : []),
+    ...controlPlanePrograms
       .filter((program) => !configured.includes(program))
       .map((program) => ({ change: 'write_settings', program }) as const),
-    ...others.flatMap(start),
-    ...(joins ? [{ change: 'join' } as const] : []),
-    ...start('photoncloud-agent'),
+    ...controlPlanePrograms.flatMap(startIfStopped),
+    ...(mustJoin ? [{ change: 'join' } as const] : []),
+    ...startIfStopped('photoncloud-agent'),
     ...((isNew || files.hasCa) && files.userWithoutAccess !== undefined
       ? [{ change: 'give_access', user: files.userWithoutAccess } as const]
       : []),
@@ -95,6 +96,7 @@ function planMesh({ networks }: MachineFacts, { mesh }: InstallRequest, isNew: b
   return { troubles: wireguardTroubles(facts, networks, place.range), changes };
 }
 
+/** Plans a new cluster with the requested range of service addresses, or the first free one. An overlap fails. */
 function planCluster({ networks }: MachineFacts, { serviceRange: named }: InstallRequest): Planned<ClusterChange> {
   const serviceRange = named ?? freeRange(serviceRanges, networks) ?? serviceRanges[0];
   const used = networkIn(serviceRange, networks);

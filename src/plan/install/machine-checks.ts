@@ -38,7 +38,7 @@ export interface MachineRole {
 export const daemonJson = '/etc/docker/daemon.json';
 const withoutRoutes = 'or serve no routes here: --no-ingress, or node add without the role ingress';
 const minBytes = 2 ** 29;
-const fewBytes = 5 * 2 ** 30;
+const recommendedBytes = 5 * 2 ** 30;
 
 const portsOf: Partial<Record<UnitProgram, number[]>> = {
   'photoncloud-chainfire': [installPorts.store],
@@ -85,9 +85,9 @@ export function planIngressNode(
   const role = { programs: [], isIngress: true };
   const isManaged = managesCaddy(facts);
   const missing = isManaged && canInstall && missingTools.includes('caddy') ? ['caddy'] : [];
-  const later = { ...facts, missingTools: missingTools.filter((tool) => !missing.includes(tool)) };
+  const factsAfterInstall = { ...facts, missingTools: missingTools.filter((tool) => !missing.includes(tool)) };
   const { changes, troubles }: Planned<MachineChange> = isManaged
-    ? planPorts(later, role)
+    ? planPorts(factsAfterInstall, role)
     : { changes: [], troubles: [] };
   if (node?.caddyMode === 'off')
     troubles.push(
@@ -104,10 +104,11 @@ function checkSystem(facts: MachineFacts): Trouble[] {
   // A machine that is a node already must still get its other changes.
   const troubles = lxc ? checkLxc(lxc, configured.includes('photoncloud-agent') ? warning : failure) : [];
   const [major = 0, minor = 0] = kernel.split('.').map((part) => Number.parseInt(part));
-  if (major * 1000 + minor < 5010) troubles.push(failure(`Linux ${kernel} is too old`, 'install Linux 5.10 or newer'));
+  const isKernelTooOld = major * 1000 + minor < 5010;
+  if (isKernelTooOld) troubles.push(failure(`Linux ${kernel} is too old`, 'install Linux 5.10 or newer'));
   for (const { tool, deb } of dependencies)
     if (missingTools.includes(tool)) troubles.push(failure(`${tool} is not installed`, `install the package ${deb}`));
-  if (freeBytes < fewBytes)
+  if (freeBytes < recommendedBytes)
     troubles.push(
       (freeBytes < minBytes ? failure : warning)(
         `/var/lib has only ${Math.floor(freeBytes / 2 ** 20)} MiB free`,
@@ -165,7 +166,10 @@ export function checkLxc({ dockerError, firewallError, gidMap, uidMap }: LxcFact
   return troubles;
 }
 
-/** Reads lines of an id inside, its id on the host, and a count. `root`: the host's id for 0. */
+/**
+ * Parses a uid_map or gid_map, whose lines have an id inside, its id on the host, and a count. Returns the host's id
+ * for root, and whether all of `ownIds` are mapped.
+ */
 function readIdMap(text: string): { root: number; hasOwnIds: boolean } {
   const ranges = [...text.matchAll(/\b(\d+) +(\d+) +(\d+)/g)].map((match) => match.slice(1).map(Number));
   const overlaps = ranges.map(([from = 0, , count = 0]) =>
@@ -202,23 +206,25 @@ function planPorts(facts: MachineFacts, { isIngress, programs }: MachineRole): P
   // apt starts the unit with the package that ours recommends. At a boot, it could take port 80 from another proxy.
   if (!isIngress)
     return { troubles, changes: caddyUnit?.isUnused && managesCaddy(facts) ? [{ change: 'disable_caddy_unit' }] : [] };
-  const owners = routePorts.map(
+  const routePortOwners = routePorts.map(
     (port) => ownerOf(port) ?? (port === installPorts.routes ? caddyUnit && 'caddy.service' : undefined),
   );
-  const isFreed = caddyUnit?.isUnused === true && owners[0] === 'caddy.service';
-  const at = owners.findIndex((owner) => owner !== undefined && !(isFreed && owner === 'caddy.service'));
+  const disablesCaddyUnit = caddyUnit?.isUnused === true && routePortOwners[0] === 'caddy.service';
+  const conflictIndex = routePortOwners.findIndex(
+    (owner) => owner !== undefined && !(disablesCaddyUnit && owner === 'caddy.service'),
+  );
   if (missingTools.includes('caddy'))
     troubles.push(
       failure('caddy is not installed, and an ingress node needs it', `install the package caddy, ${withoutRoutes}`),
     );
-  else if (at >= 0)
+  else if (conflictIndex >= 0)
     troubles.push(
       failure(
-        `port ${routePorts[at]} is in use by ${owners[at]}, and routes need it`,
-        `stop ${owners[at]}, ${withoutRoutes}`,
+        `port ${routePorts[conflictIndex]} is in use by ${routePortOwners[conflictIndex]}, and routes need it`,
+        `stop ${routePortOwners[conflictIndex]}, ${withoutRoutes}`,
       ),
     );
-  return { troubles, changes: isFreed ? [{ change: 'disable_caddy_unit' }] : [] };
+  return { troubles, changes: disablesCaddyUnit ? [{ change: 'disable_caddy_unit' }] : [] };
 }
 
 /** Warns of each program whose version is outside the tested range. */
@@ -283,14 +289,14 @@ function planPodman({
   isListening,
   version,
 }: NonNullable<MachineFacts['podman']>): Partial<Planned<MachineChange>> {
-  const without = (problem: string, advice: string): Partial<Planned<MachineChange>> => ({
+  const unusable = (problem: string, advice: string): Partial<Planned<MachineChange>> => ({
     troubles: [
       warning(`${problem}, so it can't run the cluster's containers`, `${advice}, and see docs/guides/podman.md`),
     ],
   });
   if (version.localeCompare('4.3', 'en', { numeric: true }) < 0)
-    return without(`Podman ${version} is too old`, 'install Podman 4.3 or newer');
-  if (!hasNetavark) return without('Podman does not use netavark', 'install the packages netavark and iptables');
+    return unusable(`Podman ${version} is too old`, 'install Podman 4.3 or newer');
+  if (!hasNetavark) return unusable('Podman does not use netavark', 'install the packages netavark and iptables');
   return { changes: isListening ? [] : [{ change: 'start_podman' }] };
 }
 
@@ -311,18 +317,23 @@ function planFirewall(
 ): Partial<Planned<MachineChange>> {
   if (!firewall) return {};
   const { from, to } = portRangeOf({});
-  const own = programs.flatMap((program) => portsOf[program] ?? []).filter((port) => port !== installPorts.agentHealth);
+  const daemonPorts = programs
+    .flatMap((program) => portsOf[program] ?? [])
+    .filter((port) => port !== installPorts.agentHealth);
   // A machine must reach a controller before it is a node.
-  const ports = [...own.filter((port) => port === installPorts.controller), ...(isIngress ? routePorts : [])];
-  const pool = node?.networkPool ?? freeRange(networkPools, networks) ?? networkPools[0];
+  const publicPorts = [
+    ...daemonPorts.filter((port) => port === installPorts.controller),
+    ...(isIngress ? routePorts : []),
+  ];
+  const containerRange = node?.networkPool ?? freeRange(networkPools, networks) ?? networkPools[0];
   if (firewall.name !== 'ufw') {
     if (configured.includes('photoncloud-agent')) return {};
-    const closed = [...own.filter((port) => !ports.includes(port)), `${from}-${to}`];
+    const clusterOnlyPorts = [...daemonPorts.filter((port) => !publicPorts.includes(port)), `${from}-${to}`];
     const advice = `let it accept ${[
-      `the TCP ports ${closed.join(', ')} only from the cluster's nodes and your own networks`,
-      ...(ports.length > 0 ? [`${ports.join(', ')} from everywhere`] : []),
+      `the TCP ports ${clusterOnlyPorts.join(', ')} only from the cluster's nodes and your own networks`,
+      ...(publicPorts.length > 0 ? [`${publicPorts.join(', ')} from everywhere`] : []),
       ...(isInMesh ? [`the UDP port ${wireguardPort}`, `packets that ${wireguardInterface} forwards`] : []),
-      `and everything from the containers, only on the interfaces br-*: ${pool}, and this node's row of ${commandLine('getRecords', { kind: 'ranges' })}`,
+      `and everything from the containers, only on the interfaces br-*: ${containerRange}, and this node's row of ${commandLine('getRecords', { kind: 'ranges' })}`,
     ].join('; ')}`;
     return {
       troubles: [
@@ -331,13 +342,13 @@ function planFirewall(
     };
   }
   // The owner may have allowed a port only for some sources, or denied it.
-  const missing = ports.filter((port) => !new RegExp(`[ ,]${port}([/, ]|$)`, 'm').test(firewall.rules));
-  const hasPool = firewall.rules.includes(` ${pool}`);
+  const missing = publicPorts.filter((port) => !new RegExp(`[ ,]${port}([/, ]|$)`, 'm').test(firewall.rules));
+  const hasPool = firewall.rules.includes(` ${containerRange}`);
   const meshRules = isInMesh && !firewall.rules.includes(` ${wireguardPort}`) ? [`allow ${wireguardPort}/udp`] : [];
   const rules = [
     ...missing.map((port) => `allow ${port}/tcp`),
     ...meshRules,
-    ...(hasPool ? [] : [containersRule(pool)]),
+    ...(hasPool ? [] : [containersRule(containerRange)]),
   ];
   return { changes: rules.length > 0 ? [{ change: 'open_firewall', rules }] : [] };
 }

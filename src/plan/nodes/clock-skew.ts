@@ -26,8 +26,9 @@ export interface ClockSeen {
 }
 
 /**
- * Adds a heartbeat that arrives now. An old heartbeat proves that a clock is behind only if an earlier one was as old:
- * a single one may have waited for the store.
+ * Returns the estimate of a node's clock error after a heartbeat that arrives now. A similar error keeps the previous
+ * estimate. An old heartbeat proves that a clock is behind only if one that arrived at least `apartMs` earlier was as
+ * old: a single one may have waited for the store.
  */
 export function clockSeen(
   before: ClockSeen,
@@ -36,10 +37,11 @@ export function clockSeen(
 ): ClockSeen {
   const offMs = (parseTimestamp(heartbeat) ?? nowMs) - nowMs;
   if (Math.abs(offMs) < toleratedMs) return { offMs: 0 };
-  const isSteady = (other: number | undefined): boolean => other !== undefined && Math.abs(other - offMs) < steadyMs;
-  if (isSteady(before.offMs)) return { offMs: before.offMs };
+  const isSimilar = (other: number | undefined): boolean => other !== undefined && Math.abs(other - offMs) < steadyMs;
+  if (isSimilar(before.offMs)) return { offMs: before.offMs };
+  // No delay can explain a heartbeat from the future.
   if (offMs > 0) return { offMs };
-  if (!before.late || !isSteady(before.late.offMs)) return { ...before, late: { offMs, atMs: monotonicMs } };
+  if (!before.late || !isSimilar(before.late.offMs)) return { ...before, late: { offMs, atMs: monotonicMs } };
   return monotonicMs - before.late.atMs < apartMs ? before : { offMs };
 }
 
@@ -51,10 +53,11 @@ const silentMs = 2 * 3_600_000;
  * irreversible changes.
  */
 export function confirmedNowMs({ nowMs, tables }: ClusterSnapshot): number {
-  let heardMs = Number.NEGATIVE_INFINITY;
+  let lastHeartbeatMs = Number.NEGATIVE_INFINITY;
   for (const [id, { record }] of tables.nodes)
-    if (tables.liveness.has(id)) heardMs = Math.max(heardMs, parseTimestamp(record.last_heartbeat ?? '') ?? heardMs);
-  return heardMs === Number.NEGATIVE_INFINITY ? nowMs : Math.min(nowMs, heardMs + silentMs);
+    if (tables.liveness.has(id))
+      lastHeartbeatMs = Math.max(lastHeartbeatMs, parseTimestamp(record.last_heartbeat ?? '') ?? lastHeartbeatMs);
+  return lastHeartbeatMs === Number.NEGATIVE_INFINITY ? nowMs : Math.min(nowMs, lastHeartbeatMs + silentMs);
 }
 
 /**

@@ -56,11 +56,11 @@ export function duplicateInstancesWarning(service: Service, nodeGraceS: number):
   const run = runOf(service);
   // Data binds an instance to its node, so no timer replaces it. `recover` waits for the stop itself.
   if (stopS === undefined || !run || dataVolumes(run).length > 0) return undefined;
-  const replacedS = Math.max(replaceS ?? 0, nodeGraceS);
+  const replacementStartsS = Math.max(replaceS ?? 0, nodeGraceS);
   const preStopS = service.pre_stop ? (service.pre_stop.timeout_s ?? 10) : 0;
   const drainS = calledProtocolOf(service) === undefined && !hasEveryPort(service) ? 0 : drainSecondsOf(service);
-  const overS = stopS + drainS + preStopS + run.stop_timeout_s;
-  if (overS <= replacedS) return undefined;
+  const stopEndsS = stopS + drainS + preStopS + run.stop_timeout_s;
+  if (stopEndsS <= replacementStartsS) return undefined;
   const parts = [`stop_after_s ${stopS}`, `drain_s ${drainS}`, ...(preStopS > 0 ? [`pre_stop ${preStopS}`] : [])];
-  return `two copies of an instance may run at once: on a node without a connection to the store, it may run for ${overS} s (${parts.join(' + ')} + stop_timeout_s ${run.stop_timeout_s}), but its replacement starts after ${replacedS} s. Raise disconnect.replace_after_s to ${overS} or more`;
+  return `two copies of an instance may run at once: on a node without a connection to the store, it may run for ${stopEndsS} s (${parts.join(' + ')} + stop_timeout_s ${run.stop_timeout_s}), but its replacement starts after ${replacementStartsS} s. Raise disconnect.replace_after_s to ${stopEndsS} or more`;
 }

@@ -7,21 +7,22 @@ type Intent = NonNullable<Node['intent']>;
 const draining = 'draining';
 
 /**
- * Sets the intent. A new drain removes the `draining` condition of a previous drain, so that only the controller's next
- * report counts.
+ * Returns the node with this intent, and without a requested reboot. A change of intent drops the options of the
+ * previous drain. A new drain also removes the old `draining` condition, so that only the controller's next report
+ * counts.
  */
 export function withIntent({ reboot: _cancelled, ...node }: Node, intent: Intent): Node {
-  const { intent: _previous, leave_data: _leaves, move_options: _options, ...rest } = node;
+  const { intent: _previous, leave_data: _leaves, move_options: _options, ...withoutIntent } = node;
   const conditions = node.conditions ?? [];
-  const marked = conditions.some(({ type }) => type === draining);
-  const next: Node = { ...rest, ...(intent !== 'active' && { intent }) };
+  const hasDrainCondition = conditions.some(({ type }) => type === draining);
+  const next: Node = { ...withoutIntent, ...(intent !== 'active' && { intent }) };
   if (intent === draining) {
     if (intentOf(node) === draining) return node;
-    const { conditions: _conditions, ...others } = next;
-    const kept = conditions.filter(({ type }) => type !== draining);
-    return kept.length > 0 ? { ...others, conditions: kept } : others;
+    const { conditions: _conditions, ...withoutConditions } = next;
+    const otherConditions = conditions.filter(({ type }) => type !== draining);
+    return otherConditions.length > 0 ? { ...withoutConditions, conditions: otherConditions } : withoutConditions;
   }
   // Without the controller's condition, an operator wrote `state: draining` by hand: resets it too.
-  if (nodeStateOf(node) === draining && !marked) next.state = 'active';
+  if (nodeStateOf(node) === draining && !hasDrainCondition) next.state = 'active';
   return intentOf(node) === intent && next.state === node.state ? node : next;
 }

@@ -91,8 +91,8 @@ export function checkMachine(machine: WaitingMachine | undefined, keySha256: str
   if (machine.decision === 'rejected') return { action: 'refuse', reason: 'rejected' };
   const admission = admissionOfMachine(machine, nowMs);
   if (admission) return { action: 'admit', admission };
-  const heardMs = nowMs - (parseTimestamp(machine.announced_at) ?? Number.NEGATIVE_INFINITY);
-  return heardMs < announceIntervalMs ? { action: 'wait' } : { action: 'list', isKnown: true };
+  const sinceAnnouncedMs = nowMs - (parseTimestamp(machine.announced_at) ?? Number.NEGATIVE_INFINITY);
+  return sinceAnnouncedMs < announceIntervalMs ? { action: 'wait' } : { action: 'list', isKnown: true };
 }
 
 /**
@@ -140,8 +140,11 @@ export function isOldToken(token: JoinToken, nowMs: number): boolean {
 
 /** Checks whether a machine has been silent for long enough to be deleted. */
 export function isOldMachine(machine: WaitingMachine, nowMs: number): boolean {
-  const heardMs = Math.max(parseTimestamp(machine.announced_at) ?? 0, parseTimestamp(machine.decided_at ?? '') ?? 0);
-  return nowMs - heardMs >= (machine.decision === undefined ? dayMs : keptMs);
+  const lastActivityMs = Math.max(
+    parseTimestamp(machine.announced_at) ?? 0,
+    parseTimestamp(machine.decided_at ?? '') ?? 0,
+  );
+  return nowMs - lastActivityMs >= (machine.decision === undefined ? dayMs : keptMs);
 }
 
 /** A machine that asks to join, and the node id that it requests. */
@@ -195,7 +198,10 @@ export type JoinVerdict = { ok: true; used: JoinUse[] } | { ok: false; reason: J
 const repeatJoinMs = 10 * 60_000;
 const maxRequests = 16;
 
-/** Decides whether a machine may join. `used` is the new list of joins for the token or approval. */
+/**
+ * Decides whether a machine may join. A machine that did not get the response may repeat its join for a short time,
+ * without using the token again. The verdict's `used` is the new list of joins for the token or approval.
+ */
 export function checkJoin(admission: Admission, candidate: Candidate, node: ClaimedNode, nowMs: number): JoinVerdict {
   const { used, state } = admission;
   const { nodeId, machineId, keySha256, requestSha256 } = candidate;
@@ -205,7 +211,7 @@ export function checkJoin(admission: Admission, candidate: Candidate, node: Clai
   if (!node.declared && used.some((use) => use.node_id === nodeId && use.machine_id === machineId))
     return { ok: false, reason: 'token_used' };
   // A new request for the same key proves that the key's owner sends it, not a program that recorded the first request.
-  const before = used.find(
+  const repeatableJoin = used.find(
     (use) =>
       node.declared &&
       node.certified &&
@@ -216,9 +222,9 @@ export function checkJoin(admission: Admission, candidate: Candidate, node: Clai
       use.requests_sha256.length < maxRequests &&
       nowMs - (parseTimestamp(use.at) ?? 0) < repeatJoinMs,
   );
-  if (before) {
-    const again = { ...before, requests_sha256: [...before.requests_sha256, requestSha256] };
-    return { ok: true, used: used.map((use) => (use === before ? again : use)) };
+  if (repeatableJoin) {
+    const repeatedJoin = { ...repeatableJoin, requests_sha256: [...repeatableJoin.requests_sha256, requestSha256] };
+    return { ok: true, used: used.map((use) => (use === repeatableJoin ? repeatedJoin : use)) };
   }
   if (state !== 'open') return { ok: false, reason: `token_${state}` };
   const refusal = checkNodeId(admission, nodeId, node);
@@ -235,15 +241,15 @@ export function checkJoin(admission: Admission, candidate: Candidate, node: Clai
 
 /** Returns why a machine can't get a node id; undefined if it can. */
 export function checkNodeId(
-  { nodeId: named, replace }: Pick<Admission, 'nodeId' | 'replace'>,
+  { nodeId: admittedId, replace }: Pick<Admission, 'nodeId' | 'replace'>,
   nodeId: string,
   node: ClaimedNode,
 ): JoinRefusal | undefined {
-  if (named !== undefined && named !== nodeId) return 'node_not_named';
+  if (admittedId !== undefined && admittedId !== nodeId) return 'node_not_named';
   // After its certificate expired or was revoked, the agent keeps running but can't get a new certificate by itself.
   if (node.alive && (node.certified || !replace)) return 'node_alive';
   if (node.certified && !replace) return 'node_joined_before';
-  return node.declared && named === undefined ? 'node_declared' : undefined;
+  return node.declared && admittedId === undefined ? 'node_declared' : undefined;
 }
 
 /** Derives a node id from a host name; undefined if no character is usable. */

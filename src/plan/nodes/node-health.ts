@@ -11,7 +11,10 @@ import { faultsOf } from './unfit.ts';
 
 type HealthFacts = Pick<ClusterSnapshot, 'memory' | 'monotonicMs' | 'tables'>;
 
-/** Returns the health of all nodes, and whether so many are lost that nothing may move. */
+/**
+ * Returns the health of all nodes, and whether so many are lost that nothing may move. During such a mass loss, lost
+ * nodes count as `doubt`; otherwise a lost node becomes `failed` after its grace period.
+ */
 export function viewNodes(snapshot: HealthFacts, invalid: InvalidIndex, timings: Timings): NodeViews {
   const views = new Map<string, NodeView>();
   for (const id of [...snapshot.tables.nodes.keys()].sort()) views.set(id, viewNode(snapshot, invalid, timings, id));
@@ -28,9 +31,9 @@ export function viewNodes(snapshot: HealthFacts, invalid: InvalidIndex, timings:
   const get = (id: string): NodeView => {
     const found = views.get(id);
     if (found) return found;
-    const made = viewNode(snapshot, invalid, timings, id);
-    views.set(id, made);
-    return made;
+    const created = viewNode(snapshot, invalid, timings, id);
+    views.set(id, created);
+    return created;
   };
   return { get, known, massLoss, lostCount: lost.length };
 }
@@ -75,32 +78,33 @@ export function machineOf(tables: ClusterTables, nodeId: string): string {
 function stateAndIntentOf(node: Node | undefined): Pick<NodeView, 'intent' | 'state'> {
   if (!node) return { intent: 'active', state: 'pending' };
   const state = nodeStateOf(node);
-  const ours = (node.conditions ?? []).some((condition) => condition.type === 'draining');
-  return { state, intent: state === 'draining' && !ours ? 'draining' : intentOf(node) };
+  const hasDrainCondition = (node.conditions ?? []).some((condition) => condition.type === 'draining');
+  return { state, intent: state === 'draining' && !hasDrainCondition ? 'draining' : intentOf(node) };
 }
 
 /**
  * Sets the health of a node without a liveness key, and when that changes. A new leader first gives agents two leases
- * to return.
+ * to return. Until then, and while the cluster's record (`meta`) is invalid, no node is declared lost.
  */
 function evaluateAbsent(snapshot: HealthFacts, invalid: InvalidIndex, timings: Timings, view: NodeView): void {
   const { memory, monotonicMs } = snapshot;
-  const settledMs = memory.leaderSinceMs + 2000 * timings.lease_s;
-  const served = view.state === 'active' || view.state === 'draining';
+  const twoLeasesMs = 2 * 1000 * timings.lease_s;
+  const returnDeadlineMs = memory.leaderSinceMs + twoLeasesMs;
+  const wasInService = view.state === 'active' || view.state === 'draining';
   if (view.state === 'failed') view.health = 'failed';
-  else if (invalid.meta || monotonicMs < settledMs) {
-    view.health = served ? 'doubt' : 'new';
-    if (served && !invalid.meta) view.changesAtMs = settledMs;
+  else if (invalid.meta || monotonicMs < returnDeadlineMs) {
+    view.health = wasInService ? 'doubt' : 'new';
+    if (wasInService && !invalid.meta) view.changesAtMs = returnDeadlineMs;
   } else if (!view.entry) view.health = 'failed';
-  else if (!served) view.health = 'new';
+  else if (!wasInService) view.health = 'new';
   else {
-    const sinceMs = Math.max(
+    const graceStartMs = Math.max(
       memory.absentSinceMs.get(view.id) ?? monotonicMs,
-      settledMs,
+      returnDeadlineMs,
       memory.massLossMs ?? Number.NEGATIVE_INFINITY,
     );
     view.health = 'lost';
-    view.changesAtMs = sinceMs + 1000 * timings.node_grace_s;
+    view.changesAtMs = graceStartMs + 1000 * timings.node_grace_s;
   }
 }
 
@@ -136,27 +140,28 @@ export function lostAtMs(
  */
 export function isPlaceable(node: NodeView, driver?: DriverName): boolean {
   if (node.health !== 'alive' || node.intent !== 'active' || !node.entry) return false;
-  return whyClosed(node, driver) === undefined;
+  return whyTakesNoInstances(node, driver) === undefined;
 }
 
-const closing: ReadonlyMap<string, string> = new Map([
+const addressProblems: ReadonlyMap<string, string> = new Map([
   ['address_gone', 'lost its address'],
   ['address_refused', 'states an address that the controller refuses'],
 ]);
 
 /** Checks whether only a fault keeps a node from taking new instances of this driver. */
 export function isFaulty(node: NodeView, driver?: DriverName): boolean {
-  return node.health === 'alive' && node.intent === 'active' && whyClosed(node, driver) !== undefined;
+  return node.health === 'alive' && node.intent === 'active' && whyTakesNoInstances(node, driver) !== undefined;
 }
 
 /** Returns why a node takes no new instances, although its agent lives. */
-function whyClosed({ entry }: NodeView, driver?: DriverName): string | undefined {
-  const { conditions, joined_from: caller } = entry?.record ?? {};
+function whyTakesNoInstances({ entry }: NodeView, driver?: DriverName): string | undefined {
+  const { conditions, joined_from: unverifiedJoinAddress } = entry?.record ?? {};
   const fault = conditions && faultsOf({ conditions }, driver).find(({ closes }) => closes);
   // The engine may be down, behind a proxy that refuses, or of an unsupported version.
   if (fault?.condition.type === 'engine_unreachable') return `${fault.text}: ${fault.condition.message}`;
-  const closed = fault?.text ?? conditions?.map(({ type }) => closing.get(type)).find((text) => text !== undefined);
-  return closed ?? (caller === undefined ? undefined : 'has an address that is not verified yet');
+  const problem =
+    fault?.text ?? conditions?.map(({ type }) => addressProblems.get(type)).find((text) => text !== undefined);
+  return problem ?? (unverifiedJoinAddress === undefined ? undefined : 'has an address that is not verified yet');
 }
 
 /** Returns why a node takes no new instances. */
@@ -168,5 +173,5 @@ export function whyNotPlaceable(view: NodeView): string {
   if (view.health === 'doubt') return 'may be lost: its agent does not report';
   if (view.health === 'unknown') return 'has an invalid record or liveness key';
   if (view.intent !== 'active') return view.intent === 'draining' ? 'is draining' : 'is cordoned';
-  return whyClosed(view) ?? 'takes new instances';
+  return whyTakesNoInstances(view) ?? 'takes new instances';
 }

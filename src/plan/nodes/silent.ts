@@ -14,17 +14,17 @@ export function withoutOverdue(all: readonly ParsedEntry[], nowMs: number, isSto
   if (isStoreFull) return [...all];
   const nodes = byId(all, 'node');
   // Agents vary the pause by a tenth.
-  const dueMs = 1100 * timingsOf(validRecordsOf(all, 'cluster')[0]).heartbeat_s + toleratedMs;
+  const maxHeartbeatAgeMs = 1100 * timingsOf(validRecordsOf(all, 'cluster')[0]).heartbeat_s + toleratedMs;
   const reports = all.flatMap((entry) =>
     entry.ok && entry.kind === 'node-report' ? { id: keyIdsOf(entry).join(), ...entry.entry } : [],
   );
   const overdue = new Set<string>();
   // A report is no older than those that were written before it, whatever its own clock says.
-  let writtenMs = 0;
+  let newestHeartbeatMs = 0;
   for (const { id, record } of reports.sort((a, b) => a.modRevision - b.modRevision)) {
     if (nodes.get(id)?.conditions?.some(({ type }) => type === 'clock_off')) continue;
-    writtenMs = Math.max(writtenMs, parseTimestamp(record.last_heartbeat) ?? nowMs);
-    if (nowMs - writtenMs > dueMs) overdue.add(id);
+    newestHeartbeatMs = Math.max(newestHeartbeatMs, parseTimestamp(record.last_heartbeat) ?? nowMs);
+    if (nowMs - newestHeartbeatMs > maxHeartbeatAgeMs) overdue.add(id);
   }
   return all.filter((entry) => entryKindOf(entry) !== 'liveness' || !overdue.has(keyIdsOf(entry).join()));
 }
@@ -32,6 +32,6 @@ export function withoutOverdue(all: readonly ParsedEntry[], nowMs: number, isSto
 /** Returns the nodes that have had an agent, and have no liveness. */
 export function silentNodes(all: readonly ParsedEntry[]): Set<string> {
   const liveness = byId(all, 'liveness');
-  const served = validRecordsOf(all, 'node').filter((node) => nodeStateOf(node) !== 'pending');
-  return new Set(served.flatMap(({ node_id: id }) => (liveness.has(id) ? [] : id)));
+  const startedNodes = validRecordsOf(all, 'node').filter((node) => nodeStateOf(node) !== 'pending');
+  return new Set(startedNodes.flatMap(({ node_id: id }) => (liveness.has(id) ? [] : id)));
 }

@@ -38,7 +38,11 @@ export interface AddressVerdict {
  */
 const containerRanges = [defaultNetworkPool, '172.17.0.0/16'].flatMap((cidr) => parseSubnet(cidr) ?? []);
 
-/** Decides whether a node gets the address that it states; undefined if it states none that needs a decision. */
+/**
+ * Decides whether a node gets the address that it states after a join or a move; undefined if it states none that needs
+ * a decision. Unless the node joined from that address, a connection to its agent there must verify it: until then the
+ * outcome is `unknown`.
+ */
 export function checkAddress(
   tables: ClusterTables,
   node: Node,
@@ -49,16 +53,16 @@ export function checkAddress(
   const isMove = moved?.from === node.ip && normalizedIp(moved.to) !== normalizedIp(node.ip);
   if (!isMove && node.joined_from === undefined) return undefined;
   const address = normalizedIp(isMove ? moved.to : node.ip) ?? '';
-  const caller = isMove ? undefined : normalizedIp(node.joined_from ?? '');
-  const refusal = whyAddressIsRefused(tables, facts, address, caller);
+  const joinedFrom = isMove ? undefined : normalizedIp(node.joined_from ?? '');
+  const refusal = whyAddressIsRefused(tables, facts, address, joinedFrom);
   if (refusal) return { address, outcome: refusal };
   // The node's own connection came from there.
-  if (caller === address) return { address, outcome: 'accepted' };
+  if (joinedFrom === address) return { address, outcome: 'accepted' };
   if (port === undefined) return { address, outcome: 'no_api' };
-  const last = facts.connections.get(node.node_id);
+  const lastConnection = facts.connections.get(node.node_id);
   const connect = { host: address, port };
-  if (last?.host !== address || last.port !== port) return { address, outcome: 'unknown', connect };
-  return { address, outcome: last.isThere ? 'accepted' : 'not_there', connect };
+  if (lastConnection?.host !== address || lastConnection.port !== port) return { address, outcome: 'unknown', connect };
+  return { address, outcome: lastConnection.isThere ? 'accepted' : 'not_there', connect };
 }
 
 /** Returns why a node may not have this address. `caller`: the address from which the machine has joined. */
@@ -107,7 +111,7 @@ function isInContainerRange(address: string, machines: readonly string[]): boole
 export function withAddress(node: Node, verdict: AddressVerdict | undefined, nowMs: number): Node {
   if (verdict?.outcome === 'unknown') return node;
   const { conditions: before = [], ...rest } = node;
-  const refused =
+  const refusals =
     !verdict || verdict.outcome === 'accepted'
       ? []
       : [
@@ -116,8 +120,8 @@ export function withAddress(node: Node, verdict: AddressVerdict | undefined, now
             ...explain('address_refused', { address: verdict.address, cause: verdict.outcome }),
           },
         ];
-  const mine = refused.map((condition) => ({ ...condition, since: timestamp(nowMs) }));
-  const conditions = mergeConditions(before, mine, (type) => type === 'address_refused');
+  const datedRefusals = refusals.map((condition) => ({ ...condition, since: timestamp(nowMs) }));
+  const conditions = mergeConditions(before, datedRefusals, (type) => type === 'address_refused');
   const next: Node = { ...rest, ...(conditions.length > 0 && { conditions }) };
   if (verdict?.outcome !== 'accepted') return next;
   const { joined_from: _caller, ...verified } = next;

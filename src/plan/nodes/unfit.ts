@@ -36,8 +36,8 @@ export function faultsOf({ conditions = [] }: Reported, driver?: DriverName): Fa
   return conditions.flatMap((condition) => {
     const { details, reason, type } = condition;
     const kind = kinds.get(`${type}/${reason}`) ?? kinds.get(type);
-    const isOthers = type === 'engine_unreachable' && driver !== undefined && details?.['driver'] !== driver;
-    return kind && !isOthers ? { ...kind, condition } : [];
+    const isOtherEngine = type === 'engine_unreachable' && driver !== undefined && details?.['driver'] !== driver;
+    return kind && !isOtherEngine ? { ...kind, condition } : [];
   });
 }
 

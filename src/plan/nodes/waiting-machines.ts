@@ -16,12 +16,16 @@ const bySender = (machines: readonly WaitingMachine[]): Map<string, WaitingMachi
 const latestFirst = (machines: readonly WaitingMachine[]): WaitingMachine[] =>
   machines.toSorted((a, b) => (parseTimestamp(b.announced_at) ?? 0) - (parseTimestamp(a.announced_at) ?? 0));
 
-/** Returns the machine that must leave the list before one that asks from `remote` can enter it. */
+/**
+ * Returns the machine that must leave the list before one that asks from the address `remote` can enter it; undefined
+ * if there is room. It is the longest silent machine of the same sender, if that sender is at its limit, or else of the
+ * sender with the most machines.
+ */
 export function machineToReplace(listed: readonly WaitingMachine[], remote: string): WaitingMachine | undefined {
   const waiting = listed.filter(({ decision }) => decision === undefined);
   const senders = bySender(waiting);
-  const own = senders.get(senderOf(remote)) ?? [];
-  if (own.length >= maxOfSender) return latestFirst(own).at(-1);
+  const ofSameSender = senders.get(senderOf(remote)) ?? [];
+  if (ofSameSender.length >= maxOfSender) return latestFirst(ofSameSender).at(-1);
   if (waiting.length < maxWaiting) return undefined;
   const [busiest = []] = [...senders.values()].sort((a, b) => b.length - a.length);
   return latestFirst(busiest).at(-1);

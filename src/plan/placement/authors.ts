@@ -3,7 +3,10 @@ import type { Node, Service, Volume } from '#model/core/generated.ts';
 import { authorRefusal, type PolicyRefusal } from '#plan/grants/node-policy.ts';
 import { allows } from './constraints.ts';
 
-/** Returns why a service needs a node that refuses its author; undefined if it does not. `volumes`: its own. */
+/**
+ * Returns why a service can't run on nodes whose policy refuses services that a deployer wrote: all its allowed nodes
+ * refuse it, or a node with one of its `volumes` does. Undefined if there is no such conflict.
+ */
 export function findAuthorConflict(
   service: Service,
   nodes: readonly Node[],

@@ -38,14 +38,18 @@ export class ClusterUsage {
   placed = true;
   readonly #uses = new Map<string, NodeUse>();
   readonly #machines = new Map<string, MachinePorts>();
-  readonly #homeless = new Set<number>();
+  readonly #portsOnUnknownMachines = new Set<number>();
   readonly #services = new Map<string, Held>();
   readonly #checkpoint = new Checkpoint();
 
   constructor(snapshot: ClusterSnapshot, nodes: NodeViews) {
     for (const view of nodes.known) {
       const node = view.entry?.record;
-      if (node) this.#uses.set(view.id, useOf(snapshot, this.#machines, this.#homeless, view, node, this.#checkpoint));
+      if (node)
+        this.#uses.set(
+          view.id,
+          createNodeUse(snapshot, this.#machines, this.#portsOnUnknownMachines, view, node, this.#checkpoint),
+        );
     }
     this.fleet = {
       uses: [...this.#uses.values()],
@@ -57,22 +61,25 @@ export class ClusterUsage {
       },
     };
     const { assignments, instances } = snapshot.tables;
-    const recalled = recalledBy(snapshot);
-    for (const name of new Set([...assignments.keys(), ...instances.keys(), ...recalled.keys()]))
-      this.#add(snapshot, name, recalled.get(name));
+    const lastValid = lastValidAssignments(snapshot);
+    for (const name of new Set([...assignments.keys(), ...instances.keys(), ...lastValid.keys()]))
+      this.#add(snapshot, name, lastValid.get(name));
   }
 
   /** Replaces the usage of some services. */
   renew(snapshot: ClusterSnapshot, names: readonly string[]): void {
-    const recalled = recalledBy(snapshot);
+    const lastValid = lastValidAssignments(snapshot);
     for (const name of names) {
       this.#drop(name);
-      this.#add(snapshot, name, recalled.get(name));
+      this.#add(snapshot, name, lastValid.get(name));
     }
   }
 
-  /** Adds what a service's assignments use, and its instances that have no assignment. */
-  #add({ memory, tables }: ClusterSnapshot, name: string, recalled: readonly Assignment[] = []): void {
+  /**
+   * Adds what a service's assignments use, and its instances that have no assignment. `lastValid`: the last valid state
+   * of its assignments that are now broken.
+   */
+  #add({ memory, tables }: ClusterSnapshot, name: string, lastValid: readonly Assignment[] = []): void {
     const existing = [...(tables.assignments.get(name)?.values() ?? [])].map(({ record }) => record);
     const instances = [...(tables.instances.get(name)?.values() ?? [])].map(({ record }) => record);
     const isAssigned = ({ instance_id, node_id, service }: ServiceInstance): boolean => {
@@ -80,7 +87,7 @@ export class ClusterUsage {
       return tables.assignments.get(service)?.has(key) === true || memory.recall.assignments.has(key);
     };
     const held: Held = {
-      assignments: [...existing, ...recalled],
+      assignments: [...existing, ...lastValid],
       instances: instances.filter((record) => !isAssigned(record)),
     };
     for (const record of held.assignments) this.#addAssignment(tables, record);
@@ -118,7 +125,8 @@ export class ClusterUsage {
       const node = view.entry?.record;
       if (!use || !node) return false;
       // The machine may also come from the agent's liveness record.
-      if (use.view.machine !== view.machine || (use.node !== node && !holdsAlike(use, node))) return false;
+      if (use.view.machine !== view.machine || (use.node !== node && !hasSameAddressesAndPorts(use, node)))
+        return false;
       use.view = view;
       use.node = node;
     }
@@ -127,7 +135,7 @@ export class ClusterUsage {
 
   #addAssignment(tables: ClusterTables, record: Assignment): void {
     const use = this.#uses.get(record.node_id);
-    if (!use) return eachPort(record, (addr, port) => this.#addUnknown(tables, record.node_id, addr, port));
+    if (!use) return eachPort(record, (addr, port) => this.#takePortOfUnknownNode(tables, record.node_id, addr, port));
     countAssignment(use, record, 1);
     shareLocal(use, record.service, record.mesh, [localAddressOf(use, record.service, record.run)]);
   }
@@ -150,19 +158,21 @@ export class ClusterUsage {
     }
     const pairs = portPairsOf(record);
     const ports = [...pairs.map(({ app }) => app), local.control, ...(local.upstreams ?? []).map(({ bind }) => bind)];
-    for (const port of ports) if (port !== undefined) this.#addUnknown(tables, record.node_id, '127.0.0.1', port);
-    for (const { mesh } of pairs) if (mesh !== undefined) this.#addUnknown(tables, record.node_id, record.ip, mesh);
+    for (const port of ports)
+      if (port !== undefined) this.#takePortOfUnknownNode(tables, record.node_id, '127.0.0.1', port);
+    for (const { mesh } of pairs)
+      if (mesh !== undefined) this.#takePortOfUnknownNode(tables, record.node_id, record.ip, mesh);
   }
 
   /**
    * Takes a port on a node whose record is broken or missing. If its machine is unknown, the port is taken on all
    * machines.
    */
-  #addUnknown(tables: ClusterTables, nodeId: string, addr: string, port: number): void {
+  #takePortOfUnknownNode(tables: ClusterTables, nodeId: string, addr: string, port: number): void {
     this.placed = false;
     const ports = this.#machines.get(machineOf(tables, nodeId));
     if (ports) ports.take(addr, port);
-    else this.#homeless.add(port);
+    else this.#portsOnUnknownMachines.add(port);
   }
 
   /** Starts a plan, which may change the fleet; `restore` reverts its changes. */
@@ -177,16 +187,17 @@ export class ClusterUsage {
 }
 
 /** Returns the last valid state of assignments that are now broken, by service: their instances still run. */
-function recalledBy({ memory }: ClusterSnapshot): Map<string, Assignment[]> {
+function lastValidAssignments({ memory }: ClusterSnapshot): Map<string, Assignment[]> {
   return Map.groupBy(memory.recall.assignments.values(), ({ service }) => service);
 }
 
 /** Checks whether the instances on a node use the same addresses and ports after a change of its record. */
-function holdsAlike({ node: before, range }: NodeUse, node: Node): boolean {
+function hasSameAddressesAndPorts({ node: before, range }: NodeUse, node: Node): boolean {
   const { from, to } = portRangeOf(node);
   return appAddrOf(before) === appAddrOf(node) && before.ip === node.ip && range.from === from && range.to === to;
 }
 
+/** Releases the local ports that the instances of a service share on a node. */
 function dropShared(use: NodeUse, service: string): void {
   for (const [addr, ports] of use.shared.get(service)?.held ?? [])
     for (const port of ports) use.ports.release(addr, port);
@@ -194,10 +205,10 @@ function dropShared(use: NodeUse, service: string): void {
 }
 
 /** Returns the empty usage of a node. The nodes of one machine share their ports through `machines`. */
-function useOf(
+function createNodeUse(
   snapshot: ClusterSnapshot,
   machines: Map<string, MachinePorts>,
-  homeless: ReadonlySet<number>,
+  portsOnUnknownMachines: ReadonlySet<number>,
   view: NodeView,
   node: Node,
   checkpoint: Checkpoint,
@@ -206,7 +217,7 @@ function useOf(
   if (!ports) {
     const avoided = snapshot.memory.avoidedPorts.get(view.machine) ?? new Map<number, number>();
     const stillAvoided = [...avoided].filter(([, untilMs]) => untilMs > snapshot.monotonicMs).map(([port]) => port);
-    ports = new MachinePorts(stillAvoided, homeless, checkpoint);
+    ports = new MachinePorts(stillAvoided, portsOnUnknownMachines, checkpoint);
     machines.set(view.machine, ports);
   }
   return {
@@ -227,7 +238,8 @@ function useOf(
 }
 
 /**
- * Takes the local ports that the instances of a service on a node share. If there are several, the lowest one counts.
+ * Takes the control port and the upstream ports that the instances of a service share on a node, at each of
+ * `addresses`. If instances disagree about a port, all are taken, and the lowest becomes the shared one.
  */
 function shareLocal(
   use: NodeUse,

@@ -107,8 +107,8 @@ export function ownAffinities({ placement }: Pick<Service, 'placement'>): readon
  */
 export function imposedAffinities({ invalid, services }: ClusterTables): Map<string, Affinity[]> {
   const imposed = new Map<string, Affinity[]>();
-  const frozen = [...invalid.values()].flatMap(({ service }) => service ?? []);
-  for (const record of [...services.values()].map((entry) => entry.record).concat(frozen))
+  const fromInvalidRecords = [...invalid.values()].flatMap(({ service }) => service ?? []);
+  for (const record of [...services.values()].map((entry) => entry.record).concat(fromInvalidRecords))
     for (const { isNegated, service } of ownAffinities(record)) {
       const mayImpose = record.stack === undefined || record.stack === services.get(service)?.record.stack;
       if (isNegated && mayImpose)

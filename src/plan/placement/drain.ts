@@ -19,10 +19,13 @@ export interface LeftOver {
   broken?: string;
 }
 
-/** Returns the remaining instances on each node in `concerns`. */
-export function leftOnNodes(tables: ClusterTables, concerns: ReadonlySet<string>): Map<string, LeftOver[]> {
+/**
+ * Returns the remaining instances on each node in `nodeIds`. It merges instance records and assignments, including
+ * invalid ones.
+ */
+export function leftOnNodes(tables: ClusterTables, nodeIds: ReadonlySet<string>): Map<string, LeftOver[]> {
   const remainingByNode = new Map<string, Map<string, LeftOver>>(
-    [...concerns].map((node) => [node, new Map<string, LeftOver>()]),
+    [...nodeIds].map((node) => [node, new Map<string, LeftOver>()]),
   );
   const add = (node: string, leftover: LeftOver): void => {
     const row = remainingByNode.get(node);
@@ -39,19 +42,19 @@ export function leftOnNodes(tables: ClusterTables, concerns: ReadonlySet<string>
   for (const row of tables.assignments.values())
     for (const { record } of row.values())
       add(record.node_id, { service: record.service, instance: record.instance_id, record: undefined });
-  const unplaced: InvalidRecord[] = [];
+  const brokenInstances: InvalidRecord[] = [];
   for (const broken of tables.invalid.values()) {
     const { service = '', instance_id: instance = '', node_id: node } = broken.ids;
     if (broken.kind === 'assignment')
       add(node ?? '', { service, instance, record: undefined, broken: 'its assignment is invalid' });
-    else if (broken.kind === 'instance') unplaced.push(broken);
+    else if (broken.kind === 'instance') brokenInstances.push(broken);
   }
-  for (const broken of unplaced) {
+  for (const broken of brokenInstances) {
     const { service = '', instance_id: instance = '' } = broken.ids;
     const nodes = possibleNodesOf(tables, broken);
-    const where = nodes.length > 0 ? nodes : [...concerns];
-    const what = nodes.length > 0 ? 'its record is invalid' : 'its record is invalid, so its node is unknown';
-    for (const node of where) add(node, { service, instance, record: undefined, broken: what });
+    const affectedNodes = nodes.length > 0 ? nodes : [...nodeIds];
+    const problem = nodes.length > 0 ? 'its record is invalid' : 'its record is invalid, so its node is unknown';
+    for (const node of affectedNodes) add(node, { service, instance, record: undefined, broken: problem });
   }
   return new Map([...remainingByNode].map(([node, row]) => [node, [...row.values()].sort(byName)]));
 }
@@ -109,6 +112,6 @@ export function whyStillOnNode(
   const blocked = (tables.statuses.get(service)?.record.blocked ?? []).filter(
     ({ slot }) => slot === undefined || slot === record.slot,
   );
-  const [own] = [...blocked].sort((a, b) => Number(a.slot === undefined) - Number(b.slot === undefined));
-  return own ?? explain('replacement_pending');
+  const [mostSpecific] = [...blocked].sort((a, b) => Number(a.slot === undefined) - Number(b.slot === undefined));
+  return mostSpecific ?? explain('replacement_pending');
 }

@@ -43,17 +43,21 @@ function useText(record: Assignment, node: Node, { addr, port, protocol = 'tcp' 
   const route = mesh.streams?.find((stream) => isSamePort(machinePortOf(stream), { addr, port, protocol }));
   if (route) return `a route of ${route.service}`;
   if (protocol === 'udp') return undefined;
-  const meets = (other: string | undefined): boolean =>
+  const overlapsAddress = (other: string | undefined): boolean =>
     other === addr || (other !== undefined && [other, addr].includes('0.0.0.0'));
   if (
-    meets(app && heldAddressOf(record.run, app.addr)) &&
+    overlapsAddress(app && heldAddressOf(record.run, app.addr)) &&
     app &&
     [app.port, ...extra.map((port) => port.app_port)].includes(port)
   )
     return id;
-  if (mesh.bind && meets(mesh.bind.addr) && [mesh.bind.port, ...extra.map((port) => port.mesh_port)].includes(port))
+  if (
+    mesh.bind &&
+    overlapsAddress(mesh.bind.addr) &&
+    [mesh.bind.port, ...extra.map((port) => port.mesh_port)].includes(port)
+  )
     return `the sidecar of ${id}`;
-  if (!meets(localAddressOf({ node }, service, record.run))) return undefined;
+  if (!overlapsAddress(localAddressOf({ node }, service, record.run))) return undefined;
   if (mesh.control === port) return `the sidecar of ${service}`;
   return (mesh.upstreams ?? []).some(({ bind }) => bind === port) ? `an upstream of ${service}` : undefined;
 }

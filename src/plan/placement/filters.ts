@@ -57,7 +57,7 @@ interface Filter {
 export const filters = {
   active: {
     scope: 'service',
-    fits: ({ view }, request) => isPlaceable(seenBy(request, view), request.driver),
+    fits: ({ view }, request) => isPlaceable(viewForRequest(request, view), request.driver),
     lack: (_request, refused) => {
       // The list of nodes shows these as active and alive.
       const closed = refused.filter(({ view }) => view.health === 'alive' && view.intent === 'active').slice(0, 3);
@@ -65,7 +65,7 @@ export const filters = {
       return `take new instances${causes && ` (${causes})`}`;
     },
     explain: ({ view }, request) =>
-      reasonOf('node_closed', { node: view.id, problem: whyNotPlaceable(seenBy(request, view)) }),
+      reasonOf('node_closed', { node: view.id, problem: whyNotPlaceable(viewForRequest(request, view)) }),
     relax: (search) => changeNodes(search, ({ view }) => ({ view: inService(view) })),
   },
   driver: {
@@ -287,7 +287,8 @@ function inService(view: NodeView): NodeView {
 
 // ---------------------------------------------------------------- testing
 
-function seenBy({ ignoresIntent }: PlacementRequest, view: NodeView): NodeView {
+/** Returns the node as active if the request ignores cordons and drains. */
+function viewForRequest({ ignoresIntent }: PlacementRequest, view: NodeView): NodeView {
   return ignoresIntent ? { ...view, intent: 'active' } : view;
 }
 
@@ -312,8 +313,8 @@ export function lacksImage({ arch, images }: Node, { image = '' }: Run, senders:
 }
 
 /**
- * Returns a marked copy on which the agent would not start the instance, unless a record names it: then its move soon
- * ends the mark.
+ * Returns the name of an outdated or incomplete copy of the instance's volume on a node: the agent would not start the
+ * instance on it. A copy that a volume record names does not count, as its move soon removes the mark.
  */
 export function markedCopyOn(
   node: Node,
@@ -331,7 +332,9 @@ export function nodePolicyRefusal({ policy }: Pick<Node, 'policy'>, request: Pol
   return policyRefusal(policy, byName);
 }
 
-/** Describes the fields of a node that a constraint reads, for a message. */
+/**
+ * Describes the fields of a node that a constraint reads, for a message; its labels if the constraint names no field.
+ */
 function factsFor(constraint: string, node: Node): string[] {
   const pairs = (values: object = {}): string[] => Object.entries(values).map(([name, value]) => `${name}=${value}`);
   const { arch, capacity, devices, hostname, labels, node_id: id, roles, system } = node;
@@ -365,15 +368,15 @@ function either(texts: readonly string[]): string {
 export function missingPort(use: NodeUse, request: PlacementRequest): PortAt | undefined {
   const { meshMode, run, service, upstreams } = request;
   const appAddr = heldAddressOf(run, meshMode === 'none' ? use.node.ip : appAddrOf(use.node));
-  const taken = hostPortsOf(request).find((port) => !use.ports.isFree(appAddr, port));
-  if (taken !== undefined) return { addr: appAddr, port: taken };
-  const published = machinePortsOf(run).find((port) => !use.ports.isFree(port.addr, portKeyOf(port)));
-  if (published) return published;
+  const takenHostPort = hostPortsOf(request).find((port) => !use.ports.isFree(appAddr, port));
+  if (takenHostPort !== undefined) return { addr: appAddr, port: takenHostPort };
+  const takenPublishedPort = machinePortsOf(run).find((port) => !use.ports.isFree(port.addr, portKeyOf(port)));
+  if (takenPublishedPort) return takenPublishedPort;
   const addr = localAddressOf(use, service, run);
-  const bind = upstreams.find(
+  const takenBind = upstreams.find(
     (upstream) => upstream.bind !== undefined && !mayShare(use, service, addr, upstream.bind),
   )?.bind;
-  return bind === undefined ? undefined : { addr, port: bind };
+  return takenBind === undefined ? undefined : { addr, port: takenBind };
 }
 
 /** Returns how many ports must be allocated. The instances of a service on one node share the ports for its calls. */

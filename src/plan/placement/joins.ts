@@ -14,7 +14,7 @@ export type Home = SharedHome | { node: string; joins: string; isOptional?: true
 type Joiner = Subject & { run: Run | undefined };
 
 /** Returns the instances of a service that stay, the lowest slot first; in a slot, the successor first. */
-function stayingOf(context: PlanContext, service: string): ServiceInstance[] {
+function stayingInstancesOf(context: PlanContext, service: string): ServiceInstance[] {
   return [...(context.snapshot.tables.instances.get(service)?.values() ?? [])]
     .filter(
       ({ record }) =>
@@ -27,38 +27,46 @@ function stayingOf(context: PlanContext, service: string): ServiceInstance[] {
     .map(({ record }) => record);
 }
 
-/** Checks whether other services join the instance of this slot. */
+/**
+ * Checks whether other services join the instance of this slot: its service is in a join group, and no lower slot runs.
+ */
 function isJoined(context: PlanContext, { service, slot }: Subject): boolean {
   return (
     context.joinedWith(service).length > 0 &&
-    stayingOf(context, service).every((instance) => (instance.slot ?? 0) >= slot)
+    stayingInstancesOf(context, service).every((instance) => (instance.slot ?? 0) >= slot)
   );
 }
 
 /** Returns the volume and node that bind another service of the group, if any. */
 function dataOfGroup(context: PlanContext, service: string): { node: string; volume: string } | undefined {
   for (const { name, run } of context.joinedWith(service).filter((service) => replicasOf(service) > 0)) {
-    const home = dataHomeOf(context, { service: name, slot: stayingOf(context, name)[0]?.slot ?? 0, run });
+    const home = dataHomeOf(context, { service: name, slot: stayingInstancesOf(context, name)[0]?.slot ?? 0, run });
     if (home && 'node' in home && !home.isOptional) return home;
   }
   return undefined;
 }
 
 /**
- * Returns where the next instance of a slot runs, considering joins. `own`: where its own volumes require or prefer it.
+ * Returns where the next instance of a slot runs. `volumeHome`, which its own volumes give, wins unless it is only a
+ * preference. Otherwise a joiner follows its target; a target goes to the data of its group, or else prefers the node
+ * of another member.
  */
-export function joinedHomeOf(context: PlanContext, subject: Joiner, own: SharedHome | undefined): Home | undefined {
-  if (own && !('isOptional' in own)) return own;
+export function joinedHomeOf(
+  context: PlanContext,
+  subject: Joiner,
+  volumeHome: SharedHome | undefined,
+): Home | undefined {
+  if (volumeHome && !('isOptional' in volumeHome)) return volumeHome;
   const joins = subject.run?.join?.service;
   if (joins !== undefined) {
-    const [target] = stayingOf(context, joins);
-    return target ? { node: target.node_id, joins } : own;
+    const [target] = stayingInstancesOf(context, joins);
+    return target ? { node: target.node_id, joins } : volumeHome;
   }
-  if (!isJoined(context, subject)) return own;
-  const [beside] = context.joinedWith(subject.service).flatMap(({ name }) => stayingOf(context, name));
+  if (!isJoined(context, subject)) return volumeHome;
+  const [groupInstance] = context.joinedWith(subject.service).flatMap(({ name }) => stayingInstancesOf(context, name));
   return (
     dataOfGroup(context, subject.service) ??
-    (beside ? { node: beside.node_id, joins: beside.service, isOptional: true } : own)
+    (groupInstance ? { node: groupInstance.node_id, joins: groupInstance.service, isOptional: true } : volumeHome)
   );
 }
 
@@ -66,7 +74,7 @@ export function joinedHomeOf(context: PlanContext, subject: Joiner, own: SharedH
 export function whyApart(context: PlanContext, subject: Joiner, node: string): string | undefined {
   const joins = subject.run?.join?.service;
   if (joins !== undefined) {
-    const nodes = stayingOf(context, joins).map((instance) => instance.node_id);
+    const nodes = stayingInstancesOf(context, joins).map((instance) => instance.node_id);
     return nodes.length === 0 || nodes.includes(node) ? undefined : `it joins ${joins}, which runs on node ${nodes[0]}`;
   }
   const data = isJoined(context, subject) ? dataOfGroup(context, subject.service) : undefined;

@@ -12,23 +12,23 @@ export function placementConditions(context: PlanContext, service: Service): Rep
   if (!service.placement?.constraints || !service.run) return [];
   const instancesOf = (name: string): ServiceInstance[] =>
     [...(snapshot.tables.instances.get(name)?.values() ?? [])].map(({ record }) => record);
-  const own = instancesOf(service.name).filter(
+  const running = instancesOf(service.name).filter(
     (instance) => desiredOf(instance) === 'running' && instance.state !== 'gone' && !instance.pinned,
   );
-  const ids = [...new Set(own.map(({ node_id: id }) => id))].sort();
-  const failed = ids.flatMap((id) => {
+  const nodeIds = [...new Set(running.map(({ node_id: id }) => id))].sort();
+  const failedConstraints = nodeIds.flatMap((id) => {
     const node = nodes.get(id).entry?.record;
     const { problem, text = '' } = (node && unmetConstraint(service.placement, node)) ?? {};
     return problem === undefined ? [] : [{ node: id, constraint: text, problem }];
   });
-  const unmet = ownAffinities(service).flatMap((affinity) => {
-    const theirs = new Set(instancesOf(affinity.service).map(({ node_id: id }) => id));
-    const node = ids.find((id) => !isMet(affinity, { has: () => theirs.has(id) }));
+  const unmetAffinities = ownAffinities(service).flatMap((affinity) => {
+    const nodesOfOther = new Set(instancesOf(affinity.service).map(({ node_id: id }) => id));
+    const node = nodeIds.find((id) => !isMet(affinity, { has: () => nodesOfOther.has(id) }));
     return node === undefined ? [] : [{ node, [affinity.isNegated ? 'apart' : 'beside']: affinity.service }];
   });
   const reasons = [
-    ...failed.slice(0, 1).map((details) => explain('constraint_failed', details)),
-    ...unmet.slice(0, 1).map((details) => explain('affinity_unmet', details)),
+    ...failedConstraints.slice(0, 1).map((details) => explain('constraint_failed', details)),
+    ...unmetAffinities.slice(0, 1).map((details) => explain('affinity_unmet', details)),
   ];
   return reasons.map((reason) => ({ type: reason.reason, ...reason, key: context.key('service', service.name) }));
 }

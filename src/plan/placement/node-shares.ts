@@ -9,7 +9,10 @@ import type { PlacementRequest } from './request.ts';
 /** The subnets of the default size in `docker.network_pool`. */
 const bridgesOfNode = 1024;
 
-/** Returns the share that one more instance would exceed on a node. `newPorts`: how many must be allocated for it. */
+/**
+ * Returns the stack's limit of services or ports per node that one more instance would exceed; undefined if it fits, or
+ * needs no more ports than its predecessor there. `newPorts`: how many must be allocated for it.
+ */
 export function exceededShare(use: NodeUse, request: PlacementRequest, newPorts: number): Share | undefined {
   const { ownPorts, predecessors, run, service, stack } = request;
   const fixedPorts = countInRange(use.range, hostPortsOf(request), run);

@@ -103,6 +103,7 @@ export function sharedPorts(use: NodeUse, service: string): SharedPorts {
   return ports;
 }
 
+/** Saves a node's usage in the checkpoint before it changes, so that the changes of the plan can be reverted. */
 function saveUse(use: NodeUse): void {
   use.checkpoint.save(use, () => {
     const { cpu, instances, memory, node } = use;

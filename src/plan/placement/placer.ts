@@ -80,7 +80,7 @@ export class Placer {
   /**
    * Result of the last call. It returns to its heap with the next call, as the caller counts the instance in between.
    */
-  #taken: Candidate | undefined;
+  #lastChosen: Candidate | undefined;
 
   /**
    * Prepares the candidates for a service. `slots`: the node of the instance that stays in each slot; without it, all
@@ -120,24 +120,28 @@ export class Placer {
           instancesOnNode,
         });
     }
-    for (const node of slots?.values() ?? []) this.#count(this.#stayingByNode.get(node), 1);
+    for (const node of slots?.values() ?? []) this.#countStaying(this.#stayingByNode.get(node), 1);
   }
 
-  /** Chooses the node for one instance. The caller must add the instance to the fleet before the next call. */
+  /**
+   * Chooses the node for one instance. The caller must add the instance to the fleet before the next call. A
+   * replacement may get no node and no reason: then it waits for a better node that is about to have room.
+   */
   place(request: PlacementRequest): Placement {
     this.#hasFixedPorts = hasFixedPorts(request);
     const replaced = this.#stayingByNode.get(this.#slots?.get(request.slot) ?? '');
-    if (replaced) this.#reorder();
-    this.#count(replaced, -1);
+    if (replaced) this.#discardOrder();
+    // The slot's present instance must not count against its own successor. The slot is counted again below.
+    this.#countStaying(replaced, -1);
     const { boundTo, isPatient, replaces } = request;
     const best =
-      (boundTo === undefined ? this.#ownOrBest(request, replaced) : this.#bound(request, boundTo)) ??
-      this.#beside(request);
+      (boundTo === undefined ? this.#currentOrBest(request, replaced) : this.#requiredNode(request, boundTo)) ??
+      this.#besideReplaced(request);
     const mayWait = isPatient && boundTo === undefined && replaced !== undefined && replaces.length > 0;
-    const isEarly = best !== undefined && mayWait && this.#hasBetterSoon(best, request);
-    this.#count(isEarly ? replaced : (best?.staying ?? replaced), 1);
-    if (isEarly) {
-      this.#reorder();
+    const waitsForBetterNode = best !== undefined && mayWait && this.#hasBetterSoon(best, request);
+    this.#countStaying(waitsForBetterNode ? replaced : (best?.staying ?? replaced), 1);
+    if (waitsForBetterNode) {
+      this.#discardOrder();
       return { ok: false, lacksPorts: false };
     }
     if (!best) return this.#refused(request);
@@ -155,7 +159,7 @@ export class Placer {
     const own = this.#candidates.find(({ use }) => use.view.id === node);
     if (!own) return [];
     const isEnough = (order: number): boolean => (degree === 'better' ? order < 0 : order <= 0);
-    this.#count(own.staying, -leaving);
+    this.#countStaying(own.staying, -leaving);
     const found = this.#candidates
       .filter(
         (candidate) =>
@@ -164,19 +168,19 @@ export class Placer {
           failedFilterOf(candidate, request) === undefined,
       )
       .sort((a, b) => this.#compare(a, b, request));
-    this.#count(own.staying, leaving);
+    this.#countStaying(own.staying, leaving);
     return found.map(({ use }) => use);
   }
 
   /** Stops counting the instance of a slot that ends without a successor. */
   dropSlot(slot: number): void {
-    this.#count(this.#stayingByNode.get(this.#slots?.get(slot) ?? ''), -1);
+    this.#countStaying(this.#stayingByNode.get(this.#slots?.get(slot) ?? ''), -1);
     this.#slots?.delete(slot);
-    this.#reorder();
+    this.#discardOrder();
   }
 
   /** Discards the sorted candidates, as one node has become better or worse. */
-  #reorder(): void {
+  #discardOrder(): void {
     if (this.#order?.isEmpty === false) this.#order = undefined;
   }
 
@@ -198,13 +202,14 @@ export class Placer {
     return candidate ? 2 * candidate.staying.count + Number(failedFilterOf(candidate, request) === undefined) : 0;
   }
 
-  #count(staying: StayingInstances | undefined, change: number): void {
+  #countStaying(staying: StayingInstances | undefined, change: number): void {
     if (!staying) return;
     staying.count += change;
     staying.group.count += change;
   }
 
-  #bound(request: PlacementRequest, node: string): Candidate | undefined {
+  /** Returns the only node that the instance may run on, if it passes the filters. */
+  #requiredNode(request: PlacementRequest, node: string): Candidate | undefined {
     // The node's position changes when the instance is counted.
     this.#order = undefined;
     return this.#candidates.find(
@@ -213,7 +218,7 @@ export class Placer {
   }
 
   /** Returns the node of an instance that this one replaces, if only `max_per_node` prevents the placement. */
-  #beside(request: PlacementRequest): Candidate | undefined {
+  #besideReplaced(request: PlacementRequest): Candidate | undefined {
     const limit = request.placement.max_per_node;
     if (limit === undefined || request.replaces.length === 0) return undefined;
     this.#order = undefined;
@@ -225,7 +230,7 @@ export class Placer {
   }
 
   /** Returns the node that the slot has now, unless it does not fit or another one suits the service better. */
-  #ownOrBest(request: PlacementRequest, replaced: StayingInstances | undefined): Candidate | undefined {
+  #currentOrBest(request: PlacementRequest, replaced: StayingInstances | undefined): Candidate | undefined {
     const best = this.#best(request);
     const own = replaced && this.#candidates.find(({ staying }) => staying === replaced);
     if (!best || !own || this.#compareSpread(best, own, request) < 0 || failedFilterOf(own, request) !== undefined)
@@ -252,7 +257,7 @@ export class Placer {
       }
       first.heap.pop();
       if (failedFilterOf(first.candidate, request) !== undefined) continue;
-      this.#taken = first.candidate;
+      this.#lastChosen = first.candidate;
       return first.candidate;
     }
   }
@@ -289,7 +294,7 @@ export class Placer {
     ]);
     const { releases } = this.#fleet;
     if (this.#order?.wants === wants && this.#order.releases === releases) {
-      if (this.#taken) this.#order.heaps.get(this.#taken.staying.group)?.push(this.#taken);
+      if (this.#lastChosen) this.#order.heaps.get(this.#lastChosen.staying.group)?.push(this.#lastChosen);
     } else {
       const heaps = new Map<SpreadGroup, Heap<Candidate>>();
       for (const [group, members] of Map.groupBy(this.#candidates, (candidate) => candidate.staying.group)) {
@@ -297,7 +302,7 @@ export class Placer {
       }
       this.#order = { wants, releases, heaps, isEmpty: false };
     }
-    this.#taken = undefined;
+    this.#lastChosen = undefined;
     return this.#order;
   }
 
@@ -305,12 +310,13 @@ export class Placer {
     const { resources: requested } = request;
     return (
       this.#compareSpread(a, b, request) ||
-      leftOver(a, requested) - leftOver(b, requested) ||
+      freeShareAfter(a, requested) - freeShareAfter(b, requested) ||
       a.use.instances - b.use.instances ||
       tieOf(a.use, this.#seed) - tieOf(b.use, this.#seed)
     );
   }
 
+  /** Compares nodes by faults, port risks, spread and preferences, but not by capacity. Negative if `a` is better. */
   #compareSpread(a: Candidate, b: Candidate, request: PlacementRequest): number {
     return (
       Number(a.isUnfit) - Number(b.isUnfit) ||
@@ -358,8 +364,9 @@ function hasFixedPorts(request: PlacementRequest): boolean {
 }
 
 /**
- * Counts the signs that a fixed port will not be available on a node. Only its agent can refuse it: a machine may have
- * more addresses.
+ * Scores the risk that a fixed port will not be available on a node: 1 each if a host port or a published port may be
+ * in use by another process or the reverse proxy, 2 if a port is published at an address other than the node's. This
+ * excludes no node: a machine may have more addresses, which only its agent knows.
  */
 function portRisksOf({ node, ports }: NodeUse, request: PlacementRequest): number {
   const isAvoided = Number(hostPortsOf(request).some((port) => ports.isAvoided(port)));
@@ -388,7 +395,7 @@ function tieOf(use: NodeUse, seed: number): number {
  * Returns the share of a node that stays free, 0 to 2. Unknown capacity is the worst fit; without requested resources,
  * all are equal.
  */
-function leftOver({ cpu, memory, use }: Candidate, requested: Resources): number {
+function freeShareAfter({ cpu, memory, use }: Candidate, requested: Resources): number {
   let freeShare = 0;
   if (requested.cpu_millicores !== undefined) freeShare += cpu ? (cpu - use.cpu - requested.cpu_millicores) / cpu : 1;
   if (requested.memory_bytes !== undefined)

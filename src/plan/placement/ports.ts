@@ -8,7 +8,7 @@ import { type MachinePort, machinePortsOf } from '#model/network/publish.ts';
 import { readReason } from '#model/explain/reasons.ts';
 import { Checkpoint } from './checkpoint.ts';
 
-const everywhere: ReadonlySet<string> = new Set(['0.0.0.0', '::']);
+const wildcardAddresses: ReadonlySet<string> = new Set(['0.0.0.0', '::']);
 
 /** Returns the number by which `MachinePorts` knows a port. UDP has ports of its own, above those of TCP. */
 export function portKeyOf({ port, protocol }: MachinePort): number {
@@ -36,18 +36,18 @@ export class MachinePorts {
   /** port → address → number of users. Records that were written by hand may share a port. */
   #used = new Map<number, Map<string, number>>();
   readonly #avoided: ReadonlySet<number>;
-  readonly #nowhere: ReadonlySet<number>;
+  readonly #onUnknownMachines: ReadonlySet<number>;
   /** Where the search for a free port continues, by range. */
   #next = new Map<string, number>();
   readonly #checkpoint: Checkpoint;
 
   /**
-   * Starts with no port in use. `nowhere`: ports in use on an unknown machine. They are not allocated, but allowed as
+   * Starts with no port in use. `onUnknownMachines`: ports in use on an unknown machine. They are not allocated, but allowed as
    * fixed ports.
    */
-  constructor(avoided: Iterable<number>, nowhere: ReadonlySet<number>, checkpoint = new Checkpoint()) {
+  constructor(avoided: Iterable<number>, onUnknownMachines: ReadonlySet<number>, checkpoint = new Checkpoint()) {
     this.#avoided = new Set(avoided);
-    this.#nowhere = nowhere;
+    this.#onUnknownMachines = onUnknownMachines;
     this.#checkpoint = checkpoint;
   }
 
@@ -77,8 +77,8 @@ export class MachinePorts {
   isFree(addr: string, port: number): boolean {
     const holders = this.#used.get(port);
     if (!holders) return true;
-    if (everywhere.has(addr)) return false;
-    for (const holder of holders.keys()) if (holder === addr || everywhere.has(holder)) return false;
+    if (wildcardAddresses.has(addr)) return false;
+    for (const holder of holders.keys()) if (holder === addr || wildcardAddresses.has(holder)) return false;
     return true;
   }
 
@@ -87,6 +87,7 @@ export class MachinePorts {
     return (this.#used.get(port)?.get(addr) ?? 0) > 1;
   }
 
+  /** Checks whether another process has recently used a port, so that it is not allocated. */
   isAvoided(port: number): boolean {
     return this.#avoided.has(port);
   }
@@ -94,7 +95,7 @@ export class MachinePorts {
   /** Checks whether at least `count` ports of the range are free; stops counting there. */
   hasFree(range: PortRange, count: number): boolean {
     const size = range.to - range.from + 1;
-    if (size - this.#used.size - this.#avoided.size - this.#nowhere.size >= count) return true;
+    if (size - this.#used.size - this.#avoided.size - this.#onUnknownMachines.size >= count) return true;
     let found = 0;
     for (let port = range.from; port <= range.to && found < count; port++) if (this.#isUnused(port)) found++;
     return found >= count;
@@ -127,7 +128,7 @@ export class MachinePorts {
   }
 
   #isUnused(port: number): boolean {
-    return !this.#used.has(port) && !this.#avoided.has(port) && !this.#nowhere.has(port);
+    return !this.#used.has(port) && !this.#avoided.has(port) && !this.#onUnknownMachines.has(port);
   }
 
   #afterHighest(range: PortRange): number {

@@ -23,6 +23,7 @@ class Allocation {
   withEnding = 0;
   readonly #slots = new Map<string, number>();
 
+  /** Returns by how much an instance would raise `used`: only by what exceeds the largest instance of its slot. */
   growth(service: string, slot: number | undefined, amount: number): number {
     return Math.max(0, amount - (this.#slots.get(`${service}/${slot}`) ?? 0));
   }
@@ -119,8 +120,8 @@ export function changeBeyondQuota(
   for (const [resource, limit] of limitsOf(quota)) {
     const isUnlimited = (service: Service): boolean =>
       service.run !== undefined && service.resources?.[resource] === undefined;
-    const known = new Set(before.filter(isUnlimited).map(({ name }) => name));
-    const service = after.find((service) => isUnlimited(service) && !known.has(service.name))?.name;
+    const unlimitedBefore = new Set(before.filter(isUnlimited).map(({ name }) => name));
+    const service = after.find((service) => isUnlimited(service) && !unlimitedBefore.has(service.name))?.name;
     if (service !== undefined) return explain('quota_needs_resources', { stack, resource, service });
     const desired = desiredBy(after, resource);
     if (desired > Math.max(limit, desiredBy(before, resource)))

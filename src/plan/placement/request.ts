@@ -94,6 +94,7 @@ export function placementRequestOf(
     claims,
     extra_ports,
     meshMode,
+    // One for each port of the app that is not fixed, and with a sidecar one mesh port for each.
     ownPorts: ports - hostPortsOf(spec).length + (meshMode === 'agent' ? ports : 0),
     upstreams: service.upstreams ?? [],
     boundTo,

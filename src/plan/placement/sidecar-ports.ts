@@ -61,23 +61,24 @@ interface Caller {
 }
 
 /**
- * Returns the local port for a called service: the fixed one, else the present one, else a new one; undefined if none
- * is free.
+ * Reserves and returns the local port for a called service: the fixed one, else the present one unless another process
+ * uses it, else a new one. If that fails, it returns the present one, if any.
  */
 function upstreamBind(
   { use, shared, addr, service }: Caller,
   called: string,
   fixed: number | undefined,
 ): number | undefined {
-  const has = shared.upstreams.get(called);
-  const stays = has !== undefined && !(fixed === undefined && use.ports.isAvoided(has)) ? has : undefined;
-  const preferred = fixed ?? stays;
+  const present = shared.upstreams.get(called);
+  const reusable =
+    present !== undefined && !(fixed === undefined && use.ports.isAvoided(present)) ? present : undefined;
+  const preferred = fixed ?? reusable;
   let bind: number | undefined;
   if (preferred !== undefined && mayShare(use, service, addr, preferred)) {
     holdShared(use, shared, addr, preferred);
     bind = preferred;
   } else if (fixed === undefined) bind = allocateShared(use, shared, addr);
-  if (bind === undefined) return has;
+  if (bind === undefined) return present;
   shared.upstreams.set(called, bind);
   return bind;
 }

@@ -18,10 +18,13 @@ export class UsageCache {
     this.#seen = new Map();
   }
 
-  /** Returns the usage for one plan, which may change it. */
+  /**
+   * Returns the usage for one plan, which may change it. It is cached for the next plan, unless a port is avoided or
+   * some usage is on a node without a valid record.
+   */
   take(snapshot: ClusterSnapshot, nodes: NodeViews): Fleet {
     const isAvoiding = snapshot.memory.avoidedPorts.size > 0;
-    const usage = (isAvoiding ? undefined : this.#followed(snapshot, nodes)) ?? new ClusterUsage(snapshot, nodes);
+    const usage = (isAvoiding ? undefined : this.#updatedUsage(snapshot, nodes)) ?? new ClusterUsage(snapshot, nodes);
     if (isAvoiding || !usage.placed) this.forget();
     else {
       this.#usage = usage;
@@ -32,7 +35,7 @@ export class UsageCache {
   }
 
   /** Updates the usage of the last plan and returns it; undefined if it can't be updated. */
-  #followed(snapshot: ClusterSnapshot, nodes: NodeViews): ClusterUsage | undefined {
+  #updatedUsage(snapshot: ClusterSnapshot, nodes: NodeViews): ClusterUsage | undefined {
     const usage = this.#usage;
     usage?.restore();
     if (!usage?.follow(nodes)) return undefined;

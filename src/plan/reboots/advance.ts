@@ -30,37 +30,43 @@ export function advanceRollingReboot(context: PlanContext): void {
   const deadlineMs = (parseTimestamp(run.since) ?? 0) + 1000 * run.timeout_s;
   if (run.outcome === undefined)
     context.blocked.push({ key, ...explainTurn(run), ...(deadlineMs > nowMs && { retryAt: deadlineMs }) });
-  const stored = tables.nodes.get(step.node_id);
-  if (context.actions.some((action) => action.key === stored?.key)) return;
+  const nodeEntry = tables.nodes.get(step.node_id);
+  if (context.actions.some((action) => action.key === nodeEntry?.key)) return;
   if (run.outcome !== undefined) {
-    // A run that has stopped leaves its order, which the agent would carry out when it returns.
+    // A stopped run leaves its reboot in the node's record, where a returning agent would carry it out. So a
+    // cancellation removes it.
     if (
       run.cancelled &&
-      stored &&
-      rebootOf(stored.record, step) &&
-      (isRebooting(stored.record) || stored.record.reboot?.phase === 'checking')
+      nodeEntry &&
+      rebootOf(nodeEntry.record, step) &&
+      (isRebooting(nodeEntry.record) || nodeEntry.record.reboot?.phase === 'checking')
     )
       planAction(context, 'reboot_advance', key, `${step.node_id}: ${cancelled.text}`, [
         replace(entry, run),
-        replace(stored, withoutReboot(stored.record)),
+        replace(nodeEntry, withoutReboot(nodeEntry.record)),
       ]);
     return;
   }
   const now = timestamp(nowMs);
-  const progress = progressOf(context, run, step, stored?.record);
+  const progress = progressOf(context, run, step, nodeEntry?.record);
   // The operator's command has ended at the timeout, and has said that no further machine reboots.
   const isLast = run.done + 1 === run.steps.length;
-  const isLate = nowMs >= deadlineMs && (progress.state === 'waiting' || (progress.state === 'done' && !isLast));
-  const node = stored && (isLate ? stored.record : nodeAfter(stored.record, step, progress, now));
-  const next = runAfter(run, isLate ? { ...progress, state: 'timed_out' } : progress, now);
-  if (next.done === run.done && node && rebootOf(node, step)) next.begun = true;
-  const writes = stored && node && !sameJson(node, stored.record) ? [replace(stored, node)] : [];
-  if (writes.length === 0 && sameJson(next, run)) return;
-  planAction(context, 'reboot_advance', key, `${step.node_id}: ${progress.text}`, [replace(entry, next), ...writes]);
+  const isTimedOut = nowMs >= deadlineMs && (progress.state === 'waiting' || (progress.state === 'done' && !isLast));
+  const nextNode = nodeEntry && (isTimedOut ? nodeEntry.record : nodeAfter(nodeEntry.record, step, progress, now));
+  const nextRun = runAfter(run, isTimedOut ? { ...progress, state: 'timed_out' } : progress, now);
+  if (nextRun.done === run.done && nextNode && rebootOf(nextNode, step)) nextRun.begun = true;
+  const nodeWrites =
+    nodeEntry && nextNode && !sameJson(nextNode, nodeEntry.record) ? [replace(nodeEntry, nextNode)] : [];
+  if (nodeWrites.length === 0 && sameJson(nextRun, run)) return;
+  planAction(context, 'reboot_advance', key, `${step.node_id}: ${progress.text}`, [
+    replace(entry, nextRun),
+    ...nodeWrites,
+  ]);
 }
 
 /**
- * Returns the progress of one node's reboot. Before the order, it waits until the store has a quorum without that node.
+ * Returns the progress of one node's reboot. Before the reboot is ordered, it asks the controller through
+ * `context.quorumWithout` to check that the store has a quorum without that node, and waits for the result.
  */
 function progressOf(
   context: PlanContext,
@@ -87,21 +93,27 @@ function nodeAfter(node: Node, step: RebootStep, { act, state }: RebootProgress,
   if (isRebooting(node) && 'drain' in act) return node;
   const intent = intentOf(withoutReboot(node));
   // An update that an earlier run has left unfinished still waits for its services.
-  const ready = node.reboot?.update !== undefined && step.update !== undefined ? node.reboot.ready : undefined;
-  const begun = { intent, requested_at: now, ...(step.update !== undefined && { update: step.update }) };
+  const inheritedReady = node.reboot?.update !== undefined && step.update !== undefined ? node.reboot.ready : undefined;
+  const requestFields = { intent, requested_at: now, ...(step.update !== undefined && { update: step.update }) };
   if ('check' in act)
     return {
       ...withoutReboot(node),
-      reboot: { boot_id: act.check, phase: 'checking', ...begun, ...(ready && { ready }) },
+      reboot: {
+        boot_id: act.check,
+        phase: 'checking',
+        ...requestFields,
+        ...(inheritedReady && { ready: inheritedReady }),
+      },
     };
+  // The remaining action is `drain`.
   return {
     ...withIntent(node, 'draining'),
     ...(intent !== 'draining' && { leave_data: true }),
     reboot: {
       boot_id: reboot?.phase === 'checking' ? reboot.boot_id : step.boot_id,
       phase: 'draining',
-      ...begun,
-      ready: { ...act.drain, ...ready },
+      ...requestFields,
+      ready: { ...act.drain, ...inheritedReady },
     },
   };
 }

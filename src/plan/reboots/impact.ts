@@ -31,6 +31,7 @@ export function downMembersOf(voters: readonly Voter[]): string[] | undefined {
   return down.length < voters.length / 2 ? down.flatMap(({ hosts }) => hosts.slice(0, 1)).sort() : undefined;
 }
 
+/** Checks whether the store loses its quorum while this node is down. */
 export function stopsStore(voters: readonly Voter[], node: Node): boolean {
   const others = voters.filter((voter) => !runsOn(voter, node));
   return others.length < voters.length && others.filter(({ isHealthy }) => isHealthy).length <= voters.length / 2;
@@ -60,10 +61,10 @@ export function downWithout(tables: ClusterTables, stopped: readonly LeftOver[])
  * others.
  */
 export function stayingInstancesOf(tables: ClusterTables, remaining: readonly LeftOver[]): LeftOver[] {
-  const having = (...codes: string[]): LeftOver[] =>
+  const withReason = (...codes: string[]): LeftOver[] =>
     remaining.filter((leftover) => codes.includes(whyStillOnNode(tables, leftover).reason));
-  const held = having('bound', 'bound_to_node', 'no_node', 'unmanaged');
-  return held.length === 0 ? [] : [...held, ...having('leaves_last')];
+  const immovable = withReason('bound', 'bound_to_node', 'no_node', 'unmanaged');
+  return immovable.length === 0 ? [] : [...immovable, ...withReason('leaves_last')];
 }
 
 export const lacksUpdater = 'its node-agent.toml names no updater';
@@ -95,11 +96,15 @@ export function rebootRefusal(
       lacksUpdater,
       'Set updater = "apt" or "rauc" under [os_update] there, and restart its agent',
     );
-  const twin = [...nodes.values()].find(
+  const nodeOnSameMachine = [...nodes.values()].find(
     ({ record }) => machine !== undefined && record.machine_id === machine && record.node_id !== id,
   );
   return (
-    twin &&
-    refusal('unsupported', `node/${twin.record.node_id} runs on the same machine`, 'Drain both, and reboot it by hand')
+    nodeOnSameMachine &&
+    refusal(
+      'unsupported',
+      `node/${nodeOnSameMachine.record.node_id} runs on the same machine`,
+      'Drain both, and reboot it by hand',
+    )
   );
 }

@@ -54,7 +54,10 @@ export function rebootOf({ reboot }: Node, step: RebootStep): Reboot | undefined
     : undefined;
 }
 
-/** Returns the state of a step. `hasBegun`: the node's record has had its reboot. */
+/**
+ * Returns the state of one node's reboot or update, and in `act` what the controller must do now. `hasBegun`: the
+ * node's record has had the reboot of this step, so its absence now means a cancellation.
+ */
 export function nextOfReboot(tables: ClusterTables, step: RebootStep, hasBegun: boolean): RebootProgress {
   const { node_id: id } = step;
   const node = tables.nodes.get(id)?.record;
@@ -62,7 +65,8 @@ export function nextOfReboot(tables: ClusterTables, step: RebootStep, hasBegun: 
     return waiting('its record is invalid: fix it to continue');
   if (!node) return { state: 'failed', text: 'it has no record' };
 
-  const other = [...tables.nodes.values()].find(({ record }) => record !== node && isRebooting(record))?.record.node_id;
+  const otherRebootingId = [...tables.nodes.values()].find(({ record }) => record !== node && isRebooting(record))
+    ?.record.node_id;
   const reboot = rebootOf(node, step);
   const update = reboot && step.update !== undefined ? updateOf(node, step.update) : undefined;
   if (update?.state === 'failed')
@@ -76,7 +80,7 @@ export function nextOfReboot(tables: ClusterTables, step: RebootStep, hasBegun: 
   // The reboot is ordered, or over.
   if (reboot?.phase === 'returned' && update) return afterUpdate(tables, node, reboot, update);
   // If the next machine has begun, this one was ready.
-  if (reboot?.phase === 'returned') return other === undefined ? afterReturn(tables, node, reboot) : done;
+  if (reboot?.phase === 'returned') return otherRebootingId === undefined ? afterReturn(tables, node, reboot) : done;
   const isUnderWay = reboot !== undefined && isRebooting(node);
   if (isUnderWay && reboot.phase === 'ordered') return afterOrder(node, reboot);
 
@@ -89,10 +93,10 @@ export function nextOfReboot(tables: ClusterTables, step: RebootStep, hasBegun: 
   }
 
   // Only one machine reboots at a time.
-  if (other !== undefined)
+  if (otherRebootingId !== undefined)
     return waiting(
-      `waiting for the reboot of ${other}`,
-      advise`to cancel that: ${commandFor('uncordonNode', { node: other })}`,
+      `waiting for the reboot of ${otherRebootingId}`,
+      advise`to cancel that: ${commandFor('uncordonNode', { node: otherRebootingId })}`,
     );
   if (update && reboot?.phase === 'checking') return whileChecking(tables, node, reboot, update);
   if (update && reboot?.phase === 'updating' && update.state !== 'needs_reboot')
@@ -111,6 +115,7 @@ export function nextOfReboot(tables: ClusterTables, step: RebootStep, hasBegun: 
 type Update = Omit<OsUpdate, 'updater'>;
 const checking = 'checking for updates';
 
+/** Returns what a node reports about the update `id`; no state if its agent has not begun that update. */
 function updateOf({ os_update: report }: Node, id: string): Update {
   if (!report) return { state: 'failed', message: lacksUpdater };
   if (report.update === id) return report;
@@ -142,6 +147,7 @@ function afterUpdate(tables: ClusterTables, node: Node, reboot: Reboot, update: 
   return progress.state === 'done' ? { ...progress, text: update.message ?? '' } : progress;
 }
 
+/** Asks to drain a node, and notes how many ready instances each of its services has in the cluster now. */
 function drain(tables: ClusterTables, node: Node): RebootProgress {
   const ready = [...tables.instances.keys()].flatMap((service) => {
     const all = readyInstancesOf(tables, service);
@@ -185,6 +191,7 @@ function whileDraining(
   };
 }
 
+/** Waits for an ordered reboot. Fails and cancels it if the agent has refused it. */
 function afterOrder(node: Node, { requested_at: at }: Reboot): RebootProgress {
   const refusal = node.conditions?.find(
     ({ details, type }) => type === 'reboot_refused' && details?.['requested_at'] === at,
@@ -204,20 +211,21 @@ function afterReturn(tables: ClusterTables, node: Node, { intent, ready = {} }: 
   if (!tables.liveness.has(node.node_id)) return waiting('waiting for its agent');
   const fault = faultAfterReboot(node);
   if (fault) return waiting(`returned, but ${fault.message}`);
-  const missing = Object.entries(ready).flatMap(([name, before]) => {
+  const unreadyServices = Object.entries(ready).flatMap(([name, countBefore]) => {
     const service = tables.services.get(name)?.record;
-    const now = readyInstancesOf(tables, name);
+    const readyNow = readyInstancesOf(tables, name);
     if (!service) return [];
     if (isGlobal(service))
-      return intent === 'draining' || now.some(({ node_id: id }) => id === node.node_id) ? [] : name;
-    return now.length >= Math.min(before, service.run ? replicasOf(service) : (tables.instances.get(name)?.size ?? 0))
+      return intent === 'draining' || readyNow.some(({ node_id: id }) => id === node.node_id) ? [] : name;
+    return readyNow.length >=
+      Math.min(countBefore, service.run ? replicasOf(service) : (tables.instances.get(name)?.size ?? 0))
       ? []
       : name;
   });
-  return missing.length === 0
+  return unreadyServices.length === 0
     ? done
     : waiting(
-        `returned; waiting for ${missing.join(', ')}`,
-        commandFor('explainSubject', { subject: missing[0] ?? 'SERVICE' }),
+        `returned; waiting for ${unreadyServices.join(', ')}`,
+        commandFor('explainSubject', { subject: unreadyServices[0] ?? 'SERVICE' }),
       );
 }

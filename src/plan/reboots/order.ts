@@ -79,27 +79,30 @@ function findBegun({ nowMs, tables }: ClusterSnapshot, { isUpdate, nodes }: Rebo
   return { begun: [...nodes.filter(hasReturned), ...nodes.filter(isRebooting)], doneStepOf };
 }
 
-/** Returns the steps of a new run. Throws `conflict`, `policy_refused` and `unsupported`. */
+/**
+ * Returns the steps of a new run, one for each node, with the warnings that the operator must accept. Nodes with which
+ * a recent run has begun come first. Throws `conflict`, `policy_refused` and `unsupported`.
+ */
 export function planReboot(snapshot: ClusterSnapshot, request: RebootRequest): RebootPlan {
   const { nowMs, tables } = snapshot;
-  const all = [...tables.nodes.values()].map(({ record }) => record);
+  const allNodes = [...tables.nodes.values()].map(({ record }) => record);
   const { isUpdate } = request;
   refuseOtherReboot(tables, request.nodes, isUpdate);
 
   const { begun, doneStepOf } = findBegun(snapshot, request);
   const notes = begun.map((node) => `${node.node_id} ${howBegun(node, isUpdate)} the previous run`);
-  const fresh: Node[] = [];
+  const notBegun: Node[] = [];
   for (const node of request.nodes.filter((candidate) => !begun.includes(candidate))) {
     const skip = whySkipped(snapshot, request, node);
-    if (skip === undefined) fresh.push(node);
+    if (skip === undefined) notBegun.push(node);
     else notes.push(`${node.node_id} is skipped: ${skip}`);
   }
 
   // Without this refusal, the command would succeed on a cluster that can't update any machine.
-  const areAllSkipped = begun.length + fresh.length === 0;
+  const areAllSkipped = begun.length + notBegun.length === 0;
   const refusal = isUpdate && areAllSkipped && request.nodes[0] && rebootRefusal(tables, request.nodes[0], true);
   if (refusal) throw refusal;
-  const loss = fresh.length > 0 && massLossRefusal('reboot a node', all);
+  const loss = notBegun.length > 0 && massLossRefusal('reboot a node', allNodes);
   if (loss) throw loss;
 
   // A member of the store whose machine reboots now counts as healthy: the run waits for it before the next machine.
@@ -109,9 +112,9 @@ export function planReboot(snapshot: ClusterSnapshot, request: RebootRequest): R
   }));
 
   // Workers come first, then the members of the store, and last the machine that runs the command.
-  const isOwn = (node: Node): boolean => request.machine !== undefined && node.machine_id === request.machine;
-  const rank = (node: Node): number => (isOwn(node) ? 2 : Number(voters.some((voter) => runsOn(voter, node))));
-  const nodes = [...begun, ...fresh.toSorted((node, another) => rank(node) - rank(another))];
+  const runsCommand = (node: Node): boolean => request.machine !== undefined && node.machine_id === request.machine;
+  const rank = (node: Node): number => (runsCommand(node) ? 2 : Number(voters.some((voter) => runsOn(voter, node))));
+  const nodes = [...begun, ...notBegun.toSorted((node, another) => rank(node) - rank(another))];
 
   const context = createContext(snapshot);
   const remainingByNode = leftOnNodes(tables, new Set(nodes.map(({ node_id: id }) => id)));
@@ -122,24 +125,25 @@ export function planReboot(snapshot: ClusterSnapshot, request: RebootRequest): R
       (begun.includes(node) ? (reboot ?? doneStepOf(node)) : tables.liveness.get(id)?.record)?.boot_id ?? '';
     const continues = begun.includes(node) && !checksAgain(node);
     const update = isUpdate && { update: (continues ? reboot?.update : undefined) ?? timestamp(nowMs) };
-    const own = { node_id: id, boot_id: bootId, ...update };
+    const stepFields = { node_id: id, boot_id: bootId, ...update };
+    // Its reboot is ordered or over, so the operator has nothing more to accept.
     if (continues && reboot?.phase !== 'draining' && reboot?.phase !== 'updating')
-      return { ...own, down: [], stops_store: false };
-    const here = remainingByNode.get(id) ?? [];
+      return { ...stepFields, down: [], stops_store: false };
+    const instancesOnNode = remainingByNode.get(id) ?? [];
     const staying = [
-      ...here.filter((leftover) => !canMove(context, node, leftover)),
-      ...(isRebooting(node) ? stayingInstancesOf(tables, here) : []),
+      ...instancesOnNode.filter((leftover) => !canMove(context, node, leftover)),
+      ...(isRebooting(node) ? stayingInstancesOf(tables, instancesOnNode) : []),
     ];
-    const step = { ...own, down: downWithout(tables, staying).sort(), stops_store: stopsStore(voters, node) };
+    const step = { ...stepFields, down: downWithout(tables, staying).sort(), stops_store: stopsStore(voters, node) };
     warnings.push(
-      ...consequencesOf(node, step, isOwn(node)).map(
+      ...consequencesOf(node, step, runsCommand(node)).map(
         (text) => advise`${isUpdate ? 'if' : 'while'} ${id} reboots, ${text}`,
       ),
     );
     return step;
   });
-  const doubts = fresh.length > 0 ? doubtsAbout(request.voters, all) : [];
-  return { steps, notes, ...warningFields([...warnings, ...doubts]) };
+  const storeWarnings = notBegun.length > 0 ? warnAboutUnknownMembers(request.voters, allNodes) : [];
+  return { steps, notes, ...warningFields([...warnings, ...storeWarnings]) };
 }
 
 /**
@@ -169,12 +173,12 @@ export function refuseOtherReboot(
   isUpdate: boolean,
 ): void {
   const run = tables.reboot?.record;
-  const open = run && run.outcome === undefined && !run.cancelled ? run.steps.slice(run.done) : [];
+  const pendingSteps = run && run.outcome === undefined && !run.cancelled ? run.steps.slice(run.done) : [];
   const rebooting = [...tables.nodes.values()].flatMap(({ record }) =>
     isRebooting(record) ? { node_id: record.node_id, update: record.reboot?.update } : [],
   );
   const isSameKind = ({ update }: { update?: string | undefined }): boolean => (update !== undefined) === isUpdate;
-  const other = [...open, ...rebooting].find(
+  const other = [...pendingSteps, ...rebooting].find(
     (reboot) => !isSameKind(reboot) || !named.some(({ node_id: id }) => id === reboot.node_id),
   );
   if (!other) return;
@@ -183,7 +187,7 @@ export function refuseOtherReboot(
     other.update === undefined
       ? commandFor('cancelActivity', { kind: 'reboot' })
       : commandFor('cancelActivity', { kind: 'os-update' });
-  const cancel = open.length > 0 ? cancelRun : commandFor('uncordonNode', { node: other.node_id });
+  const cancel = pendingSteps.length > 0 ? cancelRun : commandFor('uncordonNode', { node: other.node_id });
   throw new PhotonError('conflict', `the ${kind} of node/${other.node_id} has not ended`, {
     next: advise`${isSameKind(other) ? 'Name that node too' : 'Finish it first'}, or cancel its ${kind}: ${cancel}`,
   });
@@ -223,8 +227,8 @@ function canMove(context: PlanContext, from: Node, { instance, record, service }
   const { placement = {}, run } = desired;
   const isDrained = (isRebooting(from) ? from.reboot?.intent : intentOf(from)) === 'draining';
   // A joiner runs where its target does.
-  const deciding = run.join ? services.get(run.join.service)?.record.run : run;
-  if (!isDrained && machineUseOf(deciding) !== undefined) return false;
+  const placingRun = run.join ? services.get(run.join.service)?.record.run : run;
+  if (!isDrained && machineUseOf(placingRun) !== undefined) return false;
   const senders = sendersFor(context.snapshot.tables, service, run.image);
   return context.nodes.known.some((view) => {
     const node = view.entry?.record;
@@ -242,7 +246,7 @@ function canMove(context: PlanContext, from: Node, { instance, record, service }
 function consequencesOf(
   { ip, roles }: Node,
   { down, stops_store: stops, update }: RebootStep,
-  isOwn: boolean,
+  runsCommand: boolean,
 ): (string | Advice)[] {
   const follow =
     update === undefined
@@ -252,11 +256,12 @@ function consequencesOf(
     down.length > 0 && `these services are down, because their instances can't move: ${down.join(', ')}`,
     roles?.includes(ingressRole) === true && `its routes do not respond at ${ip}`,
     stops && 'the store has no quorum: apps on other machines continue, but nothing can be changed or replaced',
-    isOwn && advise`this command ends, because it runs there. The controller continues; for the result: ${follow}`,
+    runsCommand &&
+      advise`this command ends, because it runs there. The controller continues; for the result: ${follow}`,
   ].filter((text) => text !== false);
 }
 
-function doubtsAbout(voters: readonly Voter[] | undefined, nodes: readonly Node[]): string[] {
+function warnAboutUnknownMembers(voters: readonly Voter[] | undefined, nodes: readonly Node[]): string[] {
   if (!voters) return ['the members of the store are unknown, so a reboot may stop it'];
   const hosts = voters
     .filter((voter) => !nodes.some((node) => runsOn(voter, node)))

@@ -64,10 +64,11 @@ export function orderedStep(
 ): SavedUpdate | undefined {
   const { boot_id: orderedBoot, phase, update } = node?.reboot ?? {};
   if (!node || update === undefined) return undefined;
-  const own = saved?.update === update ? saved : undefined;
-  if (phase === 'checking' && !own) return { update, state: 'checking', boot_id: bootId };
-  const isDue = phase === 'updating' && isRebooting(node) && orderedBoot === bootId && own?.state === 'available';
-  return isDue ? { ...own, state: 'installing' } : undefined;
+  const sameUpdate = saved?.update === update ? saved : undefined;
+  if (phase === 'checking' && !sameUpdate) return { update, state: 'checking', boot_id: bootId };
+  const isDue =
+    phase === 'updating' && isRebooting(node) && orderedBoot === bootId && sameUpdate?.state === 'available';
+  return isDue ? { ...sameUpdate, state: 'installing' } : undefined;
 }
 
 /** Checks whether an update still changes without a further order. */
@@ -85,20 +86,24 @@ export function withState(
   return { ...saved, state, message };
 }
 
-/** Returns the agent's next action; undefined if it waits. */
+/**
+ * Returns the agent's next action for an update of the operating system; undefined if it waits. In this order, it
+ * records a failure, marks a newly booted A/B slot as good, starts an ordered step, or records the update as done once
+ * the node has stayed active.
+ */
 export function nextOfUpdate(saved: SavedUpdate | undefined, facts: UpdateFacts): UpdateAction | undefined {
   const { activeMs, bootId, mayReboot, node, slot } = facts;
   const failure = isOpen(saved, bootId) ? failureOf(saved, facts) : undefined;
   if (saved && failure !== undefined) return { save: withState(saved, 'failed', failure) };
-  const inactive = whyInactive(node, bootId);
-  const unsteady = activeMs < steadyMs ? `it must stay active for ${age(steadyMs)}` : undefined;
-  const endsTrial = typeof slot === 'object' && !slot.isGood && inactive === undefined;
-  if (endsTrial && unsteady === undefined) return { markGood: slot.name };
+  const whyNotActive = whyInactive(node, bootId);
+  const whyNotSteady = activeMs < steadyMs ? `it must stay active for ${age(steadyMs)}` : undefined;
+  const isTryingSlot = typeof slot === 'object' && !slot.isGood && whyNotActive === undefined;
+  if (isTryingSlot && whyNotSteady === undefined) return { markGood: slot.name };
   // The updater refuses a slot that is not good yet.
-  const step = endsTrial ? undefined : orderedStep(saved, node, bootId);
+  const step = isTryingSlot ? undefined : orderedStep(saved, node, bootId);
   if (step) return mayReboot ? { start: step } : { save: withState(step, 'failed', forbidsReboot) };
   if (!isOpen(saved, bootId)) return undefined;
-  const cause = inactive ?? (slot === 'unknown' ? 'rauc status fails' : unsteady);
+  const cause = whyNotActive ?? (slot === 'unknown' ? 'rauc status fails' : whyNotSteady);
   if (cause !== undefined) return cause === saved.waits_for ? undefined : { save: { ...saved, waits_for: cause } };
   const rebooted = `; rebooted${typeof slot === 'object' ? ` into slot ${slot.name}` : ''}`;
   return { save: withState(saved, 'done', `${saved.message}${saved.state === 'needs_reboot' ? rebooted : ''}`) };

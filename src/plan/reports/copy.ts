@@ -16,11 +16,12 @@ const stage = { starting: 0, ready: 1, unhealthy: 1, completed: 1, draining: 2, 
 
 /**
  * Applies a report to an instance's record; returns the same object if nothing changes. `port`: that of its container.
+ * A report of an earlier stage than the record's is ignored, except that an unhealthy record takes its other fields.
  */
 export function withInstanceReport(record: ServiceInstance, report: InstanceReport, port?: number): ServiceInstance {
-  const seen = observedPart(report);
-  const isBack = stage[seen.state] < stage[record.state];
-  if (record.state === 'gone' || (isBack && record.state !== 'unhealthy')) return record;
+  const observed = observedPart(report);
+  const isEarlierStage = stage[observed.state] < stage[record.state];
+  if (record.state === 'gone' || (isEarlierStage && record.state !== 'unhealthy')) return record;
   const {
     reason: _reason,
     reason_code: _code,
@@ -32,14 +33,14 @@ export function withInstanceReport(record: ServiceInstance, report: InstanceRepo
     verify: _verify,
     ...rest
   } = record;
-  const routed = seen.container_address !== undefined && port !== undefined && { container_port: port };
+  const containerPortField = observed.container_address !== undefined && port !== undefined && { container_port: port };
   // The controller marked it as unhealthy before it was ever ready.
   const next = {
     ...rest,
-    ...seen,
-    ...routed,
-    ...withListeningPorts(record, seen.listening_ports),
-    ...(isBack && { state: record.state }),
+    ...observed,
+    ...containerPortField,
+    ...withListeningPorts(record, observed.listening_ports),
+    ...(isEarlierStage && { state: record.state }),
   };
   return sameJson(next, record) ? record : next;
 }
@@ -77,17 +78,18 @@ export function withNodeReport(
     conditions: existing = [],
     ...rest
   } = record;
-  const isOwn = (type: string): boolean => !controllerConditions.has(type) && type !== 'address_refused';
+  const isAgentCondition = (type: string): boolean => !controllerConditions.has(type) && type !== 'address_refused';
   // The start of a fault decides when instances move, so it must not depend on the node's clock.
   const dated = conditions.map((condition) =>
     isUnfit({ conditions: [condition] }) ? { ...condition, since: timestamp(nowMs) } : condition,
   );
   const merged = mergeConditions(
     existing,
-    dated.filter(({ type }) => isOwn(type)),
-    isOwn,
+    dated.filter(({ type }) => isAgentCondition(type)),
+    isAgentCondition,
   );
   const next: Node = {
+    // The fields before `rest` only fill gaps: the record's values win.
     ...(capacity && { capacity }),
     ...(arch !== undefined && { arch }),
     ...(hostname !== undefined && { hostname }),

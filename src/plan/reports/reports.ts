@@ -42,7 +42,7 @@ export function planReports(tables: ClusterTables, nodeIds: Iterable<string>, fa
   for (const id of nodeIds) {
     const reports = tables.reports.get(id);
     if (!reports) continue;
-    actions.push(...obsolete(tables, id, reports));
+    actions.push(...planObsoleteDeletions(tables, id, reports));
     const node = tables.nodes.get(id);
     const confirmed = confirmedReport(tables, id, reports);
     if (!node || !confirmed) continue;
@@ -78,7 +78,7 @@ function copyNode(
   );
   const next = withHeartbeat(record, sameJson(after, record) ? record : after, report.last_heartbeat);
   if (next === record) return [];
-  const copy = copied(key, next, modRevision);
+  const copy = copyAction(key, next, modRevision);
   if (next.ip === record.ip) return [copy];
   const subject = `node/${record.node_id}`;
   const act = {
@@ -117,7 +117,7 @@ function copyInstance(
     heartbeat,
   );
   if (next === record) return [];
-  const copy = copied(key, next, modRevision);
+  const copy = copyAction(key, next, modRevision);
   return [
     {
       ...copy,
@@ -138,20 +138,21 @@ function withOwnAddress(
   const { container_address: address, ...rest } = report;
   if (address === undefined) return rest;
   const start = rangeStartOf(address);
-  const isUnknown = address === record.container_address && invalid.has(keyOf(clusterId, 'container-range', start));
-  return isUnknown || ranges.get(start)?.record.node_id === record.node_id ? report : rest;
+  const keepsAddressOfInvalidRange =
+    address === record.container_address && invalid.has(keyOf(clusterId, 'container-range', start));
+  return keepsAddressOfInvalidRange || ranges.get(start)?.record.node_id === record.node_id ? report : rest;
 }
 
 /**
- * Copies reports into their orders, except one about another step, or after the end of the step: the planner may have
- * acted on that.
+ * Returns the actions that copy the statuses which an agent reports into its volume orders. It skips a status of
+ * another step, and one for a step that has ended: the planner may have acted on that result.
  */
 function copyOrders({ orders }: ClusterTables, nodeId: string, reports: NodeReports): ClusterAction[] {
   return [...reports.orders.values()].flatMap(({ orderId, status }) => {
     const entry = orders.get(nodeId)?.get(orderId);
     if (!entry || !status || status.step !== entry.record.step || sameJson(status, entry.record.status)) return [];
     const isOver = (statusOfStep(entry.record)?.state ?? 'running') !== 'running';
-    return isOver ? [] : [copied(entry.key, { ...entry.record, status }, entry.modRevision)];
+    return isOver ? [] : [copyAction(entry.key, { ...entry.record, status }, entry.modRevision)];
   });
 }
 
@@ -165,40 +166,40 @@ function timeOf(text = ''): number {
   return parseTimestamp(text) ?? 0;
 }
 
-function copied(key: string, record: Node | ServiceInstance | VolumeOrder, expect: number): ClusterAction {
+function copyAction(key: string, record: Node | ServiceInstance | VolumeOrder, expect: number): ClusterAction {
   return { kind: 'report_copy', key, reason: 'its agent reported it', writes: [{ key, record, expect }], guards: [] };
 }
 
 /**
- * Deletes reports of a deleted node, of instances without an assignment, of deleted orders, and the output of deleted
- * runs.
+ * Returns the actions that delete the reports of a deleted node, of instances without an assignment and of deleted
+ * orders, and the output of deleted runs.
  */
-function obsolete(
+function planObsoleteDeletions(
   tables: ClusterTables,
   nodeId: string,
   { instances, node, orders, others, outputs }: NodeReports,
 ): ClusterAction[] {
   const { assignments, clusterId, invalid, jobRuns, nodes } = tables;
   const actions: ClusterAction[] = [];
-  const forget = (key: string, expect: number, reason: string): void => {
+  const planDeletion = (key: string, expect: number, reason: string): void => {
     actions.push({ kind: 'report_delete', key, reason, writes: [{ key, expect }], guards: [] });
   };
-  const isDeleted = !nodes.has(nodeId) && !invalid.has(keyOf(clusterId, 'node', nodeId));
-  if (isDeleted && node) forget(node.key, node.modRevision, 'its node is deleted');
-  if (isDeleted) for (const [key, modRevision] of others) forget(key, modRevision, 'its node is deleted');
+  const isNodeDeleted = !nodes.has(nodeId) && !invalid.has(keyOf(clusterId, 'node', nodeId));
+  if (isNodeDeleted && node) planDeletion(node.key, node.modRevision, 'its node is deleted');
+  if (isNodeDeleted) for (const [key, modRevision] of others) planDeletion(key, modRevision, 'its node is deleted');
   for (const [key, { instanceId, modRevision, service }] of instances) {
     const assignment = keyOf(clusterId, 'assignment', nodeId, service, instanceId);
-    if (isDeleted || (!assignments.get(service)?.has(assignment) && !invalid.has(assignment)))
-      forget(key, modRevision, 'the instance is not assigned to the node');
+    if (isNodeDeleted || (!assignments.get(service)?.has(assignment) && !invalid.has(assignment)))
+      planDeletion(key, modRevision, 'the instance is not assigned to the node');
   }
   for (const [key, { modRevision, orderId }] of orders) {
     const isKept =
       tables.orders.get(nodeId)?.has(orderId) || invalid.has(keyOf(clusterId, 'volume-order', nodeId, orderId));
-    if (isDeleted || !isKept) forget(key, modRevision, 'its order is deleted');
+    if (isNodeDeleted || !isKept) planDeletion(key, modRevision, 'its order is deleted');
   }
   for (const { key, modRevision, runId, service } of outputs.values()) {
     const isKept = jobRuns.get(service)?.has(runId) || invalid.has(keyOf(clusterId, 'job-run', service, runId));
-    if (isDeleted || !isKept) forget(key, modRevision, 'its run is deleted');
+    if (isNodeDeleted || !isKept) planDeletion(key, modRevision, 'its run is deleted');
   }
   return actions;
 }

@@ -50,8 +50,8 @@ export interface SecretUser {
 }
 
 /**
- * Returns the records that use these secrets of one scope. The instances of a deleted service only stop, and do not
- * count.
+ * Returns the records that use these secrets of one scope. An invalid record counts for each secret that it may name.
+ * The instances of a deleted service only stop, and do not count. `stored` must list services first.
  */
 export function usersIn(
   clusterId: string,
@@ -59,7 +59,7 @@ export function usersIn(
   { names, scope }: { scope: string; names: readonly string[] },
 ): SecretUser[] {
   /** Undefined for an invalid service. */
-  const scopes = new Map<string, string | undefined>();
+  const scopeByService = new Map<string, string | undefined>();
   const isAsked = (id: SecretId): boolean => id.scope === scope && names.includes(id.name);
   const placeOf = (ids: Record<string, string> | undefined): string => `${ids?.['node_id']}/${ids?.['service']}`;
   const specs = stored.filter(({ key }) => parseKey(clusterId, key)?.kind === 'run-spec');
@@ -73,24 +73,28 @@ export function usersIn(
       const usersOf = kind === 'stack' ? usersInStack : usersInDeployment;
       return ids?.['stack'] === scope ? usersOf(clusterId, kv, scope).filter(({ name }) => names.includes(name)) : [];
     }
-    if (!kind || (kind !== 'service' && !scopes.has(service))) return [];
-    const beside = (kind === 'assignment' && specsAt.get(placeOf(ids))) || [];
-    const isNamed = (name: string): boolean => [kv, ...beside].some(({ value }) => value.includes(`"${name}"`));
-    const possible = scopes.get(service) === scope ? names : names.filter(isNamed);
-    if (kind !== 'service' && possible.length === 0) return [];
-    for (const spec of beside) if (!parsedSpecs.has(spec.key)) parsedSpecs.set(spec.key, parseEntry(clusterId, spec));
-    const own = parseEntry(clusterId, kv);
-    const parsed = own && withRunSpec(clusterId, own, (key) => parsedSpecs.get(key));
+    if (!kind || (kind !== 'service' && !scopeByService.has(service))) return [];
+    // An assignment may keep its `run` in a separate record.
+    const runSpecs = (kind === 'assignment' && specsAt.get(placeOf(ids))) || [];
+    const isNamed = (name: string): boolean => [kv, ...runSpecs].some(({ value }) => value.includes(`"${name}"`));
+    const possibleNames = scopeByService.get(service) === scope ? names : names.filter(isNamed);
+    if (kind !== 'service' && possibleNames.length === 0) return [];
+    for (const spec of runSpecs) if (!parsedSpecs.has(spec.key)) parsedSpecs.set(spec.key, parseEntry(clusterId, spec));
+    const parsedAlone = parseEntry(clusterId, kv);
+    const parsed = parsedAlone && withRunSpec(clusterId, parsedAlone, (key) => parsedSpecs.get(key));
     if (kind === 'service')
-      scopes.set(service, parsed?.ok ? secretScopeOf((parsed.entry.record as Service).stack) : undefined);
-    if (!parsed?.ok) return possible.map((name) => ({ name, kind, service, invalid: kv.key }));
+      scopeByService.set(service, parsed?.ok ? secretScopeOf((parsed.entry.record as Service).stack) : undefined);
+    if (!parsed?.ok) return possibleNames.map((name) => ({ name, kind, service, invalid: kv.key }));
     const used: (SecretId & Pick<SecretUser, 'version'>)[] = [];
     if (parsed.kind === 'service') used.push(...secretsOf(parsed.entry.record), ...routeSecretsOf(parsed.entry.record));
     if (parsed.kind === 'assignment') used.push(...secretsOf(parsed.entry.record));
     // A revision has no stack of its own.
     if (parsed.kind === 'revision')
       used.push(
-        ...secretsOf(parsed.entry.record.spec).map((secret) => ({ ...secret, scope: scopes.get(service) ?? scope })),
+        ...secretsOf(parsed.entry.record.spec).map((secret) => ({
+          ...secret,
+          scope: scopeByService.get(service) ?? scope,
+        })),
       );
     return used.filter(isAsked).map(({ name, version }) => ({ name, kind, service, version }));
   });
@@ -104,7 +108,7 @@ export function usersIn(
   const isOnlyPublished = (id: SecretId): boolean =>
     isAsked(id) && !users.some(({ kind, name }) => kind === 'service' && name === id.name);
   const published = routes
-    .filter(({ service }) => scopes.has(service))
+    .filter(({ service }) => scopeByService.has(service))
     .flatMap((route) =>
       secretsOfRoute(route)
         .filter(isOnlyPublished)
@@ -113,7 +117,9 @@ export function usersIn(
   return [...users, ...published];
 }
 
-/** Returns the versions that the record of a stack names. */
+/**
+ * Returns the versions of its secrets for variables and deployments that a stack uses; all if its record is invalid.
+ */
 function usersInStack(clusterId: string, kv: Parameters<typeof parseEntry>[1], stack: string): SecretUser[] {
   const record = parseRecord(clusterId, 'stack', kv);
   const [variablesUser, deploymentsUser] = [variablesSecret, deploymentsSecret].map(

@@ -22,20 +22,28 @@ export function secretsDirectoryOf(root: string, instanceName: string): string {
 
 /**
  * Checks whether secrets are mounted as one directory. Only there can a file change atomically, but it has no place for
- * other mounts.
+ * other mounts. So a container gets the directory only if a secret in it has `on_change`.
  */
 function mountsDirectory(run: ResolvedRun): boolean {
   if (!abilitiesOf(run).isContainer) return true;
   const { files = [], secrets = [], tmpfs = [], volume_paths: paths = [], volumes } = run;
-  const others = [...volumes.map(({ target }) => target), ...[...files, ...tmpfs].map(({ path }) => path), ...paths];
-  const isThere = (path: string): boolean =>
+  const otherMountPaths = [
+    ...volumes.map(({ target }) => target),
+    ...[...files, ...tmpfs].map(({ path }) => path),
+    ...paths,
+  ];
+  const isInSecretsDirectory = (path: string): boolean =>
     [secretsDirectory, `/var${secretsDirectory}`].some((directory) => isWithin(path, directory));
-  const isTaken =
-    others.map(normalizePath).some(isThere) ||
+  const hasConflictingMount =
+    otherMountPaths.map(normalizePath).some(isInSecretsDirectory) ||
     secrets.some((use) => secretPathOf(use)?.startsWith('/var/run/secrets/'));
-  return !isTaken && secrets.some((use) => use.on_change !== undefined && isThere(secretPathOf(use) ?? '/'));
+  return (
+    !hasConflictingMount &&
+    secrets.some((use) => use.on_change !== undefined && isInSecretsDirectory(secretPathOf(use) ?? '/'))
+  );
 }
 
+/** Lists the secrets that are files. Each is in the directory that is mounted as a whole, or has its own mount. */
 export function secretFilesOf(run: ResolvedRun): SecretFile[] {
   const hasDirectory = mountsDirectory(run);
   return (run.secrets ?? []).flatMap((use, at) => {

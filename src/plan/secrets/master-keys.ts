@@ -83,17 +83,18 @@ export function planKeys(
     if (!needed.includes(id) && [...own.inMemory, ...own.onDisk].includes(id)) actions.push({ type: 'remove', id });
   if (previous !== undefined) {
     if (reported.includes(previous))
-      actions.push({ type: 'retire', id: previous, record: changed(record, { current, next }, previous) });
+      actions.push({ type: 'retire', id: previous, record: recordWithKeys(record, { current, next }, previous) });
   } else if (
     next !== undefined &&
     reported.includes(next) &&
     withApi(controllers).every((controller) => holds(controller, next))
   )
-    actions.push({ type: 'switch', record: changed(record, { current: next, previous: current }) });
+    actions.push({ type: 'switch', record: recordWithKeys(record, { current: next, previous: current }) });
   return actions;
 }
 
-function changed(
+/** Returns the record with these keys. It keeps the seals of those still needed, and adds `retiring` to the retired. */
+function recordWithKeys(
   { retired: before = [], sealed: all = [] }: Partial<MasterKeys>,
   { current, next, previous }: { current: string; next?: string | undefined; previous?: string | undefined },
   retiring?: string,
@@ -121,9 +122,9 @@ export function startRotation(
   lost: readonly string[],
 ): MasterKeys {
   const before = { ...record, sealed: [record?.sealed ?? [], key.isSealed ? key.id : []].flat() };
-  if (record && lost.length === 0) return changed(before, { ...record, next: key.id }, record.next);
+  if (record && lost.length === 0) return recordWithKeys(before, { ...record, next: key.id }, record.next);
   const previous = record && keysInUse(record).find((id) => !lost.includes(id));
-  return changed(before, { current: key.id, previous }, record?.next);
+  return recordWithKeys(before, { current: key.id, previous }, record?.next);
 }
 
 /** Lists the problems that keep controllers from using secrets, or from finishing a rotation. */
@@ -146,11 +147,11 @@ export function keyProblems(record: MasterKeys | undefined, all: readonly Contro
 /** Describes what the rotation to the key `id` waits for; undefined when it is complete. */
 export function rotationStep(record: MasterKeys, id: string, all: readonly Controller[]): string | undefined {
   if (withApi(all).length === 0) return 'waiting for a controller';
-  const names = (isLate: (controller: Controller) => boolean): string =>
+  const namesWhere = (isLate: (controller: Controller) => boolean): string =>
     withApi(all).filter(isLate).map(nameOf).join(', ');
-  const lacking = names((controller) => !holds(controller, id));
+  const lacking = namesWhere((controller) => !holds(controller, id));
   if (lacking !== '') return `waiting until these controllers have the new key: ${lacking}`;
   if (record.current !== id || record.previous !== undefined) return 'encrypting the secrets again';
-  const keeping = names((controller) => (record.retired ?? []).some((keyId) => holds(controller, keyId)));
+  const keeping = namesWhere((controller) => (record.retired ?? []).some((keyId) => holds(controller, keyId)));
   return keeping === '' ? undefined : `waiting until these controllers have deleted the previous key: ${keeping}`;
 }

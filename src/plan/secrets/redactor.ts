@@ -59,6 +59,7 @@ export class Redactor {
       node = this.#next(node, text.charCodeAt(end - 1));
       let start = end - (this.#matchLength[node] ?? 0);
       if (start === end) continue;
+      // Merges the earlier matches that overlap this one.
       while ((hidden.at(-1)?.end ?? 0) > start) start = Math.min(start, hidden.pop()?.start ?? start);
       hidden.push({ start, end });
     }

@@ -50,23 +50,24 @@ export function spaceRefusal({ large, values }: SecretSpace, next: Secret, quota
         next: advise`Update the services that use previous versions, and fix the invalid records that ${commandFor('clusterStatus')} names`,
       },
     );
-  const sizes = new Map(
+  const blocksByVersion = new Map(
     large.flatMap((secret) =>
       secret.versions.map(({ blocks, version }) => [`${secretKey(secret)}/${version}`, blocks]),
     ),
   );
-  const usedBy = (counts: (id: SecretVersionId) => boolean): number =>
-    values.filter(counts).reduce((sum, id) => sum + (sizes.get(`${secretKey(id)}/${id.version}`) ?? 1), 0);
-  const added =
-    next.versions.reduce((sum, { blocks = 1 }) => sum + blocks, 0) - usedBy((id) => secretKey(id) === secretKey(next));
+  const blocksUsedBy = (counts: (id: SecretVersionId) => boolean): number =>
+    values.filter(counts).reduce((sum, id) => sum + (blocksByVersion.get(`${secretKey(id)}/${id.version}`) ?? 1), 0);
+  const addedBlocks =
+    next.versions.reduce((sum, { blocks = 1 }) => sum + blocks, 0) -
+    blocksUsedBy((id) => secretKey(id) === secretKey(next));
   const isHistory = ({ name }: { name: string }): boolean => name === deploymentsSecret(next.scope).name;
-  // So that it leaves room for the secrets without which no service starts.
-  if (added > 0 && isHistory(next) && usedBy(isHistory) + added > maxMiB.history * blocksPerMiB)
+  // The deployment histories have their own limit, to leave room for the secrets without which no service starts.
+  if (addedBlocks > 0 && isHistory(next) && blocksUsedBy(isHistory) + addedBlocks > maxMiB.history * blocksPerMiB)
     return new PhotonError('too_large', `the histories of all stacks would use more than ${maxMiB.history} MiB`, {
       where,
       next: advise`Deploy from files, or delete a stack that is no longer needed and its data, and then its history: ${commandFor('deleteStack', { stack: 'STACK', purge: true })}`,
     });
-  if (added <= 0) return undefined;
+  if (addedBlocks <= 0) return undefined;
 
   const stack = stackOfScope(next.scope);
   const share = storeShareOf('secret_bytes', quota);
@@ -75,13 +76,13 @@ export function spaceRefusal({ large, values }: SecretSpace, next: Secret, quota
       where,
       next: advise`Delete secrets that no service uses. To find them: ${commandFor('listSecrets')}${advice}`,
     });
-  const usedByScope = usedBy(({ scope }) => scope === next.scope);
-  if ((usedByScope + added) * blockBytes > share) {
+  const usedByScope = blocksUsedBy(({ scope }) => scope === next.scope);
+  if ((usedByScope + addedBlocks) * blockBytes > share) {
     if (stack === undefined) return refusal(`the secrets without a stack would use more than ${bytesText(share)}`);
     const exceeded = { pool: 'secret_bytes', share, stack };
     return refusal(`it would exceed ${describeShare(exceeded)}`, advise`. Or ${adviceOnQuota(exceeded.pool, stack)}`);
   }
-  if (usedBy(() => true) + added > maxMiB.cluster * blocksPerMiB)
+  if (blocksUsedBy(() => true) + addedBlocks > maxMiB.cluster * blocksPerMiB)
     return refusal(`the secrets of the cluster would use more than ${maxMiB.cluster} MiB`);
   return undefined;
 }

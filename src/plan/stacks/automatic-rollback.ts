@@ -52,7 +52,11 @@ export type RollbackDecision =
   | { mustNotChange: (JobRun | ServiceInstance)[] }
   | { blockedBy: string; isForData?: true };
 
-/** Decides whether the records of a failed deployment may be replaced by those of its baseline. */
+/**
+ * Decides whether a failed deployment may be rolled back to its baseline, the records from before it. It may not if a
+ * new job or image may already have changed data. Otherwise it returns the instances and runs that must stay as they
+ * are for the rollback to be safe.
+ */
 export function decideRollback(status: DeploymentStatus, facts: RollbackFacts): RollbackDecision {
   const { baseline: { has_worked: hasWorked, instances = {}, policies = {}, services = {} } = {} } = status;
   const changed = Object.keys(services).flatMap((name) => facts.desired.get(name) ?? []);
@@ -85,15 +89,16 @@ export function decideRollback(status: DeploymentStatus, facts: RollbackFacts): 
     const running = facts.instances.filter(
       (instance) => instance.service === service.name && desiredOf(instance) === 'running',
     );
-    const serving = running.filter((instance) => previousIds.has(instance.instance_id));
+    const stillRunningOld = running.filter((instance) => previousIds.has(instance.instance_id));
     // An added replica has its own volume, and the successor of a lost instance has no old one beside it.
-    const isAlone = dataVolumes(service.run).length > 0 || serving.some((instance) => hasReason(instance, 'node_lost'));
-    const hasNewWriter = isAlone && running.length > serving.length;
+    const newInstanceWritesAlone =
+      dataVolumes(service.run).length > 0 || stillRunningOld.some((instance) => hasReason(instance, 'node_lost'));
+    const hasNewWriter = newInstanceWritesAlone && running.length > stillRunningOld.length;
     if (!replacesImage(service, facts)) continue;
-    if (previousIds.size === 0 || serving.length < previousIds.size || hasNewWriter)
+    if (previousIds.size === 0 || stillRunningOld.length < previousIds.size || hasNewWriter)
       return { blockedBy: `the new image of ${service.name} may have changed its data`, isForData: true };
     // The old instances still run on this data, so the rollback starts no older image on it.
-    mustNotChange.push(...serving);
+    mustNotChange.push(...stillRunningOld);
   }
   return { mustNotChange };
 }
@@ -156,6 +161,7 @@ function replacesImage(service: Service, facts: RollbackFacts): boolean {
   return deleted.some((predecessor) => differInImage(predecessor, service, facts));
 }
 
+/** Compares the images of two records: by their revisions' digests if both have a revision, else by their specs. */
 function differInImage(before: Service, after: Service, { revisions }: RollbackFacts): boolean {
   const recorded = [before, after].map((service) => {
     const own = revisions.filter((revision) => revision.service === service.name);

@@ -169,36 +169,36 @@ export function withComposeKey(note: string): string {
 }
 
 function asNew({ key, text }: Setting): ComposeDifference {
-  return text === undefined ? { key, words: 'set' } : { key, after: cut(text) };
+  return text === undefined ? { key, words: 'set' } : { key, after: truncate(text) };
 }
 
 /** Returns the differences between the settings that a key had and has: changed, removed and added ones. */
-function compare(key: string, had: readonly Setting[], has: readonly Setting[]): ComposeDifference[] {
-  const changed = has.flatMap(({ hidden, text, words = 'changed' }) => {
-    const previous = had.filter((setting) => setting.text === text);
+function compare(key: string, oldSettings: readonly Setting[], newSettings: readonly Setting[]): ComposeDifference[] {
+  const changed = newSettings.flatMap(({ hidden, text, words = 'changed' }) => {
+    const previous = oldSettings.filter((setting) => setting.text === text);
     if (previous.length === 0 || previous.some((setting) => sameJson(setting.hidden, hidden))) return [];
-    return { key, ...side('after', text), words };
+    return { key, ...textField('after', text), words };
   });
-  const removed = had.filter(({ text }) => !has.some((setting) => setting.text === text));
-  const added = has.filter(({ text }) => !had.some((setting) => setting.text === text));
+  const removed = oldSettings.filter(({ text }) => !newSettings.some((setting) => setting.text === text));
+  const added = newSettings.filter(({ text }) => !oldSettings.some((setting) => setting.text === text));
 
   if (removed.length === 1 && added.length === 1) {
-    const from = side('before', removed[0]?.text);
-    const to = side('after', added[0]?.text);
+    const from = textField('before', removed[0]?.text);
+    const to = textField('after', added[0]?.text);
     return [...changed, from.before === to.after ? { key, ...to, words: 'changed' } : { key, ...from, ...to }];
   }
   return [
     ...changed,
-    ...removed.map(({ text }) => ({ key, ...side('before', text), words: 'removed' })),
-    ...added.map(({ text }) => ({ key, ...side('after', text), words: 'added' })),
+    ...removed.map(({ text }) => ({ key, ...textField('before', text), words: 'removed' })),
+    ...added.map(({ text }) => ({ key, ...textField('after', text), words: 'added' })),
   ];
 }
 
-function side(name: 'before' | 'after', text: string | undefined): Pick<ComposeDifference, 'before' | 'after'> {
-  return text === undefined ? {} : { [name]: cut(text) };
+function textField(name: 'before' | 'after', text: string | undefined): Pick<ComposeDifference, 'before' | 'after'> {
+  return text === undefined ? {} : { [name]: truncate(text) };
 }
 
-function cut(text: string): string {
+function truncate(text: string): string {
   return text.length > maxTextLength ? `${text.slice(0, maxTextLength).toWellFormed()}…` : text;
 }
 

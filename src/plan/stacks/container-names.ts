@@ -12,7 +12,10 @@ interface Holders {
   containers: readonly string[];
 }
 
-/** Returns the service without a name that it may not have, and a warning that says why. */
+/**
+ * Removes a newly claimed `container_name` from a service, with a warning, if the user is no operator or another
+ * container may have that name. Otherwise it returns the service unchanged.
+ */
 export function withAllowedName(
   service: Service,
   facts: PlaceFacts,
@@ -21,9 +24,9 @@ export function withAllowedName(
   const { container_name: name = '', ...run } = service.run ?? {};
   const stored = facts.present.find((candidate) => candidate.name === service.name);
   if (!claimsContainerName(stored, service)) return { service };
-  const meets = (other: Service): boolean =>
+  const mayShareNode = (other: Service): boolean =>
     facts.nodes.some((node) => mayRun(service, node, facts) && mayRun(other, node, facts));
-  const rival = holders.services.find((other) => other.run?.container_name === name && meets(other));
+  const rival = holders.services.find((other) => other.run?.container_name === name && mayShareNode(other));
   const why = [
     !facts.mayGrant && 'only an operator gives a name, or changes its placement',
     rival && `${rival.name} has that name`,

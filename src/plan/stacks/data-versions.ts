@@ -79,8 +79,8 @@ function opens(run: Run, slot: number, { path = '', volume = '' }: KnownDatabase
   }
 
   const directory = run.env?.['PGDATA'];
-  const isBeside = directory !== undefined && normalizePath(directory) !== path && target === targetIn(last);
-  return !isBeside;
+  const usesOtherDirectory = directory !== undefined && normalizePath(directory) !== path && target === targetIn(last);
+  return !usesOtherDirectory;
 }
 
 /** Checks whether a service waits for another one with this volume, which may convert the data, as pg_upgrade does. */
@@ -92,9 +92,9 @@ function isConvertedFirst(service: Service, { volume }: KnownDatabase, stack: re
 /** Returns the latest database in each directory of a slot. Returns none while its files may have been replaced. */
 function databasesOf({ databases = [], is_lost: isLost, slot }: Volume, { instances }: DataFacts): KnownDatabase[] {
   const isServing = instances.some((instance) => String(instance.slot) === slot && instance.state === 'ready');
-  const known = databases.filter(({ id }) => id !== anyDatabase);
-  if (isLost || (known.length < databases.length && !isServing)) return [];
-  return [...new Map(known.map((database) => [`${database.volume}:${database.path}`, database])).values()];
+  const identified = databases.filter(({ id }) => id !== anyDatabase);
+  if (isLost || (identified.length < databases.length && !isServing)) return [];
+  return [...new Map(identified.map((database) => [`${database.volume}:${database.path}`, database])).values()];
 }
 
 const clients: Record<Product, { dump: string; load: string }> = {
@@ -137,15 +137,17 @@ export function dataVersionRefusal(
 
   for (const record of facts.volumes) {
     const found = databasesOf(record, facts).map((database) => {
-      const last = facts.revisions.find(({ revision }) => revision === database.revision)?.spec.run;
-      return { database, last, data: releaseOfData(database, last?.image, image) };
+      const lastRun = facts.revisions.find(({ revision }) => revision === database.revision)?.spec.run;
+      return { database, lastRun, data: releaseOfData(database, lastRun?.image, image) };
     });
     // A volume may have the directories of several versions.
-    const usable = found.flatMap(({ data, database }) => (!data || canOpen(server, data) ? [database.volume] : []));
+    const usableVolumes = found.flatMap(({ data, database }) =>
+      !data || canOpen(server, data) ? [database.volume] : [],
+    );
 
-    for (const { data, database, last } of found.toReversed()) {
-      if (!data || usable.includes(database.volume)) continue;
-      if (!opens(run, Number(record.slot), database, last) || isConvertedFirst(service, database, stack)) continue;
+    for (const { data, database, lastRun } of found.toReversed()) {
+      if (!data || usableVolumes.includes(database.volume)) continue;
+      if (!opens(run, Number(record.slot), database, lastRun) || isConvertedFirst(service, database, stack)) continue;
       return {
         message: `${image} cannot open the data of ${describe(data)} in the volume ${database.volume} on ${record.node_id}`,
         next: adviseOnDump(name, image, data, server),

@@ -45,7 +45,7 @@ export function leftoversOf(present: Stack, desired: DesiredStack, { prune }: { 
  * Returns what two services can't have at the same time. An HTTP route is not among it: the older service serves it
  * until it is deleted.
  */
-function exclusiveOf(service: Service): (number | string)[] {
+function exclusiveClaimsOf(service: Service): (number | string)[] {
   return [
     ...claimedPortsOf(service),
     ...streamsOf(service).map(({ stream }) => stream.listen),
@@ -61,12 +61,12 @@ function exclusiveOf(service: Service): (number | string)[] {
  * ports or data.
  */
 export function droppedLater(present: readonly Service[], desired: DesiredStack): Service[] {
-  const taken = desired.services.flatMap((service) => {
-    const had = present.filter(({ name }) => name === service.name).flatMap(exclusiveOf);
-    return exclusiveOf(service).filter((claim) => !had.includes(claim));
+  const newClaims = desired.services.flatMap((service) => {
+    const had = present.filter(({ name }) => name === service.name).flatMap(exclusiveClaimsOf);
+    return exclusiveClaimsOf(service).filter((claim) => !had.includes(claim));
   });
   const { services } = leftoversOf({ services: present, policies: [] }, desired, { prune: true });
-  return services.filter((service) => !exclusiveOf(service).some((claim) => taken.includes(claim)));
+  return services.filter((service) => !exclusiveClaimsOf(service).some((claim) => newClaims.includes(claim)));
 }
 
 /**

@@ -150,7 +150,11 @@ export function planScaling(
   return planWithSameFiles(state, services, changes);
 }
 
-/** Decides what becomes of the changes that users have made since the current deployment, such as with `scale`. */
+/**
+ * Decides what becomes of drift: the changes that users have made since the current deployment, such as with `scale`.
+ * An edit keeps it, a rollback restores the replicas of its target, and replaced drift gets a warning. `withDrift` has
+ * the records to write; `conversions` has the same services as their files describe them.
+ */
 function planDrift({ basis, origin }: DeploymentRequest, { changes, services, state }: DeploymentFacts) {
   const [current] = state.lineage;
   const drifts = driftOf(current, services);
@@ -227,7 +231,10 @@ function foreignReason({ base, manifest, record }: RecordChange<Service | MTLSPo
   return base.stack === undefined ? 'belongs to no stack' : `belongs to the stack ${base.stack}`;
 }
 
-/** Decides which records the deployment deletes, and when. `orphans`: the services that the files lack, but stay. */
+/**
+ * Decides which records the deployment deletes, and when. `orphans`: the services that the files lack, but stay.
+ * `replaced` are deleted first, because other services need their ports or data; `dropped` when the stack is ready.
+ */
 function planDeletions({ origin, prune }: DeploymentRequest, facts: DeploymentFacts) {
   const { changes, conversion, state } = facts;
   const [current] = state.lineage;
@@ -240,12 +247,12 @@ function planDeletions({ origin, prune }: DeploymentRequest, facts: DeploymentFa
 
   // A change of a variable may replace a deployment that has not deleted its services yet.
   const isContinued = origin !== undefined && keepsFiles(origin) && current?.status?.state !== 'succeeded';
-  const pending = isContinued ? (current?.dropped ?? []) : [];
-  const orphans = prune === true ? [] : missing.filter(({ name }) => !pending.includes(name));
+  const pendingDeletions = isContinued ? (current?.dropped ?? []) : [];
+  const orphans = prune === true ? [] : missing.filter(({ name }) => !pendingDeletions.includes(name));
 
-  const kept = { ...desired, inactive: [...inactive, ...orphans.map(({ name }) => name)] };
-  const leftovers = leftoversOf(present, kept, { prune: true });
-  const dropped = droppedLater(services, kept);
+  const desiredWithOrphans = { ...desired, inactive: [...inactive, ...orphans.map(({ name }) => name)] };
+  const leftovers = leftoversOf(present, desiredWithOrphans, { prune: true });
+  const dropped = droppedLater(services, desiredWithOrphans);
   const replaced = leftovers.services.filter((service) => !dropped.includes(service));
   return { deleted: { replaced, dropped, policies: leftovers.policies }, orphans };
 }
@@ -272,6 +279,7 @@ function warnAboutStarts(changes: readonly RecordChange<Service>[]): Message[] {
     .map(({ record }) => warning(`${record.name} is stopped, and this deployment starts it again`));
 }
 
+/** Warns of the jobs that a rollback runs again. */
 function warnAboutReruns({ basis }: DeploymentRequest, jobs: readonly Service[], { runs }: DeploymentFacts): Message[] {
   if (basis.type !== 'rollback') return [];
 

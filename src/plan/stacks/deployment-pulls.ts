@@ -84,7 +84,10 @@ export function prepareDeployments(context: PlanContext): void {
   for (const entry of preparing.sort((a, b) => (a.key < b.key ? -1 : 1))) prepare(context, entry);
 }
 
-/** Orders and follows the pulls of a deployment, and lets it roll out when all have succeeded. */
+/**
+ * Orders and follows the pulls of a deployment, and lets it roll out when all have succeeded. If a pull times out, or
+ * fails for an image that no pipeline is still pushing, the deployment rolls back.
+ */
 function prepare(context: PlanContext, entry: Entry<DeploymentStatus>): void {
   const { key, record: status } = entry;
   const { nowMs } = context.snapshot;
@@ -92,13 +95,13 @@ function prepare(context: PlanContext, entry: Entry<DeploymentStatus>): void {
     const next = statusAfter({ ...status, status }, change, nowMs);
     planAction(context, 'deployment_advance', key, 'its pulls have ended', [replace(entry, next)]);
   };
-  const open = (status.pulls ?? [])
+  const unfinished = (status.pulls ?? [])
     .map((pull) => ({ pull, orders: ensureOrders(context, status, pull) }))
     .filter(({ orders }) => orders.length > 0 && !orders.some((order) => order.status?.state === 'done'));
-  const [first] = open;
+  const [first] = unfinished;
   if (!first) return advance({ state: 'rolling_out' });
 
-  const failed = open.find(({ orders }) => orders.every((order) => order.status?.problem !== undefined));
+  const failed = unfinished.find(({ orders }) => orders.every((order) => order.status?.problem !== undefined));
   const { orders, pull } = failed ?? first;
   // The agent's own advice promises retries, which end with the order.
   const problem = failed && (orders[0]?.status?.cause ?? orders[0]?.status?.problem);

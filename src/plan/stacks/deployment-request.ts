@@ -131,11 +131,11 @@ export function describeStoredInput(request: DeploymentRequest, facts: FileFacts
       ),
     );
 
-  const last = state.lineage.find(({ origin }) => !keepsFiles(origin));
-  if (type === 'files' && last?.origin.type === 'edit')
+  const lastWithNewFiles = state.lineage.find(({ origin }) => !keepsFiles(origin));
+  if (type === 'files' && lastWithNewFiles?.origin.type === 'edit')
     messages.push(
       warning(
-        advise`These files replace the edit of ${last.created_by} in deployment ${last.number}. To see what they change in it: ${commandFor('compareDeployments', { stack, from: last.number })}`,
+        advise`These files replace the edit of ${lastWithNewFiles.created_by} in deployment ${lastWithNewFiles.number}. To see what they change in it: ${commandFor('compareDeployments', { stack, from: lastWithNewFiles.number })}`,
       ),
     );
   return messages;

@@ -135,7 +135,10 @@ export function outdatedService(
   })?.name;
 }
 
-/** Returns the first status of a deployment: what it changes, what it waits for, and which images it needs first. */
+/**
+ * Returns the first status of a deployment: what it changes, what it waits for, and which images it needs first. Its
+ * `baseline` has the state that an automatic rollback restores.
+ */
 export function beginDeployment(deployment: KeptDeployment, desired: StackRecords, facts: BeginFacts): StatusChange {
   const changed = [...desired.services.values()].filter((service) => {
     const stored = facts.services.get(service.name);
@@ -147,24 +150,26 @@ export function beginDeployment(deployment: KeptDeployment, desired: StackRecord
   const inherited = inheritedFrom(earlier, desired, facts);
 
   const planned = [...(deployment.changed ?? []), ...(deployment.jobs ?? [])];
-  const isOwn = (name: string): boolean => desired.services.has(name);
-  const services = [...new Set([...changedNames, ...planned, ...inherited.unverified])].filter(isOwn);
+  const isInDeployment = (name: string): boolean => desired.services.has(name);
+  const services = [...new Set([...changedNames, ...planned, ...inherited.unverified])].filter(isInDeployment);
 
-  const withImageVolumes = running.flatMap(({ has_image_volumes: has, service }) => (has ? service : [])).filter(isOwn);
+  const withImageVolumes = running
+    .flatMap(({ has_image_volumes: has, service }) => (has ? service : []))
+    .filter(isInDeployment);
   const usesData = [...new Set([...(deployment.uses_data ?? []), ...withImageVolumes, ...inherited.usesData])];
 
-  const isFirst = ![...facts.services.values()].some(({ stack }) => stack === deployment.stack);
+  const isNewStack = ![...facts.services.values()].some(({ stack }) => stack === deployment.stack);
   const hasWorked =
     earlier.some(({ status }) => status?.state === 'succeeded') ||
     running.some(({ service, state }) => state === 'ready' && changedNames.includes(service));
   const baseline = {
     ...baselineOf(deployment, changed, desired, facts),
     instances: instanceIdsOf(running.filter(({ service }) => usesData.includes(service))),
-    ...(hasWorked && !isFirst && { has_worked: true }),
+    ...(hasWorked && !isNewStack && { has_worked: true }),
   };
 
-  const needed = isFirst ? [] : pullsBefore(changed, { ...facts, instances: running });
-  const pulls = deployment.awaits_images ? needed.map((pull) => ({ ...pull, is_awaited: true })) : needed;
+  const neededPulls = isNewStack ? [] : pullsBefore(changed, { ...facts, instances: running });
+  const pulls = deployment.awaits_images ? neededPulls.map((pull) => ({ ...pull, is_awaited: true })) : neededPulls;
   const common = { services, uses_data: usesData, baseline };
   return pulls.length > 0 ? { state: 'preparing', pulls, ...common } : { state: 'rolling_out', ...common };
 }

@@ -124,10 +124,11 @@ export function isFromCommit(lineage: History): boolean {
  * again.
  */
 export function originOfFiles(history: History, deployment: Deployment): DeploymentOrigin {
-  let base: Deployment | undefined = deployment;
+  let source: Deployment | undefined = deployment;
+  // The history is newest first, so one pass follows the whole chain.
   for (const { number, origin, previous } of history) {
-    if (number === base?.number && (origin.type === 'rollback' || keepsFiles(origin)))
-      base = history.find((earlier) => earlier.number === (origin.to ?? previous?.deployment));
+    if (number === source?.number && (origin.type === 'rollback' || keepsFiles(origin)))
+      source = history.find((earlier) => earlier.number === (origin.to ?? previous?.deployment));
   }
-  return (base ?? deployment).origin;
+  return (source ?? deployment).origin;
 }

@@ -22,7 +22,7 @@ export function withChange(current: Service, base: Service, next: Service): Serv
     if (current.run?.pinned_image !== undefined) run.pinned_image = current.run.pinned_image;
   }
 
-  // What it executes beyond one side is from the other.
+  // If a deployer wrote one side, the result counts as a deployer's, unless it executes the same as the other side.
   const service = { ...merged, run };
   if (current.run?.by_deployer) return withAuthor(service, next, 'deployer');
   return next.run?.by_deployer ? withAuthor(service, current, 'deployer') : service;
@@ -35,6 +35,7 @@ function withRotation(use: SecretUse, current: Service, base: Service): SecretUs
   return version !== undefined && !use.variables && use.version === versionIn(base) ? { ...use, version } : use;
 }
 
+/** Merges three ways, field by field: `current` stays unless `next` differs from `base`. Lists count as one value. */
 function mergeValue(current: unknown, base: unknown, next: unknown): unknown {
   if (sameJson(base, next)) return current;
   if (!isObject(current) || !isObject(base) || !isObject(next)) return next;

@@ -127,8 +127,10 @@ export function searchFor(facts: ExistingFacts): {
   const isNew = (service: Service): boolean =>
     hasNewMount(service) || (hasAnonymous(service) && !hasRun(service, facts));
   // Docker Compose may have been started again after `stack delete`.
-  const isBack = (service: Service): boolean => !storedOf(service, facts) && hasRun(service, facts);
-  const services = facts.desired.filter((service) => isNew(service) || isBack(service) || dataOn.length > 0);
+  const isRedeployedAfterDelete = (service: Service): boolean => !storedOf(service, facts) && hasRun(service, facts);
+  const services = facts.desired.filter(
+    (service) => isNew(service) || isRedeployedAfterDelete(service) || dataOn.length > 0,
+  );
   const sources = services.flatMap((service) => namedMounts(service, facts)).flatMap((mount) => namesOf(mount, facts));
   const added = services.filter((service) => service.mode !== 'global' && isNew(service));
   const relevant = added.flatMap((service) => allowedFor(service, facts));
@@ -154,9 +156,9 @@ export function decideExisting(facts: ExistingFacts, answers: Answers): Existing
     for (const mount of mounts) {
       const granted = grantedVolume(mount, facts);
       if (granted !== undefined) taken.volumes.set(mount.target, { source: granted, origin: originOf(mount) });
-      const found = granted === undefined ? choose(mount, facts, answers) : undefined;
+      const found = granted === undefined ? chooseData(mount, facts, answers) : undefined;
       if (!found) continue;
-      take(mount, found, { existing, taken }, facts);
+      useFinding(mount, found, { existing, taken }, facts);
       chosen.push(found);
       if (!isPath(mount.source) && !mount.isExternal && !hasRun(service, facts)) composeFindings.push(found);
     }
@@ -180,14 +182,14 @@ export function decideExisting(facts: ExistingFacts, answers: Answers): Existing
   const missing = facts.relative.filter(
     ({ isWritten, kind, path }) => isWritten && !kind && !existing.places.has(path),
   );
-  const lost = missing.find(
+  const lostPath = missing.find(
     (relative) => decidePlace(relative, { ...facts, desired: existing.desired }).state === 'new',
   );
-  const other = composeFindings[0];
-  if (lost && other)
+  const composeFinding = composeFindings[0];
+  if (lostPath && composeFinding)
     throw refusal(
-      `Docker Compose has left ${listed([other])}, but ${lost.name} was found neither there nor here`,
-      `Deploy in the directory of the project on ${other.node.node_id}. To start with an empty ${lost.name}, create it here`,
+      `Docker Compose has left ${listed([composeFinding])}, but ${lostPath.name} was found neither there nor here`,
+      `Deploy in the directory of the project on ${composeFinding.node.node_id}. To start with an empty ${lostPath.name}, create it here`,
     );
   return existing;
 }
@@ -208,10 +210,10 @@ function refuseUnused(mounts: readonly Mount[], taken: Taken, facts: ExistingFac
         machinesOf([node, ...allowedFor(stored, facts)]) === 1
       );
     };
-    const named = candidatesFor(mount, facts, reported(mount, facts, answers)).filter(
+    const onNamedNodes = candidatesFor(mount, facts, reportedFindings(mount, facts, answers)).filter(
       ({ data, node }) => !data.is_empty && facts.dataOn?.includes(node.node_id),
     );
-    if (named.length === 0 || named.some(isUsed)) continue;
+    if (onNamedNodes.length === 0 || onNamedNodes.some(isUsed)) continue;
     const slots = facts.desired
       .flatMap((service) => recordsOf(service, facts))
       .map((volume) => `${volume.service}/${volume.slot}`);
@@ -220,7 +222,7 @@ function refuseUnused(mounts: readonly Mount[], taken: Taken, facts: ExistingFac
       ...(slots.length > 0 ? [releaseVolumeCommand(...slots)] : []),
     ];
     throw refusal(
-      `${service.name} would not use ${listed(named)}: an earlier deployment has given it other data for ${target}`,
+      `${service.name} would not use ${listed(onNamedNodes)}: an earlier deployment has given it other data for ${target}`,
       advise`To keep its current data, leave out --data-on. To leave the stack's current data behind, run ${joinAdvice(commands, ', then ')}, and deploy again`,
     );
   }
@@ -257,7 +259,7 @@ function pinCompanions(homes: Map<Service, Node>, taken: Existing['taken'], fact
 /**
  * Lets a mount use existing data on a node: records its place in `existing` and `taken`, and adds a note for the user.
  */
-function take(
+function useFinding(
   mount: Mount,
   { data, node }: Finding,
   { existing, taken }: { existing: Existing; taken: Taken },
@@ -297,23 +299,24 @@ function needsPin({ isWritten, service }: Mount, allowed: readonly Node[]): bool
 export function withExisting<S extends Pick<Service, 'placement' | 'run'>>(service: S, taken: Taken | undefined): S {
   if (!taken) return service;
   const { placement, run: { volume_paths: paths = [], volumes: before = [], ...rest } = {} } = service;
-  const isFree = (target: string): boolean => !taken.volumes.has(normalizePath(target));
+  const isNotReplaced = (target: string): boolean => !taken.volumes.has(normalizePath(target));
   const external = [...taken.volumes.keys()].sort().flatMap((target): NonNullable<Run['volumes']> => {
     const isReadOnly = before.find((mount) => normalizePath(mount.target) === target)?.read_only;
     const volume = taken.volumes.get(target);
     return volume ? [{ ...volume, target, external: true, ...(isReadOnly && { read_only: true }) }] : [];
   });
-  const volumes = [...before.filter(({ target }) => isFree(target)), ...external];
+  const volumes = [...before.filter(({ target }) => isNotReplaced(target)), ...external];
   const constraints = taken.node !== undefined && [...new Set([...(placement?.constraints ?? []), pinTo(taken.node)])];
   return {
     ...service,
     ...(external.length > 0 && {
-      run: { ...rest, volumes, ...(paths.some(isFree) && { volume_paths: paths.filter(isFree) }) },
+      run: { ...rest, volumes, ...(paths.some(isNotReplaced) && { volume_paths: paths.filter(isNotReplaced) }) },
     }),
     ...(constraints && { placement: { ...placement, constraints } }),
   };
 }
 
+/** Lists the named volumes and bind mounts of a service that may have existing data. */
 function namedMounts(service: Service, facts: ExistingFacts): Mount[] {
   return (service.run?.volumes ?? []).flatMap(({ external = false, local, read_only: isReadOnly, source, target }) => {
     const relative = facts.relative.find(({ path }) => path === source);
@@ -351,6 +354,7 @@ function anonymousMounts(service: Service, facts: ExistingFacts, answers: Answer
   return [...targets].map((target) => ({ service, target, isWritten: true }));
 }
 
+/** Returns the stored record of a service, unless its grant does not cover it. */
 function storedOf({ name }: Service, { grants, present }: ExistingFacts): Service | undefined {
   return present.find((service) => service.name === name && isTrusted(service, grants));
 }
@@ -368,6 +372,7 @@ function allowedFor(service: Service, facts: ExistingFacts): Node[] {
   return facts.nodes.filter((node) => mayRun(service, node, facts));
 }
 
+/** Checks whether a mount is a relative path whose local files are sent into a new volume. */
 function isSent({ relative }: Mount, facts: ExistingFacts): boolean {
   return relative !== undefined && decidePlace(relative, facts).state === 'new';
 }
@@ -426,7 +431,7 @@ function preferring(findings: Finding[], isPreferred: (finding: Finding) => bool
  * Returns the data that the nodes report and that may belong to a mount. On each node, an exact match with content is
  * preferred.
  */
-function reported(mount: Mount, facts: ExistingFacts, answers: Answers): Finding[] {
+function reportedFindings(mount: Mount, facts: ExistingFacts, answers: Answers): Finding[] {
   const { relative, source } = mount;
   return facts.nodes.flatMap((node) => {
     const all = (answers.get(node.node_id) ?? []).flatMap((data) => {
@@ -451,7 +456,7 @@ function reported(mount: Mount, facts: ExistingFacts, answers: Answers): Finding
  * Returns the volume that the service had before `stack delete`. A deployer can cause any such record, so another name
  * needs a confirmation.
  */
-function recorded(mount: Mount, facts: ExistingFacts): Finding[] {
+function recordedFindings(mount: Mount, facts: ExistingFacts): Finding[] {
   if (isPath(mount.source) || mount.isExternal) return [];
   return facts.desired
     .flatMap((service) => recordsOf(service, facts))
@@ -463,7 +468,11 @@ function recorded(mount: Mount, facts: ExistingFacts): Finding[] {
     });
 }
 
-/** Returns the findings between which only the user can choose. */
+/**
+ * Narrows findings to the best candidates for a mount, one for each machine and source. It prefers data with content,
+ * then the nodes of `--data-on`, then nodes on which the service may run. Empty if the node does not matter, as for a
+ * global service, or an unused path that every allowed node has.
+ */
 function candidatesFor(mount: Mount, facts: ExistingFacts, findings: readonly Finding[]): Finding[] {
   const { isExternal, isWritten, service, source } = mount;
   if (service.mode === 'global') return [];
@@ -486,14 +495,14 @@ function candidatesFor(mount: Mount, facts: ExistingFacts, findings: readonly Fi
  * Chooses the existing data for a mount, or undefined if there is none. Throws if the user must decide, or a container
  * writes to it.
  */
-function choose(mount: Mount, facts: ExistingFacts, answers: Answers): Finding | undefined {
+function chooseData(mount: Mount, facts: ExistingFacts, answers: Answers): Finding | undefined {
   const { service, source, target } = mount;
-  const all = candidatesFor(
+  const candidates = candidatesFor(
     mount,
     facts,
-    isKnown(mount, facts) ? recorded(mount, facts) : reported(mount, facts, answers),
+    isKnown(mount, facts) ? recordedFindings(mount, facts) : reportedFindings(mount, facts, answers),
   );
-  const [found] = all;
+  const [found] = candidates;
   const allowed = allowedFor(service, facts);
   if (!found) {
     if (!storedOf(service, facts) && !isSent(mount, facts))
@@ -501,28 +510,32 @@ function choose(mount: Mount, facts: ExistingFacts, answers: Answers): Finding |
     return undefined;
   }
   const { data, isExact, node } = found;
-  const nodes = all.map((finding) => finding.node);
-  const has = `${service.name} has existing data for ${target}: ${listed(all)}`;
+  const nodes = candidates.map((finding) => finding.node);
+  const problem = `${service.name} has existing data for ${target}: ${listed(candidates)}`;
   // The agent refuses a volume of this name that the cluster did not create.
-  const isInWay =
+  const blocksVolumeName =
     !isPath(source) &&
     !mount.isExternal &&
-    all.some((finding) => finding.data.source === source && allowed.includes(finding.node));
-  const without = `To deploy without it, ${isInWay ? 'rename the volume in the compose file, and ' : ''}add ${ignoring(nodes)}`;
-  if (machinesOf(nodes) > 1) throw refusal(has, `Name the node with the current data: --data-on NODE. ${without}`);
-  if (all.length > 1 || !fits(mount, data.source))
+    candidates.some((finding) => finding.data.source === source && allowed.includes(finding.node));
+  const adviceWithoutData = `To deploy without it, ${blocksVolumeName ? 'rename the volume in the compose file, and ' : ''}add ${ignoring(nodes)}`;
+  if (machinesOf(nodes) > 1)
+    throw refusal(problem, `Name the node with the current data: --data-on NODE. ${adviceWithoutData}`);
+  if (candidates.length > 1 || !fits(mount, data.source))
     throw refusal(
-      has,
-      `To use it, mount it by this name in the compose file, a volume with external: true. ${without}`,
+      problem,
+      `To use it, mount it by this name in the compose file, a volume with external: true. ${adviceWithoutData}`,
     );
   if (!allowed.includes(node))
     throw refusal(
-      `${has}, where it may not run`,
-      `Change deploy.placement, or copy the data to the node of the service. ${without}`,
+      `${problem}, where it may not run`,
+      `Change deploy.placement, or copy the data to the node of the service. ${adviceWithoutData}`,
     );
   const isOwnChoice = machinesOf(allowed) === 1 || isKnown(mount, facts) || machineOf(node) === facts.machineId;
   if (!(isExact && isOwnChoice) && !facts.dataOn?.includes(node.node_id))
-    throw refusal(has, `If that is its data, add --data-on ${node.node_id}: the service then runs there. ${without}`);
+    throw refusal(
+      problem,
+      `If that is its data, add --data-on ${node.node_id}: the service then runs there. ${adviceWithoutData}`,
+    );
   refuseWriters(mount, data.source, node, answers);
   return found;
 }

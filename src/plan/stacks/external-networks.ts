@@ -156,7 +156,10 @@ export function withAttachment(service: Service, attachment: Attachment | undefi
     : service;
 }
 
-/** Decides to which external networks of Docker a service is attached, and on which nodes it can then run. */
+/**
+ * Decides to which external networks of Docker a service is attached, and on which nodes it can then run. It adds to
+ * `notes` and `warnings`, and throws if the operator must choose the node of a new service.
+ */
 function decideFor(
   service: Service,
   facts: NetworkFacts,
@@ -165,32 +168,34 @@ function decideFor(
 ): Pick<Attachment, 'networks'> & { nodes: Node[] } {
   const allowed = facts.nodes.filter((node) => mayRun(service, node, facts));
   const stored = facts.present.find(({ name }) => name === service.name);
-  const kept = stored && isTrusted(stored, facts.grants) ? keptOf(stored, facts) : [];
-  const previous = stored && kept.length > 0 ? allowed.filter((node) => mayRun(stored, node, facts)) : [];
+  const keptNetworks = stored && isTrusted(stored, facts.grants) ? keptOf(stored, facts) : [];
+  const previousNodes = stored && keptNetworks.length > 0 ? allowed.filter((node) => mayRun(stored, node, facts)) : [];
   const isNamed = ({ node_id: id }: Node): boolean => facts.dataOn?.includes(id) === true;
-  if (previous.some(({ node_id: id }) => !answers.has(id)) && !allowed.some(isNamed))
-    return { networks: kept, nodes: previous };
-  const on = ({ node_id: id }: Node): ExternalNetwork[] => usedOf(service, answers.get(id) ?? [], kept, facts);
-  const homes = allowed.filter((node) => on(node).length > 0);
-  const choices = [
-    service.mode === 'global' ? homes : homes.filter(isNamed),
-    homes.filter((node) => previous.includes(node)),
-    homes.filter(({ machine_id: id }) => id !== undefined && id === facts.machineId),
-    machinesOf(homes) === machinesOf(allowed) ? homes : [],
+  if (previousNodes.some(({ node_id: id }) => !answers.has(id)) && !allowed.some(isNamed))
+    return { networks: keptNetworks, nodes: previousNodes };
+  const networksOn = ({ node_id: id }: Node): ExternalNetwork[] =>
+    usedOf(service, answers.get(id) ?? [], keptNetworks, facts);
+  const nodesWithNetworks = allowed.filter((node) => networksOn(node).length > 0);
+  // The first that is not empty wins: named nodes, previous nodes, this machine, or all if every machine has a network.
+  const nodesByPriority = [
+    service.mode === 'global' ? nodesWithNetworks : nodesWithNetworks.filter(isNamed),
+    nodesWithNetworks.filter((node) => previousNodes.includes(node)),
+    nodesWithNetworks.filter(({ machine_id: id }) => id !== undefined && id === facts.machineId),
+    machinesOf(nodesWithNetworks) === machinesOf(allowed) ? nodesWithNetworks : [],
   ];
-  const chosen = choices.find((nodes) => nodes.length > 0) ?? [];
-  if (chosen.length === 0 && homes.length > 0) {
-    const has = `Docker has a network of ${service.name}: ${homes.map((node) => `${namesOf(on(node))} on ${node.node_id}`).join('; ')}`;
-    const next = `To attach it, add --data-on ${homes.length === 1 ? idsOf(homes).join() : 'NODE'}: the service then runs there`;
-    if (!stored) throw refusal(has, `${next}. To deploy without it, add ${ignoring(homes)}`);
-    warnings.push(`${has}. ${next}`);
+  const chosen = nodesByPriority.find((nodes) => nodes.length > 0) ?? [];
+  if (chosen.length === 0 && nodesWithNetworks.length > 0) {
+    const problem = `Docker has a network of ${service.name}: ${nodesWithNetworks.map((node) => `${namesOf(networksOn(node))} on ${node.node_id}`).join('; ')}`;
+    const next = `To attach it, add --data-on ${nodesWithNetworks.length === 1 ? idsOf(nodesWithNetworks).join() : 'NODE'}: the service then runs there`;
+    if (!stored) throw refusal(problem, `${next}. To deploy without it, add ${ignoring(nodesWithNetworks)}`);
+    warnings.push(`${problem}. ${next}`);
   }
   const networks = chosen
-    .map(on)
+    .map(networksOn)
     .reduce((largest, networks) => (networks.length > largest.length ? networks : largest), []);
-  const nodes = chosen.filter((node) => namesOf(on(node)) === namesOf(networks));
-  const lost = kept.filter(({ name }) => !networks.some((network) => network.name === name));
-  const added = networks.filter(({ name }) => !kept.some((network) => network.name === name));
+  const nodes = chosen.filter((node) => namesOf(networksOn(node)) === namesOf(networks));
+  const lost = keptNetworks.filter(({ name }) => !networks.some((network) => network.name === name));
+  const added = networks.filter(({ name }) => !keptNetworks.some((network) => network.name === name));
   if (lost.length > 0) warnings.push(`${service.name} is no longer attached to Docker's network ${namesOf(lost)}`);
   if (added.length > 0)
     notes.push(
@@ -224,6 +229,7 @@ function usedOf(
   });
 }
 
+/** Returns the containers of other projects on a network. */
 function othersOn(
   network: ExternalNetwork | undefined,
   { project, stack }: NetworkFacts,

@@ -38,7 +38,7 @@ const needUser: readonly ErrorCode[] = [
 ];
 
 export const isFaultOfCommit = (code: ErrorCode): boolean => contentErrors.includes(code);
-const isUnwritten = ({ state }: CommitAttempt): boolean => state === 'fetching' || state === 'building';
+const isFetchingOrBuilding = ({ state }: CommitAttempt): boolean => state === 'fetching' || state === 'building';
 export const shortCommit = (commit: string): string => commit.slice(0, 12);
 
 /** The records of a stack. `revision`: the mod_revision of `record`. */
@@ -58,7 +58,7 @@ export function dueCommit({ record, revision, status }: Followed, head: string |
   if (!git || git.paused) return undefined;
   if (attempt?.request !== git.request || (head ?? attempt.commit) !== attempt.commit) return head;
   // An approval is a deployment, and so changes the record.
-  const isOpen = attempt.state === 'needs_grant' ? attempt.stack_revision !== revision : isUnwritten(attempt);
+  const isOpen = attempt.state === 'needs_grant' ? attempt.stack_revision !== revision : isFetchingOrBuilding(attempt);
   return isOpen ? attempt.commit : undefined;
 }
 
@@ -68,7 +68,8 @@ export type AttemptStep = Omit<CommitAttempt, 'since'>;
 export function afterStep(status: StackStatus, step: AttemptStep, nowMs: number): StackStatus {
   const { attempt: before } = status;
   const isSame = before?.commit === step.commit && before.request === step.request && before.state !== 'needs_grant';
-  if (isSame && (!isUnwritten(before) || step.state === 'fetching' || step.state === before.state)) return status;
+  if (isSame && (!isFetchingOrBuilding(before) || step.state === 'fetching' || step.state === before.state))
+    return status;
   const attempt = { ...(isSame && before.has_build_log && { has_build_log: true }), ...step, since: timestamp(nowMs) };
   return { ...status, attempt };
 }
@@ -88,11 +89,13 @@ export function approvalOf({ record, status }: Followed, [latest]: readonly Kept
  */
 export function withOutcome(status: StackStatus, history: readonly KeptDeployment[], nowMs: number): StackStatus {
   const { attempt } = status;
-  const first = attempt?.deployment ?? (attempt?.state === 'deploying' ? 0 : undefined);
-  if (!attempt || first === undefined || attempt.state === 'needs_grant') return status;
+  const firstNumber = attempt?.deployment ?? (attempt?.state === 'deploying' ? 0 : undefined);
+  if (!attempt || firstNumber === undefined || attempt.state === 'needs_grant') return status;
 
-  const own = history.filter((kept) => kept.number >= first && originOfFiles(history, kept).commit === attempt.commit);
-  const deciding = own.find((kept) => kept.status?.state === 'succeeded') ?? own[0];
+  const deploymentsOfCommit = history.filter(
+    (kept) => kept.number >= firstNumber && originOfFiles(history, kept).commit === attempt.commit,
+  );
+  const deciding = deploymentsOfCommit.find((kept) => kept.status?.state === 'succeeded') ?? deploymentsOfCommit[0];
   if (!deciding) return status;
   const isDone = deciding.status?.state === 'succeeded' || deciding.status?.state === 'paused';
   const unfinished = hasOutcome(deciding.status) ? 'failed' : 'deploying';
@@ -125,8 +128,8 @@ export function afterRetry(
 }
 
 /**
- * Returns the trouble after one more failure. The text may differ each time, so it stays unless the code or the
- * severity changes.
+ * Returns the record of a repeated failure after one more. It counts as lasting if only a user can fix it, or after
+ * `lastingMs`. The text may differ each time, so the record stays unless the code or `is_lasting` changes.
  */
 export function afterTrouble(
   last: Trouble | undefined,
@@ -169,11 +172,11 @@ export function followingObstacles(stack: string, git: GitSource, status: StackS
     ...explain(code, { stack, commit, problem: message }),
     since,
   });
-  const troubleReasons = (trouble: Trouble | undefined): ExplainedReason[] => {
-    if (paused || trouble?.request !== request) return [];
-    const details = { stack, problem: trouble.message };
+  const failureReasons = (failure: Trouble | undefined): ExplainedReason[] => {
+    if (paused || failure?.request !== request) return [];
+    const details = { stack, problem: failure.message };
     return [
-      { ...explain(trouble.is_lasting ? 'following_blocked' : 'following_retries', details), since: trouble.since },
+      { ...explain(failure.is_lasting ? 'following_blocked' : 'following_retries', details), since: failure.since },
     ];
   };
   return [
@@ -182,8 +185,8 @@ export function followingObstacles(stack: string, git: GitSource, status: StackS
       : []),
     ...(attempt?.state === 'failed' ? [commitReason('commit_failed', attempt)] : []),
     ...(attempt?.state === 'needs_grant' ? [commitReason('commit_needs_grant', attempt)] : []),
-    ...troubleReasons(poll),
-    ...troubleReasons(attempt?.retry),
+    ...failureReasons(poll),
+    ...failureReasons(attempt?.retry),
     ...(rebuild?.request === request && rebuild.is_lasting
       ? [{ ...explain('rebuild_failed', { stack, problem: rebuild.message }), since: rebuild.since }]
       : []),

@@ -28,11 +28,11 @@ const refused = /Permission denied \(|could not read (Username|Password)|Authent
 export function gitFailure({ code, isLate, said }: EndedGit, server: GitUrl | undefined): PhotonError {
   const lines = said.split(/[\r\n]+/).filter((line) => line !== '' && !line.startsWith('remote:'));
   const has = (pattern: RegExp): boolean => lines.some((line) => pattern.test(line));
-  const telling =
+  const causeLine =
     lines.find((line) => notReached.test(line)) ?? lines.find((line) => /^(fatal|error):/.test(line)) ?? lines.at(-1);
   const why = isLate
     ? `timed out after ${gitLimits.ms / 60_000}m`
-    : (telling?.replace(/^\w+: /, '').slice(0, 300) ?? 'no response');
+    : (causeLine?.replace(/^\w+: /, '').slice(0, 300) ?? 'no response');
   const what = server ? `could not fetch from ${server.url}` : 'could not read the commit';
   const error = (kind: PhotonError['code'], problem: string, next?: string) =>
     new PhotonError(kind, `${what}: ${problem}`, { next });

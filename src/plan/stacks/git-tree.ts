@@ -76,19 +76,19 @@ export async function findEntry(
   targetOf: (link: TreeEntry) => Promise<string>,
 ): Promise<TreeEntry | undefined> {
   if (!isWithin(path, repositoryRoot)) return undefined;
-  const rest = path.slice(repositoryRoot.length).split('/').reverse();
-  let at = tree.get(repositoryRoot);
-  for (let steps = 0; at?.kind === 'directory' && rest.length > 0; steps++) {
-    if (steps + rest.length > maxSteps) return undefined;
-    const name = rest.pop() || '.';
-    const next = name === '.' ? at : tree.get(name === '..' ? parentOf(at.path) : `${at.path}/${name}`);
+  const remainingParts = path.slice(repositoryRoot.length).split('/').reverse();
+  let current = tree.get(repositoryRoot);
+  for (let steps = 0; current?.kind === 'directory' && remainingParts.length > 0; steps++) {
+    if (steps + remainingParts.length > maxSteps) return undefined;
+    const name = remainingParts.pop() || '.';
+    const next = name === '.' ? current : tree.get(name === '..' ? parentOf(current.path) : `${current.path}/${name}`);
     if (next?.kind === 'symlink') {
       const target = await targetOf(next);
       if (target === '' || target.startsWith('/')) return undefined;
-      rest.push(...target.split('/').reverse());
-    } else at = next;
+      remainingParts.push(...target.split('/').reverse());
+    } else current = next;
   }
-  return rest.length === 0 || at?.kind === 'submodule' ? at : undefined;
+  return remainingParts.length === 0 || current?.kind === 'submodule' ? current : undefined;
 }
 
 /**

@@ -75,12 +75,12 @@ const isEmpty = (fields: object): boolean => Object.keys(fields).length === 0;
 
 /** Returns the record of a deployment; undefined if the stack has all that it asks for, or is about to get it. */
 export function newDeployment(draft: Draft, facts: RecordFacts): Deployment | undefined {
-  const deployment = recordOf(draft, facts);
+  const deployment = buildRecord(draft, facts);
   return changesNothing(draft, deployment) ? undefined : deployment;
 }
 
 /** Builds the record of a new deployment from its draft. */
-function recordOf(draft: Draft, facts: RecordFacts): Deployment {
+function buildRecord(draft: Draft, facts: RecordFacts): Deployment {
   const { changes, files, grants, origin, plan, state } = draft;
   const { history, lineage, record } = state;
   const { dropped, policies, replaced } = plan.deleted;
@@ -123,6 +123,7 @@ function recordOf(draft: Draft, facts: RecordFacts): Deployment {
   return deployment;
 }
 
+/** Returns the names of the planned jobs that need a new run: they are new, or have no current run. */
 function jobsToStart({ changes, plan }: Draft, { runs }: RecordFacts): string[] {
   const planned = serviceChangesOf(changes).filter(({ record }) => plan.jobs.includes(record.name));
   // A new job may find the runs of a deleted one with its name.
@@ -178,25 +179,27 @@ function previousImages(draft: Draft, { revisions }: RecordFacts): Record<string
 }
 
 /** Checks whether a new deployment would repeat the current one, so that it need not be stored. */
-function changesNothing({ changes, files, grants, state }: Draft, next: Deployment): boolean {
+function changesNothing({ changes, files, grants, state }: Draft, deployment: Deployment): boolean {
   const { lineage, record } = state;
   const [current] = lineage;
-  const hasWork = [next.changed, next.jobs, next.dropped_policies].some((names) => names !== undefined);
+  const hasWork = [deployment.changed, deployment.jobs, deployment.dropped_policies].some(
+    (names) => names !== undefined,
+  );
   const isApplied = !hasWork && grants.length === 0 && changes.every(({ verdict }) => verdict === 'unchanged');
   if (!files) return isApplied;
   if (!current || files.takeover || current.status?.failure || current.number <= (record.cancelled ?? 0)) return false;
 
   const hasSameInput =
-    (next.version ?? current.version) === current.version &&
-    (next.origin.commit ?? current.origin.commit) === current.origin.commit &&
+    (deployment.version ?? current.version) === current.version &&
+    (deployment.origin.commit ?? current.origin.commit) === current.origin.commit &&
     sameJson(backupAfter(record, current, files.backup), record.backup);
   if (!hasSameInput) return false;
   if (hasOutcome(current.status)) return isApplied && current.status?.state === 'succeeded';
 
   // The current deployment is under way, and may not have written its records yet.
-  if (!sameJson(next.services, current.services)) return false;
+  if (!sameJson(deployment.services, current.services)) return false;
   const fields = ['policies', 'grants', 'replaced', 'dropped'] as const;
-  return isApplied || fields.every((field) => sameJson(next[field], current[field]));
+  return isApplied || fields.every((field) => sameJson(deployment[field], current[field]));
 }
 
 /**

@@ -61,12 +61,12 @@ export function hasAddedDatabase(overrides: Overrides, desired: readonly Service
 
 /** Returns a warning for each of these hosts that lacks the access rules of another route. */
 export function openHostWarnings({ routes = [] }: Service, hosts: readonly string[]): string[] {
-  const guarded = routes.filter((route) => route.basic_auth ?? route.forward_auth ?? route.allow);
-  const [first] = guarded;
-  const open = hosts.filter(
-    (host) => first && !guarded.some((route) => route.host === host && (route.path ?? '/') === '/'),
+  const protectedRoutes = routes.filter((route) => route.basic_auth ?? route.forward_auth ?? route.allow);
+  const [first] = protectedRoutes;
+  const openHosts = hosts.filter(
+    (host) => first && !protectedRoutes.some((route) => route.host === host && (route.path ?? '/') === '/'),
   );
-  return open.map(
+  return openHosts.map(
     (host) => `${host} is open to every client: it lacks the access rules of ${first?.host}${first?.path ?? ''}`,
   );
 }

@@ -76,15 +76,16 @@ const fileSuffix = '.file';
 export function decidePlace(relative: RelativePath, facts: PlaceFacts): Decision {
   const { kind = 'directory', name, path } = relative;
   const origin = `${facts.stack}:${name}`;
-  const words = `${facts.stack}_dir${name.replaceAll(/[^a-zA-Z0-9-]+/g, '_')}`.replace(/_$/, '').slice(0, 100);
-  const base = `${words}_${sha256Hex(origin).slice(0, 8)}`;
-  const here = facts.nodes.filter(({ machine_id: id }) => id !== undefined && id === facts.machineId);
+  const readableName = `${facts.stack}_dir${name.replaceAll(/[^a-zA-Z0-9-]+/g, '_')}`.replace(/_$/, '').slice(0, 100);
+  const base = `${readableName}_${sha256Hex(origin).slice(0, 8)}`;
+  const localNodes = facts.nodes.filter(({ machine_id: id }) => id !== undefined && id === facts.machineId);
   const { content, hasData, nodeIds, source } = recordedOf(path, { origin, base }, facts);
+  // An earlier deployment has mounted a path of a machine.
   if (source?.startsWith('/')) {
     const place = { source, origin, ...constraintFor(nodeIds) };
-    const isOnMachine = here.some(({ node_id: id }) => nodeIds.includes(id));
+    const isOnMachine = localNodes.some(({ node_id: id }) => nodeIds.includes(id));
     if (isOnMachine && source === path) return { state: 'here', place };
-    const mayMove = isOnMachine && relative.kind !== undefined && mayBeBeside(relative, here, facts);
+    const mayMove = isOnMachine && relative.kind !== undefined && mayBeBeside(relative, localNodes, facts);
     return { state: 'elsewhere', place, ...(mayMove && { moved: { ...place, source: path } }) };
   }
   const volumeOf = (volume: string): Place => ({
@@ -97,8 +98,11 @@ export function decidePlace(relative: RelativePath, facts: PlaceFacts): Decision
   const isKept = isWritable ? hasData || !relative.kind : !relative.isWritten && !relative.kind;
   if (source !== undefined && isKept)
     return { state: 'filled', place: { ...volumeOf(source), ...(content !== undefined && { content }) } };
-  if (source === undefined && mayBeBeside(relative, here, facts) && !needsCopy(relative, here, facts))
-    return { state: 'here', place: { source: path, origin, ...constraintFor(here.map(({ node_id: id }) => id)) } };
+  if (source === undefined && mayBeBeside(relative, localNodes, facts) && !needsCopy(relative, localNodes, facts))
+    return {
+      state: 'here',
+      place: { source: path, origin, ...constraintFor(localNodes.map(({ node_id: id }) => id)) },
+    };
   if (relative.mayBeCopied) return { state: 'copied' };
   return kind === 'other'
     ? { state: 'none' }
@@ -161,6 +165,10 @@ export function mayRun(
   );
 }
 
+/**
+ * Checks whether a path can be a bind mount where it is: the user is an operator, and a node of this machine (`here`)
+ * allows the access and may run all services that mount it.
+ */
 function mayBeBeside({ isWritten, path }: RelativePath, here: readonly Node[], facts: PlaceFacts): boolean {
   const access = [`${isWritten ? 'write' : 'read'}:${path}`];
   const isAllowed = ({ policy }: Node): boolean =>
@@ -212,29 +220,32 @@ function recordedOf(path: string, { base, origin }: { origin: string; base: stri
     .filter(({ service }) => users.includes(service))
     .flatMap(({ access }) => access.map((access) => parseAccess(access).value));
   // Any deployer can mount a harmless file, with any origin.
-  const isOwn = (source: string): boolean =>
+  const isPlausible = (source: string): boolean =>
     source.startsWith('/') ? !harmlessFiles.includes(source) : source.startsWith(base);
   const services = present.filter((service) => isTrusted(service, grants));
-  const named = [
+  const recordedSources = [
     ...records.flatMap(({ origins = {} }) => (ownField(origins, origin) as string | undefined) ?? []),
     ...services.flatMap(({ run }) =>
       (run?.volumes ?? []).flatMap((volume) => (volume.origin === origin ? [volume.source] : [])),
     ),
-  ].filter(isOwn);
+  ].filter(isPlausible);
   // No record of another service replaces a place that an operator has granted.
-  const isGranted = named.some((source) => granted.includes(source));
-  const isPossible = (source: string): boolean => named.includes(source) && (!isGranted || granted.includes(source));
+  const isGranted = recordedSources.some((source) => granted.includes(source));
+  const isPossible = (source: string): boolean =>
+    recordedSources.includes(source) && (!isGranted || granted.includes(source));
   const isMount = (mount: { origin?: string; source: string }): boolean =>
     mount.origin === origin && isPossible(mount.source);
-  const data = records.find(({ origins = {}, sources }) =>
+  const volumeRecord = records.find(({ origins = {}, sources }) =>
     sources.some((source) => source === ownField(origins, origin) && isPossible(source)),
   );
   const service = services.find((service) => service.run?.volumes?.some(isMount));
   const mounted = service?.run?.volumes?.find(isMount);
-  const source = data?.origins?.[origin] ?? mounted?.source;
-  const home = nodes.find(({ node_id: id }) => id === data?.node_id);
+  const source = volumeRecord?.origins?.[origin] ?? mounted?.source;
+  const home = nodes.find(({ node_id: id }) => id === volumeRecord?.node_id);
   const machine = home?.machine_id;
-  const alike = nodes.filter(({ machine_id: id }) => id !== undefined && id === machine).map(({ node_id: id }) => id);
+  const nodesOnSameMachine = nodes
+    .filter(({ machine_id: id }) => id !== undefined && id === machine)
+    .map(({ node_id: id }) => id);
   const pin = (service?.placement?.constraints ?? [])
     .map(parseConstraint)
     .filter((constraint) => constraint?.form === 'label')
@@ -244,9 +255,9 @@ function recordedOf(path: string, { base, origin }: { origin: string; base: stri
   return {
     source,
     content: mounted?.source === source ? mounted?.content : undefined,
-    nodeIds: data && !isRepinned ? [data.node_id, ...alike] : (pin?.values ?? []),
+    nodeIds: volumeRecord && !isRepinned ? [volumeRecord.node_id, ...nodesOnSameMachine] : (pin?.values ?? []),
     // No record shows where a job has written.
-    hasData: data !== undefined || service?.kind === 'job',
+    hasData: volumeRecord !== undefined || service?.kind === 'job',
   };
 }
 

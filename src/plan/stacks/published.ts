@@ -27,14 +27,14 @@ export function describePublished(run: Run | undefined, ip?: string, listening?:
     else spans.push({ first: publication, count: 1 });
   }
   return spans.map(({ count, first: { address = '0.0.0.0', host_port: fixed, port, protocol } }) => {
-    const end = (from: number): string => (count > 1 ? `-${from + count - 1}` : '');
+    const rangeSuffix = (from: number): string => (count > 1 ? `-${from + count - 1}` : '');
     const place = isUnspecified(address) ? ip : address;
     const isClosed =
       protocol !== 'udp' && listening?.every((listeningPort) => listeningPort < port || listeningPort >= port + count);
     const note = isClosed ? ` (closed so far: the app listens at ${listening?.slice(0, 5).join(' ')})` : '';
-    const target = `${port}${end(port)}${protocol === 'udp' ? '/udp' : ''}${note}`;
+    const target = `${port}${rangeSuffix(port)}${protocol === 'udp' ? '/udp' : ''}${note}`;
     const on = `on ${place ?? 'all addresses'}`;
     if (fixed === undefined) return `a port that Docker chooses ${on} → ${target}`;
-    return `${place === undefined ? `port ${fixed}${end(fixed)} ${on}` : hostPort(place, fixed) + end(fixed)} → ${target}`;
+    return `${place === undefined ? `port ${fixed}${rangeSuffix(fixed)} ${on}` : hostPort(place, fixed) + rangeSuffix(fixed)} → ${target}`;
   });
 }

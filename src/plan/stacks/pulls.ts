@@ -56,20 +56,24 @@ function currentImageOf({ desired, grant, revisions, stored }: PullFacts): { dig
 }
 
 /** Checks whether the deployment would grant an image that no operator has chosen. */
-function isUnseen({ grant, needsGrant, stored }: PullFacts): boolean {
+function grantsUnchosenImage({ grant, needsGrant, stored }: PullFacts): boolean {
   return needsGrant && !grant?.later_revisions && !(stored && isGrantedAsItIs(stored, grant));
 }
 
+/**
+ * Returns why a service keeps its image although its tag may name another, to follow "because"; undefined if it does
+ * not.
+ */
 function whyKept(facts: PullFacts): string | undefined {
   const { desired, needsGrant, policy } = facts;
-  if (policy === 'always' || isUnseen(facts)) return undefined;
+  if (policy === 'always' || grantsUnchosenImage(facts)) return undefined;
   if (policy !== undefined) return 'of its pull_policy';
   return holdsDatabase(desired) ? 'it is a database' : needsGrant ? 'it has a grant' : undefined;
 }
 
 /** Returns the tag that must be resolved at the registry before `decidePull` can decide. */
 export function tagToAsk(facts: PullFacts): string | undefined {
-  if (facts.policy === 'never' && currentImageOf(facts) && !isUnseen(facts)) return undefined;
+  if (facts.policy === 'never' && currentImageOf(facts) && !grantsUnchosenImage(facts)) return undefined;
   return isUngrantedLoopback(facts) ? undefined : registryTagOf(facts.desired);
 }
 
@@ -81,32 +85,42 @@ function isUngrantedLoopback({ desired: { run }, grant }: PullFacts): boolean {
 
 const shortOf = (digest: string): string => (referenceOf(digest).digest ?? '').slice(0, 19);
 
-/** Returns the service to write. `answer`: for `tagToAsk`. */
+/**
+ * Decides which image of its tag a service runs, and returns the service to write, with a note if the tag has moved.
+ * `answer`: the registry's response for `tagToAsk`. Without a digest in it, the service keeps its image.
+ */
 export function decidePull(facts: PullFacts, answer: ImageAnswer | undefined): Pull {
   const { desired, policy } = facts;
   const { name, run, stack } = desired;
   const current = currentImageOf(facts);
-  const why = current && whyKept(facts);
-  const kept = isUnseen(facts) ? withPin(desired, undefined) : running(facts, current?.digest);
-  if (!answer) return { service: kept };
+  const reasonToKeep = current && whyKept(facts);
+  const withCurrentImage = grantsUnchosenImage(facts)
+    ? withPin(desired, undefined)
+    : serviceRunning(facts, current?.digest);
+  if (!answer) return { service: withCurrentImage };
   if (!('digest' in answer)) {
     const failure =
       'problem' in answer ? { ...answer, advice: undefined } : { problem: answer.refusal, advice: answer.advice };
-    const isFatal = policy === 'always' || (policy !== 'never' && why === undefined && current?.digest !== undefined);
+    const isFatal =
+      policy === 'always' || (policy !== 'never' && reasonToKeep === undefined && current?.digest !== undefined);
     // The controller asks again for a new tag, and reports the result.
-    return { service: kept, ...((current || isFatal) && { unchecked: { ...failure, isFatal } }) };
+    return { service: withCurrentImage, ...((current || isFatal) && { unchecked: { ...failure, isFatal } }) };
   }
   const { digest } = answer;
-  if (!current) return { service: running(facts, digest) };
-  if (current.digest === digest) return { service: isUnseen(facts) ? withPin(desired, digest) : kept };
+  if (!current) return { service: serviceRunning(facts, digest) };
+  if (current.digest === digest)
+    return { service: grantsUnchosenImage(facts) ? withPin(desired, digest) : withCurrentImage };
   const before = current.digest === undefined ? 'the image that each node had' : shortOf(current.digest);
   // Without a digest or a grant, nothing holds the image of a new revision.
-  if (why === undefined || (current.digest === undefined && !facts.needsGrant && !isSameRevision(facts)))
-    return { service: running(facts, digest), note: `${run?.image} changes from ${before} to ${shortOf(digest)}` };
+  if (reasonToKeep === undefined || (current.digest === undefined && !facts.needsGrant && !isSameRevision(facts)))
+    return {
+      service: serviceRunning(facts, digest),
+      note: `${run?.image} changes from ${before} to ${shortOf(digest)}`,
+    };
   const command = commandFor('pullStack', { stack: stack ?? 'STACK', services: [name] });
   return {
-    service: kept,
-    note: advise`keeps ${before}, because ${why}; ${run?.image} is now ${shortOf(digest)}. To update it: ${command}`,
+    service: withCurrentImage,
+    note: advise`keeps ${before}, because ${reasonToKeep}; ${run?.image} is now ${shortOf(digest)}. To update it: ${command}`,
   };
 }
 
@@ -126,7 +140,7 @@ function isSameRevision({ desired, stored }: PullFacts): boolean {
 }
 
 /** Returns the desired service, changed so that it runs this digest. */
-function running(facts: PullFacts, digest: string | undefined): Service {
+function serviceRunning(facts: PullFacts, digest: string | undefined): Service {
   const { desired, grant, revisions } = facts;
   if (digest === undefined) return desired;
   // A pin would change what the grant covers, and the grant keeps the image anyway.

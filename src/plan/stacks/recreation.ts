@@ -121,8 +121,10 @@ export function rebuildProgress(tables: ClusterTables, stack: string, status: St
   if (!findRebuilds(tables).has(stack)) return { state: 'done', text: 'it has its images' };
 
   const request = tables.stacks.get(stack)?.record.source?.git?.request;
-  const trouble = [status?.rebuild, status?.attempt?.retry].find((failure) => failure && failure.request === request);
-  if (!trouble) return { state: 'waiting', text: 'building its images again' };
-  if (trouble.is_lasting) return { state: 'failed', text: trouble.message };
-  return { state: 'waiting', text: `retrying: ${trouble.message}` };
+  const lastFailure = [status?.rebuild, status?.attempt?.retry].find(
+    (failure) => failure && failure.request === request,
+  );
+  if (!lastFailure) return { state: 'waiting', text: 'building its images again' };
+  if (lastFailure.is_lasting) return { state: 'failed', text: lastFailure.message };
+  return { state: 'waiting', text: `retrying: ${lastFailure.message}` };
 }

@@ -71,22 +71,25 @@ export function checkChanges(service: Service, { databases, domains, variables }
   }
 }
 
-/** Returns the routes and databases of a record, or of its overrides, after the changes. */
+/**
+ * Returns the routes and databases of a record, or of its overrides, after the changes. `before` is `service` itself
+ * for a record. Empty lists are left out.
+ */
 export function changedLists(
   service: Service | undefined,
   before: Pick<Service, 'databases' | 'routes'>,
   { databases, domains }: AllChanges,
 ) {
-  const first = service?.routes?.find((route) => route.host !== undefined && isRoot(route));
-  const usual = before.routes?.find(({ host }) => host === first?.host);
-  const main = service?.ports[service.protocol];
+  const firstRootRoute = service?.routes?.find((route) => route.host !== undefined && isRoot(route));
+  const usualRoute = before.routes?.find(({ host }) => host === firstRootRoute?.host);
+  const mainPort = service?.ports[service.protocol];
   const lists = {
     routes: [
       ...(before.routes ?? []).filter(({ host = '' }) => ownField(domains, host) !== null),
       ...Object.entries(domains).flatMap(([host, domain]) => {
-        const port = domain?.port ?? usual?.port;
+        const port = domain?.port ?? usualRoute?.port;
         // In a record, a route names only an extra port.
-        return domain ? { host, ...(port !== undefined && (before !== service || port !== main) && { port }) } : [];
+        return domain ? { host, ...(port !== undefined && (before !== service || port !== mainPort) && { port }) } : [];
       }),
     ],
     databases: [
@@ -129,24 +132,26 @@ export function changedRecord(service: Service, changes: AllChanges): Service {
   if (missing !== undefined) throw refusal(service, `it does not have ${missing}`);
   const { env, secrets, ...rest } = run ?? {};
   // `planDatabases` adds these again for the databases that stay.
-  const requests = requestedDatabasesOf(service).filter((database) => Object.hasOwn(changes.databases, database.env));
-  const uses =
+  const changedDatabases = requestedDatabasesOf(service).filter((database) =>
+    Object.hasOwn(changes.databases, database.env),
+  );
+  const keptSecrets =
     secrets?.filter(
-      (use) => !requests.some((request) => request.env === use.env && urlSecretOf(request).name === use.name),
+      (use) => !changedDatabases.some((request) => request.env === use.env && urlSecretOf(request).name === use.name),
     ) ?? [];
-  const jobs = after.filter((job) => !requests.some((request) => jobNameOf(request) === job));
-  const values = Object.entries({ ...env, ...changes.variables }).filter(
+  const keptDependencies = after.filter((job) => !changedDatabases.some((request) => jobNameOf(request) === job));
+  const variableEntries = Object.entries({ ...env, ...changes.variables }).filter(
     (entry): entry is [string, string] => entry[1] !== null && !ownField(changes.databases, entry[0]),
   );
   return {
     ...others,
     ...changedLists(service, service, changes),
-    ...(jobs.length > 0 && { after: jobs }),
+    ...(keptDependencies.length > 0 && { after: keptDependencies }),
     ...(run && {
       run: {
         ...rest,
-        ...(values.length > 0 && { env: Object.fromEntries(values) }),
-        ...(uses.length > 0 && { secrets: uses }),
+        ...(variableEntries.length > 0 && { env: Object.fromEntries(variableEntries) }),
+        ...(keptSecrets.length > 0 && { secrets: keptSecrets }),
       },
     }),
   };

@@ -89,6 +89,10 @@ function advance(context: PlanContext, entry: Entry<Takeover>): void {
     planAction(context, 'takeover_advance', key, progress, [replace(entry, next), ...writes]);
 }
 
+/**
+ * Returns the next step of a takeover. An open order to its agent comes first; otherwise its phase decides. In the
+ * phase `returning`, the stack is deleted before the old containers start again.
+ */
 function nextStep(context: PlanContext, takeover: Takeover): Step {
   const { node_id: node, phase } = takeover;
   const order = [...(context.snapshot.tables.orders.get(node)?.values() ?? [])].find(
@@ -118,6 +122,7 @@ function describeOrder({ node_id: node, status, task }: VolumeOrder): string {
   return `${task === 'take_over' ? 'stopping' : 'starting'} the old containers on ${node}${status?.problem ? `: ${status.problem}` : ''}`;
 }
 
+/** Waits for the agent's order. When that has ended, the step deletes it and sets the next phase. */
 function followOrder({ phase }: Takeover, order: Entry<VolumeOrder>): Step {
   const { status: { problem = 'its agent gave no reason', state = 'running' } = {}, task } = order.record;
   if (state === 'running') return { message: describeOrder(order.record) };
@@ -141,12 +146,12 @@ type Row = Progress & { name: string };
 function waitFor(
   { snapshot }: PlanContext,
   { since }: Takeover,
-  open: readonly [Row, ...Row[]],
+  unfinished: readonly [Row, ...Row[]],
   limitMs: number,
 ): Step {
-  const failed = open.find(({ state }) => state === 'failed');
-  const independent = open.find((row) => !isBlockedBy(snapshot.tables, row.name, 'waiting_for_dependency'));
-  const { name, text } = failed ?? independent ?? open[0];
+  const failed = unfinished.find(({ state }) => state === 'failed');
+  const independent = unfinished.find((row) => !isBlockedBy(snapshot.tables, row.name, 'waiting_for_dependency'));
+  const { name, text } = failed ?? independent ?? unfinished[0];
   const retryAt = (parseTimestamp(since) ?? 0) + limitMs;
   if (!failed && snapshot.nowMs < retryAt) return { message: `${name}: ${text}`, retryAt };
   return {
@@ -206,7 +211,7 @@ function awaitReadiness(context: PlanContext, takeover: Takeover): Step {
   const instances = names.flatMap((name) => [...(tables.instances.get(name)?.values() ?? [])]);
   const isCrashing = (name: string): boolean =>
     instances.some(({ record }) => record.service === name && crashes.has(record.reason_code ?? ''));
-  const isSettled = instances.every(({ key, record: { job, service, state } }) =>
+  const hadTimeToRecover = instances.every(({ key, record: { job, service, state } }) =>
     state === 'ready'
       ? monotonicMs - (memory.readySinceMs.get(key) ?? -Infinity) >= lastChanceMs
       : isCrashing(service) || (state !== 'starting' && !job),
@@ -218,7 +223,7 @@ function awaitReadiness(context: PlanContext, takeover: Takeover): Step {
       ? progressOfEntry(context, entry)
       : { state: 'failed', text: 'its record was deleted' };
     // Many apps crash until their database has started.
-    const mayRecover = entry !== undefined && entry.record.kind !== 'job' && isCrashing(name) && !isSettled;
+    const mayRecover = entry !== undefined && entry.record.kind !== 'job' && isCrashing(name) && !hadTimeToRecover;
     return progress.state === 'done' ? [] : [{ name, ...progress, ...(mayRecover && { state: 'waiting' }) }];
   });
   if (first) return waitFor(context, takeover, [first, ...others], 1000 * takeover.timeout_s);
@@ -231,23 +236,28 @@ function awaitReadiness(context: PlanContext, takeover: Takeover): Step {
  */
 function awaitSteadiness(context: PlanContext, takeover: Takeover, instances: readonly Entry<ServiceInstance>[]): Step {
   const { memory, monotonicMs, nowMs } = context.snapshot;
-  const sinceOf = ({ key }: { key: string }): number => memory.readySinceMs.get(key) ?? -Infinity;
-  const sinceMs = Math.max(...instances.map(sinceOf));
-  const last = instances.find((instance) => sinceOf(instance) === sinceMs)?.record;
-  if (!last || monotonicMs - sinceMs >= steadyMs) return { phase: 'running' };
+  const readySinceOf = ({ key }: { key: string }): number => memory.readySinceMs.get(key) ?? -Infinity;
+  const lastReadyMs = Math.max(...instances.map(readySinceOf));
+  const lastToBecomeReady = instances.find((instance) => readySinceOf(instance) === lastReadyMs)?.record;
+  if (!lastToBecomeReady || monotonicMs - lastReadyMs >= steadyMs) return { phase: 'running' };
   const limitMs = 1000 * takeover.timeout_s;
-  const isLate = nowMs - (monotonicMs - sinceMs) > (parseTimestamp(takeover.since) ?? 0) + limitMs;
+  const isLate = nowMs - (monotonicMs - lastReadyMs) > (parseTimestamp(takeover.since) ?? 0) + limitMs;
   // To a new leader, all instances have just become ready.
-  if (isLate && last.restarts && sinceMs > memory.leaderSinceMs + steadyMs)
-    return waitFor(context, takeover, [{ name: last.service, state: 'waiting', text: 'it keeps restarting' }], limitMs);
-  return { message: 'checking that the services stay ready', retryAt: nowMs + sinceMs + steadyMs - monotonicMs };
+  if (isLate && lastToBecomeReady.restarts && lastReadyMs > memory.leaderSinceMs + steadyMs)
+    return waitFor(
+      context,
+      takeover,
+      [{ name: lastToBecomeReady.service, state: 'waiting', text: 'it keeps restarting' }],
+      limitMs,
+    );
+  return { message: 'checking that the services stay ready', retryAt: nowMs + lastReadyMs + steadyMs - monotonicMs };
 }
 
 /**
- * Deletes the services, grants and policies of the stack, each in an action of its own. Returns undefined when nothing
- * of it can run.
+ * Plans to cancel the stack's deployment, and then to delete its services, grants and policies, each in an action of
+ * its own. Returns the step that waits for that; undefined when nothing of the stack can run.
  */
-function deleteStack(context: PlanContext, { services: first, stack }: Takeover): Step | undefined {
+function deleteStack(context: PlanContext, { services: originalServices, stack }: Takeover): Step | undefined {
   const { assignments, grants, instances, policies, services, stacks } = context.snapshot.tables;
   // First, so that its deployment writes no service again.
   const entry = stacks.get(stack);
@@ -262,7 +272,9 @@ function deleteStack(context: PlanContext, { services: first, stack }: Takeover)
     .filter(({ record }) => record.stack === stack)
     .map(({ record }) => record.name);
   // A name may now be that of another stack's service.
-  const names = [...new Set([...present, ...Object.keys(first).filter((name) => !services.has(name))])].sort();
+  const names = [
+    ...new Set([...present, ...Object.keys(originalServices).filter((name) => !services.has(name))]),
+  ].sort();
   const broken = names.find((name) => context.invalid.services.has(name) || context.invalid.partsOf.has(name));
   if (broken !== undefined) return { message: `a record of ${broken} is invalid: fix or delete it to continue` };
   const groups = [

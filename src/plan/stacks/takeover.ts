@@ -41,8 +41,10 @@ const matchFiles = 'Make the containers match the files first: docker compose up
  * name.
  */
 export function projectAmong(found: readonly ComposeContainer[], { project, stack }: ExistingFacts): Replaced[] {
-  const here = found.some((container) => container.is_here) ? found.filter((container) => container.is_here) : found;
-  const names = [...new Set(here.map((container) => container.project))];
+  const preferred = found.some((container) => container.is_here)
+    ? found.filter((container) => container.is_here)
+    : found;
+  const names = [...new Set(preferred.map((container) => container.project))];
   const name = names.length === 1 ? names[0] : [stack, project.name].find((candidate) => names.includes(candidate));
   if (name === undefined && names.length > 0)
     throw refusal(
@@ -90,10 +92,10 @@ export function checkProject(
       `the container ${orphan.name} runs the service ${orphan.service}, which the compose files do not have`,
       `Add its file with -f, or its profile with --profile. Otherwise stop it: docker stop ${orphan.name}`,
     );
-  const homeless = facts.desired.find((service) => !mayRun(service, node, facts));
-  if (homeless)
+  const unplaceable = facts.desired.find((service) => !mayRun(service, node, facts));
+  if (unplaceable)
     throw refusal(
-      `${homeless.name} may not run on ${id}, which has the containers`,
+      `${unplaceable.name} may not run on ${id}, which has the containers`,
       advise`Change deploy.placement, or release the data that the service has on another node: ${commandFor('listVolumes')}`,
     );
 }
@@ -131,14 +133,22 @@ export function checkMounts({ containers, data }: OldProject, services: readonly
   for (const { is_running: isRunning, name, record, written } of containers) {
     const { run } = services.find((service) => service.name === record) ?? {};
     for (const { source, target } of run ? written : []) {
-      const own = run?.volumes?.find((volume) => normalizePath(volume.target) === target);
-      const isPath = own?.source.startsWith('/') === true;
+      const serviceMount = run?.volumes?.find((volume) => normalizePath(volume.target) === target);
+      const isPath = serviceMount?.source.startsWith('/') === true;
       // A symlink, or a volume that is bound to a directory, gives the same files another name. A node sees that only
       // in a running container.
       const isAlias =
         isPath &&
-        (isRunning ? data.some((data) => data.source === own.source && data.writers.includes(name)) : own.must_exist);
-      if (isAlias || (isPath ? normalizePath(own.source) === source : own?.external && own.source === source)) continue;
+        (isRunning
+          ? data.some((data) => data.source === serviceMount.source && data.writers.includes(name))
+          : serviceMount.must_exist);
+      if (
+        isAlias ||
+        (isPath
+          ? normalizePath(serviceMount.source) === source
+          : serviceMount?.external && serviceMount.source === source)
+      )
+        continue;
       throw refusal(
         `the container ${name} has ${source} at ${target}, which ${record} would not get`,
         `${matchFiles}. If they do, mount it by this name in the compose file, a volume with external: true`,
@@ -154,8 +164,8 @@ export function checkMounts({ containers, data }: OldProject, services: readonly
 export function checkSources({ containers }: OldProject, services: readonly Service[], files: readonly string[]): void {
   const nameOf = (path: string): string => path.slice(path.lastIndexOf('/') + 1);
   const recreate = 'Otherwise run docker compose up --detach --force-recreate first';
-  for (const { files: used, name, ports, record } of containers.filter((container) => container.is_running)) {
-    const file = used.find((path) => !files.some((file) => nameOf(file) === nameOf(path)));
+  for (const { files: containerFiles, name, ports, record } of containers.filter((container) => container.is_running)) {
+    const file = containerFiles.find((path) => !files.some((file) => nameOf(file) === nameOf(path)));
     if (file !== undefined)
       throw refusal(
         `the container ${name} was created with ${file}, which this deployment does not read`,
@@ -300,21 +310,24 @@ export function planTakeover(
 }
 
 /**
- * Returns what the old containers would not match, or disturb, if they started again. `services`, `volumes`: those of
- * the cluster.
+ * Lists, as warnings for a hand-back, what has changed since a takeover: other images or settings, data that has moved
+ * to another node, and other services that write to the old containers' data. `services`, `volumes`: those of the
+ * cluster.
  */
 export function changesSince(
   { node_id: node, phase, services: revisions, stack }: Takeover,
   containers: readonly ComposeContainer[],
   { services, volumes }: { services: readonly Service[]; volumes: readonly Volume[] },
 ): string[] {
-  const own = services.filter((service) => service.stack === stack);
+  const stackServices = services.filter((service) => service.stack === stack);
   const written = new Set(containers.flatMap((container) => container.written.map(({ source }) => source)));
   const isOfStack = (name: string): boolean =>
-    Object.hasOwn(revisions, name) || own.some((service) => service.name === name);
+    Object.hasOwn(revisions, name) || stackServices.some((service) => service.name === name);
   return [
-    ...(phase === 'running' && own.length === 0 ? ['the stack was deleted, and may have had other images before'] : []),
-    ...own
+    ...(phase === 'running' && stackServices.length === 0
+      ? ['the stack was deleted, and may have had other images before']
+      : []),
+    ...stackServices
       .filter((service) => revisionOf(service) !== revisions[service.name])
       .map(({ name }) => `${name} has another image or other settings`),
     ...volumes.flatMap(({ node_id: id, service, sources }) => {

@@ -27,6 +27,7 @@ export function isTraefik({ hasSocket, image, names, words }: Program): boolean 
   return isNamed || words.some((word) => /--providers\.(docker|swarm)/i.test(word));
 }
 
+/** Returns the networks of a service; if it shares the network of another service, those of that one. */
 function networksOf(service: Service, all: readonly Service[]): readonly string[] {
   const { join, network } = service.run ?? {};
   const others = all.filter((candidate) => candidate !== service);

@@ -13,7 +13,7 @@ export type PlannedVariables = StoredVariables & { changed: string[] };
 
 /**
  * Applies changes, in which null removes a variable. `isChosen`: the user has given the values, instead of restoring
- * them.
+ * them. Any change by a deployer empties `of_operators`.
  */
 export function variablesAfter(
   before: StoredVariables,
@@ -25,8 +25,9 @@ export function variablesAfter(
     Object.entries({ ...before.values, ...changes }).filter((entry): entry is [string, string] => entry[1] !== null),
   );
   const changed = Object.keys(changes).filter((name) => values.get(name) !== stored.get(name));
-  const kept = isOperator || changed.length === 0 ? before.of_operators.filter((name) => !changed.includes(name)) : [];
-  const trusted = [...kept, ...(isOperator && isChosen ? Object.keys(changes) : [])];
+  const stillOfOperators =
+    isOperator || changed.length === 0 ? before.of_operators.filter((name) => !changed.includes(name)) : [];
+  const trusted = [...stillOfOperators, ...(isOperator && isChosen ? Object.keys(changes) : [])];
   return {
     values: Object.fromEntries(values),
     of_operators: [...values.keys()].filter((name) => trusted.includes(name)).sort(),

@@ -61,10 +61,12 @@ export function claimLiveness(self: Claimant, existing: CurrentRecord | undefine
     // a copy of it.
     if (!self.wrote) return { action: 'claim' };
   }
+  // The lease '0' means none. A readable record with a lease belongs to a living agent.
   if (holder && lease !== '0') return { action: 'refuse' };
   if (lease !== '0' && lease !== self.lease) return { action: 'wait', leftMs: undefined };
   // There was no write in between: the record directly replaced this agent's own.
-  const direct = self.wrote?.createRevision === existing.createRevision && existing.version === self.wrote.version + 1;
+  const replacedOwnRecord =
+    self.wrote?.createRevision === existing.createRevision && existing.version === self.wrote.version + 1;
   const leftMs = self.leaseMs - existing.seenForMs;
-  return direct || leftMs <= 0 ? { action: 'take' } : { action: 'wait', leftMs };
+  return replacedOwnRecord || leftMs <= 0 ? { action: 'take' } : { action: 'wait', leftMs };
 }

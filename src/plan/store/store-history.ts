@@ -59,10 +59,10 @@ export function withNewMark(
 ): StoreHistory {
   const leaders = typeof history === 'string' ? [] : history.leaders;
   const last = leaders.at(-1);
-  const first = history === 'invalid' ? Math.max(Math.floor(nowMs / 1000), (known?.number ?? 0) + 1) : 1;
+  const firstNumber = history === 'invalid' ? Math.max(Math.floor(nowMs / 1000), (known?.number ?? 0) + 1) : 1;
   const next =
     last?.id === controllerId
       ? [...leaders.slice(0, -1), { ...last, changes: last.changes + 1 }]
-      : [...leaders, { number: last ? last.number + 1 : first, id: controllerId, changes: 1 }];
+      : [...leaders, { number: last ? last.number + 1 : firstNumber, id: controllerId, changes: 1 }];
   return { changed_at: timestamp(nowMs), leaders: next.slice(-maxLeaders) };
 }

@@ -49,16 +49,21 @@ export type StoreTrust =
 
 /**
  * Decides whether a program may act on the store that it sees. `before`: its memory; undefined if it has trusted no
- * store yet.
+ * store yet. A store that is another one, or has returned to an older state, is refused unless its epoch was raised.
+ * The result also has the memory to keep from now on.
  */
 export function trustStore(before: StoreMemory | undefined, seen: StoreView): StoreTrust {
   const { revision, history } = seen;
   if (seen.meta === 'absent')
     return { trusted: false, memory: before, refusal: reasonOf('no_meta', { uid: before?.uid }) };
   const meta = seen.meta === 'invalid' ? (before ?? {}) : seen.meta;
-  const misfit = formatRefusal(meta.format);
-  if (misfit)
-    return { trusted: false, memory: before && { ...before, format: misfit.details.format }, refusal: misfit };
+  const unsupportedFormat = formatRefusal(meta.format);
+  if (unsupportedFormat)
+    return {
+      trusted: false,
+      memory: before && { ...before, format: unsupportedFormat.details.format },
+      refusal: unsupportedFormat,
+    };
   const restore = seen.meta === 'invalid' ? undefined : seen.meta.restore;
   if (restore?.confirmed === false)
     return {

@@ -99,7 +99,7 @@ export function suspensionOf(node: Pick<Node, 'conditions'> | undefined): Condit
   return node?.conditions?.find(({ type }) => type === suspended);
 }
 
-/** Records that a node has lost its permission to write, in one transaction with the audit record. */
+/** Returns the action that records a node's loss of its permission to write, together with the audit record. */
 export function planSuspension(
   { key, modRevision, record }: Entry<Node>,
   part: SharePart,
@@ -114,6 +114,7 @@ export function planSuspension(
     writes: [
       {
         key,
+        // Keeps at most 64 conditions.
         record: { ...record, conditions: [condition, ...(record.conditions ?? []).slice(0, 63)] },
         expect: modRevision,
       },

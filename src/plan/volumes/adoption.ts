@@ -57,16 +57,17 @@ export function conflictsOn({ liveNodes, volumes }: DataFacts, { sources }: Volu
 }
 
 /**
- * Returns the volumes of a slot of which a node reports a copy that no record names. On its own node, those with
- * another identity.
+ * Returns the volumes that a slot could adopt on a node, which reports copies that no record names. Another node must
+ * have all named volumes of the slot, without a conflict. On the slot's own node, these are the volumes that its
+ * instance reports as missing, because the copy there has another identity.
  */
 export function adoptableOn(facts: DataFacts, record: Volume, node: Node): string[] {
-  const found = record.sources.filter(
+  const unmarkedCopies = record.sources.filter(
     (source) => node.volumes?.includes(source) && !node.marked_volumes?.includes(source),
   );
   // The slot leaves all its data behind, so a part of its named volumes is no copy.
-  const isWhole = record.sources.every((source) => source.startsWith('/') || found.includes(source));
-  if (node.node_id !== record.node_id) return isWhole && !conflictsOn(facts, record, node) ? found : [];
+  const isWhole = record.sources.every((source) => source.startsWith('/') || unmarkedCopies.includes(source));
+  if (node.node_id !== record.node_id) return isWhole && !conflictsOn(facts, record, node) ? unmarkedCopies : [];
   const missing = missingOf(facts, record);
-  return missing.every((source) => found.includes(source)) ? missing : [];
+  return missing.every((source) => unmarkedCopies.includes(source)) ? missing : [];
 }

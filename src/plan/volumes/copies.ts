@@ -47,10 +47,10 @@ export function expectingCopies(tables: Tables, placed: Assignment): Assignment 
 
 /** Returns the volumes of an order, each with the copy that the node must have. */
 export function expectedOn(tables: Tables, node: string, volumes: readonly OrderVolume[]): OrderVolume[] {
-  const plain = (source: string): string => (source.startsWith('/') ? normalizePath(source) : source);
-  const copies = new Map([...copiesOn(tables, node)].map(([source, id]) => [plain(source), id]));
+  const normalized = (source: string): string => (source.startsWith('/') ? normalizePath(source) : source);
+  const copies = new Map([...copiesOn(tables, node)].map(([source, id]) => [normalized(source), id]));
   return volumes.map((volume) => {
-    const copy = copies.get(plain(volume.source));
+    const copy = copies.get(normalized(volume.source));
     return copy === undefined ? volume : { ...volume, copy };
   });
 }
@@ -94,30 +94,35 @@ export function withSeenCopies(assignment: Assignment, instance: ServiceInstance
 
 const maxSeen = 64;
 
-/** Returns the record of a slot with the identities that it lacks, from the report of its instance. */
+/**
+ * Returns a slot's volume record with the identities of copies that its instance reports and that it lacks. An identity
+ * that another record on the node already has for the same volume wins over a different one.
+ */
 export function withReportedCopies(
   tables: Tables,
   record: Volume,
   assignment: Assignment,
   instance: ServiceInstance,
 ): Volume {
-  const own = copiesOf(record);
-  const assigned = copiesOf(assignment);
-  const open = [...copiesOf(instance)].filter(
-    ([source, id]) => record.sources.includes(source) && refines(id, own.get(source)),
+  const slotCopies = copiesOf(record);
+  const assignedCopies = copiesOf(assignment);
+  const newlyIdentified = [...copiesOf(instance)].filter(
+    ([source, id]) => record.sources.includes(source) && refines(id, slotCopies.get(source)),
   );
-  if (open.length === 0) return record;
-  const shared = copiesOn(tables, record.node_id);
-  const { sources: before = [] } = tables.volumes.get(record.service)?.get(record.slot)?.record ?? {};
-  for (const [source, id] of open) {
-    const recorded = shared.get(source);
+  if (newlyIdentified.length === 0) return record;
+  const copiesOnNode = copiesOn(tables, record.node_id);
+  const { sources: storedSources = [] } = tables.volumes.get(record.service)?.get(record.slot)?.record ?? {};
+  for (const [source, id] of newlyIdentified) {
+    const recorded = copiesOnNode.get(source);
     // Otherwise an operator has abandoned the copy on which this instance started.
     const isCurrent =
-      !before.includes(source) || assigned.get(source) === undefined || assigned.get(source) === recorded;
-    if (isIdentified(recorded)) own.set(source, refines(id, recorded) ? id : recorded);
-    else if (isCurrent) own.set(source, id);
+      !storedSources.includes(source) ||
+      assignedCopies.get(source) === undefined ||
+      assignedCopies.get(source) === recorded;
+    if (isIdentified(recorded)) slotCopies.set(source, refines(id, recorded) ? id : recorded);
+    else if (isCurrent) slotCopies.set(source, id);
   }
-  return withCopies(record, [...own]);
+  return withCopies(record, [...slotCopies]);
 }
 
 /** Returns the volumes for which an instance waits, because its node lacks their copies. */

@@ -38,7 +38,11 @@ export function isCopyOfDatabase(record: Pick<Volume, 'copies'>, source: string)
   return copiesOf(record).get(source)?.endsWith(databaseSuffix) === true;
 }
 
-/** Returns whether an app may start on what the agent has found. */
+/**
+ * Checks whether the copy of a volume on the disk has the expected identity, so that an app may start on it. The copy
+ * of a database must not be empty. A bind mount (`MACHINE.BIRTH`) also counts with the same creation time, or on the
+ * same machine if it has files.
+ */
 export function isSameCopy(expected: string, found: FoundCopy | undefined): boolean {
   if (expected === uncheckedCopy) return true;
   if (!found) return false;

@@ -67,24 +67,27 @@ export function expectingDatabases(tables: Tables, assignment: Assignment): Assi
   return databases ? withDatabases(assignment, databases) : assignment;
 }
 
-/** Returns a slot's record or assignment with the databases that the instance of `assignment` reports. */
+/**
+ * Returns a slot's record or assignment with the databases that the instance of `assignment` reports. They go to the
+ * end of the list, and use up the user's permission for a new database (`anyDatabase`).
+ */
 export function withReportedDatabases<R extends Assignment | Volume>(
   record: R,
   assignment: Assignment,
   { databases: reported }: ServiceInstance,
 ): R {
   if (!reported || assignment.desired !== 'running') return record;
-  // An instance from before a decision must not use it up.
+  // Only if its assignment has that permission: an instance from before the user's decision must not use it up.
   const isUsedUp = (database: KnownDatabase): boolean =>
     database.id === anyDatabase &&
     (assignment.databases ?? []).some(({ id, volume }) => id === anyDatabase && volume === database.volume);
-  const decided = startsUnchecked(record) && { start_unchecked: true };
+  const keptStartUnchecked = startsUnchecked(record) && { start_unchecked: true };
   const seen = reported
     .filter(({ id }) => id !== anyDatabase)
     .map(({ start_unchecked: _onlyByUsers, ...database }) => {
       // A server is reported before it listens.
       const hadSocket = record.databases?.some(({ id, socket }) => id === database.id && socket);
-      return { ...database, ...(hadSocket && { socket: true }), ...decided };
+      return { ...database, ...(hadSocket && { socket: true }), ...keptStartUnchecked };
     });
   const others = (record.databases ?? []).filter(
     (database) => !isUsedUp(database) && !seen.some(({ id }) => id === database.id),

@@ -130,22 +130,22 @@ function holdOfMove({ from, phase, slots = [], to, volumes = [] }: Move): Hold |
 }
 
 /**
- * Returns the hold of a restore. A slot whose data is on no node would start with empty volumes, so it is held from the
- * beginning.
+ * Returns the hold that keeps slots stopped during a restore; undefined if they may run. A slot whose data is on no
+ * node would start with empty volumes, so it is held from the beginning. For a replicated service, all slots are held.
  */
 function holdOfRestore(
   tables: ClusterTables,
   move: Move,
-  { as, held_revision: held, holds, revision }: Restore,
+  { as, held_revision: heldRevision, holds, revision }: Restore,
 ): Hold | undefined {
   const { from, phase = 'pending', service, slots = [], to, volumes = [] } = move;
-  const isHomeless = as === undefined && !tables.nodes.has(from ?? '') && (phase === 'pending' || phase === 'copying');
-  if (!isHomeless && (!holds || phase === 'failed' || phase === 'cancelled')) return undefined;
+  const hasNoData = as === undefined && !tables.nodes.has(from ?? '') && (phase === 'pending' || phase === 'copying');
+  if (!hasNoData && (!holds || phase === 'failed' || phase === 'cancelled')) return undefined;
   const isSwitched = phase === 'starting';
-  const awaited = isSwitched && held !== undefined && { service, revision };
-  const members = isReplicated(tables, service) && { service };
+  const awaited = isSwitched && heldRevision !== undefined && { service, revision };
+  const wholeService = isReplicated(tables, service) && { service };
   return {
-    ...members,
+    ...wholeService,
     slots,
     node: isSwitched ? to : from,
     volumes,
@@ -166,6 +166,7 @@ export function isInside(inner: string, outer: string): boolean {
   return overlaps(inner, outer) && normalizePath(inner).length > normalizePath(outer).length;
 }
 
+/** Checks whether an instance is in one of these slots, or mounts one of these volumes on their node. */
 function isAmong({ node, slots, volumes }: DataUsers, { job, node_id: nodeId, run, service, slot }: User): boolean {
   if (!job && slots.some((candidate) => candidate.service === service && candidate.slot === slot)) return true;
   return (

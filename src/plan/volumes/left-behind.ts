@@ -38,7 +38,8 @@ function imageVolumesOf(run: Run, declared: readonly string[], slot: number): st
   return prefix === undefined ? [] : namesAt(prefix, unmountedPaths([...declared, ...paths], targetsOf(run)), slot);
 }
 
-function mounts({ run = {} }: Service, source: string, slot: number, declared?: readonly string[]): boolean {
+/** Checks whether a slot mounts a volume, by its spec or its image. `declared`: the image's volume paths, if known. */
+function mountsVolume({ run = {} }: Service, source: string, slot: number, declared?: readonly string[]): boolean {
   if (runOfSlot(run, slot).volumes?.some((volume) => volume.source === source)) return true;
   if (declared) return imageVolumesOf(run, declared, slot).includes(source);
   return (
@@ -46,6 +47,9 @@ function mounts({ run = {} }: Service, source: string, slot: number, declared?: 
   );
 }
 
+/**
+ * Returns the per-slot volumes and the databases in a slot's record that the service no longer mounts after a change.
+ */
 function unusedIn(record: Volume, { after, declared }: ServiceChange): LeftData[] {
   const slot = Number(record.slot);
   if (after.kind === 'job' || (!isGlobal(after) && slot >= Math.max(1, replicasOf(after)))) return [];
@@ -54,7 +58,7 @@ function unusedIn(record: Volume, { after, declared }: ServiceChange): LeftData[
     dataVolumes(after.run).some(({ origin }) => origin !== undefined && record.origins?.[origin] === source);
   return record.sources
     .filter((source) => volumePrefixOf(source) !== undefined || (isCopyOfDatabase(record, source) && !hasMoved(source)))
-    .filter((source) => !mounts(after, source, slot, declared))
+    .filter((source) => !mountsVolume(after, source, slot, declared))
     .map((source) => ({ source, record, isDatabase: isCopyOfDatabase(record, source) }));
 }
 
@@ -71,12 +75,15 @@ export function leftByPath({ after, before }: ServiceChange, volumes: readonly V
     .flatMap((record) =>
       record.sources.flatMap((source) => {
         const slot = Number(record.slot);
-        const had = pathsOf(before, source, slot);
-        const has = pathsOf(after, source, slot);
-        const isKept = [before, after].every((service) => mounts(service, source, slot));
+        const oldPaths = pathsOf(before, source, slot);
+        const newPaths = pathsOf(after, source, slot);
+        const isKept = [before, after].every((service) => mountsVolume(service, source, slot));
         if (!isKept || !isCopyOfDatabase(record, source)) return [];
-        const hasMoved = had.length > 0 && has.length > 0 && !had.some((path) => has.includes(path));
-        return hasMoved ? { source, record, isDatabase: true, undo: `mount it at ${had.join(' and ')} as before` } : [];
+        const hasMoved =
+          oldPaths.length > 0 && newPaths.length > 0 && !oldPaths.some((path) => newPaths.includes(path));
+        return hasMoved
+          ? { source, record, isDatabase: true, undo: `mount it at ${oldPaths.join(' and ')} as before` }
+          : [];
       }),
     );
 }
@@ -100,7 +107,10 @@ export function isHandedOver(
   return volumePrefixOf(source) === undefined && isWritten && !isReplaced;
 }
 
-/** Returns what a service leaves because of a new mount or another image. `instances`: its own. */
+/**
+ * Returns the data that a service has used, and would no longer mount because of a new mount or another image.
+ * `instances`: its own.
+ */
 export function leftByUpdate(
   change: ServiceChange,
   volumes: readonly Volume[],
@@ -111,7 +121,7 @@ export function leftByUpdate(
   // A record keeps the volumes of all previous revisions.
   const wasUsed = ({ record, source }: LeftData): boolean => {
     const slot = Number(record.slot);
-    if (before && !mounts(before, source, slot)) return false;
+    if (before && !mountsVolume(before, source, slot)) return false;
     const ready = instances.filter((instance) => instance.slot === slot && instance.state === 'ready');
     if (ready.length > 0) return ready.some((instance) => copiesOf(instance).has(source));
     const next = [
@@ -142,7 +152,7 @@ export function leftByRename(
     const prefix = volumePrefixOf(source) ?? '';
     const slot = Number(record.slot);
     const previous = present.find(({ name }) => name === record.service);
-    if (previous) return repositoryOf(previous) === repositoryOf(after) && mounts(previous, source, slot);
+    if (previous) return repositoryOf(previous) === repositoryOf(after) && mountsVolume(previous, source, slot);
     return prefix.startsWith(`${after.stack}_`) && namesAt(prefix, paths, slot).includes(source);
   };
   return volumes.flatMap((record) => (names.includes(record.service) ? [] : unusedIn(record, change).filter(isAlike)));

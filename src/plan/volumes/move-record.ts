@@ -151,16 +151,23 @@ export function explainMove(tables: Tables, move: Move): Explained {
   if (move.copy_as !== undefined)
     return explain('cloning', { volume: move.volumes?.[0] ?? '', name: move.copy_as, to, phase, problem });
   if (move.restore) {
-    const { as, held_revision: held, holds, revision, snapshot } = move.restore;
-    const own = { volume: about.volume, to, volumes: as === undefined ? undefined : move.volumes };
+    const { as, held_revision: heldRevision, holds, revision, snapshot } = move.restore;
+    const restoreDetails = { volume: about.volume, to, volumes: as === undefined ? undefined : move.volumes };
     // After the loss of all machines, no previous data stays.
     const keptOn = move.restore.needs_all ? undefined : from;
     if (phase === 'done')
-      return explain('restore_done', { ...own, from: keptOn, backup_at: snapshot?.at, bytes, problem });
-    if (phase === 'failed' || phase === 'cancelled') return explain('restore_failed', { ...own, problem });
-    const awaited = phase === 'starting' && holds && held !== undefined ? revision : undefined;
-    const shown = phase === 'pending' && move.restore.skips_damaged ? 'repairing' : phase;
-    return explain('restoring', { ...own, phase: shown, bytes, copied_bytes, problem, revision: awaited });
+      return explain('restore_done', { ...restoreDetails, from: keptOn, backup_at: snapshot?.at, bytes, problem });
+    if (phase === 'failed' || phase === 'cancelled') return explain('restore_failed', { ...restoreDetails, problem });
+    const awaitedRevision = phase === 'starting' && holds && heldRevision !== undefined ? revision : undefined;
+    const shownPhase = phase === 'pending' && move.restore.skips_damaged ? 'repairing' : phase;
+    return explain('restoring', {
+      ...restoreDetails,
+      phase: shownPhase,
+      bytes,
+      copied_bytes,
+      problem,
+      revision: awaitedRevision,
+    });
   }
   if (phase === 'done') return explain('move_done', { ...about, bytes, stop_s });
   if (phase === 'failed' || phase === 'cancelled') return explain(`move_${phase}`, { ...about, problem });

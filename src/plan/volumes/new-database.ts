@@ -116,22 +116,27 @@ function newDatabaseOf(work: Work): FoundDatabase | undefined {
 
   const isExpected = ({ id, path }: FoundDatabase): boolean =>
     expected.some((own) => (own.id === anyDatabase ? own.volume === volumeWith(work, path) : own.id === id));
-  const known = inUse.filter((database) => database.isStandby || isExpected(database));
+  const accepted = inUse.filter((database) => database.isStandby || isExpected(database));
   const isMissing = (kind: string): boolean =>
-    expected.some((database) => kindOf(database) === kind) && !known.some((database) => kindOf(database) === kind);
+    expected.some((database) => kindOf(database) === kind) && !accepted.some((database) => kindOf(database) === kind);
   const isReplacement = (database: FoundDatabase): boolean =>
-    known.length === 0 || isMissing(kindOf(database)) || expected.some(({ path }) => path === shownPath(database.path));
-  return inUse.find((database) => !known.includes(database) && isReplacement(database));
+    accepted.length === 0 ||
+    isMissing(kindOf(database)) ||
+    expected.some(({ path }) => path === shownPath(database.path));
+  return inUse.find((database) => !accepted.includes(database) && isReplacement(database));
 }
 
-/** Returns why an instance gets no calls until a user decides; undefined while its start may still change that. */
+/**
+ * Returns the reason `database_new` if an app has opened a new database in place of that of its slot: it gets no calls
+ * until a user decides. Undefined otherwise, and while its start may still change that.
+ */
 export function whyHeld(work: Work): Reason | undefined {
-  const found = newDatabaseOf(work);
-  if (!found) return undefined;
+  const newDatabase = newDatabaseOf(work);
+  if (!newDatabase) return undefined;
 
   const { isLate, isServing } = work.memory.databases ?? {};
   const earlier = expectedBy(work).filter(({ id }) => id !== anyDatabase);
-  const sameKind = earlier.findLast((database) => kindOf(database) === kindOf(found));
+  const sameKind = earlier.findLast((database) => kindOf(database) === kindOf(newDatabase));
   // An app that adds another kind of database may start that one first.
   if (!isLate && !(isServing && sameKind)) return undefined;
 
@@ -139,8 +144,8 @@ export function whyHeld(work: Work): Reason | undefined {
   const { service, slot = 0 } = work.assignment;
   return reasonOf('database_new', {
     slot: `${service}/${slot}`,
-    path: shownPath(found.path),
-    new_volume: volumeWith(work, found.path),
+    path: shownPath(newDatabase.path),
+    new_volume: volumeWith(work, newDatabase.path),
     previous_path: previous?.path,
     volume: previous?.volume,
   });
@@ -168,7 +173,10 @@ function hasDatabase(work: Work): boolean {
   return hasFiles && holdsDatabase({ run });
 }
 
-/** Checks whether an app must get no calls now. */
+/**
+ * Checks whether an app must get no calls now. That holds if it uses a new database, and while it has yet to open the
+ * database of its slot or to listen.
+ */
 export function isClosed(work: LocalInstance): boolean {
   const { memory, unit } = work;
   if (!memory.databases || (isLeaving(work) && unit.known && unit.value?.state !== 'running')) return false;

@@ -69,8 +69,8 @@ function readsOwnData(
 ): boolean {
   const record = volumes.get(service)?.get(String(slot))?.record;
   if (!record) return false;
-  const settled = previous && previous.node !== record.node_id ? shareableVolumes(previous.run) : [];
-  return shareableVolumes(run).some((source) => record.sources.includes(source) && !settled.includes(source));
+  const usedElsewhere = previous && previous.node !== record.node_id ? shareableVolumes(previous.run) : [];
+  return shareableVolumes(run).some((source) => record.sources.includes(source) && !usedElsewhere.includes(source));
 }
 
 /**
@@ -99,10 +99,13 @@ function ownTiesOf(context: VolumeContext, assignment: Assignment): string[] {
   const { node_id: node, run, service, slot } = assignment;
   if (!run?.volumes?.length && !mayWrite(run)) return [];
   const { tables } = context.snapshot;
-  const isOwn = isTied(tables, assignment);
+  const isTiedByOwnData = isTied(tables, assignment);
   // The data of the slot is elsewhere.
-  if (!isOwn && dataVolumes(run).length > 0 && tables.volumes.get(service)?.has(String(slot))) return [];
-  return [...(isOwn ? [`${service}/${slot}`] : []), ...context.sharedVolumes().dataAt({ service, slot, run }, node)];
+  if (!isTiedByOwnData && dataVolumes(run).length > 0 && tables.volumes.get(service)?.has(String(slot))) return [];
+  return [
+    ...(isTiedByOwnData ? [`${service}/${slot}`] : []),
+    ...context.sharedVolumes().dataAt({ service, slot, run }, node),
+  ];
 }
 
 /**
@@ -113,7 +116,7 @@ export function dataHomeOf(context: VolumeContext, subject: Subject, previous?: 
   if (mayWrite(run) || readsOwnData(context.snapshot.tables.volumes, subject, previous)) {
     const node = homeOf(context, service, slot);
     if (node !== undefined)
-      return missingAt(context, subject, node, previous) ?? { node, volume: `${service}/${slot}` };
+      return dataConflictAt(context, subject, node, previous) ?? { node, volume: `${service}/${slot}` };
     const key = context.key('volume', service, String(slot));
     if (context.snapshot.tables.invalid.has(key)) return { unreadable: key };
   }
@@ -130,7 +133,7 @@ function volumesOf(run: Subject['run']): string[] {
 }
 
 /** Returns the conflict if a new volume of an instance has its data on another node than the other volumes. */
-function missingAt(
+function dataConflictAt(
   context: VolumeContext,
   subject: Subject,
   node: string,
@@ -191,7 +194,7 @@ function isDeleted({ nodes }: VolumeContext, id: string): boolean {
 
 /**
  * Returns the write that records which node has the data of a new assignment. It belongs in the assignment's
- * transaction.
+ * transaction. It is empty without data, if the volume record is invalid, or if that is up to date.
  */
 export function volumeWrites(context: VolumeContext, assignment: Assignment): RecordWrite[] {
   const { node_id: node, run, service, slot } = assignment;
@@ -199,21 +202,22 @@ export function volumeWrites(context: VolumeContext, assignment: Assignment): Re
   const { nowMs, tables } = context.snapshot;
   const key = context.key('volume', service, String(slot));
   if (tables.invalid.has(key)) return [];
-  const before = tables.volumes.get(service)?.get(String(slot));
-  const existing = before?.record.node_id === node ? before.record : undefined;
+  const storedEntry = tables.volumes.get(service)?.get(String(slot));
+  const recordOnNode = storedEntry?.record.node_id === node ? storedEntry.record : undefined;
   // The volumes of previous revisions still exist.
   const written = dataVolumes(runOfSlot(run, slot)).map(({ source }) => source);
-  const sources = [...new Set([...(existing?.sources ?? []), ...written])].slice(-maxSources);
-  const placed = dataVolumes(run).flatMap(({ origin, source }) =>
+  const sources = [...new Set([...(recordOnNode?.sources ?? []), ...written])].slice(-maxSources);
+  const mountedOrigins = dataVolumes(run).flatMap(({ origin, source }) =>
     origin === undefined ? [] : [[origin, source] as const],
   );
-  const origins = Object.entries({ ...existing?.origins, ...Object.fromEntries(placed) }).filter(([, source]) =>
-    sources.includes(source),
+  const origins = Object.entries({ ...recordOnNode?.origins, ...Object.fromEntries(mountedOrigins) }).filter(
+    ([, source]) => sources.includes(source),
   );
-  const disks = recordedDisks(existing, assignment, sources);
-  const hasOrigins = placed.every(([origin, source]) => existing?.origins?.[origin] === source);
-  if (existing && sameJson([existing.sources, existing.disks ?? {}], [sources, disks ?? {}]) && hasOrigins) return [];
-  const { disks: _disks, ...kept } = existing ?? {};
+  const disks = recordedDisks(recordOnNode, assignment, sources);
+  const hasOrigins = mountedOrigins.every(([origin, source]) => recordOnNode?.origins?.[origin] === source);
+  if (recordOnNode && sameJson([recordOnNode.sources, recordOnNode.disks ?? {}], [sources, disks ?? {}]) && hasOrigins)
+    return [];
+  const { disks: _disks, ...kept } = recordOnNode ?? {};
   const record: Volume = {
     ...kept,
     ...(disks && { disks }),
@@ -222,9 +226,9 @@ export function volumeWrites(context: VolumeContext, assignment: Assignment): Re
     node_id: node,
     sources,
     ...(origins.length > 0 && { origins: Object.fromEntries(origins) }),
-    created_at: existing?.created_at ?? timestamp(nowMs),
+    created_at: recordOnNode?.created_at ?? timestamp(nowMs),
   };
-  return [before ? replace(before, record) : { key, record, expect: 0 }];
+  return [storedEntry ? replace(storedEntry, record) : { key, record, expect: 0 }];
 }
 
 /** An instance before and after its report. */
@@ -243,15 +247,24 @@ export function reportedDataWrites(tables: ClusterTables, reported: Reported, no
   const { job, node_id: node, service, slot } = assignment.record;
   if (job || slot === undefined || (!after.copies && !after.written_volumes && !after.databases)) return [];
   const key = keyOf(tables.clusterId, 'volume', service, String(slot));
-  const found = tables.volumes.get(service)?.get(String(slot));
-  const own = tables.invalid.has(key) ? undefined : withImageVolumes(tables, reported, found?.record, nowMs);
-  const copied = own?.node_id === node ? withReportedCopies(tables, own, assignment.record, after) : undefined;
-  const record = copied && withReportedDatabases(copied, assignment.record, after);
-  const withCopies = withSeenCopies(assignment.record, after);
-  const seen = record ? withReportedDatabases(withCopies, assignment.record, after) : withCopies;
+  const storedEntry = tables.volumes.get(service)?.get(String(slot));
+  const withVolumesOfImage = tables.invalid.has(key)
+    ? undefined
+    : withImageVolumes(tables, reported, storedEntry?.record, nowMs);
+  const withIdentities =
+    withVolumesOfImage?.node_id === node
+      ? withReportedCopies(tables, withVolumesOfImage, assignment.record, after)
+      : undefined;
+  const record = withIdentities && withReportedDatabases(withIdentities, assignment.record, after);
+  const assignmentWithCopies = withSeenCopies(assignment.record, after);
+  const nextAssignment = record
+    ? withReportedDatabases(assignmentWithCopies, assignment.record, after)
+    : assignmentWithCopies;
   return [
-    ...(record && !sameJson(record, found?.record) ? [{ key, record, expect: found?.modRevision ?? 0 }] : []),
-    ...(sameJson(seen, assignment.record) ? [] : [replace(assignment, seen)]),
+    ...(record && !sameJson(record, storedEntry?.record)
+      ? [{ key, record, expect: storedEntry?.modRevision ?? 0 }]
+      : []),
+    ...(sameJson(nextAssignment, assignment.record) ? [] : [replace(assignment, nextAssignment)]),
   ];
 }
 

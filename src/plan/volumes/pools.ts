@@ -93,15 +93,15 @@ export class DiskClaims {
 
   add(nodeId: string, disks: Disks): void {
     for (const [source, disk] of Object.entries(disks)) {
-      if (this.#on(nodeId).has(source)) continue;
-      this.#on(nodeId).set(source, disk);
+      if (this.#claimsOn(nodeId).has(source)) continue;
+      this.#claimsOn(nodeId).set(source, disk);
       this.#added.add(`${nodeId} ${source}`);
     }
   }
 
   /** Checks whether a record names the volume on this node. */
   isRecorded(nodeId: string, source: string): boolean {
-    return this.#on(nodeId).has(source) && !this.#added.has(`${nodeId} ${source}`);
+    return this.#claimsOn(nodeId).has(source) && !this.#added.has(`${nodeId} ${source}`);
   }
 
   /**
@@ -110,7 +110,7 @@ export class DiskClaims {
    */
   lackOn({ node_id: id, pools = [], volumes = [] }: Node, disks: Disks): PoolLack | undefined {
     const added = Object.entries(disks).flatMap(([source, disk]) =>
-      this.#on(id).has(source) || volumes.includes(source) ? [] : disk,
+      this.#claimsOn(id).has(source) || volumes.includes(source) ? [] : disk,
     );
     for (const pool of new Set(added.map((disk) => disk.pool ?? defaultPool))) {
       const found = pools.find(({ name }) => name === pool);
@@ -120,20 +120,20 @@ export class DiskClaims {
         return { code: found ? 'pool_unmounted' : 'pool_unknown', pool };
       const free = Math.max(
         0,
-        Math.min(found.free_bytes, found.size_bytes - claimed([...this.#on(id).values()], pool)),
+        Math.min(found.free_bytes, found.size_bytes - claimedBytes([...this.#claimsOn(id).values()], pool)),
       );
-      const needed = Math.max(claimed(added, pool), minFreeBytes);
+      const needed = Math.max(claimedBytes(added, pool), minFreeBytes);
       if (needed > free) return { code: 'pool_full', pool, free, needed };
     }
     return undefined;
   }
 
   /** Returns the pool and the size that each volume on a node claims. It indexes all nodes at the first call. */
-  #on(nodeId: string): Map<string, Disks[string]> {
+  #claimsOn(nodeId: string): Map<string, Disks[string]> {
     if (!this.#byNode) {
       this.#byNode = new Map();
       for (const { record } of [...this.#tables.volumes.values()].flatMap((row) => [...row.values()])) {
-        const claims = this.#on(record.node_id);
+        const claims = this.#claimsOn(record.node_id);
         const disks = new Map(Object.entries(record.disks ?? {}));
         // Of services that share a volume, one may state nothing.
         for (const source of record.sources) claims.set(source, { ...claims.get(source), ...disks.get(source) });
@@ -145,7 +145,7 @@ export class DiskClaims {
   }
 }
 
-function claimed(disks: readonly Disks[string][], pool: string): number {
+function claimedBytes(disks: readonly Disks[string][], pool: string): number {
   return disks.reduce((sum, disk) => sum + ((disk.pool ?? defaultPool) === pool ? (disk.size_bytes ?? 0) : 0), 0);
 }
 

@@ -81,7 +81,8 @@ export class SharedVolumes {
       for (const { record } of row.values()) {
         const { created_at: since, node_id: node, service, slot, sources } = record;
         if (!this.#isLost(node) || outlivesNode(tables, record))
-          for (const source of sources) this.#of(source).data.push({ service, slot: Number(slot), node, since });
+          for (const source of sources)
+            this.#volumeNamed(source).data.push({ service, slot: Number(slot), node, since });
       }
     for (const row of tables.assignments.values())
       for (const { record } of row.values()) if (record.desired === 'running') this.add(record, true);
@@ -99,7 +100,7 @@ export class SharedVolumes {
   add({ job, node_id: node, run, service, slot }: Assignment, isRecorded = false): void {
     if (slot === undefined || this.#isLost(node)) return;
     const place = { service, slot, node };
-    if (!job && !isRecorded) for (const { source } of dataVolumes(run)) this.#of(source).data.push(place);
+    if (!job && !isRecorded) for (const { source } of dataVolumes(run)) this.#volumeNamed(source).data.push(place);
     this.#addMounts(run, place);
     // Its joiners start later, and only on this node: services that share their volumes must not start elsewhere
     // before.
@@ -109,25 +110,32 @@ export class SharedVolumes {
   }
 
   /**
-   * Returns where an instance without data of its own must run. `previous`: it keeps using the same volumes on that
-   * node.
+   * Returns where an instance without data of its own must run: on a node with the data of all volumes that it shares
+   * (`apart` if no node has them all), or else beside other services that mount them. Undefined if any node will do.
+   * `previous`: it keeps using the same volumes on that node.
    */
   homeOf(subject: Subject, previous?: Previous): SharedHome | undefined {
     const kept = this.#keptBy(subject, previous);
     const shared = this.#sharedBy(subject);
-    const unreadable = this.#unreadable(subject, kept);
+    const unreadable = this.#invalidRecordKey(subject, kept);
     if (unreadable !== undefined) return { unreadable };
-    const found = shared
+    const placesByVolume = shared
       .map((volume) => (previous && kept.has(volume) ? volume.dataAt(subject, previous.node) : volume.dataFor(subject)))
       .filter((places) => places.length > 0);
-    const [first = [], ...others] = found;
-    const common = first.find(({ node }) => others.every((places) => places.some((other) => other.node === node)));
-    if (common) {
-      const recorded = found.flat().find(({ isUnrecorded, node }) => node === common.node && !isUnrecorded);
-      return recorded ? homeAt(recorded) : { node: common.node, volume: nameOf(common), isOptional: true };
+    const [first = [], ...others] = placesByVolume;
+    const commonPlace = first.find(({ node }) => others.every((places) => places.some((other) => other.node === node)));
+    if (commonPlace) {
+      const recorded = placesByVolume
+        .flat()
+        .find(({ isUnrecorded, node }) => node === commonPlace.node && !isUnrecorded);
+      return recorded ? homeAt(recorded) : { node: commonPlace.node, volume: nameOf(commonPlace), isOptional: true };
     }
-    if (first.length > 0) return apartAt(found.flatMap(([place]) => place ?? []));
-    return this.#beside(shared, subject) ?? this.#near(shared, subject) ?? this.#again(subject);
+    if (first.length > 0) return apartAt(placesByVolume.flatMap(([place]) => place ?? []));
+    return (
+      this.#homeOfOtherMount(shared, subject) ??
+      this.#homeOfIndirectSharer(shared, subject) ??
+      this.#homeOfEarlierRun(subject)
+    );
   }
 
   /**
@@ -135,7 +143,7 @@ export class SharedVolumes {
    * volumes there.
    */
   missingAt(subject: Subject, node: string, written: readonly string[]): SharedHome | undefined {
-    const own = new Set(written.map((source) => this.#of(source)));
+    const own = new Set(written.map((source) => this.#volumeNamed(source)));
     const others = this.#sharedBy(subject).filter((volume) => !own.has(volume));
     const missing = others.flatMap((volume) => this.#missedBy(subject, volume, node) ?? []);
     return missing.length > 0
@@ -150,7 +158,7 @@ export class SharedVolumes {
     return [...new Set(names)].filter((name) => name !== nameOf(subject)).sort();
   }
 
-  #of(source: string): SharedVolume {
+  #volumeNamed(source: string): SharedVolume {
     const name = source.startsWith('/') ? normalizePath(source) : source;
     let volume = this.#volumes.get(name);
     if (!volume) {
@@ -168,7 +176,7 @@ export class SharedVolumes {
     if (!previous) return new Set();
     const isKept = (volume: SharedVolume): boolean =>
       this.#writes(previous.run, volume) || this.#missedBy(subject, volume, previous.node) === undefined;
-    const used = shareableVolumes(previous.run).map((source) => this.#of(source));
+    const used = shareableVolumes(previous.run).map((source) => this.#volumeNamed(source));
     return new Set(used.filter(isKept));
   }
 
@@ -182,11 +190,11 @@ export class SharedVolumes {
   }
 
   #writes(run: Subject['run'], volume: SharedVolume): boolean {
-    return dataVolumes(run).some(({ source }) => this.#of(source) === volume);
+    return dataVolumes(run).some(({ source }) => this.#volumeNamed(source) === volume);
   }
 
   #sharedBy({ run, service }: Subject): SharedVolume[] {
-    const volumes = new Set(shareableVolumes(run).map((source) => this.#of(source)));
+    const volumes = new Set(shareableVolumes(run).map((source) => this.#volumeNamed(source)));
     return [...volumes].filter((volume) => volume.isSharedWith(service));
   }
 
@@ -202,21 +210,21 @@ export class SharedVolumes {
     const common = { sources, replicas: replicasOf(service), isJob: serviceKindOf(service) === 'job' };
     const isApart = service.mode === 'global' || service.placement?.max_per_node === 1;
     for (const source of sources)
-      this.#of(source).users.set(service.name, { ...common, writes: written.has(source), isApart });
+      this.#volumeNamed(source).users.set(service.name, { ...common, writes: written.has(source), isApart });
   }
 
   #addMounts(run: Subject['run'], place: Place): void {
     if (isPlaceable(this.#nodes.get(place.node)))
-      for (const source of shareableVolumes(run)) this.#of(source).mounts.push(place);
+      for (const source of shareableVolumes(run)) this.#volumeNamed(source).mounts.push(place);
   }
 
   /**
    * Returns the key of an invalid record that may name the node with the data. `kept`: volumes whose place is known.
    */
-  #unreadable(subject: Subject, kept: ReadonlySet<SharedVolume>): string | undefined {
+  #invalidRecordKey(subject: Subject, kept: ReadonlySet<SharedVolume>): string | undefined {
     const { clusterId, invalid } = this.#tables;
     if (invalid.size === 0) return undefined;
-    const sources = shareableVolumes(subject.run).filter((source) => !kept.has(this.#of(source)));
+    const sources = shareableVolumes(subject.run).filter((source) => !kept.has(this.#volumeNamed(source)));
     const shared = this.#sharedBy(subject).filter((volume) => !kept.has(volume));
     const keys = shared
       .flatMap((volume) => volume.recordsFor(subject))
@@ -230,16 +238,16 @@ export class SharedVolumes {
   /**
    * Returns the node where another service mounts the volumes without data: one that only reads, or a job that has run.
    */
-  #beside(shared: readonly SharedVolume[], subject: Subject): ReturnType<typeof homeAt> {
+  #homeOfOtherMount(shared: readonly SharedVolume[], subject: Subject): ReturnType<typeof homeAt> {
     return homeAt(
       shared.flatMap((volume) => volume.mountsFor(subject)).find(({ service }) => service !== subject.service),
     );
   }
 
   /** Returns the node where an earlier run of a job has written to the same volumes. */
-  #again(subject: Subject): SharedHome | undefined {
+  #homeOfEarlierRun(subject: Subject): SharedHome | undefined {
     const written = shareableVolumes(subject.run)
-      .map((source) => this.#of(source))
+      .map((source) => this.#volumeNamed(source))
       .filter(({ users }) => users.get(subject.service)?.isJob && users.get(subject.service)?.writes);
     const home = homeAt(
       written.flatMap((volume) => volume.mountsFor(subject)).findLast(({ service }) => service === subject.service),
@@ -251,12 +259,13 @@ export class SharedVolumes {
    * Returns the node of a service that shares no volume with this one, but shares with the same others: those may start
    * later.
    */
-  #near(shared: readonly SharedVolume[], subject: Subject): SharedHome | undefined {
+  #homeOfIndirectSharer(shared: readonly SharedVolume[], subject: Subject): SharedHome | undefined {
     const reached = new Set(shared);
     for (const volume of reached)
       for (const [name, { sources }] of volume.users)
-        for (const source of sources) if (this.#of(source).isSharedWith(name)) reached.add(this.#of(source));
-    const home = this.#beside([...reached], subject);
+        for (const source of sources)
+          if (this.#volumeNamed(source).isSharedWith(name)) reached.add(this.#volumeNamed(source));
+    const home = this.#homeOfOtherMount([...reached], subject);
     return home && { ...home, isOptional: true };
   }
 }
@@ -310,13 +319,13 @@ class SharedVolume {
 
   /** Returns the slot whose data this slot shares: the same number, or 0. `asker`: the service that looks for data. */
   #sharedSlot({ service, slot }: Pick<Place, 'service' | 'slot'>, asker: string): number {
-    this.#apart ??= this.#apartNow();
+    this.#apart ??= this.#servicesWithDataPerReplica();
     let least = this.#minWriters.get(asker);
     if (least === undefined) this.#minWriters.set(asker, (least = this.#minWritersFor(asker)));
     return slot < least || this.#apart.has(service) ? slot : 0;
   }
 
-  #apartNow(): ReadonlySet<string> {
+  #servicesWithDataPerReplica(): ReadonlySet<string> {
     const apart = new Set([...this.users].filter(([, { isApart }]) => isApart).map(([name]) => name));
     // Replicas with data on several nodes have shown that each has its own.
     for (const [name, places] of Map.groupBy(this.data, ({ service }) => service))
@@ -324,6 +333,11 @@ class SharedVolume {
     return apart;
   }
 
+  /**
+   * Returns how many slots have data of their own in this volume; higher slots share that of slot 0. That is the lowest
+   * number of replicas among the services that write. If no service but `asker` writes, the recorded slots of others
+   * count too, and jobs count only if nothing else does.
+   */
   #minWritersFor(asker: string): number {
     const writers = [...this.users].filter(([, { replicas, writes }]) => writes && replicas > 0);
     const running = writers.filter(([, { isJob }]) => !isJob);

@@ -37,26 +37,29 @@ export function namedVolumesOf({ run, slot }: Mounting): string[] {
 }
 
 /**
- * Returns the node with the volumes of its report. A volume that the record had is known, even if an operator has
- * released it since.
+ * Returns the node with the volumes of its report. A new volume that no assignment mounts and no volume record names
+ * goes into `unrecorded_volumes`. A volume that the node's record had is not new, even if an operator has released it.
  */
 export function withVolumes(
   tables: ClusterTables,
   record: Node,
   report: Pick<NodeReport, 'volumes' | 'volumes_epoch'>,
 ): Node {
-  const { unrecorded_volumes: before = [], volumes: known = [], ...rest } = record;
-  const volumes = reportableVolumes(report.volumes ?? known);
+  const { unrecorded_volumes: previouslyUnrecorded = [], volumes: previousVolumes = [], ...rest } = record;
+  const volumes = reportableVolumes(report.volumes ?? previousVolumes);
   if (!volumes) return record;
-  const added = volumes.filter((name) => !known.includes(name));
+  const added = volumes.filter((name) => !previousVolumes.includes(name));
   const assignments = added.length === 0 ? [] : recordsOn(tables, tables.assignments, record.node_id);
   const isMounted = (name: string): boolean =>
     assignments.some((assignment) => namedVolumesOf(assignment).includes(name) || isImageVolume(name, assignment));
-  const open = volumes.filter((name) => before.includes(name) || (added.includes(name) && !isMounted(name)));
-  const unrecorded = withoutRecorded(tables, record.node_id, open);
+  const unexplained = volumes.filter(
+    (name) => previouslyUnrecorded.includes(name) || (added.includes(name) && !isMounted(name)),
+  );
+  const unrecorded = withoutRecorded(tables, record.node_id, unexplained);
   // A node that could lower its epoch would stop new slots at any time.
   const epoch = report.volumes_epoch === epochOf(tables) ? report.volumes_epoch : record.volumes_epoch;
-  if (sameJson([volumes, unrecorded], [known, before]) && epoch === record.volumes_epoch) return record;
+  if (sameJson([volumes, unrecorded], [previousVolumes, previouslyUnrecorded]) && epoch === record.volumes_epoch)
+    return record;
   return {
     ...rest,
     ...(volumes.length > 0 && { volumes }),
@@ -76,8 +79,9 @@ export function volumesWithData(run: Pick<Run, 'volumes'> | undefined): NonNulla
 }
 
 /**
- * Returns why a slot without data of its own waits; undefined if no node has data for it. `isShared`: a record names a
- * node for it.
+ * Returns why a slot without data of its own must wait: a node has a matching volume that no record names, or has not
+ * reported its volumes since the store was restored. `isShared`: a record names a node for it, so that missing reports
+ * do not matter.
  */
 export function whyDataMayExist(tables: ClusterTables, subject: Subject, isShared: boolean): Explained | undefined {
   const { run, service, slot } = subject;
@@ -100,11 +104,11 @@ export function whyDataMayExist(tables: ClusterTables, subject: Subject, isShare
     });
   }
   // No agent has run on a node without a heartbeat.
-  const silent = all.filter(
+  const unreported = all.filter(
     ({ last_heartbeat: seen, volumes_epoch: epoch = 0 }) => seen !== undefined && epoch < epochOf(tables),
   );
-  if (isShared || silent.length === 0) return undefined;
-  return explain('data_unreported', { nodes: silent.slice(0, maxShown).map(({ node_id: id }) => id), volume });
+  if (isShared || unreported.length === 0) return undefined;
+  return explain('data_unreported', { nodes: unreported.slice(0, maxShown).map(({ node_id: id }) => id), volume });
 }
 
 function epochOf({ meta }: ClusterTables): number {

@@ -23,7 +23,7 @@ class ChannelStream extends Duplex {
   constructor(channel: WebSocket) {
     super();
     this.#channel = channel;
-    channel.on('message', (data) => this.#take(data as Buffer));
+    channel.on('message', (data) => this.#receive(data as Buffer));
     channel.once('close', () => {
       if (!this.#hasEnded || !this.writableFinished) this.destroy(new Error('the connection closed'));
     });
@@ -47,7 +47,7 @@ class ChannelStream extends Duplex {
     done(error);
   }
 
-  #take(data: Buffer): void {
+  #receive(data: Buffer): void {
     if (this.#hasEnded) return;
     if (data.length > 0) {
       if (!this.push(data)) this.#channel.pause();

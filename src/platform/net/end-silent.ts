@@ -11,15 +11,15 @@ const maxSilent = 3;
 
 /** Sends pings until the channel closes, and terminates it if nothing arrives for about a minute. */
 export function endSilent(channel: WebSocket): void {
-  let silent = 0;
-  const heard = (): void => void (silent = 0);
-  const look = (): void => {
+  let silentChecks = 0;
+  const resetSilence = (): void => void (silentChecks = 0);
+  const check = (): void => {
     // A side that does not read receives no pings. The connection then ends when its own ping can't be sent.
-    if (channel.isPaused) heard();
-    else if (++silent === maxSilent) return channel.terminate();
+    if (channel.isPaused) resetSilence();
+    else if (++silentChecks === maxSilent) return channel.terminate();
     channel.ping();
   };
-  const checks = setInterval(contain('api_channel', { destroy: () => channel.terminate() }, look), pingEveryMs);
-  channel.on('message', heard).on('ping', heard).on('pong', heard);
+  const checks = setInterval(contain('api_channel', { destroy: () => channel.terminate() }, check), pingEveryMs);
+  channel.on('message', resetSilence).on('ping', resetSilence).on('pong', resetSilence);
   channel.once('close', () => clearInterval(checks));
 }

@@ -95,13 +95,13 @@ export async function serveHealth(options: ServeOptions): Promise<HealthServer> 
     const answer = (status: number, body: string, type = 'text/plain; charset=utf-8'): void => {
       response.writeHead(status, { 'content-type': type }).end(body);
     };
-    const verdict = (problem: string | undefined): void =>
+    const answerCheck = (problem: string | undefined): void =>
       answer(problem === undefined ? 200 : 503, `${problem ?? 'ok'}\n`);
     if (request.method !== 'GET' && request.method !== 'HEAD') return answer(405, 'only GET\n');
     const path = (request.url ?? '/').split('?')[0];
-    if (path === '/healthz') return verdict(options.unhealthy());
+    if (path === '/healthz') return answerCheck(options.unhealthy());
     if (path === '/readyz')
-      return Promise.resolve(options.unready()).then(verdict, (thrown: unknown) => verdict(String(thrown)));
+      return Promise.resolve(options.unready()).then(answerCheck, (thrown: unknown) => answerCheck(String(thrown)));
     if (path !== '/metrics') return answer(404, 'known: /healthz /readyz /metrics\n');
     return options.registry.metrics().then(
       (body) => answer(200, body, options.registry.contentType),
@@ -125,20 +125,20 @@ export async function serveHealth(options: ServeOptions): Promise<HealthServer> 
           { problem: asPhotonError(thrown).explain() },
           'could not serve health and metrics; continuing without them',
         );
-      retry = clock.after(retryAfterMs, () => void (latest = attempt()));
+      retry = clock.after(retryAfterMs, () => void (latestAttempt = attempt()));
       return undefined;
     }
     const { address, port } = server.address() as AddressInfo;
     log.info({ address, port }, 'serving health and metrics');
     return port;
   };
-  let latest = attempt();
+  let latestAttempt = attempt();
   const close = async (): Promise<void> => {
-    await latest;
+    await latestAttempt;
     retry?.cancel();
     await closeServer(server);
   };
-  return { port: await latest, close };
+  return { port: await latestAttempt, close };
 }
 
 /** Closes a server with all its connections. */

@@ -106,7 +106,10 @@ async function textOf(response: IncomingMessage, maxBytes: number): Promise<stri
   return Buffer.concat(chunks).toString('utf8');
 }
 
-/** Does not wait for the error of the destroyed request: Node emits none while the request has no socket. */
+/**
+ * Returns `result`, or rejects and destroys the connection after the timeout. It does not wait for the error of the
+ * destroyed request: Node emits none while the request has no socket.
+ */
 function within<T>(timeoutMs: number, connection: { destroy(): unknown }, result: Promise<T>): Promise<T> {
   return new Promise((resolve, reject) => {
     const cancel = systemClock.deadline(timeoutMs, () => {

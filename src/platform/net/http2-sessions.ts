@@ -38,7 +38,7 @@ export class Http2Sessions {
     this.#options = options;
   }
 
-  /** Takes a connection after its handshake. */
+  /** Serves HTTP/2 on a connection after its TLS handshake, and closes it after `timeoutMs` without an open stream. */
   serve(socket: TLSSocket): void {
     const { maxHeaderBytes, onDropped, timeoutMs } = this.#options;
     const server = createServer({

@@ -118,13 +118,13 @@ export async function openHttpsListener(options: HttpsOptions): Promise<HttpsLis
   // The kernel resets connections beyond its queue, and all clients may connect at once after an outage.
   await startListening(server, { ...parseListen(listen), backlog: most }, { where: listen, next });
   const { address, port } = server.address() as AddressInfo;
-  const others = new Set<Promise<void>>();
+  const closingListeners = new Set<Promise<void>>();
   return {
     address: { host: address, port },
     know,
-    listenAlso: (host) => listenAlso(server, { host, port, backlog: most }, others),
+    listenAlso: (host) => listenAlso(server, { host, port, backlog: most }, closingListeners),
     renew: (context) => server.setSecureContext(hardened(context)),
-    close: (graceMs) => close(server, sessions, graceMs, closeUpgraded, others),
+    close: (graceMs) => close(server, sessions, graceMs, closeUpgraded, closingListeners),
   };
 }
 
@@ -183,38 +183,42 @@ interface Party {
 
 /**
  * Limits the connections of strangers and of known clients. It also starts only a few handshakes at a time, as each
- * takes about a millisecond and all clients may connect at once.
+ * takes about a millisecond and all clients may connect at once. It returns `know`, which moves a connection from the
+ * strangers' limit to the clients', and `countStream`, which counts an HTTP/2 stream as one more connection.
  */
 function limitConnections(server: Server, { clientOf, most }: HttpsOptions) {
-  const turns = new PQueue({ interval: 10, intervalCap: 4 });
+  const handshakeQueue = new PQueue({ interval: 10, intervalCap: 4 });
   const strangers = new ConnectionRoom(most);
   const clients = new ConnectionRoom(most);
   /** By the other side's address and port. */
   const parties = new Map<string, Party>();
-  const [shake] = server.listeners('connection');
+  const [startHandshake] = server.listeners('connection');
   server.removeAllListeners('connection');
-  const take = async (socket: Socket): Promise<void> => {
-    const place = placeOf(socket);
-    const gone = new AbortController();
+  const onConnection = async (socket: Socket): Promise<void> => {
+    const remoteEndpoint = remoteEndpointOf(socket);
+    const closed = new AbortController();
     // Not during a TLS callback: Node crashes if the connection disappears during an OpenSSL call.
     const guest: Guest = { isSilent: true, destroy: () => setImmediate(() => socket.destroy()) };
     const party: Party = { connection: guest, streams: new Set(), room: strangers, sender: senderOf(remoteOf(socket)) };
     const forget = (): void => {
       party.room.leave(guest);
-      if (parties.get(place) === party) parties.delete(place);
-      gone.abort();
+      if (parties.get(remoteEndpoint) === party) parties.delete(remoteEndpoint);
+      closed.abort();
     };
     socket.once('close', contain('api_connection', { destroy: forget }, forget));
-    parties.set(place, party);
-    const open = strangers.enter(party.sender, guest);
+    parties.set(remoteEndpoint, party);
+    const openOfSender = strangers.enter(party.sender, guest);
     // Addresses with few connections do not wait behind the others.
-    const turn = turns.add(() => shake?.call(server, socket), { priority: -open, signal: gone.signal });
-    await turn.catch((thrown: unknown) => {
-      if (!gone.signal.aborted) throw thrown;
+    const handshake = handshakeQueue.add(() => startHandshake?.call(server, socket), {
+      priority: -openOfSender,
+      signal: closed.signal,
+    });
+    await handshake.catch((thrown: unknown) => {
+      if (!closed.signal.aborted) throw thrown;
     });
   };
   const know = (socket: Socket, client: string): void => {
-    const party = parties.get(placeOf(socket));
+    const party = parties.get(remoteEndpointOf(socket));
     if (!party) return;
     for (const guest of [party.connection, ...party.streams]) {
       party.room.leave(guest);
@@ -223,7 +227,7 @@ function limitConnections(server: Server, { clientOf, most }: HttpsOptions) {
     Object.assign(party, { room: clients, sender: client });
   };
   const countStream = (socket: Socket, stream: Duplex): void => {
-    const party = parties.get(placeOf(socket));
+    const party = parties.get(remoteEndpointOf(socket));
     if (!party) return;
     const guest: Guest = { isSilent: false, destroy: () => party.connection.destroy() };
     party.streams.add(guest);
@@ -235,24 +239,24 @@ function limitConnections(server: Server, { clientOf, most }: HttpsOptions) {
       party.connection.isSilent = party.streams.size === 0;
     });
   };
-  const secured = (socket: TLSSocket): void => {
+  const onSecureConnection = (socket: TLSSocket): void => {
     const client = clientOf?.(socket);
     if (client !== undefined) know(socket, client);
   };
-  const asked = ({ socket }: IncomingMessage, response: ServerResponse | Duplex): void => {
-    const guest = parties.get(placeOf(socket))?.connection;
+  const onRequestStart = ({ socket }: IncomingMessage, response: ServerResponse | Duplex): void => {
+    const guest = parties.get(remoteEndpointOf(socket))?.connection;
     if (!guest) return;
     guest.isSilent = false;
     response.once('close', () => (guest.isSilent = true));
   };
-  server.on('connection', containEach('api_connection', take));
-  server.on('secureConnection', containEach('api_connection', secured));
-  server.on('request', contain('api_connection', undefined, asked));
-  server.on('upgrade', contain('api_connection', undefined, asked));
+  server.on('connection', containEach('api_connection', onConnection));
+  server.on('secureConnection', containEach('api_connection', onSecureConnection));
+  server.on('request', contain('api_connection', undefined, onRequestStart));
+  server.on('upgrade', contain('api_connection', undefined, onRequestStart));
   return { know, countStream };
 }
 
-function placeOf(socket: Socket): string {
+function remoteEndpointOf(socket: Socket): string {
   return `${remoteOf(socket)} ${socket.remotePort}`;
 }
 

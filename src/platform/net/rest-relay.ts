@@ -35,7 +35,7 @@ export interface RestResponse {
 
 export type RestServer = (request: RestRequest) => Promise<RestResponse>;
 
-const ownHeaders = (headers: IncomingHttpHeaders = {}): IncomingHttpHeaders =>
+const protocolHeaders = (headers: IncomingHttpHeaders = {}): IncomingHttpHeaders =>
   Object.fromEntries(
     Object.entries(headers).filter(([name]) => /^(accept|range|content-(length|range|type))$/.test(name)),
   );
@@ -46,7 +46,7 @@ export function sendRest(
   { body, headers, method, path }: RestRequest,
 ): Promise<RestResponse & { body: Readable }> {
   return new Promise((resolve, reject) => {
-    const all = { ...ownHeaders(headers), ...(!body && { 'content-length': '0' }) };
+    const all = { ...protocolHeaders(headers), ...(!body && { 'content-length': '0' }) };
     const sent = request({ ...to, method, path, headers: all }, (answer) =>
       resolve({
         status: answer.statusCode ?? 502,
@@ -87,7 +87,7 @@ export async function serveRest(server: RestServer, asked: IncomingMessage, resp
   response.writeHead(
     answer.status,
     answer.reason?.replaceAll(/[^ -~]/g, ' ').slice(0, 1000),
-    ownHeaders(answer.headers),
+    protocolHeaders(answer.headers),
   );
   await pipeline(answer.body, response, { signal: closed.signal }).catch(() => response.destroy());
   socket.off('close', abort);

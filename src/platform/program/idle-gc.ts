@@ -44,23 +44,25 @@ const processPorts: MemoryPorts = {
   collect: collectAll,
 };
 
-/** Watches the memory of this program until it is cancelled. */
+/** Runs a full garbage collection whenever the program is idle and its memory has grown, until it is cancelled. */
 export function collectWhenIdle(ports: MemoryPorts = processPorts): { cancel(): void } {
   const { clock, resident, busyMs, collect } = ports;
   // At 0, the memory left over from the start counts as the first growth.
-  let floor = 0;
+  let baselineBytes = 0;
   let idleSamples = 0;
   let collected = false;
-  let before = busyMs();
+  let busyBeforeMs = busyMs();
   const sample = (): void => {
     timer = clock.after(sampleMs, sample);
-    const now = resident();
-    const used = busyMs();
-    idleSamples = used - before > sampleMs * maxIdleLoad ? 0 : idleSamples + 1;
-    floor = collected ? now : Math.min(floor, now);
-    collected = idleSamples >= minIdleSamples && now - floor > Math.max(minGrowth.bytes, floor * minGrowth.share);
+    const residentBytes = resident();
+    const busyNowMs = busyMs();
+    idleSamples = busyNowMs - busyBeforeMs > sampleMs * maxIdleLoad ? 0 : idleSamples + 1;
+    baselineBytes = collected ? residentBytes : Math.min(baselineBytes, residentBytes);
+    collected =
+      idleSamples >= minIdleSamples &&
+      residentBytes - baselineBytes > Math.max(minGrowth.bytes, baselineBytes * minGrowth.share);
     if (collected) collect();
-    before = busyMs();
+    busyBeforeMs = busyMs();
   };
   let timer = clock.after(sampleMs, sample);
   return { cancel: () => timer.cancel() };

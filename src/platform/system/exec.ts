@@ -100,11 +100,11 @@ export function runProgram(name: string, args: readonly string[], options: Progr
       source.destroy();
       if (!thrown) return resolve(out);
       if (signal?.aborted) return reject(new PhotonError('aborted', 'interrupted'));
-      const said = (error.trim() || out.trim()).split(/\r?\n/).slice(-5).join('; ').slice(-2000);
+      const lastOutput = (error.trim() || out.trim()).split(/\r?\n/).slice(-5).join('; ').slice(-2000);
       const why =
         thrown.code === 'ENOENT'
           ? `${name} is not installed`
-          : said || `${name} ended with ${thrown.signal ?? thrown.code}`;
+          : lastOutput || `${name} ended with ${thrown.signal ?? thrown.code}`;
       reject(new PhotonError('process_failed', why));
     });
     if (child.stdin) source.once('error', () => child.kill()).pipe(child.stdin.on('error', () => undefined));

@@ -31,15 +31,17 @@ export async function unmountedDiskOf(
   before?: string,
 ): Promise<string | undefined> {
   const points = await expectedPoints(await unlessMissing(readFile(table, 'utf8'), ''));
-  const now = await readMounts();
+  const currentMounts = await readMounts();
   // Resolving a mounted point could hang with its server.
-  const isListed = new Set(mountPointsIn(now));
+  const listedPoints = new Set(mountPointsIn(currentMounts));
   const expected = await Promise.all(
-    points.map(async (point) => (isListed.has(point) ? point : realpath(point).catch(() => point))),
+    points.map(async (point) => (listedPoints.has(point) ? point : realpath(point).catch(() => point))),
   );
   // autofs only holds the place of a file system that is mounted on demand.
-  const mounted = mountPointsIn(now.replaceAll(/^\S+ \S+ autofs .*$/gm, ''));
-  return unmountedAbove(paths, expected, mounted) ?? unmountedAbove(paths, expected, mountPointsIn(before ?? now));
+  const mounted = mountPointsIn(currentMounts.replaceAll(/^\S+ \S+ autofs .*$/gm, ''));
+  return (
+    unmountedAbove(paths, expected, mounted) ?? unmountedAbove(paths, expected, mountPointsIn(before ?? currentMounts))
+  );
 }
 
 /**

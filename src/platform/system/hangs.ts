@@ -39,7 +39,10 @@ function isComputing(before: Activity, now: Activity): boolean {
   return now.states.includes('R') || now.cpuS - before.cpuS >= computingCpuS;
 }
 
-/** Checks a process until the result is cancelled. */
+/**
+ * Checks a process periodically until the result is cancelled, and calls `onHang` once if it has been silent for too
+ * long. Many writes count as a response, and a process that waits for a processor or a disk does not hang.
+ */
 export function watchForHang(clock: Clock, watched: Watched, observe = activityOf): Timer {
   const { maxComputingMs = hangsAfterMs, onHang, pid, responds } = watched;
   let missedChecks = 0;

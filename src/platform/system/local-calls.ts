@@ -35,12 +35,13 @@ export async function canForward(): Promise<boolean> {
 }
 
 /**
- * Returns whether Docker's chain passes these calls; undefined if there is no such chain. `previous` stays while
- * another program locks iptables.
+ * Returns `open` if Docker's chain in iptables passes calls between local containers, `closed` if it does not, and
+ * undefined if there is no such chain. `previous` stays while another program locks iptables.
  */
 export async function readDockerChain(previous: FirewallView['forwarding']): Promise<FirewallView['forwarding']> {
   if (await isChainBypassed()) return 'closed';
   const { status, out } = await iptables('-S', chain).catch(() => ({ status: 1, out: '' }));
+  // iptables exits with 1 if a chain or rule does not exist.
   if (status !== 0) return status === 1 ? undefined : (previous ?? 'closed');
   return out.includes(`-A ${chain} ${rule}\n`) && (await rawRule('-C')).status !== 1 ? 'open' : 'closed';
 }

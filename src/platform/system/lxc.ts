@@ -15,7 +15,7 @@ const errorOf = (trial: Promise<unknown>): Promise<string | undefined> =>
     (thrown: Error) => thrown.message,
   );
 
-/** Returns undefined unless systemd has found that it runs in LXC. */
+/** Tries whether nftables and Docker work in this LXC container, and reads its id maps; undefined outside of LXC. */
 export async function readLxc(): Promise<LxcFacts | undefined> {
   if ((await diskFiles.read('/run/systemd/container'))?.trim() !== 'lxc') return undefined;
   const [uidMap = '', gidMap = ''] = await Promise.all(

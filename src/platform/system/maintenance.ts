@@ -6,7 +6,10 @@ import { PhotonError } from '#model/core/errors.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import type { Restic } from './restic.ts';
 
-/** Does any work except `list`, in a repository that exists. Throws as `Restic`, and `conflict`. */
+/**
+ * Repairs an existing backup repository, checks its `damaged` snapshots again, or deletes snapshots, as `work` says. It
+ * does not handle `list`. Throws as `Restic`, and `conflict`.
+ */
 export async function maintain(
   restic: Restic,
   { damaged = [], restored_at: restoredAt, work }: Maintenance,
@@ -39,6 +42,7 @@ export function stillInUse(evidence: string): PhotonError {
   });
 }
 
+/** Deletes all snapshots in a repository inherited by a restore. Throws `conflict` if one is newer than the restore. */
 async function deleteInherited(restic: Restic, restoredMs: number): Promise<Maintained> {
   const all = await restic.snapshots();
   const later = all.find(({ atMs }) => atMs > restoredMs);

@@ -177,7 +177,7 @@ export async function hasOtherTables(table: string): Promise<boolean> {
   return names.some((name) => name !== table && name.startsWith(tablePrefix));
 }
 
-/** Keeps the route if a table of another agent is left. */
+/** Removes the route of `addLocalRange`, unless another agent of this machine still has a table. */
 export async function removeLocalRange(range: string, table: string): Promise<void> {
   if (await hasOtherTables(table)) return;
   const removed = await run('ip', ['route', 'del', 'local', range, 'dev', 'lo']);
@@ -198,11 +198,11 @@ export function watchTable(clock: Clock, table: string, onRemoval: (count: numbe
     await clock.sleep(reportEveryMs, signal);
   };
   const follow = async (): Promise<void> => {
-    for (let ended: Backoff | undefined; ; ) {
+    for (let backoff: Backoff | undefined; ; ) {
       // Ends at once if this user may not use nftables. Version 1.1 does not know the selector `destroy`.
       await followTool('nft', ['monitor', 'tables'], signal, report);
-      ended = afterFailure(crashBackoff, ended, clock.monotonic(), systemRandom.next());
-      await clock.sleep(ended.retryAt - clock.monotonic(), signal);
+      backoff = afterFailure(crashBackoff, backoff, clock.monotonic(), systemRandom.next());
+      await clock.sleep(backoff.retryAt - clock.monotonic(), signal);
     }
   };
   keepRunning(clock, signal, 'packet_filter', follow);

@@ -52,6 +52,7 @@ export function kernelProcess(pid: number): KernelProcess | undefined {
   const stat = statOf(pid);
   if (!stat) return undefined;
   const { fields, title } = stat;
+  // By index: 0 state, 1 parent, 3 session, 8 cminflt, 11 to 14 utime, stime, cutime and cstime, 19 starttime.
   const [parent = 0, , session = 0] = fields.slice(1, 4).map(Number);
   const cpuS = fields.slice(11, 15).reduce((sum, ticks) => sum + Number(ticks), 0) / ticksPerSecond;
   const childFaults = Number(fields[8]);
@@ -143,7 +144,7 @@ export function processesNaming(...names: string[]): { process: KernelProcess; v
   return found;
 }
 
-/** Yields the environments of all other processes. */
+/** Yields the environments of all other processes. It blocks for up to `execWaitMs` for those that are in an exec. */
 function* environments(): Generator<[pid: number, environment: string]> {
   const all = readdirSync('/proc').map(Number);
   const unread = new Set(all.filter((pid) => Number.isInteger(pid) && pid !== process.pid));
@@ -157,6 +158,7 @@ function* environments(): Generator<[pid: number, environment: string]> {
     }
     if (unread.size === 0 || isLast) return;
     until ??= performance.now() + execWaitMs;
+    // Sleeps for 1 ms.
     Atomics.wait(neverChanged, 0, 0, 1);
   }
 }

@@ -197,14 +197,15 @@ export class Restic {
     if (type === 'directory' && !(await stat(location).catch(() => undefined))?.isDirectory())
       throw this.#failure('open', `the directory ${location} does not exist`, 'Create or mount it');
     const found = await this.#run(['cat', 'config', '--no-lock'], { limitMs: answerMs, hasOutput: true });
-    const said = found.lines.join('\n');
+    const errorOutput = found.lines.join('\n');
     if (found.code === 0) return purpose === 'write' ? this.unlock() : undefined;
     if (found.isDamaged) throw this.#failure('open', 'its file config or its key is damaged', withoutRepair);
-    if (!noRepository.test(said) || causes.some(([pattern]) => pattern.test(said))) throw this.#explain('open', found);
+    if (!noRepository.test(errorOutput) || causes.some(([pattern]) => pattern.test(errorOutput)))
+      throw this.#explain('open', found);
     const where = type === 'directory' ? ' on this node; backups in a directory stay on the node that made them' : '';
     if (purpose === 'read')
       throw new PhotonError('not_found', this.#failure('open', `it does not exist${where}`).message);
-    await this.#must('create', ['init'], { limitMs: answerMs });
+    await this.#runOrThrow('create', ['init'], { limitMs: answerMs });
   }
 
   /** Opens the repository for reading, and returns whether it exists. */
@@ -217,12 +218,12 @@ export class Restic {
 
   /** Removes locks that are older than 30 minutes, or whose process on this machine has ended. */
   async unlock(): Promise<void> {
-    await this.#must('unlock', ['unlock'], { limitMs: answerMs });
+    await this.#runOrThrow('unlock', ['unlock'], { limitMs: answerMs });
   }
 
   /** Lists the snapshots, the newest first, and then the unreadable ones. */
   async snapshots(): Promise<Snapshot[]> {
-    const ended = await this.#must('list', ['snapshots', '--json', '--no-lock'], {
+    const ended = await this.#runOrThrow('list', ['snapshots', '--json', '--no-lock'], {
       hasOutput: true,
       maxOutputBytes: maxListBytes,
     });
@@ -300,7 +301,7 @@ export class Restic {
 
   /** Reads one file of a snapshot, of at most 256 MiB. */
   async read(id: string, path: string): Promise<Buffer> {
-    return (await this.#must('read', ['dump', '--no-lock', id, path], { hasOutput: true })).output;
+    return (await this.#runOrThrow('read', ['dump', '--no-lock', id, path], { hasOutput: true })).output;
   }
 
   /** Restores these paths of the snapshot below `target`, and reads each file again. No lock can prevent it. */
@@ -320,21 +321,22 @@ export class Restic {
     ];
     // restic takes only one kind of filter.
     const filters = excluded?.map((pattern) => `--exclude=${pattern}`) ?? paths.map((path) => `--include=${path}`);
-    await this.#must('restore from', ['restore', id, ...flags, ...filters], options);
+    await this.#runOrThrow('restore from', ['restore', id, ...flags, ...filters], options);
   }
 
   /** Checks that the repository has all parts of all snapshots. Only `content` reads all data. */
   async check(depth?: 'content'): Promise<void> {
-    await this.#must('check', ['check', ...(depth ? ['--read-data'] : [])]);
+    await this.#runOrThrow('check', ['check', ...(depth ? ['--read-data'] : [])]);
   }
 
   /** Returns whether the index files list a blob twice, or cannot be read. */
   async hasDuplicates(): Promise<boolean> {
     // The list may be too long for this process. Without its last line, one of the programs has failed.
+    // Prints the first duplicate line. The marker `whole` is one, and sorts after all blobs.
     const script = `{ "$@" && printf 'whole\\nwhole\\n'; } | sort | uniq -d | head -n 1`;
     const confine = (command: string[]): string[] => ['sh', '-c', script, 'sh', ...command];
     return (
-      String((await this.#must('check', ['list', 'blobs', '--no-lock'], { confine, hasOutput: true })).output) !==
+      String((await this.#runOrThrow('check', ['list', 'blobs', '--no-lock'], { confine, hasOutput: true })).output) !==
       'whole\n'
     );
   }
@@ -355,7 +357,7 @@ export class Restic {
       isDamaged = true;
       await this.#requireRepairs('repair');
       const salvaged = await this.#salvage(found.packs);
-      await this.#must('repair', ['repair', 'index']);
+      await this.#runOrThrow('repair', ['repair', 'index']);
 
       // The index still lists the data of such a pack, so the next backup would not store it again.
       const hasLeftDamage =
@@ -379,18 +381,24 @@ export class Restic {
     const directory = await mkdtemp('/var/tmp/photoncloud-repair-');
     const confine = (command: string[]): string[] => ['env', `--chdir=${directory}`, ...command];
     try {
-      await this.#must('repair', ['repair', 'packs', ...changed], { confine });
+      await this.#runOrThrow('repair', ['repair', 'packs', ...changed], { confine });
       return changed.length;
     } finally {
       await rm(directory, { recursive: true, force: true });
     }
   }
 
-  /** Returns whether a pack can be read, and its SHA-256 is not its name. */
+  /**
+   * Returns whether a pack can be read, and its SHA-256 is not its name. The script prints restic's exit code and the
+   * sum.
+   */
   async #hasChanged(pack: string): Promise<boolean> {
     const script = '{ { "$@"; echo $? >&3; } | sha256sum; } 3>&1';
     const confine = (command: string[]): string[] => ['sh', '-c', script, 'sh', ...command];
-    const { output } = await this.#must('repair', ['cat', 'pack', '--no-lock', pack], { confine, hasOutput: true });
+    const { output } = await this.#runOrThrow('repair', ['cat', 'pack', '--no-lock', pack], {
+      confine,
+      hasOutput: true,
+    });
     const [code, sum] = String(output).split(/\s/);
     return code === '0' && sum !== pack;
   }
@@ -405,7 +413,7 @@ export class Restic {
         /^ {2}(?:file|dir) "(.*)": (?:removed missing|replaced with empty|not readable)/.exec(line) ?? [];
       if (path !== undefined) lost.push({ path, pattern: patternOfQuoted(path) });
     };
-    const ended = await this.#must('examine', ['repair', 'snapshots', '--dry-run', '--no-lock', id], {
+    const ended = await this.#runOrThrow('examine', ['repair', 'snapshots', '--dry-run', '--no-lock', id], {
       hasOutput: true,
       onOutput,
     });
@@ -416,7 +424,7 @@ export class Restic {
   }
 
   async #version(): Promise<string> {
-    const { output } = await this.#must('read', ['version'], { hasOutput: true });
+    const { output } = await this.#runOrThrow('read', ['version'], { hasOutput: true });
     return String(output).split(' ')[1] ?? '';
   }
 
@@ -446,7 +454,7 @@ export class Restic {
 
   /** Deletes the file of a snapshot. No command of restic deletes one that it cannot read. */
   async #deleteUnreadable(id: string): Promise<void> {
-    const { output } = await this.#must('list', ['list', 'snapshots', '--no-lock'], { hasOutput: true });
+    const { output } = await this.#runOrThrow('list', ['list', 'snapshots', '--no-lock'], { hasOutput: true });
     const name = String(output)
       .split('\n')
       .find((line) => line.startsWith(id));
@@ -461,7 +469,8 @@ export class Restic {
       throw this.#failure('delete old backups in', `the target responded with ${response.status}`);
   }
 
-  async #must(verb: string, args: string[], options?: RunOptions): Promise<Ended> {
+  /** Runs restic, and throws if it fails. `verb` completes the message "could not … the repository". */
+  async #runOrThrow(verb: string, args: string[], options?: RunOptions): Promise<Ended> {
     const ended = await this.#run(args, options);
     if (ended.code !== 0) throw this.#explain(verb, ended);
     return ended;
@@ -472,19 +481,20 @@ export class Restic {
    * unreachable.
    */
   #explain(verb: string, { code, isDamaged, lines }: Ended): PhotonError {
-    const said = lines.join('\n');
+    const errorOutput = lines.join('\n');
     const [, holder, since] =
-      /already locked[ a-z]{0,20} by (PID \d+ on \S{1,255})(?: .{0,500})?\nlock was created at (\S+ \S+)/.exec(said) ??
-      [];
+      /already locked[ a-z]{0,20} by (PID \d+ on \S{1,255})(?: .{0,500})?\nlock was created at (\S+ \S+)/.exec(
+        errorOutput,
+      ) ?? [];
     const wait = 'If that program has exited, its lock expires after 30 minutes; try again then';
     if (holder) return this.#failure(verb, `${holder} has locked it since ${since}`, wait, RepositoryLocked);
-    const [, why, next] = causes.find(([pattern]) => pattern.test(said)) ?? [];
+    const [, why, next] = causes.find(([pattern]) => pattern.test(errorOutput)) ?? [];
     if (isDamaged && !why) return this.#failure(verb, 'it is damaged', undefined, ResticDamaged);
-    const words = [...new Set(lines)].filter(
+    const messageLines = [...new Set(lines)].filter(
       (line) => !/^(Is there a repo|s3:|sftp:|rest:|\t|[\w./-]+\.[\w.()*]{1,200}$)/.test(line),
     );
-    const text = why ?? (words.slice(-3).join('; ').slice(0, 500) || `restic exited with ${code ?? 'a signal'}`);
-    const isUnfinished = !why && (code === null || verb === 'open' || serverFailed.test(said));
+    const text = why ?? (messageLines.slice(-3).join('; ').slice(0, 500) || `restic exited with ${code ?? 'a signal'}`);
+    const isUnfinished = !why && (code === null || verb === 'open' || serverFailed.test(errorOutput));
     return this.#failure(verb, withoutKeys(text, this.#keys), next, isUnfinished ? ResticUnfinished : PhotonError);
   }
 
@@ -566,25 +576,25 @@ export class Restic {
     };
 
     const timers: { cancel(): void }[] = [];
-    const send = (name: NodeJS.Signals): void => {
+    const signalRestic = (name: NodeJS.Signals): void => {
       if (child.pid !== undefined) tryKill(-child.pid, name);
     };
     const interrupt = (): void => {
-      send('SIGINT');
-      timers.push(clock.after(cleanUpMs, () => send('SIGKILL')));
+      signalRestic('SIGINT');
+      timers.push(clock.after(cleanUpMs, () => signalRestic('SIGKILL')));
     };
-    const giveUp = (why: string): void => {
+    const killWithReason = (why: string): void => {
       ended.lines.push(why);
-      send('SIGKILL');
+      signalRestic('SIGKILL');
     };
-    if (limitMs) timers.push(clock.after(limitMs, () => giveUp(`timed out after ${limitMs / 1000} s`)));
+    if (limitMs) timers.push(clock.after(limitMs, () => killWithReason(`timed out after ${limitMs / 1000} s`)));
 
     const chunks: Buffer[] = [];
     let size = 0;
     const outputLines = new LineSplitter(0, false);
     const keepOutput = (chunk: Buffer): void => {
       size += chunk.length;
-      if (size > maxOutputBytes) giveUp('its response is too large');
+      if (size > maxOutputBytes) killWithReason('its response is too large');
       else if (onOutput) for (const { text } of outputLines.push(chunk)) onOutput(text);
       else chunks.push(chunk);
     };
@@ -595,9 +605,10 @@ export class Restic {
         for (const { text } of splitter.push(chunk)) {
           readLine(text, ended, onProgress);
           // A node could not delete the incomplete snapshot afterwards.
-          if (server && ended.hasUnread && text.includes('"during":"archival"')) send('SIGKILL');
+          if (server && ended.hasUnread && text.includes('"during":"archival"')) signalRestic('SIGKILL');
           // Retries do not help against a missing bucket or refused keys.
-          if (limitMs && text.includes('retrying') && (noBucket.test(text) || refusedKeys.test(text))) send('SIGKILL');
+          if (limitMs && text.includes('retrying') && (noBucket.test(text) || refusedKeys.test(text)))
+            signalRestic('SIGKILL');
         }
       };
       stream.on('data', hasOutput && stream === child.stdout ? keepOutput : readMessages);

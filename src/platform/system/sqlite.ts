@@ -94,8 +94,8 @@ export class SqliteFile {
   }
 
   /**
-   * Does in the background what `synchronous = FULL` would do: the log is on the disk before the file changes, and the
-   * reverse.
+   * Syncs the write-ahead log, and copies it into the database file if it exceeds `allowedBytes`. Each is on the disk
+   * before the other changes, as with `synchronous = FULL`, but the event loop does not wait.
    */
   async #sync(allowedBytes = maxLogBytes): Promise<void> {
     const { path } = this.#options;

@@ -93,6 +93,7 @@ export async function readWireguardFacts(): Promise<WireguardFacts> {
   return { ...(await findMissing()), hasInterface: exists(), isPortInUse };
 }
 
+/** Returns the package that this machine lacks for WireGuard, and whether it lacks the TUN device for wireguard-go. */
 async function findMissing(): Promise<Pick<WireguardFacts, 'lacksTun' | 'missing'>> {
   if (!(await hasTool('wg'))) return { missing: 'wireguard-tools' };
   const hasProgram = await hasTool('wireguard-go');
@@ -180,33 +181,34 @@ export class WireguardInterface {
    */
   async apply(state: WireguardState, nowMs: number, full: boolean): Promise<ObservedPeers> {
     const script = wireguardRules(state);
-    const isChanged = script !== this.#rules?.script;
-    if (isChanged || (full && (await listTable(wireguardTable))?.digest !== this.#rules?.listed)) {
+    const haveRulesChanged = script !== this.#rules?.script;
+    if (haveRulesChanged || (full && (await listTable(wireguardTable))?.digest !== this.#rules?.listed)) {
       await applyRules(script);
       this.#rules = { script, listed: (await listTable(wireguardTable))?.digest };
     }
-    const found = await observe();
-    if (!found) await createInterface();
-    const isNew = found?.publicKey !== this.#publicKey || found.port !== wireguardPort;
-    if (isNew) await run('sh', '-ec', setKey, 'sh', this.#keyFile);
-    const isDue = isNew || isChanged || full;
-    if (isDue) await configure(state);
-    const peers = found?.peers ?? new Map();
+    const observed = await observe();
+    if (!observed) await createInterface();
+    const needsKey = observed?.publicKey !== this.#publicKey || observed.port !== wireguardPort;
+    if (needsKey) await run('sh', '-ec', setKey, 'sh', this.#keyFile);
+    const needsFullSetup = needsKey || haveRulesChanged || full;
+    if (needsFullSetup) await configure(state);
+    const peers = observed?.peers ?? new Map();
     // Not at the start: after a boot, the first handshakes may still be under way.
     const redial = Math.abs(nowMs - (this.#dialledMs ??= nowMs)) >= redialEveryMs;
-    if (redial || !found) this.#dialledMs = nowMs;
+    if (redial || !observed) this.#dialledMs = nowMs;
     const changes = planPeers(state, peers, nowMs, redial);
     for (let at = 0; at < changes.length; at += peersAtOnce)
       await run('wg', 'set', name, ...changes.slice(at, at + peersAtOnce).flat());
     // Last, as the paths between nodes work without them.
-    if (isDue && (isForwarding(state) || state.containers))
+    if (needsFullSetup && (isForwarding(state) || state.containers))
       await writeFile(`/proc/sys/net/ipv4/conf/${name}/forwarding`, '1');
-    if (isDue && isForwarding(state)) await allowRelaying();
-    if (isDue) await routeRanges(routedRanges(state).map(({ range }) => range));
+    if (needsFullSetup && isForwarding(state)) await allowRelaying();
+    if (needsFullSetup) await routeRanges(routedRanges(state).map(({ range }) => range));
     return peers;
   }
 }
 
+/** Gives the interface only this machine's mesh address, limits its MTU, and brings it up. */
 async function configure(state: WireguardState): Promise<void> {
   const own = `${state.address}/${state.range.split('/')[1]}`;
   const present = (await run('ip', '-4', '-oneline', 'address', 'show', 'dev', name)).match(/(?<=inet )\S+/g) ?? [];
@@ -219,6 +221,7 @@ async function configure(state: WireguardState): Promise<void> {
   await run('ip', 'link', 'set', name, 'mtu', String(mtu), 'up');
 }
 
+/** Makes the mesh's own routes through the interface match these ranges of containers. */
 async function routeRanges(ranges: readonly string[]): Promise<void> {
   const ours = ['dev', name, 'proto', routeProtocol];
   const present: string[] = (await run('ip', '-4', 'route', 'show', ...ours)).match(/^\S+/gm) ?? [];

@@ -101,17 +101,18 @@ export class Credentials {
   }
 
   /**
-   * Creates a credential; only the result has its secret. `spent` changes the credential of a login in the same
+   * Creates a credential; only the result has its secret. `spendingWrite` changes the credential of a login in the same
    * transaction: it throws `api_denied` if another login was first. Throws `invalid_argument`, `too_many_requests`, and
    * `conflict` if there is no room.
    */
   async create(
     { lifetimeMs, ...fields }: NewCredential,
-    spent?: Write,
+    spendingWrite?: Write,
   ): Promise<{ record: Credential; secret: string }> {
     const { clock, clusterId, random } = this.#options;
-    const { id = random.hex(8), root_expires_at: rootEnd, type } = fields;
+    const { id = random.hex(8), root_expires_at: rootExpiresAt, type } = fields;
     const actor = fields.created_by ?? fields.user;
+    // `fail` counts this creation against the rate limit.
     if (this.#created.fail(`${isDirectLogin(fields)}/${fields.created_by ?? accountOf(fields)}`) === 'limited')
       throw new PhotonError(
         'too_many_requests',
@@ -121,11 +122,14 @@ export class Credentials {
         },
       );
     const secret = formatSecret({ type, id }, random.hex(32));
-    const end = Math.min(
+    const expiresMs = Math.min(
       clock.now() + (lifetimeMs ?? credentialRules[type].lifetimeMs),
-      parseTimestamp(rootEnd ?? '') ?? Infinity,
+      parseTimestamp(rootExpiresAt ?? '') ?? Infinity,
     );
-    const times = { created_at: timestamp(clock.now()), ...(end < Infinity && { expires_at: timestamp(end) }) };
+    const times = {
+      created_at: timestamp(clock.now()),
+      ...(expiresMs < Infinity && { expires_at: timestamp(expiresMs) }),
+    };
     const record = {
       ...fields,
       id,
@@ -141,10 +145,20 @@ export class Credentials {
     const write = { key: keyOf(clusterId, 'credential', type, id), value: encodeRecord(record), expect: 0 };
     const reason = [record.name, describeRoles(record.roles)].filter(Boolean).join(': ').slice(0, 512);
     for (let attempt = 0; attempt < attempts; attempt++) {
-      const room = await this.#room(record);
-      const outcome = await this.#commit([write, ...room, ...(spent ? [spent] : [])], record, 'created', actor, reason);
+      const room = await this.#deletionsForRoom(record);
+      const outcome = await this.#commit(
+        [write, ...room, ...(spendingWrite ? [spendingWrite] : [])],
+        record,
+        'created',
+        actor,
+        reason,
+      );
       if (outcome.status === 'done') return { record, secret };
-      if (spent && outcome.status === 'conflict' && outcome.current.get(spent.key)?.modRevision !== spent.expect)
+      if (
+        spendingWrite &&
+        outcome.status === 'conflict' &&
+        outcome.current.get(spendingWrite.key)?.modRevision !== spendingWrite.expect
+      )
         throw new PhotonError('api_denied', 'this login was used already');
     }
     throw new PhotonError('conflict', `could not create the ${type}: other logins kept changing the records`, {
@@ -170,7 +184,7 @@ export class Credentials {
   async current<C extends Holder & Partial<Credential>>(record: C): Promise<C | undefined> {
     const { clock } = this.#options;
     const inviter = inviterOf(record);
-    if (isExpired(record, clock.now()) || (inviter && !(await this.#holds(inviter)))) return undefined;
+    if (isExpired(record, clock.now()) || (inviter && !(await this.#isStillValid(inviter)))) return undefined;
     const found = await Promise.all(
       record.sources.map(async (source) => ({ source, ...(await this.#recordsOf(record, source)) })),
     );
@@ -264,16 +278,17 @@ export class Credentials {
   }
 
   /** Returns the deletions that make room for a credential. Throws `conflict` if there is none. */
-  async #room(record: Credential): Promise<Write[]> {
+  async #deletionsForRoom(record: Credential): Promise<Write[]> {
     const { type } = record;
     const plan = async (): Promise<Write[] | string> => {
       const existing = await this.list(type);
       const records = existing.map((entry) => entry.record);
+      // The credentials to delete, or as text why there is no room.
       const room = makeRoom(records, record, this.#options.clock.now());
       return typeof room === 'string' ? room : existing.filter((entry) => room.includes(entry.record)).map(deletionOf);
     };
-    const first = await plan();
-    if (Array.isArray(first) && first.length === 0) return first;
+    const firstPlan = await plan();
+    if (Array.isArray(firstPlan) && firstPlan.length === 0) return firstPlan;
 
     // An ended credential must neither keep this one out, nor displace one that works.
     await this.deleteEnded();
@@ -298,12 +313,12 @@ export class Credentials {
       keys.map(async (key) => ({ key, modRevision: (await store.get(key)).kv?.modRevision ?? 0 })),
     );
     // Only now, so that a change between the two reads fails a guard.
-    if (!(await this.#holds(holder))) throw changedLogin();
+    if (!(await this.#isStillValid(holder))) throw changedLogin();
     return guards;
   }
 
   /** Checks whether a login is still valid, with all its roles. */
-  async #holds(holder: Holder): Promise<boolean> {
+  async #isStillValid(holder: Holder): Promise<boolean> {
     const current = await this.current(holder);
     return current !== undefined && includesRoles(current.roles, holder.roles);
   }

@@ -60,6 +60,7 @@ export class Users {
       const others = kvs.filter((kv) => kv !== stored);
       const guards =
         isEnabledAdmin(before) && !isEnabledAdmin(after) ? [await this.#guardOfOtherAdmin(name, others)] : [];
+      // A write without a value is a deletion.
       const write = { key, expect: stored?.modRevision ?? 0, ...(after && { value: encodeRecord(after) }) };
       const act = {
         actor,

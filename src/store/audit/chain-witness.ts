@@ -14,10 +14,13 @@ const firstMs = 60_000;
 const everyMs = 3_600_000;
 const batchSize = 100;
 
-/** Starts copying into `chain`, with the `options` of that chain. */
+/**
+ * Starts to copy the signed heads of the other writers' audit chains into `chain` every hour, so that their removal or
+ * rollback shows. `options`: those of `chain`.
+ */
 export function startChainWitness(chain: AuditChain, options: AuditChainOptions): { close(): void } {
   const { clusterId, clock, name, key } = options;
-  const own = writerIdOf(publicKeyInfo(key));
+  const ownWriterId = writerIdOf(publicKeyInfo(key));
   /** By chain: number of the last record that was copied. */
   const copied = new Map<string, number>();
 
@@ -34,7 +37,7 @@ export function startChainWitness(chain: AuditChain, options: AuditChainOptions)
   async function copyEnds(): Promise<void> {
     const heads: AuditHead[] = [];
     for (const head of await getRecords(options, 'audit-head')) {
-      if (head.writer !== own && isSigned(clusterId, head) && (await hasNewRecords(head))) heads.push(head);
+      if (head.writer !== ownWriterId && isSigned(clusterId, head) && (await hasNewRecords(head))) heads.push(head);
     }
     while (heads.length > 0) {
       const batch = heads.splice(0, batchSize);

@@ -183,22 +183,22 @@ class Chain implements AuditChain {
     head: Write,
     current: ReadonlyMap<string, KeyValue | undefined>,
   ): readonly Pending[] {
-    const next = records[0] && current.get(records[0].key);
+    const firstRecordInStore = records[0] && current.get(records[0].key);
     const headUnchanged = holds(guardOf(head), current.get(head.key));
-    if (next || !headUnchanged) this.#tip = undefined;
-    const written = batch.flatMap(({ group }) => group.writes);
+    if (firstRecordInStore || !headUnchanged) this.#tip = undefined;
+    const batchWrites = batch.flatMap(({ group }) => group.writes);
     if (
-      next &&
+      firstRecordInStore &&
       !headUnchanged &&
-      next.value === records[0]?.value &&
-      written.every((write) => isWrittenSince(write, current, next.modRevision))
+      firstRecordInStore.value === records[0]?.value &&
+      batchWrites.every((write) => isWrittenSince(write, current, firstRecordInStore.modRevision))
     ) {
       // The transaction succeeded, but its response was lost and other writers have continued the chain.
-      for (const { settle } of batch) settle({ status: 'done', revision: next.modRevision });
+      for (const { settle } of batch) settle({ status: 'done', revision: firstRecordInStore.modRevision });
       return [];
     }
     // A record exists after the end that the head names: the head was rolled back.
-    if (next && headUnchanged) this.#lastKnownSeq = tip.seq + 1;
+    if (firstRecordInStore && headUnchanged) this.#lastKnownSeq = tip.seq + 1;
     return batch.filter(({ group, settle }) => {
       const conflict = conflictOf(group, current);
       if (conflict) settle(conflict);
@@ -248,25 +248,25 @@ class Chain implements AuditChain {
     const { store, clusterId, clock } = this.#options;
     const tip = this.#tip;
     if (!tip || (clock.monotonic() < this.#pruneMs && tip.seq - tip.first < maxRecords)) return;
-    const removed: Write[] = [];
-    let first = tip.first;
-    let gone = 0;
+    const deletions: Write[] = [];
+    let firstKept = tip.first;
+    let expiredCount = 0;
     for (let seq = tip.first; seq < Math.min(tip.seq, tip.first + pruneBatch); seq++) {
       const { kv } = await store.get(keyOf(clusterId, 'audit-record', this.#writer, formatSeq(seq)));
-      if (kv) removed.push({ key: kv.key, expect: kv.modRevision });
+      if (kv) deletions.push({ key: kv.key, expect: kv.modRevision });
       const record = parseRecord(clusterId, 'audit-record', kv);
       // An unreadable record counts as old as the next readable one.
       if (!record) continue;
       const ageMs = clock.now() - (parseTimestamp(record.at) ?? 0);
       if (ageMs < maxAgeMs && tip.seq - seq < maxRecords) break;
-      first = seq + 1;
-      gone = removed.length;
+      firstKept = seq + 1;
+      expiredCount = deletions.length;
     }
-    this.#pruneMs = first - tip.first < pruneBatch ? clock.monotonic() + pruneEveryMs : Number.NEGATIVE_INFINITY;
-    if (first === tip.first) return;
-    const head = this.#headOf({ ...tip, first }, tip.expect);
-    const outcome = await commitOne(store, { writes: [...removed.slice(0, gone), head] });
-    this.#tip = outcome.status === 'done' ? { ...tip, first, expect: outcome.revision } : undefined;
+    this.#pruneMs = firstKept - tip.first < pruneBatch ? clock.monotonic() + pruneEveryMs : Number.NEGATIVE_INFINITY;
+    if (firstKept === tip.first) return;
+    const head = this.#headOf({ ...tip, first: firstKept }, tip.expect);
+    const outcome = await commitOne(store, { writes: [...deletions.slice(0, expiredCount), head] });
+    this.#tip = outcome.status === 'done' ? { ...tip, first: firstKept, expect: outcome.revision } : undefined;
   }
 }
 
@@ -286,22 +286,23 @@ function isWrittenSince(
 function pack(waiting: readonly Pending[]): { batch: Pending[]; later: Pending[] } {
   const batch: Pending[] = [];
   const later: Pending[] = [];
-  const written = new Set<string>();
-  const touched = new Set<string>();
+  const writtenKeys = new Set<string>();
+  const guardedKeys = new Set<string>();
   let keys = 0;
   let bytes = 0;
   for (const pending of waiting) {
     const { group, acts } = pending;
     const writes = group.writes.map(({ key }) => key);
     const guards = guardsOf(group);
-    const shared = writes.some((key) => touched.has(key)) || guards.some(({ key }) => written.has(key));
-    for (const key of writes) written.add(key);
-    for (const { key } of guards) touched.add(key);
+    const sharesKey = writes.some((key) => guardedKeys.has(key)) || guards.some(({ key }) => writtenKeys.has(key));
+    // Deferred groups count too, so that no later group overtakes them.
+    for (const key of writes) writtenKeys.add(key);
+    for (const { key } of guards) guardedKeys.add(key);
     keys += guards.length + acts.length;
     bytes += bytesOf(group);
     for (const act of acts) bytes += recordBytes + Buffer.byteLength(JSON.stringify(act));
     // A group too large for any transaction is sent alone, and refused.
-    if (batch.length > 0 && (shared || keys > batchLimits.keys || bytes > batchLimits.bytes)) later.push(pending);
+    if (batch.length > 0 && (sharesKey || keys > batchLimits.keys || bytes > batchLimits.bytes)) later.push(pending);
     else batch.push(pending);
   }
   return { batch, later };

@@ -212,6 +212,7 @@ export class StoreAccess {
     for (const user of userList.users) users.set(user, []);
     for (const role of roleList.roles) roles.set(role, new Map());
     const names = clients === 'all' ? [...users.keys(), ...roles.keys()] : this.#namesOf(clients, users);
+    // The parallel readers share this iterator. A name may be that of a user and of a role.
     const queue = new Set(names).values();
     await Promise.all(
       Array.from({ length: readsAtOnce }, async () => {

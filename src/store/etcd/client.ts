@@ -36,7 +36,7 @@ class EtcdStore implements Store {
   }
 
   async get(key: string): Promise<{ kv: KeyValue | undefined; revision: number }> {
-    const answer = await this.#connection.call(this.#read('get', key), (client, limit) =>
+    const answer = await this.#connection.call(this.#retriedCall('get', key), (client, limit) =>
       client.kv.range({ key: Buffer.from(key) }, limit),
     );
     const [kv] = answer.kvs;
@@ -89,8 +89,9 @@ class EtcdStore implements Store {
   }
 
   async leaseGrant(ttlS: number): Promise<string> {
-    const answer = await this.#connection.call({ ...this.#read('grant a lease', ''), open: true }, (client, limit) =>
-      client.leaseClient.leaseGrant({ TTL: ttlS, ID: 0 }, limit),
+    const answer = await this.#connection.call(
+      { ...this.#retriedCall('grant a lease', ''), open: true },
+      (client, limit) => client.leaseClient.leaseGrant({ TTL: ttlS, ID: 0 }, limit),
     );
     return answer.ID;
   }
@@ -98,7 +99,7 @@ class EtcdStore implements Store {
   /** Renews a lease once, and returns its time to live in seconds: 0 if it has expired. */
   leaseKeepAlive(lease: string): Promise<number> {
     return this.#connection.call(
-      { ...this.#read('keep a lease alive', `lease ${lease}`), open: true },
+      { ...this.#retriedCall('keep a lease alive', `lease ${lease}`), open: true },
       async (client, limit) => {
         const keep = async (): Promise<number> => {
           const stream = await client.leaseClient.leaseKeepAlive({ deadline: limit.deadline });
@@ -123,7 +124,7 @@ class EtcdStore implements Store {
   }
 
   async leaseTimeToLive(lease: string): Promise<{ ttlS: number; keys: string[] } | undefined> {
-    const answer = await this.#connection.call(this.#read('read a lease', `lease ${lease}`), (client, limit) =>
+    const answer = await this.#connection.call(this.#retriedCall('read a lease', `lease ${lease}`), (client, limit) =>
       client.leaseClient.leaseTimeToLive({ ID: lease, keys: true }, limit),
     );
     const ttlS = Number(answer.TTL);
@@ -132,7 +133,7 @@ class EtcdStore implements Store {
 
   leaseRevoke(lease: string): Promise<void> {
     return this.#connection
-      .call(this.#read('revoke a lease', `lease ${lease}`), (client, limit) =>
+      .call(this.#retriedCall('revoke a lease', `lease ${lease}`), (client, limit) =>
         client.leaseClient.leaseRevoke({ ID: lease }, limit),
       )
       .then(() => {}, succeedOn('lease_lost'));
@@ -140,7 +141,9 @@ class EtcdStore implements Store {
 
   compact(revision: number): Promise<void> {
     return this.#connection
-      .call(this.#read('compact', `revision ${revision}`), (client, limit) => client.kv.compact({ revision }, limit))
+      .call(this.#retriedCall('compact', `revision ${revision}`), (client, limit) =>
+        client.kv.compact({ revision }, limit),
+      )
       .then(() => {}, succeedOn('store_compacted'));
   }
   async close(): Promise<void> {
@@ -167,7 +170,7 @@ class EtcdStore implements Store {
     return { kvs, revision };
   }
 
-  #read(what: string, where: string): CallOptions {
+  #retriedCall(what: string, where: string): CallOptions {
     return { what, where, attemptMs, totalMs };
   }
 }

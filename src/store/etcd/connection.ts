@@ -76,7 +76,7 @@ export class EtcdConnection {
   #renewalError: PhotonError | undefined;
   readonly #retryTimeoutMs: number;
   readonly #contact: StoreOptions['contact'];
-  #at = 0;
+  #endpointIndex = 0;
   #closed = new AbortController();
   #failure: PhotonError | undefined;
   /** Cancels the deadline for the first response; set while calls wait and none has succeeded. */
@@ -118,18 +118,18 @@ export class EtcdConnection {
   stream(): StreamSource {
     this.#checkOpen();
     this.#renew();
-    const at = this.#at;
+    const at = this.#endpointIndex;
     const { client, endpoint } = this.#clientAt(at);
     return {
       client,
       endpoint,
       opened: () => {
-        if (this.#failure?.code !== 'store_denied') this.#answered();
+        if (this.#failure?.code !== 'store_denied') this.#noteResponse();
       },
       failed: () => this.#switchEndpoint(at),
       unreachable: (error) => {
         this.#failure = this.#withAdvice(error);
-        this.#asked();
+        this.#startSilenceTimer();
       },
       isLeftBehind: (key) => this.#isLeftBehind(endpoint, key),
     };
@@ -146,9 +146,9 @@ export class EtcdConnection {
   async #attempt<T>(options: CallOptions, run: Call<T>): Promise<T> {
     this.#checkOpen();
     this.#renew();
-    const at = this.#at;
+    const at = this.#endpointIndex;
     const { client, endpoint } = this.#clientAt(at);
-    this.#asked();
+    this.#startSilenceTimer();
     try {
       const answer = await run(
         client,
@@ -156,14 +156,14 @@ export class EtcdConnection {
         { endpoint, secrets: this.#secrets },
       );
       if (endpoint.startsWith('https:')) this.#options.tls?.set();
-      if (!options.open || this.#failure?.code !== 'store_denied') this.#answered();
+      if (!options.open || this.#failure?.code !== 'store_denied') this.#noteResponse();
       return answer;
     } catch (thrown) {
       this.#checkOpen();
       const error = this.#withAdvice(storeError(thrown, options.what, options.where || endpoint, endpoint));
       this.#failure = error;
       if (isTransient(error)) this.#switchEndpoint(at);
-      else if (error.code !== 'store_denied') this.#answered();
+      else if (error.code !== 'store_denied') this.#noteResponse();
       throw error;
     }
   }
@@ -177,6 +177,7 @@ export class EtcdConnection {
     return isLeftBehind;
   }
 
+  /** Checks whether this member serves no reads while another one does. */
   async #compareMembers(endpoint: string, key: Buffer): Promise<boolean> {
     const serves = ({ client }: { client: Etcd3 }): Promise<boolean> =>
       servesReads(client, key, { deadline: Date.now() + memberCheckMs.timeout });
@@ -207,11 +208,11 @@ export class EtcdConnection {
       return;
     }
     const oldClients = this.#clients;
-    const same = endpoints.join() === oldClients.map(({ endpoint }) => endpoint).join();
-    if (same && isDeepStrictEqual(secrets, this.#secrets)) return;
+    const hasSameEndpoints = endpoints.join() === oldClients.map(({ endpoint }) => endpoint).join();
+    if (hasSameEndpoints && isDeepStrictEqual(secrets, this.#secrets)) return;
     this.#secrets = secrets;
     this.#clients = clientsOf(endpoints, secrets);
-    this.#at %= endpoints.length;
+    this.#endpointIndex %= endpoints.length;
     // gRPC closes a connection after its last call.
     for (const { client } of oldClients) client.close();
   }
@@ -231,7 +232,10 @@ export class EtcdConnection {
     return new PhotonError(error.code, message, { where, cause, next });
   }
 
-  #asked(): void {
+  /**
+   * Reports through `contact.onSilence` if the store does not respond in time, unless such a timer runs or has fired.
+   */
+  #startSilenceTimer(): void {
     const contact = this.#contact;
     if (!contact || this.#silent || this.#cancelWait) return;
     this.#cancelWait = systemClock.deadline(contact.silentMs, () => {
@@ -240,7 +244,7 @@ export class EtcdConnection {
     });
   }
 
-  #answered(): void {
+  #noteResponse(): void {
     this.#cancelWait?.();
     this.#cancelWait = undefined;
     this.#failure = undefined;
@@ -258,7 +262,7 @@ export class EtcdConnection {
   /** Switches to the next endpoint, and checks for renewed files and endpoints at once, as they may be the cause. */
   #switchEndpoint(at: number): void {
     this.#checkedMs = Number.NEGATIVE_INFINITY;
-    if (this.#at === at) this.#at = (at + 1) % this.#clients.length;
+    if (this.#endpointIndex === at) this.#endpointIndex = (at + 1) % this.#clients.length;
   }
 
   #checkOpen(): void {

@@ -112,30 +112,31 @@ export class Transfer {
   /** Writes all items; returns their checksum and the revision after the last write. */
   async write(items: AsyncIterable<Item>): Promise<{ sum: Sum; revision: number }> {
     const summing = new Summing();
-    const late: (Item & LateRecord)[] = [];
-    let waiting: Item[] = [];
+    const writtenLast: (Item & LateRecord)[] = [];
+    let batch: Item[] = [];
     let bytes = 0;
     for await (const item of items) {
       summing.add(item);
       const kind = kindOfKey(item.key.toString());
       if (isWrittenLast(kind)) {
-        late.push({ ...item, kind });
+        writtenLast.push({ ...item, kind });
         continue;
       }
       const size = item.key.length + item.value.length;
-      if (waiting.length >= maxPuts || bytes + size > maxBytes) {
-        await this.#put(waiting);
-        waiting = [];
+      if (batch.length >= maxPuts || bytes + size > maxBytes) {
+        await this.#put(batch);
+        batch = [];
         bytes = 0;
       }
-      waiting.push(item);
+      batch.push(item);
       bytes += size;
     }
-    let revision = await this.#put(waiting);
+    let revision = await this.#put(batch);
     // Keys written in one transaction have the same age. Clusters come last, so that no program writes to an incomplete
     // one.
-    const clusters = late.filter(({ kind }) => kind === 'cluster');
-    for (const item of late.sort(compareLateRecords)) if (item.kind !== 'cluster') revision = await this.#put([item]);
+    const clusters = writtenLast.filter(({ kind }) => kind === 'cluster');
+    for (const item of writtenLast.sort(compareLateRecords))
+      if (item.kind !== 'cluster') revision = await this.#put([item]);
     for (let at = 0; at < clusters.length; at += maxPuts) revision = await this.#put(clusters.slice(at, at + maxPuts));
     return { sum: summing.sum(), revision };
   }

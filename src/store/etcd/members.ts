@@ -63,7 +63,10 @@ export async function listMembers(options: StoreOptions): Promise<Member[]> {
   return members.sort((a, b) => a.ip.localeCompare(b.ip, 'en', { numeric: true }));
 }
 
-/** Waits a few seconds for a member that starts, or for an election. */
+/**
+ * Reads whether a member leads, follows, lacks a quorum or is unreachable. It waits a few seconds for a member that
+ * starts, or for an election.
+ */
 export async function readState(options: StoreOptions, endpoint: string): Promise<Pick<Member, 'state' | 'version'>> {
   let found: Pick<Member, 'state' | 'version'> = { state: 'unreachable' };
   await call({ ...options, endpoints: [endpoint] }, 'read the status', 8_000, async (...attempt) => {

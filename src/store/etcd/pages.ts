@@ -28,36 +28,45 @@ const maxKeys = 2_000;
 const pageBytes = 16_000_000;
 const growth = 4;
 
-/** Yields at least one page, which may be empty. */
+/**
+ * Reads a range of keys page by page at one revision, with smaller pages if a response is too large. Yields at least
+ * one page, which may be empty.
+ */
 export async function* readPages(
   connection: EtcdConnection,
   range: { key: Buffer; range_end?: Buffer },
   { what, where, firstKeys, keysOnly = false, revision }: PageOptions,
 ): AsyncGenerator<Page> {
   let { key } = range;
-  let at = revision;
-  let keys = firstKeys;
+  let pageRevision = revision;
+  let pageSize = firstKeys;
   for (;;) {
-    const request = { ...range, key, limit: keys, keys_only: keysOnly, ...(at !== undefined && { revision: at }) };
+    const request = {
+      ...range,
+      key,
+      limit: pageSize,
+      keys_only: keysOnly,
+      ...(pageRevision !== undefined && { revision: pageRevision }),
+    };
     try {
       const { header, kvs, more } = await connection.call({ what, where, ...pageMs }, (client, limit) =>
         client.kv.range(request, limit),
       );
-      at ??= revisionNumber(header.revision);
-      yield { kvs, revision: at };
+      pageRevision ??= revisionNumber(header.revision);
+      yield { kvs, revision: pageRevision };
       const last = kvs.at(-1);
       if (!more || !last) return;
       key = Buffer.concat([last.key, Buffer.from([0])]);
-      keys = nextKeys(keys, kvs);
+      pageSize = nextKeys(pageSize, kvs);
     } catch (thrown) {
       const error = asPhotonError(thrown);
-      if (error.code !== 'too_large' || keys === 1) throw error;
-      keys = Math.ceil(keys / 8);
+      if (error.code !== 'too_large' || pageSize === 1) throw error;
+      pageSize = Math.ceil(pageSize / 8);
     }
   }
 }
 
-/** Assumes that the next values are as large as these. */
+/** Returns the number of keys for the next page, assuming that its values are as large as these. */
 function nextKeys(keys: number, kvs: readonly IKeyValue[]): number {
   const bytes = kvs.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
   return Math.max(1, Math.min(maxKeys, keys * growth, Math.floor((kvs.length * pageBytes) / bytes)));

@@ -12,7 +12,7 @@ import { storeError } from './errors.ts';
 
 /** At each tick the client asks the server for progress. At its third silent tick, a watch is lost. */
 const tickMs = 5_000;
-const silentTicks = 3;
+const maxSilentTicks = 3;
 /** One stream can stall on a live connection. So after two minutes without a response, a watch asks out of turn. */
 const maxQuietTicks = 24;
 
@@ -40,16 +40,16 @@ export class EtcdWatch {
   readonly #ownTicker: NodeJS.Timeout;
   /** The last revision that was delivered, or that contains nothing for this watch. */
   #revision: number;
-  #silent = 0;
+  #silentTicks = 0;
   /** Whether it waits for the response to its own request for progress. */
   #isAsking = false;
   /** Whether that response counts for the other watches of its client. */
   #hasTurn = false;
   /** The ticks since the last response on its own stream. */
-  #quiet = 0;
+  #ticksSinceOwnResponse = 0;
   #isCreated = false;
   #stream: Stream | undefined;
-  #parts: IEvent[] = [];
+  #fragments: IEvent[] = [];
   #over = false;
   readonly #onOver: () => void;
 
@@ -78,11 +78,11 @@ export class EtcdWatch {
    */
   static #tickAll(): void {
     for (const watches of Map.groupBy(EtcdWatch.#all, (watch) => watch.#source.client).values()) {
-      const isInDoubt = watches.some((watch) => watch.#silent > 0);
+      const isInDoubt = watches.some((watch) => watch.#silentTicks > 0);
       for (const [at, watch] of watches.entries()) {
-        watch.#quiet++;
+        watch.#ticksSinceOwnResponse++;
         watch.#hasTurn = at === 0;
-        watch.#tick(isInDoubt || watch.#hasTurn || watch.#quiet >= maxQuietTicks);
+        watch.#tick(isInDoubt || watch.#hasTurn || watch.#ticksSinceOwnResponse >= maxQuietTicks);
         watch.#checkMember().catch((error: unknown) => watch.#fail(error));
         if (watch.#hasTurn && EtcdWatch.#all.delete(watch)) EtcdWatch.#all.add(watch);
       }
@@ -115,8 +115,8 @@ export class EtcdWatch {
   /** Handles one response of the watch stream. It collects fragments until the response is complete. */
   #read(response: IWatchResponse): void {
     if (this.#over) return;
-    this.#silent = 0;
-    this.#quiet = 0;
+    this.#silentTicks = 0;
+    this.#ticksSinceOwnResponse = 0;
     if (this.#hasTurn) this.#confirmOthers();
     this.#hasTurn = false;
     this.#isAsking = false;
@@ -124,7 +124,7 @@ export class EtcdWatch {
     try {
       if (response.canceled) return this.#canceled(response);
       if (response.created) return this.#created(revisionNumber(response.header.revision));
-      this.#parts.push(...response.events);
+      this.#fragments.push(...response.events);
       if (response.fragment) return;
       this.#deliver(response);
     } catch (error) {
@@ -135,8 +135,8 @@ export class EtcdWatch {
   /** Reports the response of the server to the watches of this client that have not asked in this tick. */
   #confirmOthers(): void {
     for (const watch of EtcdWatch.#all) {
-      if (watch.#silent === 0 || watch.#isAsking || watch.#source.client !== this.#source.client) continue;
-      watch.#silent = 0;
+      if (watch.#silentTicks === 0 || watch.#isAsking || watch.#source.client !== this.#source.client) continue;
+      watch.#silentTicks = 0;
       try {
         watch.#handlers.onEvents([], watch.#revision);
       } catch (error) {
@@ -147,8 +147,8 @@ export class EtcdWatch {
 
   /** Delivers the collected events that are new, and advances the watch's revision. */
   #deliver(response: IWatchResponse): void {
-    const parts = this.#parts;
-    this.#parts = [];
+    const parts = this.#fragments;
+    this.#fragments = [];
     const events = parts.map(eventOf).filter((event) => event.kv.modRevision > this.#revision);
     const last = events.at(-1);
     if (last) this.#revision = last.kv.modRevision;
@@ -170,7 +170,7 @@ export class EtcdWatch {
     if (revision >= this.#fromRevision - 1) return this.#handlers.onEvents([], this.#revision);
     // This member is behind a known revision. Either it lags, or the store was emptied or restored and would stay
     // silent for long.
-    this.#probe().then(
+    this.#readRevision().then(
       (now) => {
         if (this.#over) return;
         if (now >= this.#fromRevision - 1) return this.#handlers.onEvents([], this.#revision);
@@ -196,13 +196,13 @@ export class EtcdWatch {
     const reason = response.cancel_reason;
     if (!/permission|auth/i.test(reason)) return this.#end('lost', reason || 'etcd cancelled the watch');
     // etcd reports an expired session as a missing permission. A read renews the session, and shows which it was.
-    this.#probe().then(
+    this.#readRevision().then(
       () => this.#end('lost', 'the session with etcd expired and is renewed'),
       (error: unknown) => this.#fail(error),
     );
   }
 
-  async #probe(): Promise<number> {
+  async #readRevision(): Promise<number> {
     const options = { what: 'watch', where: this.#prefix, attemptMs: 5_000, totalMs: 10_000 };
     const answer = await this.#connection.call(options, (client, limit) =>
       client.kv.range({ ...rangeRequest(this.#prefix), limit: 1, keys_only: true }, limit),
@@ -210,15 +210,18 @@ export class EtcdWatch {
     return revisionNumber(answer.header.revision);
   }
 
-  /** Counts ticks, not time: a blocked event loop causes one tick only, and reads waiting responses first. */
+  /**
+   * Counts one tick without a response, ends the watch after too many, and with `asks` requests progress. It counts
+   * ticks, not time: a blocked event loop causes one tick only, and reads waiting responses first.
+   */
   #tick(asks: boolean): void {
     if (this.#over) return;
-    this.#silent++;
+    this.#silentTicks++;
     if (!this.#isCreated)
       this.#source.unreachable(new PhotonError('store_timeout', 'watch: timed out', { where: this.#source.endpoint }));
-    if (this.#silent >= silentTicks) {
+    if (this.#silentTicks >= maxSilentTicks) {
       this.#source.failed();
-      this.#end('lost', `no response from ${this.#source.endpoint} for ${((silentTicks - 1) * tickMs) / 1000} s`);
+      this.#end('lost', `no response from ${this.#source.endpoint} for ${((maxSilentTicks - 1) * tickMs) / 1000} s`);
     } else if (asks) {
       this.#isAsking = true;
       this.#stream?.write({ progress_request: {} });
@@ -260,7 +263,7 @@ export class EtcdWatch {
     clearInterval(this.#ownTicker);
     if (EtcdWatch.#all.delete(this) && EtcdWatch.#all.size === 0) clearInterval(EtcdWatch.#ticker);
     if (this.#stream) endStream(this.#stream);
-    this.#parts = [];
+    this.#fragments = [];
     this.#onOver();
     return true;
   }

@@ -40,7 +40,10 @@ interface Sending extends ClusterStore {
   daily?: { keep: number; savedFile: string; onKept(error: unknown): void };
 }
 
-/** Returns the command that prints the file again. Throws `not_found`, `conflict` in a drill, and as `Restic`. */
+/**
+ * Saves the file of a cluster backup at a target, and with `daily` deletes old ones. Returns the restic command that
+ * prints the file again. Throws `not_found`, `conflict` in a drill, and as `Restic`.
+ */
 export async function sendClusterBackup(
   { clusterId, daily, signal, store, target, vault }: Sending,
   file: string,

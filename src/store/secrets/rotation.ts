@@ -40,6 +40,7 @@ export async function encryptAgain(
   signal: AbortSignal,
 ): Promise<boolean> {
   const fence = { key: entry.key, modRevision: entry.modRevision };
+  // Returns false only if the record of the master keys has changed.
   const rewrite = async (key: string): Promise<boolean> => {
     const { kv } = await store.get(key);
     if (!kv?.value.includes(from.id)) return true;
@@ -67,8 +68,8 @@ export async function encryptAgain(
 }
 
 /**
- * Deletes the cluster's own keys, so that controllers create new ones. Keeps those that one of the master keys `kept`
- * decrypts.
+ * Returns the writes that delete the cluster's own keys, so that controllers create new ones. It leaves out those that
+ * one of the master keys `kept` decrypts.
  */
 export async function ownKeyDeletions({ clusterId, store }: ClusterStore, kept: readonly string[]): Promise<Write[]> {
   const list = async (kind: 'secret' | 'secret-value') =>

@@ -131,7 +131,8 @@ export class Vault {
 
   /**
    * Reads a version for a user, by default the current one. The read is in the audit log before it is returned.
-   * `isShown`: the user may get the value. Throws as `value`.
+   * `isShown`: the user may get the value. Throws as `value`. For the id of a backup repository, it returns the derived
+   * password.
    */
   async read(
     id: SecretId,
@@ -195,7 +196,10 @@ export class Vault {
     return this.value({ ...id, version: (await this.current(id)) ?? 'none' });
   }
 
-  /** Stores a version of a secret, and drops old ones. Returns whether the value has changed. */
+  /**
+   * Stores a version of a secret, and drops old ones. Returns whether the value has changed. `create` throws if the
+   * secret exists; `stage` keeps the current version first, so that it stays current.
+   */
   async #put(
     content: SecretContent & SecretVersionId,
     actor: string,
@@ -210,8 +214,8 @@ export class Vault {
         throw new PhotonError('already_exists', 'exists already', { where: secretTitle(content) });
       // Setting the same value again repairs a damaged record.
       isChanged = versions[0]?.version !== version || !(await succeeds(this.value(content)));
-      const removesMark = versions[0]?.by_deployer === true && !isByDeployer;
-      if (!isChanged && !removesMark) return true;
+      const removesDeployerMark = versions[0]?.by_deployer === true && !isByDeployer;
+      if (!isChanged && !removesDeployerMark) return true;
       const users = versions.length < keptVersions ? [] : await findUsers(this.#options, scope, [name]);
       const blocks = blocksOf(content.value.length);
       const next = {
@@ -222,8 +226,8 @@ export class Vault {
         ...(blocks > 1 && { blocks }),
       };
       const { dropped, kept } = nextVersions(versions, next, users);
-      const first = mode === 'stage' ? kept.filter((entry) => entry === versions[0]) : [];
-      const record: Secret = { scope, name, versions: [...new Set([...first, ...kept])] };
+      const stillCurrent = mode === 'stage' ? kept.filter((entry) => entry === versions[0]) : [];
+      const record: Secret = { scope, name, versions: [...new Set([...stillCurrent, ...kept])] };
       const { kvs } = await store.list(prefixOf(clusterId, 'secret-value'), { keysOnly: true });
       const refusal = spaceRefusal(await this.#space(kvs), record, await this.#quotaOf(scope));
       if (refusal) throw refusal;
@@ -235,6 +239,7 @@ export class Vault {
       const writes = [
         { key, expect, value: encodeRecord(record) },
         { ...writeOf(version), value: encodeRecord(encrypt(master.key, clusterId, content, content.value)) },
+        // A write without a value is a deletion.
         ...dropped.map(writeOf),
       ];
       const action = expect === 0 ? 'secret_created' : 'secret_updated';

@@ -218,8 +218,12 @@ const refusals = new Set([403, 405]);
 const interruptions = new Set([502, 503, 504]);
 
 /** Checks whether a proxy of the Docker socket wrote the answer: the engine always sends a message. */
-function isOfProxy({ statusCode = 0 }: EngineFailure, words: string): boolean {
-  return words === '' || words.startsWith('<') || words.toLowerCase() === STATUS_CODES[statusCode]?.toLowerCase();
+function isOfProxy({ statusCode = 0 }: EngineFailure, engineMessage: string): boolean {
+  return (
+    engineMessage === '' ||
+    engineMessage.startsWith('<') ||
+    engineMessage.toLowerCase() === STATUS_CODES[statusCode]?.toLowerCase()
+  );
 }
 
 /** Returns the error if a proxy of the Docker socket has refused the request. */
@@ -245,18 +249,22 @@ export function socketProxyError(thrown: unknown, doing: string): PhotonError | 
  */
 export function engineError(thrown: unknown, doing: string, known: ErrorFacts = {}): PhotonError {
   if (thrown instanceof PhotonError) return thrown;
-  const words = messageOf(thrown);
+  const engineMessage = messageOf(thrown);
   const failure = thrown as EngineFailure;
   if (failure.statusCode === undefined) {
     const isUnreachable = failure.code !== undefined && unreachable.has(failure.code);
-    return new PhotonError(isUnreachable ? 'engine_unreachable' : 'engine_failed', `could not ${doing}: ${words}`, {
-      cause: thrown,
-      ...(isUnreachable ? { next: nextStep('engine_unreachable') } : {}),
-    });
+    return new PhotonError(
+      isUnreachable ? 'engine_unreachable' : 'engine_failed',
+      `could not ${doing}: ${engineMessage}`,
+      {
+        cause: thrown,
+        ...(isUnreachable ? { next: nextStep('engine_unreachable') } : {}),
+      },
+    );
   }
   const refusal = socketProxyError(thrown, doing);
   if (refusal) return refusal;
-  if (interruptions.has(failure.statusCode) && isOfProxy(failure, words))
+  if (interruptions.has(failure.statusCode) && isOfProxy(failure, engineMessage))
     return new PhotonError(
       'engine_unreachable',
       `could not ${doing}: the proxy of the Docker socket does not reach the engine`,
@@ -265,22 +273,22 @@ export function engineError(thrown: unknown, doing: string, known: ErrorFacts = 
         next: nextStep('engine_unreachable'),
       },
     );
-  for (const [pattern, code, own] of meanings) {
-    if (!pattern.test(words)) continue;
+  for (const [pattern, code, advice] of meanings) {
+    if (!pattern.test(engineMessage)) continue;
     const facts = {
       ...known,
-      ...(code === 'port_taken' && boundAt(words)),
-      ...(code === 'process_failed' && missingCommand(words)),
+      ...(code === 'port_taken' && boundAt(engineMessage)),
+      ...(code === 'process_failed' && missingCommand(engineMessage)),
     };
     // Each layer of the runtime adds a prefix.
-    const problem = words.replace(/^.*unable to start container process: (.*?)(: unknown)?$/s, '$1');
+    const problem = engineMessage.replace(/^.*unable to start container process: (.*?)(: unknown)?$/s, '$1');
     return new PhotonError(code, `could not ${doing}: ${problem}`, {
       cause: thrown,
-      next: own ?? nextStep(code, {}, facts),
+      next: advice ?? nextStep(code, {}, facts),
       facts,
     });
   }
-  return new PhotonError('engine_failed', `could not ${doing}: ${words}`, { cause: thrown });
+  return new PhotonError('engine_failed', `could not ${doing}: ${engineMessage}`, { cause: thrown });
 }
 
 /** Returns a handler for `catch` that throws the `engineError`. */

@@ -46,7 +46,10 @@ async function readList(response: Chunks): Promise<unknown> {
   return JSON.parse(Buffer.concat(parts).toString());
 }
 
-/** Returns a function that takes each byte of a JSON text, and checks whether at most one object encloses it. */
+/**
+ * Returns a function that takes each byte of a JSON text in order, and checks whether to keep it. It drops the content
+ * of objects within objects, and keeps their braces.
+ */
 function createFilter(): (byte: number) => boolean {
   let depth = 0;
   let isInString = false;

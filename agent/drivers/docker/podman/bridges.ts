@@ -32,7 +32,7 @@ export async function listNetworks(apis: Apis, { options = {} }: Request): Promi
   const { label: required = [] } = (options['filters'] ?? {}) as { label?: string[] };
   const hasLabels = ({ labels = {} }: Network): boolean =>
     required.every((label) => Object.entries(labels).some((pair) => pair.join('=') === label));
-  return (await withBridges(apis))
+  return (await syncBridges(apis))
     .filter(hasLabels)
     .map(({ id, labels, name, network_interface: bridge, subnets = [] }) => ({
       Id: id,
@@ -57,19 +57,22 @@ export async function createNetwork(apis: Apis, { options }: Request): Promise<{
     subnets: IPAM?.Config?.map(({ Gateway, Subnet }) => ({ subnet: Subnet, gateway: Gateway })),
   };
   const { id } = await apis.libpod<Network>({ method: 'POST', path: '/networks/create', options: { _body: network } });
-  await withBridges(apis);
+  await syncBridges(apis);
   return { Id: id };
 }
 
 export async function removeNetwork(apis: Apis, request: Request, id: string): Promise<void> {
-  const network = (await withBridges(apis)).find((bridge) => bridge.id === id);
+  const network = (await syncBridges(apis)).find((bridge) => bridge.id === id);
   await apis.docker(request);
-  await withBridges(apis);
+  await syncBridges(apis);
   if (network) await removeRules(network);
 }
 
-/** Lists all networks, adds the bridges that are missing, as after a boot, and removes those without a network. */
-function withBridges({ libpod }: Apis): Promise<Network[]> {
+/**
+ * Returns all networks, after it has added the bridges that are missing, as after a boot, and removed those without a
+ * network. It finds the agent's bridges by their keepers: idle ports that keep Podman from deleting a bridge.
+ */
+function syncBridges({ libpod }: Apis): Promise<Network[]> {
   return changes.add(async () => {
     // Read first: another process creates a network before its bridge.
     const keepers = [...(await interfaceNames())].filter((name) =>

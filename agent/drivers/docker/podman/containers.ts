@@ -55,7 +55,10 @@ async function createResolved(apis: Apis, spec: object): Promise<unknown> {
   return create({ ...spec, work_dir: directory });
 }
 
-/** Leaves out provisional containers: a task whose container vanishes counts as ended. */
+/**
+ * Lists the containers, without those that `createContainer` may still replace: a task whose container vanishes counts
+ * as ended.
+ */
 export async function listContainers({ docker }: Apis, request: Request): Promise<Docker.ContainerInfo[]> {
   const listed = await docker<Docker.ContainerInfo[]>(request);
   return listed.filter(({ Names: names }) => !names.some((name) => provisional.has(name)));

@@ -62,7 +62,7 @@ export function healthLimitMs({ Config: { Healthcheck: check } }: Container): nu
 
 /**
  * Returns the health as Docker would. Podman counts no check that hangs, and no failure in the start period even after
- * a pass.
+ * a pass, so this adds both to the failing streak. Undefined if the container has no health check.
  */
 function healthOf({ Config: config, State: state }: Container, nowMs: number): Health | undefined {
   const { Interval = 0, Retries: retries = 1, StartPeriod = 0, Test: test, Timeout = 0 } = config.Healthcheck ?? {};
@@ -70,18 +70,19 @@ function healthOf({ Config: config, State: state }: Container, nowMs: number): H
   const startedAt = Date.parse(state.StartedAt);
   const log = (state.Health.Log ?? []).filter(({ Start }) => Date.parse(Start) >= startedAt);
   const status = log.length === 0 ? 'starting' : state.Health.Status;
-  const failed = log.length - 1 - log.findLastIndex(({ ExitCode }) => ExitCode === 0);
-  const counted = Math.min(state.Health.FailingStreak, failed < keptChecks ? failed : Infinity);
-  const ended = status === 'healthy' ? Math.max(counted, failed < keptChecks ? failed : retries) : counted;
+  const failuresInLog = log.length - 1 - log.findLastIndex(({ ExitCode }) => ExitCode === 0);
+  const podmanStreak = Math.min(state.Health.FailingStreak, failuresInLog < keptChecks ? failuresInLog : Infinity);
+  const endedFailures =
+    status === 'healthy' ? Math.max(podmanStreak, failuresInLog < keptChecks ? failuresInLog : retries) : podmanStreak;
   const graceEnd = status === 'starting' ? startedAt + StartPeriod / nanosPerMs : 0;
   const silentSince = Math.max(Date.parse(log.at(-1)?.End ?? state.StartedAt), graceEnd);
-  const hung = Math.max(0, Math.floor((nowMs - silentSince - lateMs) / ((Interval + Timeout) / nanosPerMs)));
+  const hungChecks = Math.max(0, Math.floor((nowMs - silentSince - lateMs) / ((Interval + Timeout) / nanosPerMs)));
   const Start = new Date(silentSince).toISOString();
   const End = new Date(nowMs).toISOString();
   return {
-    Status: ended + hung >= retries ? 'unhealthy' : status,
-    FailingStreak: ended + hung,
-    Log: hung === 0 ? log : [...log, { Start, End, ExitCode: -1, Output: 'it has not ended within its timeout' }],
+    Status: endedFailures + hungChecks >= retries ? 'unhealthy' : status,
+    FailingStreak: endedFailures + hungChecks,
+    Log: hungChecks === 0 ? log : [...log, { Start, End, ExitCode: -1, Output: 'it has not ended within its timeout' }],
   };
 }
 

@@ -46,14 +46,17 @@ const answers: readonly [RegExp, Answer][] = [
   [/^GET \/info$/, readInfo],
 ];
 
-/** Changes the client of `modem`. `libpod`: of a client with a version of Podman's own API. */
+/**
+ * Changes a Docker client's `modem` so that the requests in `answers` are translated for Podman. `libpod`: the modem of
+ * a client for Podman's own API.
+ */
 export function speakPodman(modem: Dialer, libpod: Dialer): void {
   const apis = apisOf(modem.dial.bind(modem), libpod.dial.bind(libpod));
   const answer = async (request: Request): Promise<unknown> => {
     const line = `${request.method} ${request.path.replace(/\?$/, '')}`;
-    for (const [pattern, own] of answers) {
+    for (const [pattern, handler] of answers) {
       const found = pattern.exec(line);
-      if (found) return await own(apis, request, found[1] ?? '');
+      if (found) return await handler(apis, request, found[1] ?? '');
     }
     return apis.docker(request);
   };

@@ -47,10 +47,10 @@ async function* framesOf(path: string, format: Format, isClosed: () => boolean):
       const lines = new LogLines(Math.max(0, first - batchBytes), first, format);
       // At its limit, Podman replaces the file.
       for (let isReplaced = false; ; await systemClock.sleep(againMs)) {
-        const own = await file.stat();
-        const named = await stat(path).catch(() => undefined);
-        isReplaced = named?.ino !== own.ino || own.size < lines.end;
-        while (lines.end < own.size) {
+        const openFile = await file.stat();
+        const fileAtPath = await stat(path).catch(() => undefined);
+        isReplaced = fileAtPath?.ino !== openFile.ino || openFile.size < lines.end;
+        while (lines.end < openFile.size) {
           const chunk = await readAt(file, lines.end, chunkBytes);
           if (chunk.length === 0) break;
           yield lines.push(chunk);
@@ -122,6 +122,7 @@ class LogLines {
     const { isRaw, since = '', timestamps } = this.#format;
     if (!isRequested || positionOf(this.#batch.ms, fraction) < since) return undefined;
     const stamp = timestamps ? `${new Date(this.#batch.ms).toISOString().slice(0, -4)}${fraction}Z ` : '';
+    // A frame starts with 8 bytes: the number of the stream, and at offset 4 the length.
     const frame = Buffer.from(
       `${'\0'.repeat(8)}${stamp}${line.slice(prefix.length)}${kind === 'F' ? '\n' : ''}`,
       'latin1',

@@ -47,11 +47,12 @@ export function failure(statusCode: number, message: string): Error {
   return Object.assign(new Error(message), { statusCode, json: { message } });
 }
 
+/** Converts an error of Podman to Docker's message and status for the same problem; unknown errors stay unchanged. */
 function inDockersWords(thrown: object): object {
   const status = statusOf(thrown);
   const words = messageOf(thrown);
-  const [pattern, wording = '', own] = wordings.find(([pattern]) => pattern.test(words)) ?? [];
-  return pattern && status !== undefined ? failure(own ?? status, words.replace(pattern, wording)) : thrown;
+  const [pattern, wording = '', dockerStatus] = wordings.find(([pattern]) => pattern.test(words)) ?? [];
+  return pattern && status !== undefined ? failure(dockerStatus ?? status, words.replace(pattern, wording)) : thrown;
 }
 
 /** Returns the functions that send requests to Podman's two APIs: Docker's, and its own. */

@@ -55,24 +55,24 @@ export interface Profiles {
  */
 export function podmanSpec(name: string, body: ContainerCreateOptions, image: PodmanImage, profiles: Profiles): object {
   const { HostConfig: host = {}, NetworkingConfig, StdinOnce = false } = body;
-  const refused = Object.keys(image.Annotations ?? {}).find((key) => runtimeAnnotation.test(key));
-  if (refused !== undefined)
+  const unsafeAnnotation = Object.keys(image.Annotations ?? {}).find((key) => runtimeAnnotation.test(key));
+  if (unsafeAnnotation !== undefined)
     throw new PhotonError(
       'process_failed',
-      `the image has the annotation ${JSON.stringify(refused)}, which would configure the runtime`,
+      `the image has the annotation ${JSON.stringify(unsafeAnnotation)}, which would configure the runtime`,
       {
         next: 'Build the image without this annotation, or run the service on a node with Docker',
       },
     );
-  const options = ((host.SecurityOpt ?? []) as string[]).map((option) =>
+  const securityOptions = ((host.SecurityOpt ?? []) as string[]).map((option) =>
     option.startsWith('seccomp={') ? ownProfile : option,
   );
   const requested: Requested = {
-    HostConfig: { ...host, SecurityOpt: options },
+    HostConfig: { ...host, SecurityOpt: securityOptions },
     StdinOnce,
     ...(NetworkingConfig && { NetworkingConfig }),
   };
-  const lines = [
+  const envLines = [
     `PATH=${dockerPath}`,
     ...(body.Tty ? ['TERM=xterm'] : []),
     ...(image.Config?.Env ?? []),
@@ -86,7 +86,7 @@ export function podmanSpec(name: string, body: ContainerCreateOptions, image: Po
     command: body.Cmd,
     // For a variable without a value, an image would get that of Podman's own process.
     unsetenvall: true,
-    env: variablesOf(lines),
+    env: variablesOf(envLines),
     // With the label of an image, `podman auto-update` would restart any unit of the machine.
     labels: { ...body.Labels, 'io.containers.autoupdate': 'disabled', [requestedLabel]: JSON.stringify(requested) },
     terminal: body.Tty,
@@ -106,7 +106,7 @@ export function podmanSpec(name: string, body: ContainerCreateOptions, image: Po
     manage_password: false,
     user: body.User,
     ...rightsOf(host, body.User || image.User || '0'),
-    ...profilesOf(options, host.Privileged ? {} : profiles),
+    ...profilesOf(securityOptions, host.Privileged ? {} : profiles),
     mask: host.Privileged ? [] : dockerMasks,
     ...storageOf(host, unnamedVolumesOf(body, image)),
     ...namespacesOf(body),
@@ -134,13 +134,13 @@ function signalNumber(signal: string): number {
  * Merges the health checks of body and image, because Podman takes one of them whole. If the agent needs none, it runs
  * none.
  */
-function healthOf(own: HealthConfig | undefined, imageCheck: HealthConfig | null | undefined): HealthConfig {
+function healthOf(requestedCheck: HealthConfig | undefined, imageCheck: HealthConfig | null | undefined): HealthConfig {
   // Podman ignores a start interval, but may report it.
-  const setFields = [imageCheck, own].flatMap((health) =>
+  const setFields = [imageCheck, requestedCheck].flatMap((health) =>
     Object.entries(health ?? {}).filter(([name, value]) => value && name !== 'StartInterval'),
   );
   const check: HealthConfig = { ...dockerHealth, ...Object.fromEntries(setFields) };
-  return own && check.Test?.[0] !== 'NONE' ? check : { Test: ['NONE'] };
+  return requestedCheck && check.Test?.[0] !== 'NONE' ? check : { Test: ['NONE'] };
 }
 
 /** Converts the log limits to one size: Podman keeps one file, and empties it at the limit. */
@@ -151,8 +151,9 @@ function logsOf({ LogConfig: logs }: HostConfig): object {
 }
 
 /**
- * Converts privileges. For a user other than root, Podman makes each added capability ambient; with SETUID, that user
- * would be root.
+ * Converts the privileges and capabilities of a container. For a user other than root, Podman makes each added
+ * capability ambient; with SETUID, that user would be root. So such a user keeps Docker's default ones by not dropping
+ * them, and only further ones are added.
  */
 function rightsOf(host: HostConfig, user: string): object {
   const added = (host.CapAdd ?? []) as string[];
@@ -219,8 +220,8 @@ function storageOf(host: HostConfig, unnamed: readonly string[]): object {
     options: tmpfsOptionsOf(text),
   }));
   const named = mounts.filter(({ Type }) => Type === 'volume');
-  const taken = [...Object.keys(tmpfs), ...mounts.map(({ Target }) => Target)].map(destinationOf);
-  const free = new Set(unnamed.map(destinationOf)).difference(new Set(taken));
+  const mountedTargets = [...Object.keys(tmpfs), ...mounts.map(({ Target }) => Target)].map(destinationOf);
+  const unnamedTargets = new Set(unnamed.map(destinationOf)).difference(new Set(mountedTargets));
   return {
     mounts: [...binds, ...inMemory],
     volumes: [
@@ -229,7 +230,7 @@ function storageOf(host: HostConfig, unnamed: readonly string[]): object {
         Dest: destinationOf(mount.Target),
         Options: ['nocopy', access(mount)],
       })),
-      ...[...free].map((path) => ({ Dest: path })),
+      ...[...unnamedTargets].map((path) => ({ Dest: path })),
     ],
     devices: devicesOf(host).map((path) => ({ path })),
     device_cgroup_rule: host.DeviceCgroupRules?.map(deviceRuleOf),
@@ -238,15 +239,18 @@ function storageOf(host: HostConfig, unnamed: readonly string[]): object {
 }
 
 /**
- * Converts tmpfs options. Podman refuses those for access times, and the kernel's except `size` and `mode`, whose text
- * it passes on.
+ * Converts Docker's tmpfs options to Podman's, with Docker's defaults `noexec`, `nosuid` and `nodev`. Podman refuses
+ * options for access times, which are dropped. It also refuses the kernel's except `size` and `mode`, whose text it
+ * passes on: so those are appended to `mode`.
  */
 function tmpfsOptionsOf(text: string): string[] {
-  const own = text.split(',').filter((option) => option !== '' && !option.endsWith('atime'));
-  const usual = ['exec', 'suid', 'dev'].filter((name) => !own.includes(name)).map((name) => `no${name}`);
-  const kernelOptions = own.filter((option) => /^(mode|[ug]id|nr_inodes)=/.test(option));
+  const requested = text.split(',').filter((option) => option !== '' && !option.endsWith('atime'));
+  const defaults = ['exec', 'suid', 'dev'].filter((name) => !requested.includes(name)).map((name) => `no${name}`);
+  const kernelOptions = requested.filter((option) => /^(mode|[ug]id|nr_inodes)=/.test(option));
   const mode = kernelOptions.length === 0 ? [] : [['mode=1777', ...kernelOptions].join()];
-  return [...new Set([...usual, ...own.filter((option) => !kernelOptions.includes(option)), ...mode, 'notmpcopyup'])];
+  return [
+    ...new Set([...defaults, ...requested.filter((option) => !kernelOptions.includes(option)), ...mode, 'notmpcopyup']),
+  ];
 }
 
 /** Converts Docker's devices and GPUs into Podman's names. Throws for a path with a colon. */

@@ -25,6 +25,7 @@ export function addCopyCommand(program: Command, streams: Streams): void {
     });
 }
 
+/** Parses `SERVICE:PATH`; undefined for a local path. */
 function remoteOf(text: string): { name: string; path: string } | undefined {
   const [, name, path = ''] = /^([^./:][^/:]*):(.*)$/s.exec(text) ?? [];
   return name === undefined ? undefined : { name, path };

@@ -55,19 +55,19 @@ function invalid(message: string): PhotonError {
 }
 
 /**
- * Returns a function that gives the local target. The container chooses only whether the source is a directory, never a
- * name.
+ * Checks the local destination, and returns a function that gives the path to write, once the archive shows whether the
+ * source is a directory. An existing directory gets the source inside it. The container never chooses a name.
  */
 async function localTarget(local: string, remote: string): Promise<(isDirectory: boolean) => Promise<string>> {
-  const found = await stat(local).catch(() => undefined);
-  if (found && !found.isDirectory() && !found.isFile()) throw invalid(`${local} is no file or directory`);
-  if (!found && !(await stat(dirname(resolve(local))).catch(() => undefined))?.isDirectory())
+  const existing = await stat(local).catch(() => undefined);
+  if (existing && !existing.isDirectory() && !existing.isFile()) throw invalid(`${local} is no file or directory`);
+  if (!existing && !(await stat(dirname(resolve(local))).catch(() => undefined))?.isDirectory())
     throw invalid(`the directory of ${local} does not exist`);
-  const path = found ? await realpath(local) : resolve(local);
+  const path = existing ? await realpath(local) : resolve(local);
   return (isDirectory) => {
-    if (found?.isDirectory())
+    if (existing?.isDirectory())
       return Promise.resolve(isContent(remote) && isDirectory ? path : join(path, fileName(remote)));
-    if (isDirectory ? found : local.endsWith('/')) throw invalid(`${local} is no directory`);
+    if (isDirectory ? existing : local.endsWith('/')) throw invalid(`${local} is no directory`);
     return Promise.resolve(path);
   };
 }
@@ -88,6 +88,7 @@ export async function copyIn(
   const copy = { action: source?.action ?? 'write_archive', path: remote } as const;
   for (const instance of instances)
     await transfer(context, instance, copy, async (answer, archive) => {
+      // The container first sends the name for the top entry; it is empty if the destination is a directory.
       const name = (await firstLine(answer)) || (isContent(local) ? '' : basename(local));
       return source ? pack(source.path, name, archive, skipper(context)) : pipeline(streams.stdin, archive);
     });
@@ -105,7 +106,7 @@ async function localSource(
   }
 }
 
-/** Discards the rest. */
+/** Resolves with the first line of a stream, and discards the rest. Rejects if the stream ends before. */
 function firstLine(stream: Readable): Promise<string> {
   return new Promise((done, fail) => {
     let text = '';
@@ -117,7 +118,10 @@ function firstLine(stream: Readable): Promise<string> {
   });
 }
 
-/** Connects `locally` with the script in the container. Reports the error of the side that failed first. */
+/**
+ * Runs a copy in an instance's container, and lets `locally` read its output and write its input. Throws
+ * `process_failed` with the container's message if it exits with an error, or else the local error.
+ */
 function transfer(
   context: Context,
   instance: PlacedInstance,
@@ -132,14 +136,14 @@ function transfer(
   return withDebugChannel(context, instance, async (channel) => {
     const stdin = new PassThrough();
     const stdout = new PassThrough();
-    let message = '';
+    let stderrText = '';
     const stderr = new Writable({
       write: (bytes: Buffer, _encoding, done) => {
-        message = (message + bytes.toString()).slice(0, maxMessageLength);
+        stderrText = (stderrText + bytes.toString()).slice(0, maxMessageLength);
         done();
       },
     });
-    const local = locally(stdout, stdin).then(
+    const localError = locally(stdout, stdin).then(
       () => undefined,
       (error: Error) => {
         channel.terminate();
@@ -147,17 +151,17 @@ function transfer(
         return error instanceof PhotonError ? error : failed(error.message);
       },
     );
-    let code: number | undefined;
+    let exitCode: number | undefined;
     let error: PhotonError | undefined;
     try {
-      code = await converse(channel, { copy }, { stdin, stdout, stderr });
+      exitCode = await converse(channel, { copy }, { stdin, stdout, stderr });
     } finally {
       stdout.end();
       stdin.destroy();
-      error = await local;
+      error = await localError;
     }
-    if (code !== undefined && code !== 0)
-      throw failed(message.trim().replaceAll('\n', '; ') || `tar exited with ${code}`);
-    if (error ?? code === undefined) throw error ?? failed('the connection ended');
+    if (exitCode !== undefined && exitCode !== 0)
+      throw failed(stderrText.trim().replaceAll('\n', '; ') || `tar exited with ${exitCode}`);
+    if (error ?? exitCode === undefined) throw error ?? failed('the connection ended');
   });
 }

@@ -106,16 +106,21 @@ class Tree {
     for (const [path, attributes] of this.#created.toReversed()) await setAttributes(path, attributes);
   }
 
+  /**
+   * Returns the local path of an archive entry. Throws unless it is below the first entry, in a directory of the
+   * archive.
+   */
   #pathOf(name: string): string {
-    const { parts: first = [], path: root = '' } = this.#root ?? {};
+    const { parts: rootParts = [], path: root = '' } = this.#root ?? {};
     const parts = partsOf(name);
-    const path = join(root, ...parts.slice(first.length));
+    const path = join(root, ...parts.slice(rootParts.length));
     const isBelow =
-      parts.length > first.length && first.every((part, at) => part === parts[at]) && !parts.includes('..');
+      parts.length > rootParts.length && rootParts.every((part, at) => part === parts[at]) && !parts.includes('..');
     if (isBelow && this.#directories.has(dirname(path))) return path;
     throw refused(`${JSON.stringify(name)} is in none of its directories`);
   }
 
+  /** Creates a directory unless it exists, and allows entries in it. `finish` sets the mode and time of new ones. */
   async #addDirectory(path: string, { mode, mtime }: Attributes): Promise<void> {
     if ((this.#pathsLength += path.length) > maxPathsLength) throw refused('it has too many directories');
     if (!(await lstat(path).catch(() => undefined))?.isDirectory()) {
@@ -139,8 +144,8 @@ class Tree {
  */
 function staysInside(target: string, depth: number): boolean {
   const parts = partsOf(target);
-  const ups = parts.lastIndexOf('..') + 1;
-  return !target.startsWith('/') && ups <= depth && parts.slice(0, ups).every((part) => part === '..');
+  const levelsUp = parts.lastIndexOf('..') + 1;
+  return !target.startsWith('/') && levelsUp <= depth && parts.slice(0, levelsUp).every((part) => part === '..');
 }
 
 /** Creates a file under a temporary name and renames it: a rename follows no link, and fails for a directory. */

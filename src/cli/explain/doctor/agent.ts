@@ -42,8 +42,8 @@ export async function readAgentSettings(
       expected: 'the configuration of an agent',
     });
   }
-  const usual = env['DOCKER_HOST']?.replace(/^unix:\/\//, '') || '/var/run/docker.sock';
-  const socket = docker?.enabled === false ? undefined : (engineSocketOf(docker ?? {}).socketPath ?? usual);
+  const defaultSocket = env['DOCKER_HOST']?.replace(/^unix:\/\//, '') || '/var/run/docker.sock';
+  const socket = docker?.enabled === false ? undefined : (engineSocketOf(docker ?? {}).socketPath ?? defaultSocket);
   const filter = { table: mesh?.packet_filter === false ? undefined : tableOf(clusterId, node.node_id) };
   const settings = {
     file,
@@ -79,9 +79,11 @@ export async function storeOfAgent({ agentConfig, env }: AgentOptions): Promise<
  */
 async function storeOf({ cluster, dataDir, nodeId }: AgentSettings, nowMs: number): Promise<ClusterSection> {
   const paths = pathsOf(dataDir);
-  const kept = await known(async () => JSON.parse(await readFile(paths.storePlace, 'utf8')) as unknown);
+  const savedPlace = await known(async () => JSON.parse(await readFile(paths.storePlace, 'utf8')) as unknown);
   const tls = new TlsPin(dataDir, cluster.cluster_id);
-  const endpoints = [...tls.secured(savedEndpoints(isKnown(kept) ? kept.value : undefined, cluster.endpoints))];
+  const endpoints = [
+    ...tls.secured(savedEndpoints(isKnown(savedPlace) ? savedPlace.value : undefined, cluster.endpoints)),
+  ];
   if (cluster.cert_file !== undefined || !endpoints.some((endpoint) => endpoint.startsWith('https:')))
     return { ...cluster, endpoints };
   const { certificate } = await nodeHolder(
@@ -89,8 +91,13 @@ async function storeOf({ cluster, dataDir, nodeId }: AgentSettings, nowMs: numbe
     paths.identity,
     nowMs,
   );
-  const own = isKnown(certificate) ? certificate.value?.files : undefined;
-  return { ca_file: paths.bundle, ...(own && { cert_file: own.cert, key_file: own.key }), ...cluster, endpoints };
+  const nodeCertificateFiles = isKnown(certificate) ? certificate.value?.files : undefined;
+  return {
+    ca_file: paths.bundle,
+    ...(nodeCertificateFiles && { cert_file: nodeCertificateFiles.cert, key_file: nodeCertificateFiles.key }),
+    ...cluster,
+    endpoints,
+  };
 }
 
 /** Reads what the doctor checks about the agent of this machine: its key files, certificates and roots. */

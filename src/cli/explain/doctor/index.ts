@@ -69,8 +69,8 @@ async function doctor(context: Context, requested: readonly Topic[], options: Do
 }
 
 /**
- * Reports if the mesh cuts this machine off. Finds nothing if this user can't read the agent's files, which the check
- * `agent` reports.
+ * Returns a finding if the WireGuard mesh cuts this machine off. Returns none if this user can't read the agent's
+ * files, which the check `agent` reports.
  */
 async function checkMesh({ agentConfig = defaultConfigFile, env }: DoctorOptions): Promise<Finding[]> {
   const state = await known(async () =>
@@ -130,6 +130,7 @@ async function agentFacts(
     );
   }
   const facts = await gatherAgent(settings, clock.now());
+  // The trial with real containers needs the topic `machine` (a default), Docker, and the agent's nftables table.
   const isAsked = requested.length === 0 || requested.includes('machine');
   if (!isAsked || settings.socket === undefined || settings.filter?.table === undefined) return facts;
   const trial = await runTrial(file, () => terminal.err('trying the network with two containers\n'));
@@ -145,8 +146,8 @@ function textOf(findings: readonly Finding[], colour: boolean): string {
     .flatMap(({ check, result, message, advice }, at) => {
       const line = `${paint(result.toUpperCase(), tones[result], colour)}  ${check.padEnd(width)}${visible(message)}`;
       // Consecutive findings with the same advice print it once.
-      const again = advice === undefined || findings[at + 1]?.advice === advice;
-      return again ? [line] : [line, `${' '.repeat(width + 6)}do: ${visible(advice)}`];
+      const omitsAdvice = advice === undefined || findings[at + 1]?.advice === advice;
+      return omitsAdvice ? [line] : [line, `${' '.repeat(width + 6)}do: ${visible(advice)}`];
     })
     .map((line) => `${line}\n`)
     .join('');

@@ -76,12 +76,13 @@ async function unitOfAgent(configFile: string): Promise<{ name: string; killMode
   return { name: cgroup, killMode: stdout.trim() };
 }
 
+/** Returns the pid of the agent whose command line names this configuration file; undefined if there is none. */
 async function agentPid(configFile: string): Promise<string | undefined> {
-  const desired = resolve(configFile);
+  const absolutePath = resolve(configFile);
   for (const { pid, line } of await processesGiven('photoncloud-agent')) {
     // The agent's argument may be relative to its working directory.
-    const near = relative(await readlink(`/proc/${pid}/cwd`).catch(() => '/'), desired);
-    if ([desired, near, `./${near}`].some((name) => line.includes(` ${name} `))) return pid;
+    const relativePath = relative(await readlink(`/proc/${pid}/cwd`).catch(() => '/'), absolutePath);
+    if ([absolutePath, relativePath, `./${relativePath}`].some((name) => line.includes(` ${name} `))) return pid;
   }
   return undefined;
 }

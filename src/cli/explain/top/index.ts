@@ -94,5 +94,6 @@ function draw({ out, rows }: Terminal, text: string): void {
     .trimEnd()
     .split('\n')
     .slice(0, rows - 1);
+  // Moves the cursor home and turns wrapping off, clears the rest of each line and of the screen, turns wrapping on.
   out(`\u001b[H\u001b[?7l${lines.map((line) => `${line}\u001b[K\n`).join('')}\u001b[J\u001b[?7h`);
 }

@@ -13,7 +13,9 @@ export interface PortPair {
 export function parsePorts(text: string): PortPair {
   const [whole = '', ...digits] = /^(\d{1,5})?(?::(\d{1,5}))?$/.exec(text) ?? [];
   const [local, remote] = digits.map((digit) => (digit ? Number(digit) : undefined));
-  if (whole !== '' && (local ?? 0) <= highestPort && (remote ?? 1) > 0 && (remote ?? 1) <= highestPort)
+  const isLocalValid = (local ?? 0) <= highestPort;
+  const isRemoteValid = remote === undefined || (remote > 0 && remote <= highestPort);
+  if (whole !== '' && isLocalValid && isRemoteValid)
     return { local: local ?? 0, ...(remote !== undefined && { remote }) };
   throw new PhotonError('invalid_argument', `${JSON.stringify(text)} is not a pair of ports`, {
     expected: 'LOCAL, LOCAL:REMOTE or :REMOTE, such as 5432 or 8080:80',

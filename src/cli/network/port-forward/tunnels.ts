@@ -10,8 +10,8 @@ import type { Context } from '#cli/core/context.ts';
 import { printStoreEvent } from '#cli/output/wait.ts';
 
 /**
- * Follows the instances of the destination while `use` runs. Throws `api_denied` if the user has no access, or loses it
- * meanwhile.
+ * Calls `use` with tunnels to the destination, while a watch keeps its instances up to date. When either ends, the
+ * other is aborted. Throws `api_denied` if the user has no access, or loses it meanwhile.
  */
 export async function withTunnels(
   context: Context,
@@ -20,11 +20,11 @@ export async function withTunnels(
 ): Promise<void> {
   const selection = { kind: 'instance', ids: [destination.service] };
   const instances = new Map<string, ServiceInstance>();
-  const note = ({ key, record, valid }: Partial<Omit<ListedRecord, 'kind'>> & { key: string }): void => {
+  const updateInstance = ({ key, record, valid }: Partial<Omit<ListedRecord, 'kind'>> & { key: string }): void => {
     if (valid && record) instances.set(key, recordOfDocument('instance', record));
     else instances.delete(key);
   };
-  for (const record of await context.ops.listRecords(selection)) note(record);
+  for (const record of await context.ops.listRecords(selection)) updateInstance(record);
   const stop = new AbortController();
   const signal = AbortSignal.any([context.signal, stop.signal]);
   const ended = await Promise.allSettled(
@@ -33,7 +33,7 @@ export async function withTunnels(
         use(new Tunnels({ agents, destination, instances: () => [...instances.values()] }), signal),
       ),
       follow(context.ops.watchRecords(selection, { signal }), (event) =>
-        event.type === 'store' ? printStoreEvent(context, event) : note(event),
+        event.type === 'store' ? printStoreEvent(context, event) : updateInstance(event),
       ),
     ].map((part) => part.finally(() => stop.abort())),
   );

@@ -58,15 +58,18 @@ function AppField(field: Omit<ComponentProps<typeof SelectField>, 'label' | 'opt
   );
 }
 
-/** Asks for the service and the server, unless they are given. */
+/**
+ * Shows the action that creates a database for a service. It asks for the service and the server, unless they are
+ * given.
+ */
 export function CreateDatabase(props: { service?: Service; server?: string }) {
   const { bind, reset, values } = useFields({ service: '', server: '', env: 'DATABASE_URL', name: '' });
   const [isOpen, setOpen] = useState(false);
   const { data: servers, error } = useServers(isOpen);
   const names = servers?.map((server) => server.server) ?? [];
   // A server that allows a stack stays hidden from the deployers of that stack, so they type its name.
-  const isLimited = useOwnStack() !== undefined;
-  const server = props.server ?? (values.server || (names.length === 1 && !isLimited ? names.join() : ''));
+  const isLimitedToStack = useOwnStack() !== undefined;
+  const server = props.server ?? (values.server || (names.length === 1 && !isLimitedToStack ? names.join() : ''));
   const service = props.service?.name ?? values.service;
   const name = values.name || undefined;
   const { env } = values;
@@ -96,7 +99,7 @@ export function CreateDatabase(props: { service?: Service; server?: string }) {
       <div className="fields">
         {!props.service && <AppField {...bind('service')} />}
         {props.server === undefined &&
-          (isLimited ? (
+          (isLimitedToStack ? (
             <TextField label="Server" hint={`Name ${hint}`} required {...bind('server')} />
           ) : (
             <SelectField label="Server" options={[choose, ...names]} required {...bind('server')} value={server} />

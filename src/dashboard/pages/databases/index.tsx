@@ -68,14 +68,15 @@ const engines = [
   { label: 'Redis', value: 'redis:7' },
 ];
 
+/** Shows the action that creates a database server. For the first server, it is prominent and suggests a name. */
 function CreateServer({ isFirst }: { isFirst: boolean }) {
   const [, navigate] = useLocation();
-  const own = useOwnStack();
+  const ownStack = useOwnStack();
   const blank = {
     engine: 'postgres:17',
     image: 'postgres:17',
     name: isFirst ? 'main' : '',
-    stack: own ?? '',
+    stack: ownStack ?? '',
     cpu: '1000',
     memory: '1024',
   };
@@ -111,7 +112,13 @@ function CreateServer({ isFirst }: { isFirst: boolean }) {
           required
           {...bind('image')}
         />
-        <TextField label="Stack" placeholder="None" required={own !== undefined} {...nameRule} {...bind('stack')} />
+        <TextField
+          label="Stack"
+          placeholder="None"
+          required={ownStack !== undefined}
+          {...nameRule}
+          {...bind('stack')}
+        />
         <TextField label="CPU in millicores" type="number" min={1} required {...bind('cpu')} />
         <TextField label="Memory in MiB" type="number" min={1} required {...bind('memory')} />
       </div>

@@ -87,29 +87,32 @@ export function KeptDatabases({ members, restore, server, windows }: Server) {
 }
 
 /** Values of the field "Restore" that no database has as its name. */
-const whole = '*';
-const copy = '+';
+const wholeServer = '*';
+const newServer = '+';
 
-/** Describes what a restore changes: it creates a copy of the server, or replaces the server or one database. */
+/**
+ * Describes what a restore changes. `scope` is `newServer` for a copy of the server with the name `as`, `wholeServer`
+ * to replace the server's data, or the name of the one database to replace.
+ */
 function changeFor(server: Server, scope: string, as: string): Change {
   const target = server.stack === undefined ? as : `${server.stack}-${as}`;
-  if (scope === copy)
+  if (scope === newServer)
     return {
       subject: `service/${target}`,
       action: 'create',
       notes: [`${server.server} and its apps stay as they are`],
     };
   const consumers =
-    scope === whole
+    scope === wholeServer
       ? consumersOf(server)
       : (server.databases.find(({ database }) => database === scope)?.services ?? []);
   const notes = [
-    scope === whole
+    scope === wholeServer
       ? 'the server restarts; its present data is kept as another volume'
       : 'the present database is kept under another name',
     `later writes are only in that data. This affects ${consumers.join(', ') || 'no service'}`,
   ];
-  return { subject: scope === whole ? `service/${server.server}` : `database ${scope}`, action: 'update', notes };
+  return { subject: scope === wholeServer ? `service/${server.server}` : `database ${scope}`, action: 'update', notes };
 }
 
 const outsideWindows = (
@@ -137,15 +140,15 @@ function Restore(listed: Server) {
     at === ''
       ? []
       : [{ path: 'data as of', after: new Date(at).toLocaleString(undefined, { timeZoneName: 'longOffset' }) }];
-  const mayBeLost = scope === whole && state !== 'ready';
-  const as = scope === copy ? values.as : undefined;
-  const database = scope === whole || scope === copy ? undefined : scope;
+  const mayBeLost = scope === wholeServer && state !== 'ready';
+  const as = scope === newServer ? values.as : undefined;
+  const database = scope === wholeServer || scope === newServer ? undefined : scope;
   const isMachineOff = mayBeLost && isOff;
   const scopes = [
     { value: '', label: 'Choose…' },
-    { value: whole, label: 'The whole server' },
+    { value: wholeServer, label: 'The whole server' },
     ...databases.map((it) => ({ value: it.database, label: `Only the database ${it.database}` })),
-    { value: copy, label: 'Into a new server' },
+    { value: newServer, label: 'Into a new server' },
   ];
   return (
     <Action
@@ -187,7 +190,7 @@ function Restore(listed: Server) {
       />
       {isOutside && outsideWindows}
       <SelectField label="What to restore" options={scopes} {...bind('scope')} />
-      {scope === copy && <TextField label="Name of the new server" required {...nameRule} {...bind('as')} />}
+      {scope === newServer && <TextField label="Name of the new server" required {...nameRule} {...bind('as')} />}
       {mayBeLost && (
         <CheckField
           label="Its node is lost, and I have made sure that the machine is off"

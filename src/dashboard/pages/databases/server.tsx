@@ -112,6 +112,7 @@ function Change({ change, problem, server }: Server) {
   );
 }
 
+/** Shows the actions on a database server: rotate passwords, add replicas, upgrade, and, without consumers, delete. */
 function ServerActions(listed: Server) {
   const { image: before, server, stack } = listed;
   const { bind, reset, values } = useFields({ image: before });
@@ -200,7 +201,7 @@ function AddReplicas({ image, server, stack }: Server) {
 /** Lists the stacks that may create databases on a server, with buttons to change them. */
 function AllowedStacks({ allowed_stacks: allowed, server, stack: owner }: Server) {
   const { bind, reset, values } = useFields({ stack: '' });
-  const common = (stack: string, allow: boolean) => {
+  const actionProps = (stack: string, allow: boolean) => {
     const after = allow ? [...allowed, stack] : allowed.filter((other) => other !== stack);
     return {
       operation: 'allowDatabases',
@@ -215,7 +216,7 @@ function AllowedStacks({ allowed_stacks: allowed, server, stack: owner }: Server
       label="Allow a stack"
       title={`Let a stack create databases on ${server}`}
       onClose={reset}
-      {...common(values.stack, true)}
+      {...actionProps(values.stack, true)}
     >
       <TextField label="Stack" required {...nameRule} {...bind('stack')} />
     </Action>
@@ -225,7 +226,7 @@ function AllowedStacks({ allowed_stacks: allowed, server, stack: owner }: Server
       label="Disallow"
       look="danger"
       title={`Keep ${stack} from creating further databases`}
-      {...common(stack, false)}
+      {...actionProps(stack, false)}
     />
   );
   return (

@@ -24,7 +24,7 @@ interface EditorProps {
 /** Shows an editor for the files of a stack, in which the user can add, drop and remove files. */
 export function Editor({ files, dryRun, onChange }: EditorProps) {
   const [selected, select] = useState(0);
-  const [isTarget, setTarget] = useState(false);
+  const [isDraggedOver, setDraggedOver] = useState(false);
   const adding = useMutation({
     gcTime: 0,
     mutationFn: async (added: File[]) =>
@@ -46,17 +46,17 @@ export function Editor({ files, dryRun, onChange }: EditorProps) {
   return (
     <>
       <div
-        className={isTarget ? 'card editor target' : 'card editor'}
+        className={isDraggedOver ? 'card editor target' : 'card editor'}
         onDragOver={(event) => {
           if (!event.dataTransfer.types.includes('Files')) return;
           event.preventDefault();
-          setTarget(true);
+          setDraggedOver(true);
         }}
-        onDragLeave={() => setTarget(false)}
+        onDragLeave={() => setDraggedOver(false)}
         onDrop={(event) => {
           if (event.dataTransfer.files.length === 0) return;
           event.preventDefault();
-          setTarget(false);
+          setDraggedOver(false);
           adding.mutate([...event.dataTransfer.files]);
         }}
       >

@@ -15,6 +15,7 @@ const maxBytes = 262_144;
 
 const isOverride = (path: string): boolean => /\.override\.ya?ml$/.test(path);
 
+/** Packs the files into a bundle. The first file and all `*.override.yaml` count as its compose files. */
 export function bundleOf(files: readonly ComposeFile[]): Bundle {
   const found: Record<string, Bundle['files'][string]> = {};
   for (const { path, text } of files) {
@@ -32,7 +33,10 @@ export function bundleOf(files: readonly ComposeFile[]): Bundle {
 export const isManifest = (text: string): boolean =>
   /^kind: |^[ \t]*(?:\{[ \t]*)?"kind":/m.test(text) && !/^services:/m.test(text);
 
-/** Replaces the file with the same path. A compose file replaces the first one. */
+/**
+ * Returns the files with `added`, which replaces a file of the same path. The first file is the compose file: it is
+ * replaced by one with a usual compose name, and, while it is empty, by any YAML or JSON file but an override.
+ */
 export function withFile(files: readonly ComposeFile[], added: ComposeFile): ComposeFile[] {
   const isFirstYaml = files[0]?.text === '' && /\.(ya?ml|json)$/.test(added.path) && !isOverride(added.path);
   const isCompose = isFirstYaml || /^(docker-)?compose\.ya?ml$/.test(added.path);

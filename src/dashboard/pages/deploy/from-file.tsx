@@ -25,15 +25,15 @@ addEventListener('beforeunload', (event) => draft?.some(({ text }) => text !== '
 
 /** Shows the page that deploys pasted or dropped files, with a review of the changes. */
 export function FromFile() {
-  const [typed, setTyped] = useState(useSearchParams()[0].get('stack'));
+  const [typedStack, setTypedStack] = useState(useSearchParams()[0].get('stack'));
   const [files, setFiles] = useState(draft ?? [{ path: 'compose.yaml', text: '' }]);
   const [prune, setPrune] = useState(false);
-  const own = useOwnStack();
+  const ownStack = useOwnStack();
   const text = files[0]?.text ?? '';
-  const stack = typed ?? /^name: *["']?([a-z0-9-]+)["']? *$/m.exec(text)?.[1] ?? own ?? '';
+  const stack = typedStack ?? /^name: *["']?([a-z0-9-]+)["']? *$/m.exec(text)?.[1] ?? ownStack ?? '';
   const input = { stack, bundle: bundleOf(files), prune };
-  const filled = files.filter((file) => file.text.trim() !== '');
-  const hasManifests = isManifest(filled[0]?.text ?? '');
+  const nonEmptyFiles = files.filter((file) => file.text.trim() !== '');
+  const hasManifests = isManifest(nonEmptyFiles[0]?.text ?? '');
   const isComplete = !hasManifests && stack !== '' && text.trim() !== '';
   const { page, callbacks } = useProgress(stack, 'Edit the files');
   const dryRun = useDryRun('deployStack', isComplete && !page ? input : undefined);
@@ -56,7 +56,7 @@ export function FromFile() {
     />
   );
   return (
-    <DeployPage from="file" actions={hasManifests ? <Apply files={filled} /> : action}>
+    <DeployPage from="file" actions={hasManifests ? <Apply files={nonEmptyFiles} /> : action}>
       <div className="columns deploy">
         <div className="column">
           <TextField
@@ -64,7 +64,7 @@ export function FromFile() {
             placeholder="shop"
             disabled={hasManifests}
             value={stack}
-            onChange={({ target }) => setTyped(target.value)}
+            onChange={({ target }) => setTypedStack(target.value)}
           />
           <Editor files={files} dryRun={dryRun} onChange={(changed) => setFiles((draft = changed))} />
           {!hasManifests && (

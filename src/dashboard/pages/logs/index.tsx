@@ -45,7 +45,10 @@ export function NodeLogs() {
   );
 }
 
-/** Shows the logs of a subject, with the filters that the address has. */
+/**
+ * Shows the logs of a service, a stack or a node, with filters that are kept in the URL. `parts` are the instances or
+ * services to which the user can narrow them.
+ */
 function Logs({ name, subject, parts }: LogsProps) {
   const { kind = '', label, ids = [] } = parts ?? {};
   const [parameters, setParameters] = useSearchParams();

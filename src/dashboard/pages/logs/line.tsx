@@ -12,6 +12,7 @@ const colourSequence = /(\u001b\[[0-9;]{0,64}m)/;
 const maxParts = 100;
 const clock = new Intl.DateTimeFormat(undefined, { timeStyle: 'medium', hourCycle: 'h23' });
 
+/** Shows a text with each occurrence of `search` highlighted, unless there are too many. */
 function Marked({ text, search }: { text: string; search: string }) {
   const parts = search ? text.split(search) : [text];
   return parts.length > maxParts
@@ -23,6 +24,7 @@ function Marked({ text, search }: { text: string; search: string }) {
 function Coloured({ text, search }: { text: string; search: string }) {
   const parts = text.split(colourSequence, 2 * maxParts + 1);
   if (parts.length === 1 || parts.length > 2 * maxParts) return <Marked text={printable(text)} search={search} />;
+  // The odd parts are the colour sequences, which must stay.
   const clean = parts.map((part, at) => (at % 2 === 1 ? part : printable(part))).join('');
   return Anser.ansiToJson(clean, { remove_empty: true }).map(({ bg, content, decorations, fg }, at) => {
     const colour = bg || fg;
@@ -38,7 +40,7 @@ function Coloured({ text, search }: { text: string; search: string }) {
   });
 }
 
-/** `prefix`: of the instance's id, which is left out. */
+/** Shows a log line with its time and instance. `prefix` is left out of the instance's id. */
 export const LogLine = memo(
   ({ line: { from, text }, prefix, search }: { line: Line; prefix: string; search: string }) => {
     if (!from) return <p className="muted">{printable(text)}</p>;

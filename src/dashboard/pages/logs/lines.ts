@@ -48,9 +48,9 @@ export function useLines(input: Selection): Reading {
     let lines = [] as Line[];
     let missing = [] as string[];
     let number = 0;
-    let drawn = 0;
+    let lastDrawnNumber = 0;
     const draw = (end?: Partial<Reading>): void => {
-      drawn = number;
+      lastDrawnNumber = number;
       setState({ lines: lines.slice(-maxLines), missing: [...missing], ...end });
     };
     const onProgress = (event: ProgressOf<'readLogs'>): void => {
@@ -69,16 +69,16 @@ export function useLines(input: Selection): Reading {
         (error: Error) => {
           if (stop.signal.aborted) return;
           draw({ error });
-          if (statusOf(error) === 0) start = setTimeout(read, retryMs);
+          if (statusOf(error) === 0) readTimer = setTimeout(read, retryMs);
         },
       );
     };
-    let start = setTimeout(read, startMs);
-    const drawing = setInterval(() => drawn === number || draw(), drawMs);
+    let readTimer = setTimeout(read, startMs);
+    const drawing = setInterval(() => lastDrawnNumber === number || draw(), drawMs);
     draw();
     return () => {
       stop.abort();
-      clearTimeout(start);
+      clearTimeout(readTimer);
       clearInterval(drawing);
     };
   }, [JSON.stringify(input)]);
@@ -102,12 +102,14 @@ export async function download(
   const onProgress = (event: ProgressOf<'readLogs'>): void => {
     const line = lineOf(event);
     hasGap ||= event.type === 'dropped';
-    if (
-      !line ||
-      texts.push(`${line.from ? `${line.from.time} ${line.from.instance}` : '#'} ${printable(line.text)}\n`) < maxLines
-    )
-      return;
-    onCount(maxLines * parts.push(new Blob(texts.splice(0))));
+    if (!line) return;
+
+    const origin = line.from ? `${line.from.time} ${line.from.instance}` : '#';
+    texts.push(`${origin} ${printable(line.text)}\n`);
+    if (texts.length < maxLines) return;
+
+    parts.push(new Blob(texts.splice(0)));
+    onCount(maxLines * parts.length);
   };
   // Only a search includes previous instances.
   const { failed } = await call(

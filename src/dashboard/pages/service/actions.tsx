@@ -85,7 +85,7 @@ function Scale({ service: { name, stack, stopped, replicas: before = 1 } }: OfSe
   );
 }
 
-/** Pauses the rollout, or resumes it. */
+/** Shows the button that pauses a service's rollout, or resumes a paused one. */
 export function Pause({ service: { name, stack, update } }: OfService) {
   const isPaused = update?.paused === true;
   const label = isPaused ? 'Resume' : 'Pause';

@@ -48,18 +48,18 @@ export function Domains({ service }: OfService) {
       {routes.length > 0 && (
         <ul className="card list" aria-label="Domains">
           {hosts.map((host) => {
-            const own = urls.filter((url) => url.split(/[/:]+/)[1] === host);
+            const hostUrls = urls.filter((url) => url.split(/[/:]+/)[1] === host);
             return (
               <li key={host} aria-label={host}>
                 <div className="row">
-                  <strong className="grow">{own.length > 0 ? <Urls urls={own} /> : host}</strong>
+                  <strong className="grow">{hostUrls.length > 0 ? <Urls urls={hostUrls} /> : host}</strong>
                   <Remove service={service} record={record} host={host} />
                 </div>
                 <Dns host={host} />
                 {certificates.data && states && (
                   <Certificate
                     all={certificates.data.filter((certificate) => certificate.host === host)}
-                    isSecure={own[0]?.startsWith('http:') !== true}
+                    isSecure={hostUrls[0]?.startsWith('http:') !== true}
                   />
                 )}
               </li>
@@ -90,7 +90,10 @@ function Dns({ host }: { host: string }) {
   );
 }
 
-/** Shows the state of a host's certificate. `all` has one for each ingress node, and one that is not valid counts. */
+/**
+ * Shows the state of a host's certificate. `all` has one for each ingress node; it shows the first that is not valid,
+ * if any.
+ */
 function Certificate({ all, isSecure }: { all: ResultOf<'listHostCertificates'>; isSecure: boolean }) {
   const certificate = all.find(({ state }) => state !== 'valid') ?? all[0];
   if (!certificate)
@@ -119,7 +122,7 @@ function Add({ service: { name, stack } }: OfService) {
   const { values, bind, reset } = useFields({ host: '', port: '' });
   const host = hostOf(values.host);
   const port = Number(values.port) || undefined;
-  const settled = useSettled(host);
+  const debouncedHost = useSettled(host);
   return (
     <Action
       label="Add a domain"
@@ -142,7 +145,7 @@ function Add({ service: { name, stack } }: OfService) {
           {...bind('port')}
         />
       </div>
-      {settled === host && /^[a-z0-9*][a-z0-9.-]*\.[a-z0-9]+$/.test(host) && <Dns host={host} />}
+      {debouncedHost === host && /^[a-z0-9*][a-z0-9.-]*\.[a-z0-9]+$/.test(host) && <Dns host={host} />}
     </Action>
   );
 }

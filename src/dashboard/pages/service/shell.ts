@@ -58,7 +58,10 @@ async function askWhyRefused(path: string): Promise<DebugEnd> {
   };
 }
 
-/** Returns the function that ends the shell and removes the terminal. */
+/**
+ * Opens a terminal in `parent`, and connects it to a shell in or beside the instance. Calls `onEnd` when the shell
+ * exits or the connection fails. Returns the function that closes the shell and removes the terminal.
+ */
 export function openShell(
   parent: HTMLElement,
   { instance, isInside }: Shell,

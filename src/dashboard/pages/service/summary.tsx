@@ -24,6 +24,7 @@ const rolloutTones = {
   rolled_back: 'bad',
 } as const;
 
+/** Shows the subset, such as primary, and the health note of an instance, if it is ready and its agent is reporting. */
 function Role({ health_note: note, node_id: node, state, subset }: Instance) {
   return useIsSilent(node) === false && state === 'ready' ? [subset ?? [], note ?? []].flat().join(', ') : '';
 }
@@ -87,6 +88,7 @@ function Rollout({ service, instances, nameOf }: OfService & { instances: readon
   const tones = updated
     .map((instance) => instanceTones[instance.state])
     .sort((a, b) => Number(b === 'good') - Number(a === 'good'));
+  // With canaries, the progress counts only those.
   const desired = canary?.instances ?? status.desired;
   const progress = (
     <Section

@@ -22,8 +22,8 @@ function useFindings(name: string, problem: Problem | undefined) {
   const [output] = useOperation('readFailedOutput', { service: name }, { watch, enabled }).data?.outputs ?? [];
   const { conditions = [], rollout } = useRecords('service-status', name).data?.[0] ?? {};
   // The previous image must not start on data that a failed update may have changed.
-  const stays = rollout?.state === 'complete' || conditions.some(({ type }) => type === 'update_failed');
-  const from = stays ? undefined : rollout?.from_revision;
+  const offersNoRollback = rollout?.state === 'complete' || conditions.some(({ type }) => type === 'update_failed');
+  const from = offersNoRollback ? undefined : rollout?.from_revision;
   const revisions = useOperation(
     'compareRevisions',
     { service: name },
@@ -36,14 +36,15 @@ function useFindings(name: string, problem: Problem | undefined) {
 }
 
 /**
- * Shows what blocks a service, if anything. If that is no problem, as in a healthy rollout, it shows one quiet line.
+ * Shows what blocks a service, with its last output and a rollback if there is one. If the service only waits and has
+ * no problem, as in a healthy rollout, it shows one collapsed line.
  */
 export function Why(props: { name: string; service: OfService['service'] | undefined; problem: Problem | undefined }) {
   const { name, service } = props;
   const live = useFindings(name, props.problem);
   // A problem can vanish for a moment while the app restarts, which must not close the dialog.
-  const [held, setHeld] = useState<typeof live>();
-  const { problem, why, output, previous } = held ?? live;
+  const [frozenFindings, setFrozenFindings] = useState<typeof live>();
+  const { problem, why, output, previous } = frozenFindings ?? live;
   const [first] = why?.blocked ?? [];
   if (!why || !first) return problem && live.error ? <Problems problems={[problem]} /> : null;
   // The instances of a service often fail alike. The cause of its worst problem comes first.
@@ -68,7 +69,12 @@ export function Why(props: { name: string; service: OfService['service'] | undef
       )}
       <footer className="row">
         {service && previous && (
-          <RollBack service={service} to={previous} onOpen={() => setHeld(live)} onClose={() => setHeld(undefined)} />
+          <RollBack
+            service={service}
+            to={previous}
+            onOpen={() => setFrozenFindings(live)}
+            onClose={() => setFrozenFindings(undefined)}
+          />
         )}
         {output && (
           <Link className="button" href={`/services/${name}/logs?instance=${output.instance_id}`}>
@@ -81,6 +87,9 @@ export function Why(props: { name: string; service: OfService['service'] | undef
   );
 }
 
+/**
+ * Shows what the cluster does next, and when. `when` is a timestamp or a phrase; a time within five seconds is "now".
+ */
 function Next({ action, when }: ResultOf<'explainSubject'>['next'][number]) {
   const isTime = /^\d{4}-/.test(when);
   return (

@@ -94,7 +94,7 @@ function Tested({ message, warnings }: ResultOf<'testBackupTarget'>) {
   );
 }
 
-/** Tests the target once, unless that came before it was saved. */
+/** Shows that a backup target is saved, with the result of its test. Runs that test if the saving did not. */
 function Saved({ excluded, name, tested }: ResultOf<'addBackupTarget'>) {
   const { data, error } = useQuery({
     queryKey: ['testBackupTarget', name],
@@ -117,7 +117,10 @@ function Saved({ excluded, name, tested }: ResultOf<'addBackupTarget'>) {
   );
 }
 
-/** Adds a target, or changes the `existing` one. */
+/**
+ * Shows the action that adds a backup target, or changes the `existing` one. If the location of a target with backups
+ * changes, the user must confirm having copied them.
+ */
 function SaveTarget({ targets, existing }: { targets: readonly Target[]; existing?: Target }) {
   const fields = useFields(blankTarget(existing));
   const [isCopied, setCopied] = useState(false);
@@ -125,21 +128,21 @@ function SaveTarget({ targets, existing }: { targets: readonly Target[]; existin
   const storage = storageOf(fields.values);
   const { hostKey, location, region } = storage;
   const before = targets.find((target) => target.name === name);
-  const leftBehind = before && before.location !== location ? before.backups : 0;
-  const force = leftBehind > 0 && isCopied;
+  const backupsAtOldLocation = before && before.location !== location ? before.backups : 0;
+  const force = backupsAtOldLocation > 0 && isCopied;
   const canKeepKeys = before?.location === location;
   const keepKeys = canKeepKeys && accessKeyId + secretAccessKey + privateKey === '';
   // Without a region, the target would keep its own.
   const dropsRegion = canKeepKeys && before.region !== undefined && region === undefined;
   const replaced = before && !keepKeys ? ', and its keys are replaced,' : '';
-  const first =
+  const testNotes =
     type === 'directory' ? [] : [`it is saved${replaced} only after a controller has written and read a file there`];
   const note =
     type === 'directory'
       ? 'backups stay on the node that made them, so they survive neither its loss nor an intruder; S3 and SFTP do'
       : 'keep its location, its keys and the recovery key outside of the cluster: a restore of everything needs all three';
-  const shown = before && { location: before.location, region: before.region, host_key: before.host_key };
-  const change = changeOf(`backup-target/${name}`, shown, { location, region, host_key: hostKey });
+  const previousFields = before && { location: before.location, region: before.region, host_key: before.host_key };
+  const change = changeOf(`backup-target/${name}`, previousFields, { location, region, host_key: hostKey });
   const reset = (): void => {
     fields.reset();
     setCopied(false);
@@ -151,7 +154,7 @@ function SaveTarget({ targets, existing }: { targets: readonly Target[]; existin
       title={existing ? `Change the target ${name}` : 'Add a backup target'}
       operation="addBackupTarget"
       input={{ name, force, keepKeys, ...storage, ...(dropsRegion && { region: '' }) }}
-      changes={[{ ...change, notes: [...first, note] }]}
+      changes={[{ ...change, notes: [...testNotes, note] }]}
       command={commandLine('addBackupTarget', {
         name: name || 'NAME',
         location: location || 'LOCATION',
@@ -161,15 +164,15 @@ function SaveTarget({ targets, existing }: { targets: readonly Target[]; existin
         keepKeys,
         dropsRegion,
       })}
-      isIncomplete={leftBehind > 0 && !isCopied}
+      isIncomplete={backupsAtOldLocation > 0 && !isCopied}
       onOpen={reset}
       onClose={reset}
       showResult={(added) => <Saved {...added} />}
     >
       <TargetFields {...fields} isNamed={existing !== undefined} canKeepKeys={canKeepKeys} />
-      {leftBehind > 0 && (
+      {backupsAtOldLocation > 0 && (
         <CheckField
-          label={`I have copied its ${count(leftBehind, 'backup')} to the new location`}
+          label={`I have copied its ${count(backupsAtOldLocation, 'backup')} to the new location`}
           checked={isCopied}
           onChange={setCopied}
         />

@@ -18,7 +18,10 @@ export function BuildLog({ stack, commit, isRunning = false }: { stack: string; 
     queryKey: ['buildLog', stack, commit, isRunning],
     async queryFn({ signal }) {
       const all: string[] = [];
-      const onProgress = ({ text }: { text: string }) => setLines(all.slice(Math.max(0, all.push(text) - maxLines)));
+      const onProgress = ({ text }: { text: string }): void => {
+        all.push(text);
+        setLines(all.slice(-maxLines));
+      };
       await call('buildLog', { stack, commit, follow: true, running: isRunning }, { signal, onProgress });
       return true;
     },

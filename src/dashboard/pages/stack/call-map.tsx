@@ -15,6 +15,7 @@ const label = { width: 112, height: 20, labelpos: 'c' } as const;
 /** A wider map scrolls, so that its text stays readable. */
 const minZoom = 0.75;
 
+/** Lays out the graph of services and calls, and returns its size and the positions of its nodes and edges. */
 function arrange(names: readonly string[], pairs: readonly (readonly [string, string])[]) {
   const graph = new Graph().setGraph({ rankdir: 'LR', nodesep: 20, ranksep: 72, marginx: 24, marginy: 24 });
   for (const name of names) graph.setNode(name, { ...box });
@@ -28,14 +29,18 @@ function arrange(names: readonly string[], pairs: readonly (readonly [string, st
   };
 }
 
-/** Leaves and enters boxes at their sides, and is level at each point. */
+/**
+ * Returns the SVG path of an edge, from the side of one box through its label to the side of the other box. The curve
+ * is horizontal at each of its points.
+ */
 function curveOf(edge: Point & { points: Point[] }, from: Point, to: Point): string {
-  const side = Math.sign(to.x - from.x);
-  const across = ({ x, y }: Point, width: number) => [-side, side].map((sign) => ({ x: x + (sign * width) / 2, y }));
+  const direction = Math.sign(to.x - from.x);
+  const sidesOf = ({ x, y }: Point, width: number) =>
+    [-direction, direction].map((sign) => ({ x: x + (sign * width) / 2, y }));
   const between = edge.points
     .slice(1, -1)
-    .flatMap((point) => (point.x === edge.x ? across(point, label.width) : point));
-  const all = [...across(from, box.width).slice(1), ...between, ...across(to, box.width).slice(0, 1)];
+    .flatMap((point) => (point.x === edge.x ? sidesOf(point, label.width) : point));
+  const all = [...sidesOf(from, box.width).slice(1), ...between, ...sidesOf(to, box.width).slice(0, 1)];
   return all
     .map(({ x, y }, at) => {
       const last = all[at - 1];
@@ -54,21 +59,21 @@ export default function CallMap({
   services: readonly ServiceSummary[];
   calls: readonly Call[];
 }) {
-  const own = new Map(services.map((service) => [service.service, service]));
+  const servicesByName = new Map(services.map((service) => [service.service, service]));
   const pairs = calls.map(({ source, target }) => [source, target] as const);
-  const names = [...new Set([...own.keys(), ...pairs.flat()])];
+  const names = [...new Set([...servicesByName.keys(), ...pairs.flat()])];
   // A change of state moves nothing.
   const { edges, nodes, size } = useMemo(() => arrange(names, pairs), [JSON.stringify([names, pairs])]);
   const places = new Map(nodes.map((node) => [node.name, node]));
-  const [room, setRoom] = useState(size.width);
+  const [availableWidth, setAvailableWidth] = useState(size.width);
   const measure = useCallback((frame: HTMLDivElement) => {
-    const observer = new ResizeObserver(() => setRoom(frame.clientWidth));
+    const observer = new ResizeObserver(() => setAvailableWidth(frame.clientWidth));
     observer.observe(frame);
     return () => observer.disconnect();
   }, []);
   return (
     <div ref={measure} className="card map" role="group" aria-label="Map of calls" tabIndex={0}>
-      <div style={{ ...size, zoom: Math.max(minZoom, Math.min(1, room / size.width)) }}>
+      <div style={{ ...size, zoom: Math.max(minZoom, Math.min(1, availableWidth / size.width)) }}>
         <svg {...size} aria-hidden="true">
           {calls.map((call, at) => {
             const edge = edges[at];
@@ -95,7 +100,7 @@ export default function CallMap({
           })}
         </svg>
         {nodes.map(({ name, x, y }) => {
-          const service = own.get(name);
+          const service = servicesByName.get(name);
           const state = service && stateOf(service);
           return (
             <Link

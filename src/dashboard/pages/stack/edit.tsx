@@ -57,13 +57,13 @@ export default function Edit({ stack, record }: OfStack) {
 /** Returns the draft of a file, unless it is the deployed text, and a function that replaces or discards it. */
 function useDraft(stack: string, { file, text = '' }: StackFile): [Draft | undefined, (draft?: Draft) => void] {
   const key = `${stack}/${file}`;
-  const [kept, setKept] = useState(drafts.get(key));
-  const keep = (next?: Draft): void => {
+  const [savedDraft, setSavedDraft] = useState(drafts.get(key));
+  const saveDraft = (next?: Draft): void => {
     if (next && next.text !== text) drafts.set(key, next);
     else drafts.delete(key);
-    setKept(drafts.get(key));
+    setSavedDraft(drafts.get(key));
   };
-  return [kept?.text === text ? undefined : kept, keep];
+  return [savedDraft?.text === text ? undefined : savedDraft, saveDraft];
 }
 
 /**
@@ -72,7 +72,7 @@ function useDraft(stack: string, { file, text = '' }: StackFile): [Draft | undef
  */
 function Form({ stack, record, stored }: Omit<OfStack, 'services'> & { stored: StackFile }) {
   const { file, files, number } = stored;
-  const [draft, keep] = useDraft(stack, stored);
+  const [draft, saveDraft] = useDraft(stack, stored);
   const [prune, setPrune] = useState(false);
   const [, setSearch] = useSearchParams();
   const text = draft?.text ?? stored.text ?? '';
@@ -86,7 +86,7 @@ function Form({ stack, record, stored }: Omit<OfStack, 'services'> & { stored: S
           <Compared stack={stack} from={draft.base.number} to={number} />
           <p>Your text is still in the editor. Add to it what should stay of this change.</p>
           <div className="row">
-            <button type="button" onClick={() => keep({ text, base: stored })}>
+            <button type="button" onClick={() => saveDraft({ text, base: stored })}>
               Continue with my text
             </button>
           </div>
@@ -103,7 +103,7 @@ function Form({ stack, record, stored }: Omit<OfStack, 'services'> & { stored: S
               </select>
               <span className="grow" />
               <Export stack={stack} />
-              <button type="button" className="quiet" disabled={!draft} onClick={() => keep()}>
+              <button type="button" className="quiet" disabled={!draft} onClick={() => saveDraft()}>
                 Discard
               </button>
               <Action
@@ -116,7 +116,7 @@ function Form({ stack, record, stored }: Omit<OfStack, 'services'> & { stored: S
                 isDisabled={!dryRun}
                 isIncomplete={!dryRun}
                 command={commandLine('editStackFile', { stack, file, prune })}
-                onDone={() => keep()}
+                onDone={() => saveDraft()}
               >
                 <PausesCommits record={record} />
               </Action>
@@ -125,7 +125,7 @@ function Form({ stack, record, stored }: Omit<OfStack, 'services'> & { stored: S
               label={`Content of ${file}`}
               text={text}
               findings={findingsOf(dryRun, file)}
-              onChange={(next) => keep({ text: next, base: draft?.base ?? stored })}
+              onChange={(next) => saveDraft({ text: next, base: draft?.base ?? stored })}
             />
           </div>
           <CheckField label="Delete services that are no longer in the file" checked={prune} onChange={setPrune} />

@@ -20,6 +20,7 @@ const entriesOf = ({ archives, files }: Project) => [
   ...files,
 ];
 
+/** Downloads an exported project as a zip file, with the modes of its files and without unsafe paths. */
 function save(stack: string, project: Project): void {
   const entries = entriesOf(project)
     .filter((entry) => !isUnsafe(entry))

@@ -34,6 +34,7 @@ export default function Source({ record: { source, stack } }: { record: RecordOf
 function Repository({ stack, git }: { stack: string; git: Sources['git'] }) {
   const statuses = useRecords('stack-status', stack);
   const status = statuses.data?.find((status) => status.stack === stack);
+  // A status that belongs to another request than the current one is outdated.
   const attempt = status?.attempt?.request === git.request ? status.attempt : undefined;
   const poll = status?.poll?.request === git.request ? status.poll : undefined;
   const facts = {
@@ -119,7 +120,7 @@ function Notes({ stack }: { stack: string }) {
 /** Shows the actions on a stack's repository, such as pause, resume and disconnect. */
 function RepositoryActions({ stack, isPaused, hasFailed }: { stack: string; isPaused: boolean; hasFailed: boolean }) {
   const [rotate, setRotate] = useState(false);
-  const common = (operation: 'resumeStack' | 'pauseStack' | 'disconnectStack', note: string) =>
+  const actionProps = (operation: 'resumeStack' | 'pauseStack' | 'disconnectStack', note: string) =>
     ({
       input: { stack },
       stack,
@@ -133,7 +134,10 @@ function RepositoryActions({ stack, isPaused, hasFailed }: { stack: string; isPa
           label={isPaused ? 'Resume' : 'Try again'}
           title={`Deploy the latest commit of ${stack}`}
           operation="resumeStack"
-          {...common('resumeStack', 'the latest commit replaces edits and rollbacks, and new commits are deployed')}
+          {...actionProps(
+            'resumeStack',
+            'the latest commit replaces edits and rollbacks, and new commits are deployed',
+          )}
         />
       )}
       {!isPaused && (
@@ -141,7 +145,7 @@ function RepositoryActions({ stack, isPaused, hasFailed }: { stack: string; isPa
           label="Pause"
           title={`Pause ${stack}`}
           operation="pauseStack"
-          {...common('pauseStack', 'no commit is deployed until you resume it')}
+          {...actionProps('pauseStack', 'no commit is deployed until you resume it')}
         />
       )}
       <Action
@@ -177,7 +181,7 @@ function RepositoryActions({ stack, isPaused, hasFailed }: { stack: string; isPa
         look="danger"
         title={`Disconnect ${stack}`}
         operation="disconnectStack"
-        {...common('disconnectStack', 'its token or deploy key is deleted; its services stay')}
+        {...actionProps('disconnectStack', 'its token or deploy key is deleted; its services stay')}
       />
     </div>
   );

@@ -5,15 +5,16 @@ import { type Variable, Variables } from '#dashboard/pages/variables.tsx';
 import { ServiceLinks } from '#dashboard/pages/subjects.tsx';
 import type { OfStack } from './stack.ts';
 
+/** Shows the variables that are set for a stack in the cluster. A name `SERVICE:NAME` is only for that service. */
 export default function StackVariables({ stack, services, record }: OfStack) {
   const variables = (record?.variables?.names ?? []).map((name): Variable => {
-    const [service = '', own] = name.split(':');
+    const [service = '', nameInService] = name.split(':');
     // The service may be deleted, so its own page is not enough to remove one.
     return {
       name,
       allows: 'removal',
       origin:
-        own === undefined ? (
+        nameInService === undefined ? (
           'For the compose files'
         ) : (
           <>

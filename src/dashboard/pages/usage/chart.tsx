@@ -59,10 +59,11 @@ function optionsFor(
 ): Plot.Options {
   const { color: ink, outlineColor: muted, borderColor: line, fontFamily, fontSize } = getComputedStyle(element);
   const axis = { stroke: muted, font: `${fontSize} ${fontFamily}`, ticks: { show: false } };
+  // The possible distances of ticks: powers of two for bytes, and otherwise 0.1, 0.2, 0.5, 1, 2, 5 and so on.
   const steps = Array.from({ length: 54 }, (_, at) =>
     least >= 1024 ? 2 ** at : ([1, 2, 5][at % 3] ?? 1) * 10 ** (Math.floor(at / 3) - 1),
   );
-  const drawn = (at: number): Plot.Series => ({
+  const lineSeries = (at: number): Plot.Series => ({
     width: 1.5,
     ...(at === 0
       ? { stroke: ink, fill: `color-mix(in srgb, ${ink} 7%, transparent)` }
@@ -94,7 +95,7 @@ function optionsFor(
         values: (_plot, amounts) => amounts.map(format),
       },
     ],
-    series: [{}, ...lines.map((_, at) => (isCount ? (bars as Plot.Series) : drawn(at)))],
+    series: [{}, ...lines.map((_, at) => (isCount ? (bars as Plot.Series) : lineSeries(at)))],
   };
 }
 

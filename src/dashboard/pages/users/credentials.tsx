@@ -50,7 +50,7 @@ export function Credentials({ type, user, actions, children }: CredentialsProps)
   const shown = credentials.data?.filter((credential) => (user ?? credential.user) === credential.user);
   // Not in the dialog, which closes with the row of the token.
   const [revoked, setRevoked] = useState<ResultOf<'revokeApiToken'>>();
-  const ending = ({ id, user: owner, is_current: isCurrent }: Credential) => (
+  const endAction = ({ id, user: owner, is_current: isCurrent }: Credential) => (
     <Action
       label={wordsOf(verb)}
       look="danger"
@@ -120,7 +120,7 @@ export function Credentials({ type, user, actions, children }: CredentialsProps)
                 ),
               },
               { title: 'Expires', kind: 'detail', cell: ({ expires_at: at }) => <Time at={at} /> },
-              { title: 'Actions', kind: 'actions', cell: ending },
+              { title: 'Actions', kind: 'actions', cell: endAction },
             ]}
           />
         )}

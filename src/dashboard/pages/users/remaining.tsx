@@ -9,7 +9,10 @@ export function hasAny(remaining: ResultOf<'disableUser'>): boolean {
   return Object.values(remaining).some(({ length }) => length > 0);
 }
 
-/** Warns of what a user or a token that has lost rights has created: what has ended, and what stays valid. */
+/**
+ * After a user or token has lost rights, lists the tokens and invitations of it that were revoked, and the users,
+ * tokens and store certificate that stay valid.
+ */
 export function Remaining({ name, ...remaining }: { name: string } & ResultOf<'disableUser'>) {
   const { tokens, ended_tokens: endedTokens, users, ended_invitations: ended, certificate } = remaining;
   return (

@@ -102,7 +102,7 @@ function Actions({ backups, warning }: { backups: Backups; warning: string | und
   const slots = slotOf(backups);
   const snapshot = chosen ?? snapshots[0]?.id;
   const skipDamaged = damaged.some(({ id }) => id === snapshot);
-  const common = (note: string) => ({
+  const actionProps = (note: string) => ({
     stack,
     changes: [{ subject: `backups of ${slots}`, action: 'update', notes: [note] }] as const,
     // A backup that ends while the dialog is open must not replace the one that the user has seen.
@@ -145,7 +145,7 @@ function Actions({ backups, warning }: { backups: Backups; warning: string | und
         input={{ slots }}
         command={commandLine('runBackup', { slots })}
         showResult={started(`A backup of ${slots} is requested`, inState)}
-        {...common('a new backup starts now')}
+        {...actionProps('a new backup starts now')}
       />
       {snapshot !== undefined && (
         <>
@@ -156,7 +156,7 @@ function Actions({ backups, warning }: { backups: Backups; warning: string | und
             input={{ slots, task: 'verify', snapshot }}
             command={commandLine('verifyBackup', { slots, snapshot })}
             showResult={started(`The verification of backup ${snapshot} is requested`, inState)}
-            {...common('the node restores it to a scratch volume, and checks it')}
+            {...actionProps('the node restores it to a scratch volume, and checks it')}
           >
             {choice}
           </Action>
@@ -168,7 +168,7 @@ function Actions({ backups, warning }: { backups: Backups; warning: string | und
             input={{ slots, snapshot, ...(skipDamaged && { skipDamaged }), confirm: true }}
             command={commandLine('restoreBackup', { slots, snapshot, skipDamaged })}
             showResult={started(`The restore of ${slots} from backup ${snapshot} has started`, inMoves)}
-            {...common('the service stops, and starts on the backup; its present data is kept as another volume')}
+            {...actionProps('the service stops, and starts on the backup; its present data is kept as another volume')}
           >
             {warning !== undefined && <Notice tone="warn" title={warning} />}
             {skipDamaged && (

@@ -46,6 +46,10 @@ export function Volumes() {
   );
 }
 
+/**
+ * Returns the action for a volume that the cluster has created: Delete if nothing uses it, or Move if it has a slot's
+ * data.
+ */
 function actionOf(row: Volume) {
   if (row.is_own && !row.in_use && row.services.length === 0) return <Delete {...row} />;
   return row.is_own && row.data_of[0] !== undefined && <StartMove name={row.data_of[0]} from={row.node_id} />;

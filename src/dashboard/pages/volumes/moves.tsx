@@ -18,7 +18,10 @@ import {
   useActivities,
 } from '#dashboard/pages/activities.tsx';
 
-/** Returns the restores of single databases, which need no move. */
+/**
+ * Returns the last day's restores of single databases as rows for the table of moves, which would not have them
+ * otherwise.
+ */
 function databaseRestores(changes: readonly Activity[] = [], servers: ResultOf<'listDatabases'> = []): Activity[] {
   // A server has `change` or `problem` for a day.
   return servers.flatMap(({ change, problem, restore, server }) => {

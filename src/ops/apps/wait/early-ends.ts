@@ -31,8 +31,8 @@ export function grantKeys(clusterId: string, service: string): string[] {
 }
 
 /**
- * Returns the failure of a service whose status waits for a grant; undefined if it does not. With `run`, only if that
- * run waits too.
+ * Returns the failure of a wait for a service that is blocked by a missing grant; undefined if it is not blocked, or if
+ * the grant has been given since its status was written. With a job's `run`, only if that run still waits to start.
  */
 export function missingGrant(clusterId: string, mirror: Mirror, name: string, run?: JobRun): Progress | undefined {
   if (
@@ -47,12 +47,15 @@ export function missingGrant(clusterId: string, mirror: Mirror, name: string, ru
   const [service, grant] = blocked ? [read('service'), read('grant')] : [];
   if (!blocked || !service) return undefined;
   // The status may be older than the service or the grant.
-  const lacked = (blocked.details?.['access'] ?? []) as string[];
+  const missingAccess = (blocked.details?.['access'] ?? []) as string[];
   const workload = workloadOfService(service, nothingReserved);
-  const isOfRecord = status?.observed_mod_revision === mirror.get(keyOf(clusterId, 'service', name))?.modRevision;
-  // What other records decide is known only from the status.
-  const others = service.run ? lacked.filter((source) => isOfRecord && isIndirect(source)) : lacked;
-  if (!requestGap(grant, service, workload) && accessBeyond(grant?.access ?? [], others).length === 0) return undefined;
+  const isStatusCurrent = status?.observed_mod_revision === mirror.get(keyOf(clusterId, 'service', name))?.modRevision;
+  // Access that depends on other records cannot be derived from the service, so it is taken from the status.
+  const accessFromStatus = service.run
+    ? missingAccess.filter((source) => isStatusCurrent && isIndirect(source))
+    : missingAccess;
+  if (!requestGap(grant, service, workload) && accessBeyond(grant?.access ?? [], accessFromStatus).length === 0)
+    return undefined;
   const { details, message, reason } = blocked;
   return { state: 'failed', text: `${reason}: ${message}`, ...adviceFields(adviceOn(reason, {}, details)) };
 }
@@ -60,7 +63,10 @@ export function missingGrant(clusterId: string, mirror: Mirror, name: string, ru
 /** Returns the prefix that `missingLogin` reads besides the service and its status. */
 export const loginPrefix = (clusterId: string): string => prefixOf(clusterId, 'secret');
 
-/** Returns the failure of a service whose status waits for a login; undefined if it does not. */
+/**
+ * Returns the failure of a wait for a service that is blocked by a missing or refused registry login; undefined if it
+ * is not blocked, or if the service or the login has changed since.
+ */
 export function missingLogin(clusterId: string, mirror: Mirror, name: string): Progress | undefined {
   const status = mirroredEntry(clusterId, mirror, 'service-status', name)?.record;
   const blocked = status?.blocked.find(({ reason }) => reason === 'login_needed');
@@ -89,20 +95,24 @@ export function missingData(
   isAwaited: (instance: ServiceInstance) => boolean,
 ): Progress | undefined {
   // The report may be older than `volume start-empty`.
-  const isExpected = (source: string, node: string): boolean =>
+  const isRecordedOnNode = (source: string, node: string): boolean =>
     mirroredEntries(clusterId, mirror, 'volume').some(
       ({ record }) => record.node_id === node && copiesOf(record).has(source),
     );
-  const staying = instances.filter((instance) => desiredOf(instance) === 'running');
-  const lacking = staying.find(
-    (instance) => isAwaited(instance) && missingCopies(instance).some((source) => isExpected(source, instance.node_id)),
+  const desiredInstances = instances.filter((instance) => desiredOf(instance) === 'running');
+  const lacking = desiredInstances.find(
+    (instance) =>
+      isAwaited(instance) && missingCopies(instance).some((source) => isRecordedOnNode(source, instance.node_id)),
   );
   if (!lacking) return undefined;
 
-  // The controller lets a member clone its primary without a decision. In a rollout, that has the previous revision.
+  // A member of a replicated database needs no operator: it clones its primary, which may run an older revision.
   const { service, slot } = lacking;
   const { run } = mirroredEntry(clusterId, mirror, 'service', service)?.record ?? {};
-  if (replicatedVolumeOf(run) && staying.some((instance) => instance.state === 'ready' && instance.slot !== slot))
+  if (
+    replicatedVolumeOf(run) &&
+    desiredInstances.some((instance) => instance.state === 'ready' && instance.slot !== slot)
+  )
     return undefined;
 
   const meta = mirroredEntry(clusterId, mirror, 'cluster')?.record;
@@ -115,13 +125,14 @@ export function missingData(
  * the wait does not count: its cause may be fixed.
  */
 export function imageChecker(clusterId: string, name: string): (mirror: Mirror) => Progress | undefined {
-  let earlier: unknown;
+  let attemptBeforeWait: unknown;
   return (mirror) => {
     const status = mirroredEntry(clusterId, mirror, 'service-status', name)?.record;
     const blocked = status?.blocked.find(({ reason }) => isImageFailure(reason));
     const attempt = blocked?.details?.['attempt'];
-    earlier = attempt === undefined ? 0 : (earlier ?? attempt);
-    if (attempt === earlier) return undefined;
+    // The first attempt seen predates the wait. Once the status has shown no attempt, 0 makes each later one count.
+    attemptBeforeWait = attempt === undefined ? 0 : (attemptBeforeWait ?? attempt);
+    if (attempt === attemptBeforeWait) return undefined;
     if (!blocked || status?.observed_mod_revision !== mirror.get(keyOf(clusterId, 'service', name))?.modRevision)
       return undefined;
     const { details, message, reason } = blocked;
@@ -130,8 +141,8 @@ export function imageChecker(clusterId: string, name: string): (mirror: Mirror) 
 }
 
 /**
- * Returns the check for one row of a wait. It gets all instances of the service each time; `isAwaited` selects those of
- * the change.
+ * Returns a check that fails a wait if an instance keeps failing to start. The check remembers its previous call, so it
+ * needs all instances of the service each time; `isAwaited` selects those that the wait is for.
  */
 export function startChecker(): (
   instances: readonly ServiceInstance[],

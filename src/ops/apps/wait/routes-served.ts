@@ -29,7 +29,7 @@ export function routePrefixes(clusterId: string): string[] {
 }
 
 /** Returns the live ingress nodes with their tables. */
-function ingressOf(clusterId: string, mirror: Mirror): { node: Node; table: IngressTable }[] {
+function liveIngressNodes(clusterId: string, mirror: Mirror): { node: Node; table: IngressTable }[] {
   return mirroredEntries(clusterId, mirror, 'ingress').flatMap(({ key, record: table }) => {
     const id = key.slice(prefixOf(clusterId, 'ingress').length);
     const lives = mirror.get(keyOf(clusterId, 'liveness', id)) !== undefined;
@@ -47,7 +47,7 @@ export function routeFault(
   mirror: Mirror,
   service: string,
 ): (Explained & { node: string }) | undefined {
-  for (const { node, table } of ingressOf(clusterId, mirror)) {
+  for (const { node, table } of liveIngressNodes(clusterId, mirror)) {
     const fault =
       accountsFault(service, node, table) ??
       certificateFault(service, node, table) ??
@@ -57,7 +57,10 @@ export function routeFault(
   return undefined;
 }
 
-/** Returns a function that settles all routes, once for each state of the services and their statuses. */
+/**
+ * Returns a function that decides which service gets each contested route. It caches its result until a service or a
+ * status changes.
+ */
 function routeSettler(clusterId: string): (mirror: Mirror) => ReturnType<typeof settleRoutes> {
   const prefix = prefixOf(clusterId, 'service-status');
   let last: { kvs: KeyValue[]; settled: ReturnType<typeof settleRoutes> } | undefined;
@@ -74,8 +77,9 @@ function routeSettler(clusterId: string): (mirror: Mirror) => ReturnType<typeof 
 }
 
 /**
- * Adds the state of a service's routes to the progress of its instances. `leaving`: services whose HTTP routes it will
- * get later.
+ * Returns a check that refines the progress of a service's instances by its routes: failed if a route is refused or no
+ * node has the role ingress, waiting until all ingress nodes serve them, and otherwise unchanged. `leaving`: services
+ * that are being removed, so a conflict with their HTTP routes does not count.
  */
 export function routeChecker(
   clusterId: string,
@@ -83,8 +87,8 @@ export function routeChecker(
 ): (mirror: Mirror, service: string, progress: Progress) => Progress {
   const settle = routeSettler(clusterId);
   return (mirror, service, progress) => {
-    const own = mirroredEntry(clusterId, mirror, 'service', service);
-    if (!own?.record.routes?.length) return progress;
+    const serviceEntry = mirroredEntry(clusterId, mirror, 'service', service);
+    if (!serviceEntry?.record.routes?.length) return progress;
     const edit = editCommand('service', service);
     const conditions = mirroredEntry(clusterId, mirror, 'service-status', service)?.record.conditions;
     const { claims, conflicts } = settle(mirror);
@@ -98,45 +102,46 @@ export function routeChecker(
       const found = conditions?.find(({ reason }) => reason === code);
       if (found) return { state: 'failed', text: found.message, ...adviceFields(adviceOn(code, { edit })) };
     }
-    // A policy may follow its service.
-    const refused = conditions?.find(({ reason }) => reason === 'auth_refused');
-    if (refused)
+    // This is no failure yet: the policy that allows forward_auth may be applied after the service.
+    const authRefusal = conditions?.find(({ reason }) => reason === 'auth_refused');
+    if (authRefusal)
       return {
         state: 'waiting',
-        text: `${progress.text}: ${refused.message}`,
+        text: `${progress.text}: ${authRefusal.message}`,
         ...adviceFields(adviceOn('auth_refused')),
       };
-    const ingress = ingressOf(clusterId, mirror);
+    const ingress = liveIngressNodes(clusterId, mirror);
     const serving = ingress.map(({ node }) => node);
-    const streams = streamStates(own.record, serving, conditions);
-    const taken = streams.refused.find(({ type }) => type === 'route_conflict');
-    if (taken)
+    const streams = streamStates(serviceEntry.record, serving, conditions);
+    const portConflict = streams.refused.find(({ type }) => type === 'route_conflict');
+    if (portConflict)
       return {
         state: 'failed',
-        text: `has no route: ${taken.message}`,
-        ...adviceFields(adviceOn(taken.type, { edit })),
+        text: `has no route: ${portConflict.message}`,
+        ...adviceFields(adviceOn(portConflict.type, { edit })),
       };
     const ownClaims = claims.filter((claim) => claim.service === service);
     const fault = routeFault(clusterId, mirror, service);
-    const failing = fault && {
+    const faultProblem = fault && {
       text: fault.message,
       ...adviceFields(adviceOn(fault.reason, { node: fault.node }, fault.details)),
     };
-    const missing = missingRoute(ownClaims, ingress) ?? missingStream(streams) ?? failing;
-    if (!missing) return progress;
+    const obstacle = missingRoute(ownClaims, ingress) ?? missingStream(streams) ?? faultProblem;
+    if (!obstacle) return progress;
     // An unreadable record may have the role.
-    const mayServe = [...mirror.entries(prefixOf(clusterId, 'node'))].some((kv) => {
+    const mayHaveIngressNode = [...mirror.entries(prefixOf(clusterId, 'node'))].some((kv) => {
       const node = parseRecord(clusterId, 'node', kv);
       return !node || node.roles?.includes(ingressRole);
     });
     return {
-      state: mayServe ? 'waiting' : 'failed',
-      text: `${progress.text}: ${missing.text}`,
-      ...adviceFields(adviceIn(missing)),
+      state: mayHaveIngressNode ? 'waiting' : 'failed',
+      text: `${progress.text}: ${obstacle.text}`,
+      ...adviceFields(adviceIn(obstacle)),
     };
   };
 }
 
+/** Returns why the first refused or unserved TCP or UDP route is closed, with advice; undefined if all are served. */
 function missingStream({
   missing,
   refused,
@@ -188,6 +193,7 @@ function missingRoute(
   return undefined;
 }
 
+/** Checks whether a route in a node's table is open, has these options, and knows the address of its `forward_auth`. */
 function isInEffect(route: TableRoute, options: RouteOptions): boolean {
   return (
     !route.closed && sameJson(routeOptionsOf(route), options) && (!route.forward_auth || route.auth_addr !== undefined)

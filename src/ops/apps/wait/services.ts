@@ -46,33 +46,38 @@ export function waitServices(
 }
 
 /**
- * Returns the rows of `waitServices`, for operations that also wait for other things. `leaving`: as for `routeChecker`.
+ * Returns a progress row for each service, and the store prefixes to watch. A row that still waits fails early if its
+ * image or its data is missing, or its app does not start or keeps crashing. `leaving`: services that are being
+ * removed, whose routes are no conflict.
  */
 export function serviceRows({ clusterId }: OpContext, targets: readonly Target[], leaving?: readonly string[]): Rows {
-  const routes = routeChecker(clusterId, leaving);
+  const checkRoutes = routeChecker(clusterId, leaving);
   const byService = new Map(targets.map((target) => [target.service, target]));
   const names = new Set(byService.keys());
   const rows = [...byService.values()].map((target) => {
     const { service } = target;
-    const crashLoop = crashLoopChecker(clusterId, service, names);
+    const checkCrashLoop = crashLoopChecker(clusterId, service, names);
     const checkStarts = startChecker();
     const checkImage = imageChecker(clusterId, service);
     const evaluate = (mirror: Mirror): Progress => {
       const observed = observe(clusterId, mirror, service);
       const { instances, status } = observed;
-      const isSeen = status !== undefined && status.observed_mod_revision >= target.modRevision;
-      const isAwaited = ({ revision }: ServiceInstance): boolean => isSeen && revision === status.revision;
-      const unstarted = checkStarts(instances, isAwaited) ?? missingData(clusterId, mirror, instances, isAwaited);
+      const isStatusCurrent = status !== undefined && status.observed_mod_revision >= target.modRevision;
+      const isAwaited = ({ revision }: ServiceInstance): boolean => isStatusCurrent && revision === status.revision;
+      const startFailure = checkStarts(instances, isAwaited) ?? missingData(clusterId, mirror, instances, isAwaited);
       const progress =
         missingGrant(clusterId, mirror, service) ??
         withSchedule(clusterId, mirror, service, progressOf(target, observed));
       const imageFailure = checkImage(mirror);
-      const withoutImage = missingLogin(clusterId, mirror, service) ?? imageFailure;
+      const loginOrImageFailure = missingLogin(clusterId, mirror, service) ?? imageFailure;
       const failure =
         progress.state === 'waiting' &&
-        (withoutImage ?? unstarted ?? crashLoop(mirror) ?? failedVerify(clusterId, mirror, service, names));
+        (loginOrImageFailure ??
+          startFailure ??
+          checkCrashLoop(mirror) ??
+          failedVerify(clusterId, mirror, service, names));
       if (failure) return failure;
-      return progress.state === 'failed' ? progress : routes(mirror, service, progress);
+      return progress.state === 'failed' ? progress : checkRoutes(mirror, service, progress);
     };
     return { name: service, about: service, service, evaluate };
   });
@@ -99,9 +104,10 @@ function withSchedule(clusterId: string, mirror: Mirror, name: string, progress:
  * Says what keeps a service from becoming ready; undefined if its current status and the ingress nodes name nothing.
  */
 export function describeObstacle(clusterId: string, mirror: Mirror, name: string): string | undefined {
-  const { instances, service = Infinity, status } = observe(clusterId, mirror, name);
-  const [first = routeFault(clusterId, mirror, name)] =
-    status && status.observed_mod_revision >= service ? obstaclesOf(name, status, instances) : [];
+  const { instances, service: serviceModRevision = Infinity, status } = observe(clusterId, mirror, name);
+  const isStatusCurrent = status && status.observed_mod_revision >= serviceModRevision;
+  const obstacles = isStatusCurrent ? obstaclesOf(name, status, instances) : [];
+  const first = obstacles[0] ?? routeFault(clusterId, mirror, name);
   return first && `${name}: ${first.reason}: ${first.message}`;
 }
 
@@ -158,6 +164,7 @@ function neededRecords(
     .map((entry) => recordsOf(clusterId, mirror, entry));
 }
 
+/** Returns a service with its instances, and with its status unless that is older than the service's record. */
 function recordsOf(clusterId: string, mirror: Mirror, { modRevision, record }: Entry<Service>): ServiceRecords {
   const { instances, status } = observe(clusterId, mirror, record.name);
   return {
@@ -189,20 +196,21 @@ export function waitGone(
 
 /** Reads what a wait needs to know about a service from the mirror. */
 function observe(clusterId: string, mirror: Mirror, service: string): Observed {
-  const record = mirror.get(keyOf(clusterId, 'service', service));
+  const storedService = mirror.get(keyOf(clusterId, 'service', service));
   const desired = mirroredEntry(clusterId, mirror, 'service', service)?.record;
-  const kvs = [...mirror.entries(prefixOf(clusterId, 'instance', service))];
+  const storedInstances = [...mirror.entries(prefixOf(clusterId, 'instance', service))];
   const instances = mirroredEntries(clusterId, mirror, 'instance', service).map((entry) => entry.record);
   const replicas = desired?.run && requestedReplicas(desired);
   return {
-    service: record?.modRevision,
+    service: storedService?.modRevision,
     isJob: desired?.kind === 'job',
     isUnmanaged: desired !== undefined && !desired.run,
     ...(replicas !== undefined && { replicas }),
+    // The versions of the secrets that are replaced without a restart.
     versions: (desired?.run?.secrets ?? []).flatMap((use) => (isReplacedInPlace(use) && use.version) || []),
     status: mirroredEntry(clusterId, mirror, 'service-status', service)?.record,
     instances,
-    unreadable: kvs.length - instances.length,
+    unreadable: storedInstances.length - instances.length,
     other: (name) => observe(clusterId, mirror, name),
   };
 }

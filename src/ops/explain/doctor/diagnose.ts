@@ -47,33 +47,44 @@ const noMachine: LocalFacts = {
  */
 export async function diagnoseCluster(
   context: DoctorContext,
-  { topics: requested = [], nodes }: { topics?: readonly Topic[]; nodes?: readonly string[] | undefined },
+  { topics: requestedTopics = [], nodes }: { topics?: readonly Topic[]; nodes?: readonly string[] | undefined },
 ): Promise<Finding[]> {
-  const unknown = requested.find((topic) => !topics.includes(topic));
+  const unknown = requestedTopics.find((topic) => !topics.includes(topic));
   if (unknown !== undefined)
     throw new PhotonError('invalid_argument', `${JSON.stringify(unknown)} is not a topic`, {
       expected: `one of ${topics.join(', ')}`,
     });
-  if (nodes && !requested.some((topic) => topic === 'network' || topic === 'os'))
+  if (nodes && !requestedTopics.some((topic) => topic === 'network' || topic === 'os'))
     throw new PhotonError('invalid_argument', 'only the topics network and os take nodes');
-  const named = nodes && [...new Set(nodes.map((node) => idOf('node', node)))];
-  for (const node of named ?? []) await readValid(context, 'node', [node]);
+  const namedNodes = nodes && [...new Set(nodes.map((node) => idOf('node', node)))];
+  for (const node of namedNodes ?? []) await readValid(context, 'node', [node]);
   const { isOwn, ...machine } = context.local ?? noMachine;
-  const store = await gatherStore(context, isKnown(machine.agent) ? machine.agent.value.nodeId : undefined);
-  const ingress = requested.includes('ingress') && {
-    ingress: await gatherIngress(context, store.nodes, context.fetchRoute),
-    floatingAnswer: context.fetchRoute && (await askFloatingAddress(store, context.fetchRoute)),
+  const storeFacts = await gatherStore(context, isKnown(machine.agent) ? machine.agent.value.nodeId : undefined);
+  const ingressFacts = requestedTopics.includes('ingress') && {
+    ingress: await gatherIngress(context, storeFacts.nodes, context.fetchRoute),
+    floatingAnswer: context.fetchRoute && (await askFloatingAddress(storeFacts, context.fetchRoute)),
   };
-  const pairs = requested.includes('network') && { pairs: await askAgents(context, store.nodes, named, tryPairs) };
-  const systems = requested.includes('os') && { systems: await askAgents(context, store.nodes, named, readSystems) };
+  const networkFacts = requestedTopics.includes('network') && {
+    pairs: await askAgents(context, storeFacts.nodes, namedNodes, tryPairs),
+  };
+  const osFacts = requestedTopics.includes('os') && {
+    systems: await askAgents(context, storeFacts.nodes, namedNodes, readSystems),
+  };
   const asksMembers =
-    requested.length === 0 || requested.some((topic) => topic === 'store' || topic === 'availability');
+    requestedTopics.length === 0 || requestedTopics.some((topic) => topic === 'store' || topic === 'availability');
   const voters = asksMembers ? await inspectStore(context, (inspector) => inspector.voters()) : undefined;
-  const asked = requested.length > 0 ? requested : defaultTopics(voters);
-  const points = asked.includes('availability') &&
-    !store.isNode && { singlePoints: await known(() => readSinglePoints(context, voters)) };
-  const facts = { nowMs: context.clock.now(), ...machine, ...ingress, ...pairs, ...systems, ...points };
-  return diagnose({ ...facts, store: { ...store, isOwn, voters } }, asked);
+  const topicsToCheck = requestedTopics.length > 0 ? requestedTopics : defaultTopics(voters);
+  const singlePointFacts = topicsToCheck.includes('availability') &&
+    !storeFacts.isNode && { singlePoints: await known(() => readSinglePoints(context, voters)) };
+  const facts = {
+    nowMs: context.clock.now(),
+    ...machine,
+    ...ingressFacts,
+    ...networkFacts,
+    ...osFacts,
+    ...singlePointFacts,
+  };
+  return diagnose({ ...facts, store: { ...storeFacts, isOwn, voters } }, topicsToCheck);
 }
 
 /** Runs `ask` for the named nodes, or for all. The result is unknown if this connection can't reach agents. */
@@ -107,44 +118,45 @@ async function gatherIngress(
 }
 
 /**
- * Reads each kind separately, because nodes and operators have different permissions. `nodeId`: the node of the
- * caller's machine.
+ * Reads the records and the store's state for the diagnosis. Each kind is read separately, and is marked as unknown if
+ * that fails, because nodes and operators have different permissions. `nodeId`: the node of the caller's machine.
  */
 async function gatherStore(context: OpContext, nodeId: string | undefined): Promise<Omit<StoreFacts, 'isOwn'>> {
-  const broken: string[] = [];
+  const invalidKeys: string[] = [];
   const access = inspectStore(context, (store) => store.state());
   const operators = inspectStore(context, (store) => store.operators(context.operator));
   const masterKeys = known(() => recordOf(context, 'master-keys'));
-  const all = <K extends Kind>(kind: K, ...ids: string[]): Promise<Known<RecordByKind[K][]>> =>
+  const readAll = <K extends Kind>(kind: K, ...ids: string[]): Promise<Known<RecordByKind[K][]>> =>
     known(async () => {
       const found = await listKind(context, kind, ids);
-      for (const entry of found) if (!entry.ok) broken.push(entry.invalid.key);
+      for (const entry of found) if (!entry.ok) invalidKeys.push(entry.invalid.key);
       return recordsIn(found);
     });
-  const backupTargets = all('backup-target');
-  const [meta, format, authorities, revoked, allNodes, controllers, alive, issued, nodeCertificates, everywhere] =
+  const backupTargets = readAll('backup-target');
+  const [meta, format, authorities, revoked, allNodes, controllers, alive, issued, nodeCertificates, allAssignments] =
     await Promise.all([
       known(() => recordOf(context, 'cluster')),
       known(async () => formatOf(await readOne(context, 'cluster', []))),
       known(() => recordOf(context, 'ca')),
-      all('revoked-certificate'),
-      all('node'),
-      all('controller'),
+      readAll('revoked-certificate'),
+      readAll('node'),
+      readAll('controller'),
       known(async () => new Set((await listKind(context, 'liveness')).flatMap((found) => keyIdsOf(found)))),
-      all('issued-certificate'),
-      all('node-certificate'),
-      all('assignment'),
+      readAll('issued-certificate'),
+      readAll('node-certificate'),
+      readAll('assignment'),
     ]);
   // A node may read only its own assignments.
-  const assignments = isKnown(everywhere) || nodeId === undefined ? everywhere : await all('assignment', nodeId);
+  const assignments =
+    isKnown(allAssignments) || nodeId === undefined ? allAssignments : await readAll('assignment', nodeId);
   const assigned = isKnown(assignments)
     ? { value: new Set(assignments.value.map(({ node_id: node, service }) => `${node}/${service}`)) }
     : assignments;
   // Likewise only its own record.
-  const own =
+  const ownNode =
     isKnown(allNodes) || nodeId === undefined ? undefined : await known(() => recordOf(context, 'node', nodeId));
-  const isNode = own !== undefined && isKnown(own);
-  const nodes = isNode ? { value: own.value ? [own.value] : [] } : allNodes;
+  const isNode = ownNode !== undefined && isKnown(ownNode);
+  const nodes = isNode ? { value: ownNode.value ? [ownNode.value] : [] } : allNodes;
   const records = {
     isNode,
     meta,
@@ -156,7 +168,7 @@ async function gatherStore(context: OpContext, nodeId: string | undefined): Prom
     issued,
     nodeCertificates,
     assigned,
-    broken,
+    broken: invalidKeys,
   };
   return {
     ...records,

@@ -22,27 +22,28 @@ export function readSystems(context: AgentsContext, nodes: readonly string[]): P
 }
 
 /**
- * Lets each node connect to the API of its peers, and to the mesh port of one of their instances. Throws `api_denied`.
+ * Lets each live node connect to the API of its peers, and to the mesh port of one of their instances. Returns the
+ * peers and the results by node; those of a node without an agent are unknown. Throws `api_denied`.
  */
 export async function tryPairs(context: AgentsContext, nodes: readonly string[]): Promise<PairFacts> {
   const alive = new Set((await listKind(context, 'liveness')).flatMap(keyIdsOf));
-  const chosen = choosePeers(nodes.filter((node) => alive.has(node)));
-  const names = new Map<string, string>();
+  const peersByNode = choosePeers(nodes.filter((node) => alive.has(node)));
+  const instanceByNode = new Map<string, string>();
   for (const instance of await readRecords(context, 'instance')) {
     if (instance.state === 'ready' && desiredOf(instance) === 'running' && instance.mesh_port !== undefined)
-      names.set(instance.node_id, `${instance.node_id}/${instance.service}/${instance.instance_id}`);
+      instanceByNode.set(instance.node_id, `${instance.node_id}/${instance.service}/${instance.instance_id}`);
   }
-  const answers = await askEach(context, [...chosen.keys()], async (agents, node, signal) => {
-    const peers = (chosen.get(node) ?? []).map((peer) => names.get(peer) ?? peer);
+  const answers = await askEach(context, [...peersByNode.keys()], async (agents, node, signal) => {
+    const peers = (peersByNode.get(node) ?? []).map((peer) => instanceByNode.get(peer) ?? peer);
     return peers.length === 0 ? [] : agents.tryPaths(node, peers, signal);
   });
-  const endpoints = await readEndpoints(context);
+  const wireguardEndpoints = await readEndpoints(context);
   const absent = (node: string): Unknown =>
-    endpoints.has(node)
+    wireguardEndpoints.has(node)
       ? { unknown: `the agent of ${node} does not run, or does not reach the store`, next: checkMeshPath }
       : { unknown: `${node} has no running agent`, next: commandFor('explainSubject', { subject: `node/${node}` }) };
   return new Map(
-    nodes.map((node) => [node, { peers: chosen.get(node) ?? [], paths: answers.get(node) ?? absent(node) }]),
+    nodes.map((node) => [node, { peers: peersByNode.get(node) ?? [], paths: answers.get(node) ?? absent(node) }]),
   );
 }
 

@@ -48,8 +48,8 @@ export async function askFloatingAddress(
   fetchRoute: FetchRoute,
 ): Promise<RouteAnswer | undefined> {
   const address = isKnown(meta) ? floatingAddressOf(meta.value) : undefined;
-  const able = isKnown(nodes) ? nodes.value.filter(mayHold) : [];
-  const port = able.map((node) => ingressPortsOf(node).plain).find((port) => port !== undefined);
+  const possibleHolders = isKnown(nodes) ? nodes.value.filter(mayHold) : [];
+  const port = possibleHolders.map((node) => ingressPortsOf(node).plain).find((port) => port !== undefined);
   if (address === undefined || port === undefined) return undefined;
   return fetchRoute({ address, port, isSecure: false, host: unroutedHost, path: '/' });
 }
@@ -60,17 +60,18 @@ async function askNode(
   { routes }: IngressTable,
   fetchRoute: FetchRoute,
 ): Promise<Pick<IngressFacts, 'answers' | 'unrouted'>> {
-  const { plain, secure } = ingressPortsOf(node);
+  const { plain: httpPort, secure: httpsPort } = ingressPortsOf(node);
   const ask = async (port: number | undefined, host: string, path: string): Promise<RouteAnswer | undefined> =>
-    port === undefined ? undefined : fetchRoute({ address: node.ip, port, isSecure: port === secure, host, path });
-  const unrouted = await ask(plain, unroutedHost, '/');
+    port === undefined ? undefined : fetchRoute({ address: node.ip, port, isSecure: port === httpsPort, host, path });
+  const unrouted = await ask(httpPort, unroutedHost, '/');
   if (unrouted && !isUnrouted(unrouted)) return { unrouted, answers: [] };
   const answers = await new PQueue({ concurrency: 8 }).addAll(
     routes.map(({ host: name, path }) => async () => {
       const host = sampleHostOf(name);
-      const first = await ask(plain, host, path);
-      const needsTls = !first || ('status' in first && first.location === `https://${host}${path}`);
-      return (needsTls ? await ask(secure, host, path) : undefined) ?? first;
+      const httpAnswer = await ask(httpPort, host, path);
+      // Use HTTPS if the node has no HTTP port, or redirects there.
+      const needsTls = !httpAnswer || ('status' in httpAnswer && httpAnswer.location === `https://${host}${path}`);
+      return (needsTls ? await ask(httpsPort, host, path) : undefined) ?? httpAnswer;
     }),
   );
   return { unrouted, answers: answers.filter((answer) => answer !== undefined) };

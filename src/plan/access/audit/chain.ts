@@ -150,37 +150,38 @@ export function verifyChain(
   const findings: Finding[] = [];
   const addFault = (fault: Fault, first: number, last = first): void =>
     void findings.push({ writer, fault, seq: { first, last } });
-  const signed = head && head.writer === writer && isSigned(clusterId, head) ? head : undefined;
-  if (!signed) findings.push({ writer, fault: head ? 'head_forged' : 'head_missing' });
-  const end = signed ? Number(signed.seq) : (records.at(-1)?.seq ?? 0);
-  const start = signed ? Number(signed.first_seq ?? 1) : (records[0]?.seq ?? 1);
-  const seen = Math.max(0, ...witnessed.keys());
-  if (seen > end) addFault('cut_off', end + 1, seen);
+  const signedHead = head && head.writer === writer && isSigned(clusterId, head) ? head : undefined;
+  if (!signedHead) findings.push({ writer, fault: head ? 'head_forged' : 'head_missing' });
+  const end = signedHead ? Number(signedHead.seq) : (records.at(-1)?.seq ?? 0);
+  const start = signedHead ? Number(signedHead.first_seq ?? 1) : (records[0]?.seq ?? 1);
+  const lastWitnessed = Math.max(0, ...witnessed.keys());
+  if (lastWitnessed > end) addFault('cut_off', end + 1, lastWitnessed);
   // Walk back from the signed end: each intact record proves the digest of the previous one.
-  let proven = signed?.sha256;
-  let expected = end;
+  let provenDigest = signedHead?.sha256;
+  let expectedSeq = end;
   for (const { seq, text } of records.toReversed()) {
     if (seq > end || seq < start) {
       addFault('unsigned', seq);
       continue;
     }
-    if (seq < expected) {
-      addFault('removed', seq + 1, expected);
-      proven = undefined;
+    if (seq < expectedSeq) {
+      addFault('removed', seq + 1, expectedSeq);
+      provenDigest = undefined;
     }
-    expected = seq - 1;
+    expectedSeq = seq - 1;
     const digest = sha256Hex(text);
-    const intact = [proven, witnessed.get(seq)].every((proof) => proof === undefined || proof === digest);
-    const stated = read(text);
-    const moved = stated?.seq !== formatSeq(seq);
-    if (!intact || moved) addFault(stated && moved ? 'reordered' : 'changed', seq);
-    proven = moved ? undefined : stated?.previous_sha256;
-    if (proven === noRecord && seq > 1) {
+    const intact = [provenDigest, witnessed.get(seq)].every((proof) => proof === undefined || proof === digest);
+    const parsedRecord = read(text);
+    const isMisplaced = parsedRecord?.seq !== formatSeq(seq);
+    if (!intact || isMisplaced) addFault(parsedRecord && isMisplaced ? 'reordered' : 'changed', seq);
+    provenDigest = isMisplaced ? undefined : parsedRecord?.previous_sha256;
+    // Only the first record of a chain names no previous one.
+    if (provenDigest === noRecord && seq > 1) {
       if (intact) addFault('restarted', seq);
-      proven = undefined;
+      provenDigest = undefined;
     }
   }
-  if (expected >= start) addFault('removed', start, expected);
+  if (expectedSeq >= start) addFault('removed', start, expectedSeq);
   return findings;
 }
 

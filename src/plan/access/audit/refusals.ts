@@ -24,27 +24,29 @@ const subjectFields = {
 };
 
 /**
- * Returns the subject of the audit record; undefined if the failure is no refusal, or only that of a list for viewers.
+ * Returns the subject under which the audit log records a refused operation: what its input names, else `cluster`.
+ * `not_found` counts as a refusal if the subject is hidden from the user. Returns undefined for any other failure, and
+ * for a denied read of a viewer's operation that names no subject.
  */
 export function refusedSubject(
   principal: Principal,
   { code, input, rule }: FailedOperation,
   facts: AccessFacts,
 ): string | undefined {
-  const named = Object.entries(subjectFields).flatMap(([field, kind]) =>
+  const namedSubjects = Object.entries(subjectFields).flatMap(([field, kind]) =>
     [isObject(input) ? input[field] : undefined].flat().flatMap((text) => {
       const name = typeof text === 'string' ? /^(?:service\/)?([\w.-]{1,128})$/.exec(text)?.[1] : undefined;
       return name === undefined ? [] : [{ kind, name }];
     }),
   );
   const scope = stackScopeOf(principal, 'viewer', facts);
-  const isSeen = ({ kind, name }: { kind: string; name: string }): boolean =>
+  const isVisible = ({ kind, name }: { kind: string; name: string }): boolean =>
     roleIn(principal) !== undefined ||
     (kind === 'volume' ? scope.hasVolume(name) : scope.hasStack(name) || scope.hasService(name));
-  const hidden = named.find((subject) => !isSeen(subject));
+  const hiddenSubject = namedSubjects.find((subject) => !isVisible(subject));
   const isDenied = code === 'api_denied' || code === 'store_denied';
   // To the user, the records of other stacks do not exist.
-  const subject = isDenied ? (hidden ?? named[0]) : code === 'not_found' ? hidden : undefined;
+  const subject = isDenied ? (hiddenSubject ?? namedSubjects[0]) : code === 'not_found' ? hiddenSubject : undefined;
   if (subject) return `${subject.kind}/${subject.name}`;
   return isDenied && (rule.changes || rule.role !== 'viewer') ? 'cluster' : undefined;
 }

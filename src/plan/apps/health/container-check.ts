@@ -24,15 +24,16 @@ export function containerCheckOf({
     protocol,
   });
   if (type !== 'command' && type !== 'image') return undefined;
-  const early =
+  const startIntervalS =
     start_interval_s ?? Math.min(interval_s, maxStartIntervalS, Math.max(minStartIntervalS, interval_s / 10));
   const times = { intervalMs: 1000 * interval_s, timeoutMs: 1000 * timeout_s, startPeriodMs: 1000 * start_period_s };
-  return { ...(command && { command }), ...times, startIntervalMs: 1000 * early, retries: unhealthy_after };
+  return { ...(command && { command }), ...times, startIntervalMs: 1000 * startIntervalS, retries: unhealthy_after };
 }
 
 /**
- * Returns the health of an app after this observation. `probed`: the result of the agent's own probes, if there are
- * any.
+ * Returns the health of an app: from Docker's check if its container has one, and else `probed`, the result of the
+ * agent's own probes. While Docker does not respond, or reports `starting` for a run that was ready, the last result
+ * stays.
  */
 export function probeStateOf(
   { assignment, unit: observed, memory }: Pick<LocalInstance, 'assignment' | 'unit' | 'memory'>,
@@ -45,15 +46,15 @@ export function probeStateOf(
   const unit = observed.value;
   if (!unit?.health) return probed;
   const { state, failures, failure } = unit.health;
-  const run = runKey(unit);
-  const before = memory.probe?.unit === run ? memory.probe : firstProbeState(run, false, nowMs);
+  const runId = runKey(unit);
+  const before = memory.probe?.unit === runId ? memory.probe : firstProbeState(runId, false, nowMs);
   const ready =
-    state === 'healthy' || (state === 'starting' && (before.ready || (probed?.unit === run && probed.ready)));
-  const next = { unit: run, ready, probes: before.probes, sinceMs: before.sinceMs, upSinceMs: before.upSinceMs };
-  if (ready) return { ...next, passes: 1, failures: 0 };
+    state === 'healthy' || (state === 'starting' && (before.ready || (probed?.unit === runId && probed.ready)));
+  const common = { unit: runId, ready, probes: before.probes, sinceMs: before.sinceMs, upSinceMs: before.upSinceMs };
+  if (ready) return { ...common, passes: 1, failures: 0 };
   const unreadySinceMs = before.ready ? nowMs : before.unreadySinceMs;
   return {
-    ...next,
+    ...common,
     passes: 0,
     // The container may have another limit than the record.
     failures: state === 'unhealthy' ? Math.max(failures, check.retries) : Math.min(failures, check.retries - 1),

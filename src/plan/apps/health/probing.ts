@@ -89,56 +89,57 @@ export function checkTargetOf(
  * was found.
  */
 export function misplacedListener(port: number, listeners: readonly Listener[]): string | undefined {
-  const seen = listeners.filter(({ address }) => address !== dockerDns);
-  const [first, ...more] = seen.filter((listener) => listener.port === port);
+  const appListeners = listeners.filter(({ address }) => address !== dockerDns);
+  const [first, ...more] = appListeners.filter((listener) => listener.port === port);
   if (first) {
     if ([first, ...more].some(({ address }) => !isLoopback(address))) return undefined;
     return `the app listens on ${hostPort(first.address, port)} in its container, which is unreachable from outside; have it listen on 0.0.0.0`;
   }
-  const others = portsOf(seen);
-  if (others.length === 0) return undefined;
-  return `its container listens on port ${others.join(', ')}, not on ${port}; correct the service's ports, or have the app listen on ${port}`;
+  const otherPorts = portsOf(appListeners);
+  if (otherPorts.length === 0) return undefined;
+  return `its container listens on port ${otherPorts.join(', ')}, not on ${port}; correct the service's ports, or have the app listen on ${port}`;
 }
 
 /**
- * Returns why a process does not listen where it is probed, or undefined. `seen`: listeners of the process and its
+ * Returns why a process does not listen where it is probed, or undefined. `listeners`: listeners of the process and its
  * descendants.
  */
 export function misplacedProcess(
   { addr, isUnit, port }: Pick<ProbeTarget, 'addr' | 'isUnit' | 'port'>,
-  seen: readonly Listener[],
+  listeners: readonly Listener[],
 ): string | undefined {
-  const reached = seen.filter(({ address }) => [addr, '0.0.0.0', '::'].includes(address));
-  if (seen.length === 0 || reached.some((listener) => listener.port === port)) return undefined;
+  const reachable = listeners.filter(({ address }) => [addr, '0.0.0.0', '::'].includes(address));
+  if (listeners.length === 0 || reachable.some((listener) => listener.port === port)) return undefined;
   if (isUnit) {
-    const actual = seen
+    const actual = listeners
       .map((listener) => hostPort(listener.address, listener.port))
       .slice(0, 5)
       .join(', ');
     return `it listens on ${actual}, not on ${hostPort(addr, port)}; correct run.host_port, or the settings of the unit`;
   }
-  const here = seen.find((listener) => listener.port === port);
-  if (here) return `it listens on ${hostPort(here.address, port)}, not on $HOST (${addr}); have it listen on $HOST`;
-  const [fixed, ...more] = portsOf(reached);
+  const onOtherAddress = listeners.find((listener) => listener.port === port);
+  if (onOtherAddress)
+    return `it listens on ${hostPort(onOtherAddress.address, port)}, not on $HOST (${addr}); have it listen on $HOST`;
+  const [actualPort, ...more] = portsOf(reachable);
   const remedy =
-    fixed !== undefined && more.length === 0
-      ? `have it listen on $PORT, or set run.host_port: ${fixed}`
+    actualPort !== undefined && more.length === 0
+      ? `have it listen on $PORT, or set run.host_port: ${actualPort}`
       : 'have it listen on $PORT';
-  return `it listens on ${portsOf(seen).join(', ')}, not on $PORT (${port}); ${remedy}`;
+  return `it listens on ${portsOf(listeners).join(', ')}, not on $PORT (${port}); ${remedy}`;
 }
 
 /**
- * Returns why a container on the host network does not listen where it is probed, or undefined. `seen`: listeners of
+ * Returns why a container on the host network does not listen where it is probed, or undefined. `listeners`: listeners of
  * its processes.
  */
 export function misplacedOnHost(
   { addr, port }: Pick<ProbeTarget, 'addr' | 'port'>,
-  seen: readonly Listener[],
+  listeners: readonly Listener[],
 ): string | undefined {
-  const here = seen.filter((listener) => listener.port === port);
-  const [first] = here;
-  if (!first) return misplacedListener(port, seen);
-  if (here.some(({ address }) => [addr, '0.0.0.0', '::'].includes(address))) return undefined;
+  const onPort = listeners.filter((listener) => listener.port === port);
+  const [first] = onPort;
+  if (!first) return misplacedListener(port, listeners);
+  if (onPort.some(({ address }) => [addr, '0.0.0.0', '::'].includes(address))) return undefined;
   return `it listens on ${hostPort(first.address, port)}, not on ${addr}; have it listen there, or on 0.0.0.0`;
 }
 

@@ -14,7 +14,7 @@ export function firstProbeState(unit: string, ready: boolean, nowMs: number, age
   return { unit, ready, passes: 0, failures: 0, probes: 0, sinceMs: nowMs, upSinceMs: nowMs - ageMs };
 }
 
-function starting(state: ProbeState, health: ResolvedHealth, nowMs: number): boolean {
+function isInStartPeriod(state: ProbeState, health: ResolvedHealth, nowMs: number): boolean {
   const wasReady = state.ready || state.unreadySinceMs !== undefined;
   return !wasReady && nowMs - state.upSinceMs < health.start_period_s * 1000;
 }
@@ -26,20 +26,20 @@ export function afterProbe(
   health: ResolvedHealth,
   nowMs: number,
 ): ProbeState {
-  const { reason: _previous, timeoutMs: _timeout, ...kept } = state;
+  const { reason: _previous, timeoutMs: _timeout, ...withoutLastFailure } = state;
   const probes = state.probes + 1;
   if (result.ok) {
     const passes = state.passes + 1;
     const ready = state.ready || passes >= health.healthy_after;
-    const { unreadySinceMs: _since, ...rest } = kept;
-    return { ...(ready ? rest : kept), probes, passes, failures: 0, ready };
+    const { unreadySinceMs: _since, ...asReady } = withoutLastFailure;
+    return { ...(ready ? asReady : withoutLastFailure), probes, passes, failures: 0, ready };
   }
-  const failures = starting(state, health, nowMs) ? 0 : state.failures + 1;
+  const failures = isInStartPeriod(state, health, nowMs) ? 0 : state.failures + 1;
   const ready = state.ready && failures < health.unhealthy_after;
-  const lost = state.ready && !ready ? { unreadySinceMs: nowMs } : {};
+  const becameUnready = state.ready && !ready ? { unreadySinceMs: nowMs } : {};
   return {
-    ...kept,
-    ...lost,
+    ...withoutLastFailure,
+    ...becameUnready,
     probes,
     passes: 0,
     failures,
@@ -55,7 +55,7 @@ export function afterProbe(
  */
 export function probePauseMs(state: ProbeState, health: ResolvedHealth, nowMs: number): number {
   const intervalMs = health.interval_s * 1000;
-  if (!starting(state, health, nowMs)) return intervalMs;
+  if (!isInStartPeriod(state, health, nowMs)) return intervalMs;
   if (health.start_interval_s !== undefined) return 1000 * health.start_interval_s;
   return Math.min(intervalMs / 10, 25 * 2 ** Math.min(state.probes, 20));
 }

@@ -6,8 +6,8 @@ import { listens, type LocalInstance } from '#plan/core/node/local-instance.ts';
 import { runsDatabaseWithIdentity } from '#plan/volumes/database-detection.ts';
 
 /**
- * Returns the ms until the app has run for `healthy_after` intervals; undefined if it has, or if that does not decide
- * its state.
+ * Returns the ms until an app without a port or a health check counts as ready, which is after it has run for
+ * `healthy_after` intervals. Returns undefined once it has, if it does not run, and for a job or any other app.
  */
 export function settlesInMs(
   { assignment, memory, unit }: Pick<LocalInstance, 'assignment' | 'memory' | 'unit'>,
@@ -32,9 +32,9 @@ export function settlesInMs(
 }
 
 /**
- * Returns the ms until a container of a stack is ready although nothing listens at its main port, 0 from then on;
- * undefined if its check decides. Compose files also declare ports that stay closed, such as that of a debugger. But of
- * the published ones, one must be open.
+ * Returns the ms until a container of a stack counts as ready although nothing listens at its main port, and 0 from
+ * then on: compose files also declare ports that stay closed, such as that of a debugger. Returns undefined if its
+ * check decides, or if it publishes only TCP ports and none of them is open.
  */
 export function mainPortDueInMs(
   { assignment, memory, unit }: Pick<LocalInstance, 'assignment' | 'memory' | 'unit'>,
@@ -42,9 +42,9 @@ export function mainPortDueInMs(
 ): number | undefined {
   const { app, health, mesh, protocol, run } = assignment;
   const { healthy_after: passes, interval_s: intervalS, start_period_s: startS, type } = healthOf({ health, protocol });
-  const found = unit.known ? unit.value : undefined;
-  const isOnlyProbed = mesh.every_port === true && protocol === 'tcp' && type === 'image' && !found?.health;
-  if (!isOnlyProbed || found?.state !== 'running' || found.startedAt === undefined) return undefined;
+  const container = unit.known ? unit.value : undefined;
+  const isOnlyProbed = mesh.every_port === true && protocol === 'tcp' && type === 'image' && !container?.health;
+  if (!isOnlyProbed || container?.state !== 'running' || container.startedAt === undefined) return undefined;
   if (memory.listening?.some((port) => port === app?.container_port)) return undefined;
   const published = run?.publish ?? [];
   // Only TCP ports are observed.
@@ -53,7 +53,8 @@ export function mainPortDueInMs(
     published.every((publication) => publication.protocol !== 'udp' && !memory.listening?.includes(publication.port))
   )
     return undefined;
-  return Math.max(0, found.startedAt + 1000 * (memory.listening ? passes * intervalS : startS) - nowMs);
+  // If another port is open, it waits for `healthy_after` intervals. Otherwise it waits for its start period.
+  return Math.max(0, container.startedAt + 1000 * (memory.listening ? passes * intervalS : startS) - nowMs);
 }
 
 /** Half of a rollout's default deadline. A server behind a wrapper, such as an init process, may never open a port. */

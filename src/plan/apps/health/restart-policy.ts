@@ -6,8 +6,9 @@ import { type InstanceMemory, instanceKey, type NodeSnapshot } from '#plan/core/
 import { runKey } from './readiness-and-crashes.ts';
 
 /**
- * Returns what the agent remembers of an app's exit after this snapshot. `isRestarting`: the agent has stopped it for a
- * restart.
+ * Decides whether an app that has exited stays ended under its `restart_policy`. Returns what the agent remembers:
+ * `endedWith`, the exit code of such an app, and `watch`, which shows that the agent has observed the app, or has to
+ * wait for a running action to decide. `isRestarting`: the agent has stopped it for a restart.
  */
 export function endAfter(
   { busy, ended }: Pick<NodeSnapshot, 'busy' | 'ended'>,
@@ -18,8 +19,8 @@ export function endAfter(
   if (policy === 'always') return {};
   // It has ended with the container that it joined, or has done its work only in that one.
   if (joining?.isLost) return { watch: 'on' };
-  const before = memory.endedWith ?? ended?.[name];
-  const kept = before === undefined ? {} : { endedWith: before };
+  const previousExitCode = memory.endedWith ?? ended?.[name];
+  const kept = previousExitCode === undefined ? {} : { endedWith: previousExitCode };
   if (!observed.known) return kept;
   const unit = observed.value;
   if (!unit) return { ...kept, watch: 'on' };
@@ -27,10 +28,11 @@ export function endAfter(
   const isFinal =
     unit.state === 'exited' && exitCode !== undefined && !unit.error && (exitCode === 0 || policy === 'never');
   if (!isFinal) return { watch: 'on' };
-  if (before !== undefined) return { endedWith: exitCode, watch: 'on' };
-  const isStopped =
+  if (previousExitCode !== undefined) return { endedWith: exitCode, watch: 'on' };
+  const wasStoppedOnPurpose =
     isRestarting || isResting || outage !== 'none' || [memory.halted, memory.crash?.unit].includes(runKey(unit));
-  if (!memory.watch || isStopped) return { watch: 'on' };
+  // An exit from before the first observation may be due to a shutdown of the machine or the engine.
+  if (!memory.watch || wasStoppedOnPurpose) return { watch: 'on' };
   // The running action may have stopped the unit, to replace it.
   return busy.has(instanceKey(name)) ? { watch: 'undecided' } : { endedWith: exitCode, watch: 'on' };
 }

@@ -34,7 +34,11 @@ function unreadyFromMs(probe: ProbeState, startPeriodS: number): number {
   return probe.unreadySinceMs ?? probe.sinceMs + 1000 * startPeriodS;
 }
 
-/** Returns the restart that is due now, or that has begun for this run of the unit and is not complete. */
+/**
+ * Returns the restart that is due, or has begun and is not complete; undefined if there is none. It is due if the app
+ * was not ready for `restart_after_s`, has lost the namespaces that it joins, or must stop because of its database.
+ * `busy`: an action on the instance is running.
+ */
 export function restartAfter(
   work: Pick<LocalInstance, 'assignment' | 'joining' | 'unit' | 'memory'>,
   nowMs: number,
@@ -45,8 +49,8 @@ export function restartAfter(
   const { restarting } = memory;
   if (!unit) return observed.known ? undefined : restarting;
   const begun = restarting?.unit === runKey(unit) ? restarting : undefined;
-  const lost = unit.state === 'running' ? (whyRejoin(work) ?? whyStoppedForDatabase(work)) : undefined;
-  if (lost) return begun ?? { unit: runKey(unit), reason: lost };
+  const stopReason = unit.state === 'running' ? (whyRejoin(work) ?? whyStoppedForDatabase(work)) : undefined;
+  if (stopReason) return begun ?? { unit: runKey(unit), reason: stopReason };
   const dueMs = livenessDueMs(work);
   if (dueMs !== undefined && dueMs <= nowMs) {
     const details = { after_s: assignment.health.restart_after_s ?? 0, problem: memory.probe?.reason };

@@ -25,7 +25,10 @@ export function verifyTargetOf(work: LocalInstance): ProbeTarget | undefined {
   return { type: 'http', ...endpoint, path: verify.path, headers: verify.headers, maxStatus: 499, timeoutMs };
 }
 
-/** Returns the state after one more request. */
+/**
+ * Returns the state of a verify probe after one more request: `passed`, `failing`, or `failed` once it has been failing
+ * for `fails_after_s`. A port that is still closed does not count as failing if the app must pass the probe.
+ */
 export function afterVerify(
   { failingSinceMs }: VerifyState,
   answer: { ok: true } | { ok: false; reason: string; status?: number; timeoutMs?: number },
@@ -36,8 +39,8 @@ export function afterVerify(
 
   const problem = answer.reason;
   // An app that must pass may take until the rollout's deadline to open its port.
-  const isClosed = answer.status === undefined && answer.timeoutMs === undefined;
-  if (isClosed && readyAfter === 'pass' && failingSinceMs === undefined) return { problem };
+  const isPortClosed = answer.status === undefined && answer.timeoutMs === undefined;
+  if (isPortClosed && readyAfter === 'pass' && failingSinceMs === undefined) return { problem };
   if (failsAfterS === undefined) return { result: 'failing', problem };
 
   const sinceMs = failingSinceMs ?? nowMs;

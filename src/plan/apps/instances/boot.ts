@@ -12,16 +12,16 @@ import { isReadyHere } from './report.ts';
 import { type DependencyView, instanceKey, type NodeSnapshot } from '#plan/core/node/snapshot.ts';
 
 /** Services may wait for each other, and before the boot the app also ran without its dependency. */
-const patienceMs = 300_000;
+const maxDependencyWaitMs = 300_000;
 
 /** Returns the services whose records decide whether an instance starts. */
 export function awaitedServices(work: readonly LocalInstance[]): string[] {
   return [
-    ...new Set(work.flatMap((instance) => (isWaiting(instance) ? dependenciesOf(instance.assignment) : []))),
+    ...new Set(work.flatMap((instance) => (awaitsStartAfterBoot(instance) ? dependenciesOf(instance.assignment) : []))),
   ].sort();
 }
 
-function isWaiting(work: LocalInstance): boolean {
+function awaitsStartAfterBoot(work: LocalInstance): boolean {
   return work.isResting === true && work.memory.endedWith === undefined && !isLeaving(work);
 }
 
@@ -43,7 +43,7 @@ export function inBootOrder(
   steps: Steps,
 ): Steps {
   const wait =
-    isWaiting(work) && steps.actions.some(({ kind }) => kind === 'start_unit')
+    awaitsStartAfterBoot(work) && steps.actions.some(({ kind }) => kind === 'start_unit')
       ? dependencyWait(snapshot, all, work)
       : undefined;
   if (!wait) return steps;
@@ -57,7 +57,7 @@ function dependencyWait(
   all: readonly LocalInstance[],
   { assignment, memory }: LocalInstance,
 ): Reason | undefined {
-  if (snapshot.monotonicMs - (memory.restingSinceMs ?? snapshot.monotonicMs) >= patienceMs) return undefined;
+  if (snapshot.monotonicMs - (memory.restingSinceMs ?? snapshot.monotonicMs) >= maxDependencyWaitMs) return undefined;
   const services = dependenciesOf(assignment).filter((service) => !isMet(snapshot, all, assignment, service));
   const problems = services.map(
     (name) => `${name}: ${assignment.after?.includes(name) ? 'it is not ready' : 'it has not started'}`,
@@ -76,20 +76,21 @@ function isMet(
   service: string,
 ): boolean {
   const views = snapshot.trustLevel === 'trusted' ? snapshot.dependencies?.get(service) : [];
+  // The agent has not read the records of this dependency yet.
   if (!views) return false;
   const needsReady = after.includes(service);
   // A job has done its work before the boot.
-  const here = all.filter(
+  const localInstances = all.filter(
     (instance) =>
       instance.assignment.service === service &&
       !instance.assignment.job &&
       !isLeaving(instance) &&
       instance.outage === 'none',
   );
-  const elsewhere = views.filter(
+  const remoteInstances = views.filter(
     ({ record }) => record.node_id !== snapshot.nodeId && !record.job && desiredOf(record) === 'running',
   );
-  const isMetHere = (instance: LocalInstance): boolean => {
+  const isMetLocally = (instance: LocalInstance): boolean => {
     if (instance.memory.endedWith === 0) return true;
     if (!needsReady && driverOf(instance.assignment))
       return instance.unit.known && instance.unit.value?.startedAt !== undefined && !instance.isResting;
@@ -97,12 +98,16 @@ function isMet(
     const record = views.find((view) => view.record.instance_id === instance.assignment.instance_id)?.record;
     return isReadyHere(snapshot, instance) && (!record || record.state === 'ready' || mayAnswer(record));
   };
-  const isMetThere = ({ isReachable, record }: DependencyView): boolean => {
+  const isMetRemotely = ({ isReachable, record }: DependencyView): boolean => {
     if (record.state === 'completed') return true;
     const hasStarted =
       record.started === true &&
       !['node_lost', 'rebooting', 'waiting_for_dependency'].includes(record.reason_code ?? '');
     return isReachable && (record.state === 'ready' || (!needsReady && hasStarted));
   };
-  return here.length + elsewhere.length === 0 || here.some(isMetHere) || elsewhere.some(isMetThere);
+  return (
+    localInstances.length + remoteInstances.length === 0 ||
+    localInstances.some(isMetLocally) ||
+    remoteInstances.some(isMetRemotely)
+  );
 }

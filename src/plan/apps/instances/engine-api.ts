@@ -24,12 +24,12 @@ export function apiMismatchOf(engine: EngineVersion): { message: string; advice:
   const { oldest, newest } = spokenApi;
   const {
     ApiVersion: maxApi = oldest,
-    MinAPIVersion: least = maxApi,
+    MinAPIVersion: minApi = maxApi,
     Version: version = 'of an unknown version',
   } = engine;
-  const message = `Docker ${version} supports the API versions ${least} to ${maxApi}, and PhotonCloud only ${oldest} to ${newest}`;
+  const message = `Docker ${version} supports the API versions ${minApi} to ${maxApi}, and PhotonCloud only ${oldest} to ${newest}`;
   if (!isAtLeast(maxApi, oldest)) return { message, advice: 'install Docker 20.10 or newer' };
-  if (isAtLeast(newest, least)) return undefined;
+  if (isAtLeast(newest, minApi)) return undefined;
   return {
     message,
     advice: `upgrade PhotonCloud, or set DOCKER_MIN_API_VERSION=${newest} in the environment of docker.service`,

@@ -39,20 +39,23 @@ function stoppedAssignment(assignment: Assignment): Assignment {
   };
 }
 
-/** Takes frozen assignments out of the desired state: running ones count as broken, and the others are only stopped. */
+/**
+ * Takes the assignments that the agent has frozen, and so must not act on, out of the desired state. One that should
+ * run is treated like an unreadable record, and keeps its previous version. Any other is reduced to its stop.
+ */
 export function withoutFrozen(desired: DesiredState, frozen: Frozen): DesiredState {
   if (frozen.size === 0) return desired;
   const running = desired.assignments.filter((assignment) => assignment.desired === 'running').map(instanceName);
-  const staying = new Set([...running, ...desired.broken].filter((name) => frozen.has(name)));
+  const leftUntouched = new Set([...running, ...desired.broken].filter((name) => frozen.has(name)));
   const plannable = (assignments: readonly Assignment[]): Assignment[] =>
     assignments
-      .filter((assignment) => !staying.has(instanceName(assignment)))
+      .filter((assignment) => !leftUntouched.has(instanceName(assignment)))
       .map((assignment) => (frozen.has(instanceName(assignment)) ? stoppedAssignment(assignment) : assignment));
   return {
     ...desired,
     assignments: plannable(desired.assignments),
-    leaving: [...plannable(desired.leaving), ...[...staying].flatMap((name) => frozen.get(name)?.previous ?? [])],
-    broken: [...new Set([...desired.broken, ...staying])].sort(),
+    leaving: [...plannable(desired.leaving), ...[...leftUntouched].flatMap((name) => frozen.get(name)?.previous ?? [])],
+    broken: [...new Set([...desired.broken, ...leftUntouched])].sort(),
   };
 }
 

@@ -65,23 +65,23 @@ export interface ServiceParts {
 export function servicePartsOf(context: PlanContext, name: string, minReadyMs: number): ServiceParts {
   const { tables } = context.snapshot;
   const invalid = context.invalid.partsOf.get(name) ?? [];
-  const row = tables.instances.get(name);
-  const assigned = tables.assignments.get(name);
+  const instanceEntries = tables.instances.get(name);
+  const assignments = tables.assignments.get(name);
   const instances: InstanceView[] = [];
-  const shared = { assigned, invalid, minReadyMs, service: tables.services.get(name)?.record };
-  for (const id of row ? [...row.keys()].sort() : []) {
-    const entry = row?.get(id);
+  const shared = { assigned: assignments, invalid, minReadyMs, service: tables.services.get(name)?.record };
+  for (const id of instanceEntries ? [...instanceEntries.keys()].sort() : []) {
+    const entry = instanceEntries?.get(id);
     if (entry) instances.push(viewInstance(context, entry, shared));
   }
   const broken = invalid.filter((record) => record.kind === 'instance');
   const orphans: Entry<Assignment>[] = [];
-  const claimed = instances.filter((view) => view.assignment);
-  if (assigned && claimed.length < assigned.size) {
-    const known = new Set(claimed.map((view) => view.assignment));
+  const withAssignment = instances.filter((view) => view.assignment);
+  if (assignments && withAssignment.length < assignments.size) {
+    const usedAssignments = new Set(withAssignment.map((view) => view.assignment));
     const unreadable = new Set(broken.map((record) => record.ids['instance_id']));
-    for (const key of [...assigned.keys()].sort()) {
-      const entry = assigned.get(key);
-      if (entry && !known.has(entry) && !unreadable.has(entry.record.instance_id)) orphans.push(entry);
+    for (const key of [...assignments.keys()].sort()) {
+      const entry = assignments.get(key);
+      if (entry && !usedAssignments.has(entry) && !unreadable.has(entry.record.instance_id)) orphans.push(entry);
     }
   }
   return { name, instances, orphans, broken };

@@ -20,20 +20,24 @@ interface Local {
 const unitOf = ({ unit }: Local): Unit | undefined => (unit.known ? unit.value : undefined);
 
 /**
- * Adds `joining` to the instances with `run.join`, and a refusal to those that must wait. `isGranted`: whether an
- * instance needs a grant.
+ * Adds `joining` to each instance with `run.join`: the container whose namespaces it joins, and whether it has lost its
+ * present ones. An instance that has no such container gets a refusal, and waits.
  */
-export function withJoins<One extends Local>(work: One[], nowMs: number, isGranted: (instance: One) => boolean): One[] {
+export function withJoins<One extends Local>(
+  work: One[],
+  nowMs: number,
+  needsGrant: (instance: One) => boolean,
+): One[] {
   return work.map((instance) => {
     const join = instance.assignment.run?.join;
     if (!join || !instance.unit.known) return instance;
-    const found =
-      (isGranted(instance) && intruderBeside(instance, work, nowMs)) || joinTargetOf(instance, join.service, work);
-    const isLost = hasLost(instance, work, nowMs);
-    if (typeof found !== 'string') return { ...instance, joining: { target: found, isLost } };
+    const targetOrProblem =
+      (needsGrant(instance) && findIntruder(instance, work, nowMs)) || joinTargetOf(instance, join.service, work);
+    const isLost = hasLostNamespaces(instance, work, nowMs);
+    if (typeof targetOrProblem !== 'string') return { ...instance, joining: { target: targetOrProblem, isLost } };
     // As `Local`: the compiler cannot intersect all reasons with all reasons.
     const local: Local = instance;
-    const refusal = local.refusal ?? reasonOf('join_waits', { service: join.service, problem: found });
+    const refusal = local.refusal ?? reasonOf('join_waits', { service: join.service, problem: targetOrProblem });
     return { ...local, joining: { isLost }, refusal } as One;
   });
 }
@@ -41,32 +45,33 @@ export function withJoins<One extends Local>(work: One[], nowMs: number, isGrant
 /** Returns the container that an instance joins, or a text that says why there is none. */
 function joinTargetOf(joiner: Local, service: string, work: readonly Local[]): Unit | string {
   const { run = {}, stack } = joiner.assignment;
-  const isJoined = (instance: Local): number => Number(unitOf(instance)?.id === unitOf(joiner)?.joined);
-  const [found] = work
+  const isAlreadyJoined = (instance: Local): number => Number(unitOf(instance)?.id === unitOf(joiner)?.joined);
+  const [target] = work
     .filter(
       ({ assignment, origin }) =>
         assignment.service === service && assignment.desired === 'running' && origin !== 'leaving',
     )
     .filter((instance) => unitOf(instance)?.state === 'running')
-    .sort((a, b) => isJoined(b) - isJoined(a) || (a.assignment.slot ?? 0) - (b.assignment.slot ?? 0));
-  const unit = found && unitOf(found);
-  const other = found?.assignment.run ?? {};
-  if (!found || !unit) return 'it has no running container on this node';
-  if (stack === undefined || found.assignment.stack !== stack) return 'it belongs to another stack';
-  if (found.refusal?.code === 'grant_missing') return 'no grant covers it';
-  if (run.join?.pid && other.pid === 'host') return "it is among the machine's processes; use pid host instead";
+    .sort((a, b) => isAlreadyJoined(b) - isAlreadyJoined(a) || (a.assignment.slot ?? 0) - (b.assignment.slot ?? 0));
+  const unit = target && unitOf(target);
+  const targetRun = target?.assignment.run ?? {};
+  if (!target || !unit) return 'it has no running container on this node';
+  if (stack === undefined || target.assignment.stack !== stack) return 'it belongs to another stack';
+  if (target.refusal?.code === 'grant_missing') return 'no grant covers it';
+  if (run.join?.pid && targetRun.pid === 'host') return "it is among the machine's processes; use pid host instead";
   if (!run.join?.network) return unit;
-  if (other.network === 'host') return 'it is on the host network; use network host instead';
+  if (targetRun.network === 'host') return 'it is on the host network; use network host instead';
   // Docker would mount its file writable, also a file of the machine.
-  const file = networkFilesOf(other).find((path) => !networkFilesOf(run).includes(path));
+  const file = networkFilesOf(targetRun).find((path) => !networkFilesOf(run).includes(path));
   return file === undefined ? unit : `it mounts its own ${file}; mount one here too`;
 }
 
 /**
- * Names a container that must stop first: one that lost its right to shared namespaces reaches new processes there for
- * up to an hour.
+ * Returns a message that names a container which must stop before the joiner starts; undefined if there is none. Such a
+ * container still runs in shared namespaces although it has lost its right to them, and could reach new processes there
+ * for up to an hour.
  */
-function intruderBeside(joiner: Local, work: readonly Local[], nowMs: number): string | undefined {
+function findIntruder(joiner: Local, work: readonly Local[], nowMs: number): string | undefined {
   const { stack } = joiner.assignment;
   const found = work.find((instance) => {
     const unit = unitOf(instance);
@@ -78,16 +83,19 @@ function intruderBeside(joiner: Local, work: readonly Local[], nowMs: number): s
     )
       return false;
     return (
-      instance.refusal?.code === 'grant_missing' || !instance.assignment.run?.join || hasLost(instance, work, nowMs)
+      instance.refusal?.code === 'grant_missing' ||
+      !instance.assignment.run?.join ||
+      hasLostNamespaces(instance, work, nowMs)
     );
   });
   return found && `${found.assignment.instance_id} must stop first`;
 }
 
-function hasLost(joiner: Local, work: readonly Local[], nowMs: number): boolean {
+/** Checks whether the container that an instance has joined no longer runs, or has restarted since. */
+function hasLostNamespaces(joiner: Local, work: readonly Local[], nowMs: number): boolean {
   const { joined, startedAt } = unitOf(joiner) ?? {};
   if (joined === undefined || startedAt === undefined) return false;
-  const { startedAt: since = 0, state } = work.map(unitOf).find((unit) => unit?.id === joined) ?? {};
+  const { startedAt: targetStartedAt = 0, state } = work.map(unitOf).find((unit) => unit?.id === joined) ?? {};
   // A start in the future means that the clock was set back: each restart would seem too early again.
-  return state !== 'running' || (since > startedAt && since <= nowMs);
+  return state !== 'running' || (targetStartedAt > startedAt && targetStartedAt <= nowMs);
 }

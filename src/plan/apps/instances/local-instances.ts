@@ -90,58 +90,64 @@ function takenGateway({ networks }: NodeSnapshot, { run }: Assignment): Reason |
 }
 
 /**
- * Checks an assignment against the node's policy, grants, ports and marks. A refused one is returned without its
- * forbidden ports.
+ * Checks an assignment against the node's policy, its grant, the ports of the cluster, and the marks on its volumes.
+ * Returns it with the first refusal, if any. A refused one loses its upstreams on forbidden ports and, if the agent
+ * does not run it, the address of its app.
  */
 function admitted(snapshot: NodeSnapshot, assignment: Assignment): Pick<LocalInstance, 'assignment' | 'refusal'> {
-  const refused = assignmentRefusal(snapshot.policy, assignment);
+  const policyRefusal = assignmentRefusal(snapshot.policy, assignment);
   const port = portNeededByCluster(snapshot, assignment);
   const problem = port && `port ${port} belongs to a program of the cluster: ${snapshot.ownPorts?.get(port)}`;
-  const taken = problem ? reasonOf('port_taken', { port, problem }) : undefined;
-  const refusal = refused
-    ? reasonOf('policy_refused', refused)
+  const portRefusal = problem ? reasonOf('port_taken', { port, problem }) : undefined;
+  const refusal = policyRefusal
+    ? reasonOf('policy_refused', policyRefusal)
     : (whyUngranted(snapshot, assignment) ??
-      taken ??
+      portRefusal ??
       takenGateway(snapshot, assignment) ??
       whyMarked(snapshot, assignment));
   if (!refusal) return { assignment };
-  const isClosed = (port: number): boolean =>
+  const isForbidden = (port: number): boolean =>
     snapshot.ownPorts?.has(port) === true || assignment.host_access?.includes(`loopback:${port}`) === true;
   const { upstreams = [] } = assignment.mesh;
-  const open = upstreams.filter(({ bind }) => !isClosed(bind));
+  const allowedUpstreams = upstreams.filter(({ bind }) => !isForbidden(bind));
   const limited =
-    open.length < upstreams.length ? { ...assignment, mesh: { ...assignment.mesh, upstreams: open } } : assignment;
-  const { app: _app, ...unreached } = limited;
-  return { assignment: assignment.managed ? limited : unreached, refusal };
-}
-
-/** Checks whether an app has not run since the boot. `run`: see `DesiredState.resting`. */
-function isResting(run: string | null | undefined, observed: LocalInstance['unit']): boolean {
-  const unit = observed.known ? observed.value : undefined;
-  if (run === undefined || unit?.state === 'running') return false;
-  return unit?.state !== 'exited' || run === null || run === runKey(unit);
+    allowedUpstreams.length < upstreams.length
+      ? { ...assignment, mesh: { ...assignment.mesh, upstreams: allowedUpstreams } }
+      : assignment;
+  const { app: _app, ...withoutApp } = limited;
+  return { assignment: assignment.managed ? limited : withoutApp, refusal };
 }
 
 /**
- * Orders a shutdown: an instance serves until the apps of this node that depend on it have exited. Those of a cycle
- * stop together.
+ * Checks whether an app has not run since the boot. `lastRun`: the key of its last run before the boot; null if its
+ * unit has not been observed yet, and undefined if the app is not listed as resting.
+ */
+function isResting(lastRun: string | null | undefined, observed: LocalInstance['unit']): boolean {
+  const unit = observed.known ? observed.value : undefined;
+  if (lastRun === undefined || unit?.state === 'running') return false;
+  return unit?.state !== 'exited' || lastRun === null || lastRun === runKey(unit);
+}
+
+/**
+ * Returns the instances with their step in a shutdown, in `outage`: `stay` while a running app of this node depends on
+ * the instance, and otherwise `stop`. The apps of a dependency cycle stop together.
  */
 function inShutdown(snapshot: NodeSnapshot, work: readonly LocalInstance[]): LocalInstance[] {
   const byService = Map.groupBy(work, ({ assignment }) => assignment.service);
-  const neededBy = (service: string): Set<string> => {
+  const allDependenciesOf = (service: string): Set<string> => {
     const needed = new Set([service]);
     for (const name of needed)
       for (const instance of byService.get(name) ?? [])
         for (const next of dependenciesOf(instance.assignment)) needed.add(next);
     return needed;
   };
-  const needs = new Map([...byService.keys()].map((service) => [service, neededBy(service)]));
-  const runs = ({ name, unit }: LocalInstance): boolean =>
+  const needs = new Map([...byService.keys()].map((service) => [service, allDependenciesOf(service)]));
+  const isRunning = ({ name, unit }: LocalInstance): boolean =>
     unit.known && unit.value?.state === 'running' && !hasFailedToStop(snapshot, instanceKey(name));
-  const running = work.filter(runs).map(({ assignment }) => assignment.service);
+  const runningServices = work.filter(isRunning).map(({ assignment }) => assignment.service);
   return work.map((instance) => {
     const { desired, service } = instance.assignment;
-    const isNeeded = running.some((other) => needs.get(other)?.has(service) && !needs.get(service)?.has(other));
+    const isNeeded = runningServices.some((other) => needs.get(other)?.has(service) && !needs.get(service)?.has(other));
     const stays = isNeeded && desired === 'running' && instance.origin !== 'leaving' && instance.outage !== 'stop';
     return { ...instance, outage: stays ? 'stay' : 'stop' };
   });
@@ -155,8 +161,8 @@ export function localInstancesOf(snapshot: NodeSnapshot): LocalInstance[] {
     const outage = outageOf(snapshot, assignment);
     const memory = snapshot.memory.get(name) ?? {};
     const unit = unitOf(snapshot, assignment);
-    const rest = isResting(snapshot.resting?.[name], unit) && { isResting: true as const };
-    work.set(name, { name, origin, unit, memory, outage, ...rest, ...admitted(snapshot, assignment) });
+    const restingField = isResting(snapshot.resting?.[name], unit) && { isResting: true as const };
+    work.set(name, { name, origin, unit, memory, outage, ...restingField, ...admitted(snapshot, assignment) });
   };
   for (const assignment of snapshot.assignments) add(assignment, 'assigned');
   for (const assignment of snapshot.leaving)
@@ -168,8 +174,8 @@ export function localInstancesOf(snapshot: NodeSnapshot): LocalInstance[] {
       if (snapshot.broken.has(name) || isOnTrial(unit.labels.service, snapshot.nowMs)) continue;
       const owner = work.get(name);
       // A unit of the wrong driver must go, like a unit without an assignment.
-      const stray = owner !== undefined && driverOf(owner.assignment) !== driver;
-      add(orphanAssignment(unit, driver, snapshot.nodeId), 'leaving', stray ? `${name}@${driver}` : name);
+      const hasWrongDriver = owner !== undefined && driverOf(owner.assignment) !== driver;
+      add(orphanAssignment(unit, driver, snapshot.nodeId), 'leaving', hasWrongDriver ? `${name}@${driver}` : name);
     }
   }
   const sorted = [...work.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
@@ -188,7 +194,7 @@ export function mayRun(
   return !unit.known || unit.value?.state === 'running' || busy.has(instanceKey(name));
 }
 
-/** Returns the instances that may run with a copy. */
+/** Returns the names of the instances that may be running and use this node's copy of the volume `source`. */
 export function instancesUsing(
   snapshot: Pick<NodeSnapshot, 'busy'>,
   work: readonly LocalInstance[],

@@ -70,8 +70,8 @@ export function oomScoresOf({ apps, machine }: MemoryCensus): number[] {
   return apps.map(({ ageMs, hasLimit, largestProcessBytes, service }) => {
     const countedBytes = (totals.get(service) ?? 0) / (hasLimit ? 2 : 1);
     const score = baseScore + Math.round((maxScore * (countedBytes - largestProcessBytes)) / machine.totalBytes);
-    const least = ageMs < youngMs && !hasLimit ? initialOomScore : minOomScore;
-    return Math.min(maxScore, Math.max(least, score));
+    const minScore = ageMs < youngMs && !hasLimit ? initialOomScore : minOomScore;
+    return Math.min(maxScore, Math.max(minScore, score));
   });
 }
 
@@ -118,8 +118,9 @@ export function fullerCensus(before: MemoryCensus, after: MemoryCensus): MemoryC
 }
 
 /**
- * Returns the shortage after a kill. `killed`: an app without a limit that the kernel has ended, perhaps before any
- * census saw it grow. The words stay while the culprit does, so that not each kill changes the node's record.
+ * Returns the memory shortage after the kernel has killed a process, with its culprit: the service that uses the most
+ * memory. If the census shows no shortage, the culprit is `killed`, an app without a limit that may have grown
+ * unmeasured. The reason stays while the culprit does, so that not each kill changes the node's record.
  */
 export function shortageAfterKill(
   before: Shortage | undefined,
@@ -129,13 +130,13 @@ export function shortageAfterKill(
 ): Shortage {
   const appBytes = apps.reduce((sum, { bytes }) => sum + bytes, 0);
   const otherBytes = Math.max(0, machine.totalBytes - machine.availableBytes - appBytes);
-  const largest = [...bytesByService(apps), [otherPrograms, otherBytes] as const].sort(([, a], [, b]) => b - a);
-  const unseen = isShort(machine) ? undefined : killed;
-  const culprit = unseen ?? apps.find(({ service }) => service === largest[0]?.[0]);
+  const largestFirst = [...bytesByService(apps), [otherPrograms, otherBytes] as const].sort(([, a], [, b]) => b - a);
+  const unmeasuredCulprit = isShort(machine) ? undefined : killed;
+  const culprit = unmeasuredCulprit ?? apps.find(({ service }) => service === largestFirst[0]?.[0]);
   if (before && before.culprit?.service === culprit?.service) return { ...before, culprit, atMs: nowMs };
 
-  const users = largest.slice(0, maxUsers).map(([name, bytes]) => `${name} (${bytesText(bytes)})`);
-  return { atMs: nowMs, culprit, reason: reasonOf('memory_exhausted', { users, killed: unseen?.service }) };
+  const users = largestFirst.slice(0, maxUsers).map(([name, bytes]) => `${name} (${bytesText(bytes)})`);
+  return { atMs: nowMs, culprit, reason: reasonOf('memory_exhausted', { users, killed: unmeasuredCulprit?.service }) };
 }
 
 /**

@@ -76,9 +76,9 @@ export function dueInMs(work: LocalInstance, monotonicMs: number): number | unde
     // An overdue step is already in the plan, or waits for something other than time.
     return leftMs > 0 ? leftMs : undefined;
   }
-  const since = work.memory.drainingSinceMs;
-  if (since === undefined || phaseOf(work, monotonicMs) !== 'draining') return undefined;
-  const elapsedMs = monotonicMs - since;
+  const drainingSinceMs = work.memory.drainingSinceMs;
+  if (drainingSinceMs === undefined || phaseOf(work, monotonicMs) !== 'draining') return undefined;
+  const elapsedMs = monotonicMs - drainingSinceMs;
   return Math.max(0, Math.min(drainMs(work), elapsedMs < drainAtLeastMs ? drainAtLeastMs : Infinity) - elapsedMs);
 }
 
@@ -95,15 +95,19 @@ export function planInstance(snapshot: NodeSnapshot, work: LocalInstance): Steps
   });
   if (!snapshot.engines[driver] && !isLeaving(work)) return blocked(driverOff(work.assignment, driver));
   if (!work.unit.known) {
-    const silent = reasonOf('engine_unreachable', { driver, problem: work.unit.reason, advice: work.unit.advice });
-    return blocked(snapshot.engines[driver] ? silent : driverOff(work.assignment, driver));
+    const engineUnreachable = reasonOf('engine_unreachable', {
+      driver,
+      problem: work.unit.reason,
+      advice: work.unit.advice,
+    });
+    return blocked(snapshot.engines[driver] ? engineUnreachable : driverOff(work.assignment, driver));
   }
   const at: Position = { snapshot, work, driver, unit: work.unit.value, blocked };
-  const halt = snapshot.isShuttingDown ? reasonOf('rebooting') : storeOutage(work);
-  const whyHalted = snapshot.isShuttingDown ? shutdownCause : sentenceOf(halt);
+  const haltReason = snapshot.isShuttingDown ? reasonOf('rebooting') : storeOutage(work);
+  const whyHalted = snapshot.isShuttingDown ? shutdownCause : sentenceOf(haltReason);
   switch (phaseOf(work, snapshot.monotonicMs)) {
     case 'desired':
-      return snapshot.isShuttingDown ? blocked(halt) : stepsTowardsRunning(at);
+      return snapshot.isShuttingDown ? blocked(haltReason) : stepsTowardsRunning(at);
     case 'stopping':
       if (snapshot.trustLevel === 'trusted') return stepsTowardsGone(at);
       return work.outage === 'stop' ? stepsTowardsStop(at, whyHalted) : blocked(frozenReason(snapshot));
@@ -112,7 +116,7 @@ export function planInstance(snapshot: NodeSnapshot, work: LocalInstance): Steps
     case 'halting':
       return stepsTowardsStop(at, whyHalted);
     case 'halted':
-      return blocked(halt);
+      return blocked(haltReason);
     case 'gone':
     case 'unknown':
       return steps();
@@ -131,18 +135,18 @@ function storeOutage({ assignment }: LocalInstance): Reason {
   return reasonOf('store_outage', { after_s: assignment.stop_after_s ?? 0 });
 }
 
-function about(at: Position): { key: string; service: string; instance: string; driver: DriverName } {
+function actionFields(at: Position): { key: string; service: string; instance: string; driver: DriverName } {
   const { service, instance_id } = at.work.assignment;
   return { key: instanceKey(at.work.name), service, instance: instance_id, driver: at.driver };
 }
 
 /**
- * Returns the fields of a start, with the expected copies. Its handler checks them: an observation would be outdated
- * after a pull.
+ * Returns the common fields of an action that starts an app, with the copies of volumes that it expects. The action's
+ * handler checks those: an observation would be outdated after a pull.
  */
-function aboutStart(at: Position): ReturnType<typeof about> & Pick<Assignment, 'copies'> {
+function startActionFields(at: Position): ReturnType<typeof actionFields> & Pick<Assignment, 'copies'> {
   const { copies } = at.work.assignment;
-  return { ...about(at), ...(copies && { copies }) };
+  return { ...actionFields(at), ...(copies && { copies }) };
 }
 
 /** Plans the next steps of an instance that should run: to create, start, restart or replace its unit. */
@@ -158,7 +162,7 @@ function stepsTowardsRunning(at: Position): Steps {
 
   // The control address is part of the unit's environment. If its port is in use, the agent removes the unit, and
   // creates a new one after the controller has chosen another port.
-  const portProblem = takenControl(snapshot, work.assignment, unit);
+  const portProblem = controlPortProblem(snapshot, work.assignment, unit);
   if (portProblem) return unit ? stepsTowardsGone(at, sentenceOf(portProblem)) : blocked(portProblem);
   if (!unit) return stepsTowardsUnit(at);
 
@@ -202,15 +206,19 @@ function restart(at: Position, unit: Unit): Steps {
 
   const whyExited = crash ? sentenceOf(crash.reason) : 'it has exited';
   const reason = halted === undefined ? whyExited : 'the store is reachable again and still has its assignment';
-  return steps({ ...aboutStart(at), kind: 'start_unit', unit: unit.id, restart: true, reason });
+  return steps({ ...startActionFields(at), kind: 'start_unit', unit: unit.id, restart: true, reason });
 }
 
+/** Plans the first start of a unit, or its first one after a boot. A due database trial, or a wait, comes before it. */
 function firstStart(at: Position, unit: Unit, reason: string): Steps {
   if (isTrialDue(at.work, unit)) return trialSteps(at, unit);
   const gate = whyUnchecked(at.work) ?? startGate(at);
   return gate
     ? at.blocked(gate)
-    : { actions: [{ ...aboutStart(at), kind: 'start_unit', unit: unit.id, restart: false, reason }], blocked: [] };
+    : {
+        actions: [{ ...startActionFields(at), kind: 'start_unit', unit: unit.id, restart: false, reason }],
+        blocked: [],
+      };
 }
 
 /**
@@ -219,7 +227,7 @@ function firstStart(at: Position, unit: Unit, reason: string): Steps {
 function trialSteps(at: Position, unit: Unit): Steps {
   const { snapshot, work } = at;
   const trial: NodeAction = {
-    ...aboutStart(at),
+    ...startActionFields(at),
     kind: 'try_unit',
     unit,
     spec: trialSpecOf(unitSpecOf(snapshot, work, undefined)),
@@ -236,7 +244,11 @@ const takenAfterMs = 10_000;
  * Returns why an app must not run with its control address: another process listens there and would receive the app's
  * calls.
  */
-function takenControl(snapshot: NodeSnapshot, assignment: Assignment, unit: Unit | undefined): Reason | undefined {
+function controlPortProblem(
+  snapshot: NodeSnapshot,
+  assignment: Assignment,
+  unit: Unit | undefined,
+): Reason | undefined {
   const { monotonicMs, mesh, trustLevel } = snapshot;
   const control = controlAddress(snapshot, assignment.service);
   // The unit of a task is never replaced.
@@ -273,8 +285,8 @@ function startGate(at: Position): Reason | undefined {
   if (network && isFilterPending(snapshot, network)) return reasonOf('network_pending', { service: network.service });
   if (isHostFilterPending(snapshot, work.assignment))
     return reasonOf('network_pending', { service: work.assignment.service });
-  const unconfined = filterGate(snapshot, work.assignment) ?? closingGate(snapshot, work);
-  if (unconfined) return unconfined;
+  const firewallWait = filterGate(snapshot, work.assignment) ?? closingGate(snapshot, work);
+  if (firewallWait) return firewallWait;
   if (!needsMesh(snapshot, work.assignment)) return taskGate(snapshot, work.assignment);
   const { service } = work.assignment;
   const certificate = snapshot.mesh.certificates.get(service);
@@ -282,11 +294,11 @@ function startGate(at: Position): Reason | undefined {
   const awaitsCertificate = !work.isResting || snapshot.trustLevel === 'trusted';
   if (awaitsCertificate && (!certificate || certificate.state === 'expired'))
     return reasonOf('certificate_pending', { service });
-  const asksSidecar = network?.bridge !== undefined || run.network === 'host';
+  const usesSidecarDns = network?.bridge !== undefined || run.network === 'host';
   // After a boot the sidecar of the node starts too, and processes call it at once.
   const isPending = work.isResting
     ? (awaitsCertificate || snapshot.mesh.files.has(service)) && isSidecarStarting(snapshot, service)
-    : asksSidecar && isSidecarPending(snapshot, service);
+    : usesSidecarDns && isSidecarPending(snapshot, service);
   if (isPending) return reasonOf('sidecar_pending');
   return taskGate(snapshot, work.assignment);
 }
@@ -316,13 +328,13 @@ function stepsTowardsUnit(at: Position): Steps {
   const staysOffBridge = run.network === 'none' || run.join?.network;
   const spec = unitSpecOf(snapshot, work, staysOffBridge ? undefined : network);
   const reason = 'assigned to this node';
-  actions.push({ ...aboutStart(at), kind: 'create_unit', spec, reason });
+  actions.push({ ...startActionFields(at), kind: 'create_unit', spec, reason });
 
   const gate = startGate(at);
   if (gate) return { ...blocked(gate), actions };
   // Only the next plan starts a task: the store may be lost during the pull, and the task may then run elsewhere.
   if (assignment.job || isTrialDue(work, undefined)) return steps(...actions);
-  return steps(...actions, { ...aboutStart(at), kind: 'start_unit', restart: false, reason });
+  return steps(...actions, { ...startActionFields(at), kind: 'start_unit', restart: false, reason });
 }
 
 /** Returns the action that gets an image, or none if the node has it. */
@@ -330,7 +342,7 @@ function pullIfMissing(at: Position, image: string): NodeAction[] {
   const { stack } = at.work.assignment;
   if (at.snapshot.images.has(imageKey(image, stack))) return [];
 
-  const pull = { ...about(at), kind: 'ensure_image', image, reason: `runs ${image}` } as const;
+  const pull = { ...actionFields(at), kind: 'ensure_image', image, reason: `runs ${image}` } as const;
   return [stack === undefined ? pull : { ...pull, stack }];
 }
 
@@ -343,7 +355,7 @@ function stepsTowardsGone(at: Position, why?: string): Steps {
     (work.origin === 'leaving' ? 'no longer assigned to this node' : `its desired state is ${work.assignment.desired}`);
   const { stack } = work.assignment;
   const remove: NodeAction = {
-    ...about(at),
+    ...actionFields(at),
     kind: 'remove_unit',
     unit: unit.id,
     ...(stack !== undefined && { stack }),
@@ -365,13 +377,16 @@ function stepsTowardsStop(at: Position, reason: string): Steps {
   const hook = hookStep(snapshot, work, unit);
   if (hook.action === 'wait') return blocked(reasonOf('pre_stop', { path: work.assignment.pre_stop?.path ?? '/' }));
   if (hook.action === 'nothing') return { actions: [stopUnit(at, unit, reason)], blocked: [] };
-  return { actions: [{ ...about(at), kind: 'pre_stop', unit: hook.unit, target: hook.target, reason }], blocked: [] };
+  return {
+    actions: [{ ...actionFields(at), kind: 'pre_stop', unit: hook.unit, target: hook.target, reason }],
+    blocked: [],
+  };
 }
 
 function stopUnit(at: Position, unit: Unit, reason: string): NodeAction {
   const run = resolveRun(at.work.assignment.run ?? {});
   return {
-    ...about(at),
+    ...actionFields(at),
     kind: 'stop_unit',
     unit: unit.id,
     signal: run.stop_signal,
@@ -395,17 +410,22 @@ function environmentOf(snapshot: NodeSnapshot, assignment: Assignment): Record<s
   const { isContainer } = abilitiesOf(run ?? {});
   const port = isContainer ? app?.container_port : app?.port;
   // An image may use PORT for another of its ports.
-  const ownPort = isContainer ? run?.env?.['PORT'] : undefined;
+  const configuredPort = isContainer ? run?.env?.['PORT'] : undefined;
   const control = needsMesh(snapshot, assignment) ? controlAddress(snapshot, assignment.service) : undefined;
-  const mesh = control === undefined ? {} : { PHOTONCLOUD_MESH: `http://${control}` };
-  const slot = assignment.subsets && {
+  const meshVariable = control === undefined ? {} : { PHOTONCLOUD_MESH: `http://${control}` };
+  const slotVariables = assignment.subsets && {
     [slotVariable]: String(assignment.slot ?? 0),
     ...(assignment.is_seed && { PHOTONCLOUD_SEED: assignment.instance_id }),
   };
   // As with Docker Compose: PORT would override that of the image. Only PHOTONCLOUD_MESH has the address of
   // `upstreams`.
   if (isContainer && assignment.stack !== undefined)
-    return { ...run?.env, ...taskEnvironment(assignment), ...slot, ...(assignment.mesh.upstreams?.length && mesh) };
+    return {
+      ...run?.env,
+      ...taskEnvironment(assignment),
+      ...slotVariables,
+      ...(assignment.mesh.upstreams?.length && meshVariable),
+    };
   return {
     // A process listens only on this address, so that it is not reachable from elsewhere. `HOST` of the service
     // overrides it.
@@ -415,15 +435,15 @@ function environmentOf(snapshot: NodeSnapshot, assignment: Assignment): Record<s
       ? { HOME: '/' }
       : {}),
     ...run?.env,
-    ...(port === undefined || !listens(assignment) ? {} : { PORT: ownPort ?? String(port) }),
+    ...(port === undefined || !listens(assignment) ? {} : { PORT: configuredPort ?? String(port) }),
     // A container listens where its image decides.
     ...Object.fromEntries((isContainer ? [] : extra).map((port) => [`PORT_${port.port}`, String(port.app_port)])),
     ...taskEnvironment(assignment),
     PHOTONCLOUD_SERVICE: assignment.service,
     PHOTONCLOUD_INSTANCE: assignment.instance_id,
     PHOTONCLOUD_NODE: snapshot.nodeId,
-    ...slot,
-    ...mesh,
+    ...slotVariables,
+    ...meshVariable,
   };
 }
 

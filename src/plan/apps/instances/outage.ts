@@ -12,7 +12,11 @@ import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
 /** Time that a new agent gets to reach the store. */
 const patienceMs = 10_000;
 
-/** Decides whether an outage of the store stops an instance now. */
+/**
+ * Decides what an outage of the store does to an instance with `stop_after_s`. `none`: there is no outage, or it is
+ * still shorter than that. `stop`: it has lasted long enough. `stay`: it has, but this run of the agent has only just
+ * begun to try the store.
+ */
 export function outageOf(
   { isFromLastBoot, storeOutage, trustLevel }: Pick<NodeSnapshot, 'isFromLastBoot' | 'storeOutage' | 'trustLevel'>,
   assignment: Assignment,

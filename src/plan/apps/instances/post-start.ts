@@ -12,7 +12,7 @@ import { besideSpecOf, joinableUnitOf } from './beside.ts';
 
 type Results = Pick<NodeSnapshot, 'postStarts'>;
 
-/** Returns the result that holds for this run of a unit. */
+/** Returns the result of `post_start` for a unit. A success holds for the container, and a failure only for one run. */
 function resultFor({ postStarts }: Results, name: string, unit: Unit): PostStartResult | undefined {
   const result = postStarts?.get(name);
   return (result?.failure ? result.failure.run === runKey(unit) : result?.unit === unit.id) ? result : undefined;
@@ -59,20 +59,26 @@ export function postStartWait(
 /** Temporary files, logs, and the settings and caches that tools keep in a home directory. */
 const scratch = /^\/(tmp|run|var\/(tmp|cache|log))(\/|$)|^(\/root|\/home\/[^/]+)?\/\.|\/__pycache__(\/|$)/;
 
-/** Returns why the command at an index of `post_start` has failed; undefined if it has succeeded. */
+/**
+ * Returns why the command at an index of `post_start` has failed; undefined if it has succeeded. A command that exits
+ * with 0 has still failed if it has changed a file that the app can't see, except a temporary one.
+ */
 export function postStartProblem(
   at: number,
   { changed, exitCode, output }: BesideResult,
 ): { problem: string; output?: string } | undefined {
-  const last = lastOutputLine(output);
+  const lastOutput = lastOutputLine(output);
   if (exitCode !== 0)
-    return { problem: `post_start[${at}] exited with code ${exitCode}`, ...(last !== '' && { output: last }) };
-  const above = new Set(changed.flatMap(directoriesAbove));
-  const lost = changed.find((path) => !above.has(path) && !scratch.test(path));
-  if (lost === undefined) return undefined;
+    return {
+      problem: `post_start[${at}] exited with code ${exitCode}`,
+      ...(lastOutput !== '' && { output: lastOutput }),
+    };
+  const parentDirectories = new Set(changed.flatMap(directoriesAbove));
+  const unseenFile = changed.find((path) => !parentDirectories.has(path) && !scratch.test(path));
+  if (unseenFile === undefined) return undefined;
   const remedy = 'mount a volume there, or make the change in the image';
   return {
-    problem: `post_start[${at}] has changed ${lastOutputLine(lost)} in a container of its own, which the app does not see; ${remedy}`,
+    problem: `post_start[${at}] has changed ${lastOutputLine(unseenFile)} in a container of its own, which the app does not see; ${remedy}`,
   };
 }
 

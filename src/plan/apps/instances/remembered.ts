@@ -73,42 +73,43 @@ export interface DesiredRecords {
  */
 export function desiredStateAfter(
   before: DesiredState | undefined,
-  seen: DesiredRecords,
+  records: DesiredRecords,
   drivers: ReadonlySet<DriverName>,
 ): DesiredState {
-  const grants = [...seen.grants].flatMap(([service, grant]) =>
+  const grants = [...records.grants].flatMap(([service, grant]) =>
     grant === 'broken' ? (before?.grants?.find((previous) => previous.service === service) ?? []) : grant,
   );
-  const ranges = [...(seen.ranges ?? [])].flatMap(([address, range]) =>
+  const ranges = [...(records.ranges ?? [])].flatMap(([address, range]) =>
     range === 'broken' ? (before?.ranges?.find((previous) => previous.address === address) ?? []) : range,
   );
-  const table = seen.table === 'broken' ? before?.table : seen.table;
+  const table = records.table === 'broken' ? before?.table : records.table;
 
   // An instance whose assignment has disappeared keeps its last one while it leaves.
   const previous = [...(before?.leaving ?? []), ...(before?.assignments ?? [])];
   const leaving = new Map(previous.map((assignment) => [instanceName(assignment), assignment]));
-  for (const assignment of seen.assignments) leaving.delete(instanceName(assignment));
+  for (const assignment of records.assignments) leaving.delete(instanceName(assignment));
 
   // Apps that were assigned while the machine was off start in order with the others.
-  const known = new Set(previous.filter(driverOf).map(instanceName));
-  const added = seen.assignments.filter((assignment) => !known.has(instanceName(assignment)));
+  const previouslyManaged = new Set(previous.filter(driverOf).map(instanceName));
+  const added = records.assignments.filter((assignment) => !previouslyManaged.has(instanceName(assignment)));
   const addedWhileOff = before?.isFromLastBoot ? atRest(added) : {};
   const resting = { ...addedWhileOff, ...before?.resting };
 
+  // An instance is untouched if its driver has been off ever since it was assigned, so it has no unit.
   const untouchedBefore = new Set(before?.untouched);
   const isUntouched = (assignment: Assignment): boolean => {
     const driver = driverOf(assignment);
     if (!driver || drivers.has(driver)) return false;
     const name = instanceName(assignment);
-    return !known.has(name) || untouchedBefore.has(name);
+    return !previouslyManaged.has(name) || untouchedBefore.has(name);
   };
-  const untouched = [...seen.assignments, ...leaving.values()].filter(isUntouched).map(instanceName);
+  const untouched = [...records.assignments, ...leaving.values()].filter(isUntouched).map(instanceName);
 
   return withoutUndefined<DesiredState>({
-    environment: seen.environment,
-    appAddr: seen.appAddr,
-    assignments: seen.assignments.toSorted(byInstanceName),
-    broken: [...seen.broken].sort(),
+    environment: records.environment,
+    appAddr: records.appAddr,
+    assignments: records.assignments.toSorted(byInstanceName),
+    broken: [...records.broken].sort(),
     leaving: [...leaving.values()].sort(byInstanceName),
     untouched: unlessEmpty(untouched.sort()),
     begun: before?.begun,
@@ -117,7 +118,7 @@ export function desiredStateAfter(
     resting: Object.keys(resting).length > 0 ? resting : undefined,
     grants: unlessEmpty(grants),
     table,
-    tableUnknown: seen.table === 'broken' && !table ? true : undefined,
+    tableUnknown: records.table === 'broken' && !table ? true : undefined,
     ranges: unlessEmpty(ranges),
   });
 }
@@ -140,8 +141,9 @@ export function afterBoot(saved: DesiredState): DesiredState {
 }
 
 /**
- * Removes the apps that have started since the boot. Adds those that a shutdown has stopped: a soft reboot keeps the
- * boot id.
+ * Updates `resting`, the apps that have not run since the boot, each with the key of its last run. Removes those that
+ * have started, and adds those that a shutdown has stopped, because a soft reboot keeps the boot id. Returns the same
+ * object if nothing changes.
  */
 export function withResting(
   desired: DesiredState,
@@ -274,7 +276,10 @@ function drainAfter(snapshot: MemoryInput, instance: LocalInstance): InstanceMem
   return drain;
 }
 
-/** Returns `crash` or `halted` for a unit that has exited although it should run, and otherwise nothing. */
+/**
+ * Classifies the exit of a unit that should run: `halted` if the agent has stopped it for an outage or a shutdown, and
+ * otherwise `crash`, with the backoff. Returns no field if it has not exited, or may stay ended.
+ */
 function exitAfter(
   snapshot: MemoryInput,
   instance: LocalInstance,

@@ -183,10 +183,10 @@ function verdictOfRunning(snapshot: NodeSnapshot, work: LocalInstance, record: S
  * Returns why an app has not run since the boot. The wait for the sidecar is part of each boot, so it counts as
  * `rebooting`.
  */
-function whyResting(waits: ReasonFields | undefined): ReasonFields {
-  return waits?.reason_code === undefined || waits.reason_code === 'sidecar_pending'
+function whyResting(obstacle: ReasonFields | undefined): ReasonFields {
+  return obstacle?.reason_code === undefined || obstacle.reason_code === 'sidecar_pending'
     ? reasonFields(reasonOf('rebooting'))
-    : waits;
+    : obstacle;
 }
 
 /** Checks whether the agent would report an instance as ready now, apart from its verify probe. */
@@ -227,20 +227,28 @@ function whyNotRunning(
 ): ReasonFields | undefined {
   const key = instanceKey(work.name);
   const { service } = work.assignment;
+  // `waits` has the actions that have failed, and wait for their retry.
   if (snapshot.waits.has(key)) {
     const failure = startFailure(snapshot, work);
     return failure ? reasonFields(failure) : reasonFieldsOf(record);
   }
   const download = snapshot.downloads?.get(work.name);
   if (download) return reasonFields(reasonOf('image_downloading', { node: snapshot.nodeId, ...download }));
-  const found = plan.blocked.find((blocked) => blocked.key === key);
-  if (!found) return undefined;
-  if (found.reason === 'secret_pending' && found.details?.['problem'] === undefined) return undefined;
-  if (found.reason !== 'certificate_pending' && found.reason !== 'network_pending') return explainedFields(found);
+  const blocker = plan.blocked.find((blocked) => blocked.key === key);
+  if (!blocker) return undefined;
+  if (blocker.reason === 'secret_pending' && blocker.details?.['problem'] === undefined) return undefined;
+  if (blocker.reason !== 'certificate_pending' && blocker.reason !== 'network_pending') return explainedFields(blocker);
   // Steps that take seconds are not reported: each report is a write that all watchers receive.
-  const behind = snapshot.waits.get(meshKey(service)) ?? snapshot.waits.get(`network/${service}`);
+  const underlyingFailure = snapshot.waits.get(meshKey(service)) ?? snapshot.waits.get(`network/${service}`);
   return (
-    behind && reasonFields(reasonOf(found.reason, { service, problem: behind.message, advice: behind.facts?.advice }))
+    underlyingFailure &&
+    reasonFields(
+      reasonOf(blocker.reason, {
+        service,
+        problem: underlyingFailure.message,
+        advice: underlyingFailure.facts?.advice,
+      }),
+    )
   );
 }
 
@@ -359,8 +367,8 @@ function whySidecarDown({ mesh, waits }: NodeSnapshot, service: string): Reason 
 function awaitsSidecar(snapshot: NodeSnapshot, work: LocalInstance): boolean {
   const { assignment } = work;
   if (!needsMesh(snapshot, assignment)) return false;
-  const isOpen = assignment.mesh.every_port === true && appEndpoint(work)?.container === 'own';
-  return !(isOpen ? hasMeshPorts(snapshot.mesh.served, assignment) : isServed(snapshot, assignment));
+  const acceptsEveryPort = assignment.mesh.every_port === true && appEndpoint(work)?.container === 'own';
+  return !(acceptsEveryPort ? hasMeshPorts(snapshot.mesh.served, assignment) : isServed(snapshot, assignment));
 }
 
 /** What an agent reports about an instance besides its state. */
@@ -416,8 +424,9 @@ export function instanceAfter(
 }
 
 /**
- * Returns the report of an instance; undefined if it would add nothing to the last report or, without one, to the
- * record. `isAsked`: the controller waits for a report, whatever it says.
+ * Returns the report that the agent writes for an instance; undefined if it would add nothing to the `last` report or,
+ * without one, to the record. `before` and `after`: the record without and with what the agent observes now. `isAsked`:
+ * the controller waits for a first report, whatever it says.
  */
 export function instanceReport(
   {

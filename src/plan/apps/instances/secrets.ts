@@ -22,9 +22,9 @@ import { usedRouteSecrets } from '#plan/ingress/node/route-secrets.ts';
 /** A signal ends an app that has not installed its handler yet. But one that is not ready may need the new version. */
 const signalAfterMs = 30_000;
 
-const isSame = (a: SecretId, b: SecretId): boolean => a.scope === b.scope && a.name === b.name;
+const isSameSecret = (a: SecretId, b: SecretId): boolean => a.scope === b.scope && a.name === b.name;
 const isCached = ({ secrets }: NodeSnapshot, used: UsedSecret): boolean =>
-  secrets.cached.some((id) => isSame(id, used) && id.version === used.version);
+  secrets.cached.some((id) => isSameSecret(id, used) && id.version === used.version);
 const startsApp = ({ kind }: NodeAction): boolean => ['create_unit', 'try_unit', 'start_unit'].includes(kind);
 
 /** An instance with secrets. */
@@ -48,7 +48,10 @@ function positionOf(snapshot: NodeSnapshot, work: LocalInstance): Position | und
   return { snapshot, work, unit: unit.value, run, used: secretsOf({ ...assignment, run }), written };
 }
 
-/** Adds the steps that an instance's secrets need to `steps`, and removes a start that must wait for them. */
+/**
+ * Adds the actions that an instance's secrets need to `steps`: fetch missing versions, write their files, and signal
+ * the app after a change. While a file is missing, it removes the start of the app and reports that as blocked.
+ */
 export function withSecrets(snapshot: NodeSnapshot, work: LocalInstance, steps: Steps): Steps {
   const at = positionOf(snapshot, work);
   const driver = driverOf(work.assignment);
@@ -56,46 +59,53 @@ export function withSecrets(snapshot: NodeSnapshot, work: LocalInstance, steps: 
     snapshot.trustLevel !== 'waiting' && !work.refusal && phaseOf(work, snapshot.monotonicMs) === 'desired';
   if (!at || !driver || !isDesired) return steps;
   const { instance_id: instance, revision = '', service } = work.assignment;
-  const about = { key: instanceKey(work.name), service, instance, driver };
-  const missing = at.used.flatMap(({ version, ...id }) =>
+  const actionFields = { key: instanceKey(work.name), service, instance, driver };
+  const uncached = at.used.flatMap(({ version, ...id }) =>
     version === undefined || isCached(snapshot, { ...id, version }) ? [] : [{ ...id, version }],
   );
-  const isCurrent = at.used.every(
+  const areFilesCurrent = at.used.every(
     ({ version }, index) => version !== undefined && version === at.written?.versions[index],
   );
   const fetch: NodeAction = {
-    ...about,
+    ...actionFields,
     key: fetchKey(work),
     kind: 'fetch_secrets',
-    secrets: missing,
+    secrets: uncached,
     reason: 'it needs them',
   };
   const actions: NodeAction[] =
-    missing.length === 0 || (isCurrent && snapshot.policy.keep_secrets === false) ? [] : [fetch];
+    uncached.length === 0 || (areFilesCurrent && snapshot.policy.keep_secrets === false) ? [] : [fetch];
   const isEnding = steps.actions.some(({ kind }) => kind === 'stop_unit' || kind === 'remove_unit');
   if (isEnding || (at.unit && at.unit.labels.revision !== revision))
     return { ...steps, actions: [...actions, ...steps.actions] };
-  const versions = isCurrent ? undefined : versionsToWrite(at);
+
+  // The signal follows in a later plan than the write, once the app is ready or has run long enough.
+  const versions = areFilesCurrent ? undefined : versionsToWrite(at);
   const signals = dueSignals(at);
   if (versions)
-    actions.push({ ...about, kind: 'write_secrets', ...writeOf(at, versions), reason: 'it lacks these versions' });
+    actions.push({
+      ...actionFields,
+      kind: 'write_secrets',
+      ...writeActionFields(at, versions),
+      reason: 'it lacks these versions',
+    });
   else if (
     at.unit &&
     signals.length > 0 &&
     (isReadyHere(snapshot, work) || snapshot.nowMs - (at.unit.startedAt ?? 0) >= signalAfterMs)
   )
     actions.push({
-      ...about,
+      ...actionFields,
       kind: 'signal_unit',
       unit: at.unit.id,
       signals,
       reason: 'the files of its secrets have changed',
     });
-  const isComplete = versions !== undefined || at.used.every((_, index) => at.written?.versions[index]);
-  if (isComplete || !steps.actions.some(startsApp)) return { ...steps, actions: [...actions, ...steps.actions] };
+  const hasAllFiles = versions !== undefined || at.used.every((_, index) => at.written?.versions[index]);
+  if (hasAllFiles || !steps.actions.some(startsApp)) return { ...steps, actions: [...actions, ...steps.actions] };
   return {
     actions: [...actions, ...steps.actions.filter((action) => !startsApp(action))],
-    blocked: [{ key: about.key, ...whyWaiting(at) }],
+    blocked: [{ key: actionFields.key, ...whyWaiting(at) }],
   };
 }
 
@@ -118,8 +128,8 @@ function whyWaiting({ snapshot, used, work }: Position): ReturnType<typeof expla
 }
 
 /**
- * Returns the versions to write: all, or none. After a boot, an app starts with its previous files if no controller
- * gives new ones.
+ * Returns the version to write for each secret; undefined unless the agent has one for all. After a boot, if the fetch
+ * has failed, a secret with `on_change` may use another cached version, so that the app can start.
  */
 function versionsToWrite({ run, snapshot, unit, used, work, written }: Position): string[] | undefined {
   const takesPrevious =
@@ -127,7 +137,7 @@ function versionsToWrite({ run, snapshot, unit, used, work, written }: Position)
   const versions = used.flatMap((secret, index) => {
     if (isCached(snapshot, secret)) return secret.version ?? [];
     const mayDiffer = takesPrevious && run.secrets?.[index]?.on_change !== undefined;
-    return (mayDiffer && snapshot.secrets.cached.find((other) => isSame(secret, other))?.version) || [];
+    return (mayDiffer && snapshot.secrets.cached.find((other) => isSameSecret(secret, other))?.version) || [];
   });
   return versions.length === used.length ? versions : undefined;
 }
@@ -140,7 +150,7 @@ function dueSignals({ unit, written }: Position): string[] {
  * Returns the fields of the action that writes these versions of an app's secrets: the changed files, and the signals
  * that follow.
  */
-function writeOf(at: Position, versions: string[]) {
+function writeActionFields(at: Position, versions: string[]) {
   const { run, snapshot, unit, work, written } = at;
   const { revision = '', stack } = work.assignment;
   const uses = (run.secrets ?? []).map((use, index) => ({ ...use, version: versions[index] ?? '' }));
@@ -159,6 +169,7 @@ function writeOf(at: Position, versions: string[]) {
     isNew: !unit && !written,
     isContainer,
     ...(usesMachineUsers && user !== undefined && { user }),
+    // While the files are written, an empty version marks those whose content is unknown.
     during: { revision, versions: versions.map((version, index) => (isChanged(index) ? '' : version)), ...due },
     after: { revision, versions, ...due },
   };
@@ -192,7 +203,7 @@ export function keptSecrets(snapshot: NodeSnapshot, work: readonly LocalInstance
     phaseOf(instance, snapshot.monotonicMs) === 'gone' ? [] : secretsOf(instance.assignment),
   );
   const isUsed = (id: SecretVersionId): boolean =>
-    used.some((use) => isSame(id, use) && (id.version === use.version || !isCached(snapshot, use)));
+    used.some((use) => isSameSecret(id, use) && (id.version === use.version || !isCached(snapshot, use)));
   return [...cached.filter(isUsed), ...usedRouteSecrets(snapshot)];
 }
 

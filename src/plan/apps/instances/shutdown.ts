@@ -23,33 +23,38 @@ function haveAppsEnded(snapshot: NodeSnapshot, work: readonly LocalInstance[]): 
   });
 }
 
-/** Stops keepalived, then Caddy, and the sidecars after the last app. Undefined: the sidecars are still needed. */
+/**
+ * Plans the stops of a shutdown. `ingress`: keepalived first, then Caddy. `sidecars`: undefined until those and all
+ * apps have stopped, because they still need the sidecars.
+ */
 export function planShutdown(
   snapshot: NodeSnapshot,
   work: readonly LocalInstance[],
 ): { ingress: Steps; sidecars: Steps | undefined } {
   const { caddy, keepalived, mesh } = snapshot;
-  const how = { reason: shutdownCause, isForShutdown: true } as const;
+  const shutdownFields = { reason: shutdownCause, isForShutdown: true } as const;
   const stepsOf = (actions: NodeAction[]): Steps => ({
     actions: actions.filter(({ key }) => !hasFailedToStop(snapshot, key)),
     blocked: [],
   });
-  const runs = (process: Observed<ProcessView> | undefined): boolean =>
+  const isRunning = (process: Observed<ProcessView> | undefined): boolean =>
     process?.known === true && process.value.state === 'running';
   const sidecars = [...(mesh.processes.known ? mesh.processes.value : [])].filter(
     ([, { state }]) => state === 'running',
   );
-  const stops = sidecars.map(
-    ([process]): NodeAction => ({ kind: 'stop_sidecar', key: `process/${process}`, process, ...how }),
+  const sidecarStops = sidecars.map(
+    ([process]): NodeAction => ({ kind: 'stop_sidecar', key: `process/${process}`, process, ...shutdownFields }),
   );
-  const handOver = stepsOf(runs(keepalived?.process) ? [{ kind: 'stop_keepalived', key: keepalivedKey, ...how }] : []);
+  const keepalivedSteps = stepsOf(
+    isRunning(keepalived?.process) ? [{ kind: 'stop_keepalived', key: keepalivedKey, ...shutdownFields }] : [],
+  );
   const ingress =
-    handOver.actions.length > 0
-      ? handOver
-      : stepsOf(runs(caddy.process) ? [{ kind: 'stop_caddy', key: 'caddy', ...how }] : []);
+    keepalivedSteps.actions.length > 0
+      ? keepalivedSteps
+      : stepsOf(isRunning(caddy.process) ? [{ kind: 'stop_caddy', key: 'caddy', ...shutdownFields }] : []);
   return {
     ingress,
-    sidecars: ingress.actions.length === 0 && haveAppsEnded(snapshot, work) ? stepsOf(stops) : undefined,
+    sidecars: ingress.actions.length === 0 && haveAppsEnded(snapshot, work) ? stepsOf(sidecarStops) : undefined,
   };
 }
 

@@ -61,6 +61,7 @@ function isPredecessor({ engines }: NodeSnapshot, other: Writer, { assignment }:
   return service === assignment.service && slot === assignment.slot;
 }
 
+/** Checks whether another instance may write to the volumes of this one. */
 function writesDataOf({ assignment }: LocalInstance, other: Writer): boolean {
   const written = other.unit.known ? other.unit.value?.written : undefined;
   if (written) {

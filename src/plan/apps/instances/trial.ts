@@ -32,7 +32,10 @@ export function isTrialDue(work: LocalInstance, unit: Unit | undefined): boolean
 
 const mountsOf = ({ run, slot }: Assignment) => runOfSlot(run, slot)?.volumes ?? [];
 
-/** Returns how calls could reach an app on a path that the node's firewall does not close before its start. */
+/**
+ * Returns how calls could reach an app past the node's firewall: `network` through the host or shared namespaces, or
+ * further addresses; `mount` through a writable bind mount or shared volume. Returns undefined if they can't.
+ */
 export function exposureOf({ assignments }: NodeSnapshot, own: Assignment): Exposure | undefined {
   const { ipc, join, network } = own.run ?? {};
   if (network === 'host' || ipc === 'host' || join || hasFurtherAddresses(own)) return 'network';
@@ -61,8 +64,9 @@ function isRestored({ databases = [] }: Assignment, stored: Stored): boolean {
 }
 
 /**
- * Checks whether an app must stay stopped if its trial shows no database. It may start if no caller can have passed the
- * firewall so far, after a restore, or if nothing has changed: a crash or a reboot must not leave it down.
+ * Checks whether an app must stay stopped if its trial, a start in an isolated container, shows no database. It may
+ * start if no caller can have passed the firewall so far, after a restore, or if nothing has changed: a crash or a
+ * reboot must not leave it down.
  */
 export function isTrialRequired(
   assignment: Assignment,
@@ -87,7 +91,10 @@ function ownHostsOf({ container: { external_networks: networks = [], hostname } 
   return Object.fromEntries(names.map((name) => [name, '127.0.0.1']));
 }
 
-/** Returns the spec of the trial for an app whose own spec has no network. */
+/**
+ * Returns the spec of a trial: an isolated copy of the app's container, which shows which database the app opens.
+ * `app`: the app's own spec, without a network.
+ */
 export function trialSpecOf(app: UnitSpec): UnitSpec {
   const {
     cgroup: _cgroup,

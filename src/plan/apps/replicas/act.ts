@@ -71,8 +71,8 @@ function servesAlone(managed: ManagedService, { id }: InstanceView): boolean {
 }
 
 /**
- * Stops the instances of a held slot whatever the budget, as the hold's owner has chosen the time. Returns whether the
- * slot is held.
+ * Stops the instances of a slot that is on hold while an agent works on its data. That ignores the budget, as the
+ * hold's owner has chosen the time. Returns whether the slot is on hold.
  */
 function keepStopped(pass: Pass, { number, occupants, state }: Slot): boolean {
   const { context, service } = pass.managed;
@@ -107,9 +107,11 @@ function inOrder({ budget, managed }: Pass, slots: readonly Slot[]): readonly Sl
   );
   if (outdated.length < 2 || managed.slotNodes || managed.update.order === 'stop-first' || budget.starts <= 0)
     return slots;
-  const late = new Map(outdated.map((slot) => [slot, managed.placer().lateness(requestFor(managed, slot.number))]));
-  const turn = (slot: Slot): number => late.get(slot) ?? (slot.state === 'empty' ? Number.MAX_VALUE : 0);
-  return slots.toSorted((a, b) => turn(a) - turn(b));
+  const latenessBySlot = new Map(
+    outdated.map((slot) => [slot, managed.placer().lateness(requestFor(managed, slot.number))]),
+  );
+  const rankOf = (slot: Slot): number => latenessBySlot.get(slot) ?? (slot.state === 'empty' ? Number.MAX_VALUE : 0);
+  return slots.toSorted((a, b) => rankOf(a) - rankOf(b));
 }
 
 /**
@@ -187,7 +189,7 @@ function waitsBeforeStop({ blocked, managed }: Pass, slot: number, view: Instanc
   return wait !== undefined;
 }
 
-/** Ends instances that hardly serve, if their successor has a place only then. */
+/** Ends the instances of a slot that respond too slowly, if that makes room on a node for their successor. */
 function makeRoom({ budget, managed }: Pass, slot: number, living: readonly Occupant[]): void {
   const { context, service } = managed;
   const slow = living.filter(({ view }) => view.slow && mayEnd(view) && !isLastWorking(budget, view));
@@ -205,16 +207,20 @@ function mustStopFirst(managed: ManagedService, living: readonly Occupant[]): bo
   if (managed.service.update?.order === 'stop-first' && living.length > 0 && living.every(mayWorkUnseen)) return true;
   // A rebalance is never urgent, so it keeps the order of the service.
   if (managed.update.order === 'stop-first' && living.some(({ view }) => rebalanceOf(managed, view))) return true;
-  const moves = living.some(({ state }) => state === 'misplaced' || state === 'unstartable');
-  return moves ? managed.update.max_surge === 0 : managed.update.order === 'stop-first';
+  const changesPlace = living.some(({ state }) => state === 'misplaced' || state === 'unstartable');
+  return changesPlace ? managed.update.max_surge === 0 : managed.update.order === 'stop-first';
 }
 
-/** Ends an instance if the budget allows it. */
+/**
+ * Ends an instance if the disruption budget allows it. A member of a replicated service also waits for its turn, and is
+ * reported as blocked if it must leave but is still needed.
+ */
 function stop(pass: Pass, view: InstanceView, reason: string): void {
   const { blocked, budget, managed } = pass;
   if (view.unreported || !mayEnd(view) || isLastWorking(budget, view)) return;
   // The budget no longer counts it, but callers do until another action of this plan has marked it.
   if (view.node.health === 'lost' && view.record.state === 'ready') return;
+  // `now` and `later` override the budget. Undefined leaves the decision to it.
   const turn = turnToStop(managed, view, pass.hasStoppedMember === true);
   if (turn === 'now' || (!turn && (view.failedWithNode || spendStop(budget, view)))) {
     pass.hasStoppedMember ||= isMember(view) && !view.failedWithNode;

@@ -33,14 +33,14 @@ export interface Adoption {
 export function adoptManual(context: PlanContext, target: InstanceSpec, { instances }: ServiceParts): Adoption[] {
   const manual = instances.filter(isManual);
   if (manual.length === 0) return [];
-  const taken = new Set(instances.map(({ record }) => record.slot));
+  const takenSlots = new Set(instances.map(({ record }) => record.slot));
   return manual.map((view) => {
-    const use = context.fleet().use(view.node.id);
-    const blocked = whyNotAdopted(target.service, view, use) ?? buildWait(context, target);
-    if (blocked || !use) return { view, writes: [], ...(blocked && { blocked }) };
-    const slot = view.record.slot ?? lowestFree(taken);
-    taken.add(slot);
-    return { view, ...adopt(context, target, { ...view.record, slot }, view, use) };
+    const nodeUse = context.fleet().use(view.node.id);
+    const blocked = whyNotAdopted(target.service, view, nodeUse) ?? buildWait(context, target);
+    if (blocked || !nodeUse) return { view, writes: [], ...(blocked && { blocked }) };
+    const slot = view.record.slot ?? lowestFree(takenSlots);
+    takenSlots.add(slot);
+    return { view, ...adopt(context, target, { ...view.record, slot }, view, nodeUse) };
   });
 }
 

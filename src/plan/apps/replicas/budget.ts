@@ -25,15 +25,16 @@ export interface Budget {
 /** Returns the disruption budget at the start of a pass, from `max_surge` and `max_unavailable`. */
 export function budgetOf({ context, replicas, room, running, update }: ManagedService): Budget {
   // Instances on nodes in doubt keep their last state, so the other counts may include dead ones.
-  const keepsOne = replicas > 0 && (context.nodes.massLoss || running.some(({ node }) => isInDoubt(node)));
-  const least = replicas - update.max_unavailable;
-  const spare = (counts: (view: InstanceView) => boolean): number => running.filter(counts).length - least;
+  const mustKeepOneWorking = replicas > 0 && (context.nodes.massLoss || running.some(({ node }) => isInDoubt(node)));
+  const minInstances = replicas - update.max_unavailable;
+  const countAboveMinimum = (counts: (view: InstanceView) => boolean): number =>
+    running.filter(counts).length - minInstances;
   return {
     starts: room,
-    serving: spare(({ mayServe }) => mayServe),
-    ready: spare(({ ready }) => ready),
-    available: spare(({ available }) => available),
-    working: keepsOne ? running.filter(isKnownToWork).length : Number.POSITIVE_INFINITY,
+    serving: countAboveMinimum(({ mayServe }) => mayServe),
+    ready: countAboveMinimum(({ ready }) => ready),
+    available: countAboveMinimum(({ available }) => available),
+    working: mustKeepOneWorking ? running.filter(isKnownToWork).length : Number.POSITIVE_INFINITY,
   };
 }
 

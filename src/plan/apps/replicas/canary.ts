@@ -17,34 +17,37 @@ export function splitOffCanaries(managed: ManagedService): { replicas: ManagedSe
   const { revision, rollout } = decision;
   const spec = rollout.canary && revisionSpecOf(service);
   if (!rollout.canary || !spec) return { replicas: managed };
-  const previous = membersOf(managed, (revisionId) => revisionId !== revision);
-  const own = membersOf(managed, (revisionId) => revisionId === revision);
-  const { instances } = rollout.canary;
+  const replicaGroup = membersOf(managed, (revisionId) => revisionId !== revision);
+  const canaryGroup = membersOf(managed, (revisionId) => revisionId === revision);
+  const { instances: requestedCanaries } = rollout.canary;
   // A pause keeps the canaries that run, and adds none.
-  const count =
+  const canaryCount =
     update.paused || imageWait
-      ? Math.min(instances, new Set(own.running.map(({ record }) => record.slot)).size)
-      : instances;
-  const missing = Math.max(0, count - own.parts.instances.filter(exists).length - own.parts.orphans.length);
+      ? Math.min(requestedCanaries, new Set(canaryGroup.running.map(({ record }) => record.slot)).size)
+      : requestedCanaries;
+  const missingCanaries = Math.max(
+    0,
+    canaryCount - canaryGroup.parts.instances.filter(exists).length - canaryGroup.parts.orphans.length,
+  );
   const replicas = {
     ...managed,
-    ...previous,
-    ...startsOf(managed, decision.target, previous.parts),
-    room: managed.room + count - missing,
+    ...replicaGroup,
+    ...startsOf(managed, decision.target, replicaGroup.parts),
+    room: managed.room + canaryCount - missingCanaries,
   };
   const target = { service, revision, spec, imageDigest: imageToRun(image) };
   const { dependency, placer } = startsOf(managed, target, parts);
   const canaries: ManagedService = {
     ...managed,
-    ...own,
-    parts: { ...own.parts, broken: [] },
-    beside: previous.running,
+    ...canaryGroup,
+    parts: { ...canaryGroup.parts, broken: [] },
+    beside: replicaGroup.running,
     decision: { ...decision, target, unreadable: undefined, isOutdated: () => false },
-    replicas: count,
+    replicas: canaryCount,
     // A broken record may be that of a canary.
-    room: parts.broken.length > 0 ? Number.NEGATIVE_INFINITY : missing,
+    room: parts.broken.length > 0 ? Number.NEGATIVE_INFINITY : missingCanaries,
     placer,
-    dependency: () => whyImpossible(canaries, previous.parts) ?? dependency(),
+    dependency: () => whyImpossible(canaries, replicaGroup.parts) ?? dependency(),
   };
   return { replicas, canaries };
 }

@@ -62,6 +62,7 @@ export function classifyInstance(managed: ManagedService, view: InstanceView): C
 
 // ---------------------------------------------------------------- its node is lost or failed
 
+/** Keeps an instance that is pinned to a failed node, or has its data there, and reports what it waits for. */
 function staysWithFailedNode(managed: ManagedService, view: InstanceView): Classified {
   const { id: instance, node, record } = view;
   const about = { instance, node: node.id };
@@ -91,6 +92,7 @@ function waitsUntilFailed({ context }: ManagedService, view: InstanceView): Clas
   return blocked(view, explain('node_lost', { instance: view.id, node: id }), nowMs + changesAtMs - monotonicMs);
 }
 
+/** Returns the state `current`, with the reason why the instance stays and, if known, until when. */
 function blocked(
   { record: { slot } }: InstanceView,
   reason: Omit<BlockedSlot, 'slot' | 'retryAt'>,
@@ -176,7 +178,7 @@ function classifyUnfitNode(managed: ManagedService, view: InstanceView, node: No
 
   const driver = assignedDriver(view);
   if (!view.ready && run !== undefined && lacksDriver(node, driver))
-    return leaves(managed, view, 'unstartable', `the agent of node ${id} does not run the driver ${driver}`);
+    return leavesUnlessBound(managed, view, 'unstartable', `the agent of node ${id} does not run the driver ${driver}`);
 
   if (reasonCode === 'image_missing') {
     const withoutImage = classifyMissingImage(managed, view, node);
@@ -186,11 +188,18 @@ function classifyUnfitNode(managed: ManagedService, view: InstanceView, node: No
   if (reasonCode === 'copy_marked') {
     const volume = markedCopyOn(node, { claims: managed.context.disks, run: run ?? {}, slot });
     if (volume !== undefined)
-      return leaves(managed, view, 'unstartable', `node ${id} has an outdated or incomplete copy of ${volume}`);
+      return leavesUnlessBound(
+        managed,
+        view,
+        'unstartable',
+        `node ${id} has an outdated or incomplete copy of ${volume}`,
+      );
   }
 
   const refusal = refusedRun(view, node);
-  return refusal && leaves(managed, view, 'unstartable', `the policy of node ${id} refuses ${refusal.value}`);
+  return (
+    refusal && leavesUnlessBound(managed, view, 'unstartable', `the policy of node ${id} refuses ${refusal.value}`)
+  );
 }
 
 /** Classifies an instance that the placer would not put on its node now. Otherwise returns undefined. */
@@ -200,15 +209,20 @@ function classifyPlacement(managed: ManagedService, view: InstanceView, node: No
 
   // The instance was placed before the node reported its architecture. If it serves, the node has an emulator.
   if (!view.mayServe && lacksArchitecture(node, architecturesOf(managed, revision)))
-    return leaves(managed, view, 'misplaced', `its image is not for ${node.arch}, the architecture of node ${id}`);
+    return leavesUnlessBound(
+      managed,
+      view,
+      'misplaced',
+      `its image is not for ${node.arch}, the architecture of node ${id}`,
+    );
 
   // An instance that was written by hand may run on any node.
   if (pinned !== true && excludes(managed.service.placement ?? {}, node))
-    return leaves(managed, view, 'misplaced', `the placement of its service excludes node ${id}`);
+    return leavesUnlessBound(managed, view, 'misplaced', `the placement of its service excludes node ${id}`);
 
   const subject = { service: managed.service.name, slot, run: view.assignment?.record.run };
   const cause = whyApart(managed.context, subject, id);
-  return cause === undefined ? undefined : leaves(managed, view, 'misplaced', cause);
+  return cause === undefined ? undefined : leavesUnlessBound(managed, view, 'misplaced', cause);
 }
 
 /** Classifies an instance that a drain or a rebalance moves. Otherwise returns undefined. */
@@ -217,11 +231,11 @@ function classifyRequestedMove(managed: ManagedService, view: InstanceView): Cla
   if (intent === 'draining') {
     const cause = `node ${id} is draining`;
     if (isMember(view) && !view.record.pinned) return { state: 'misplaced', cause };
-    return staysBound(managed, view, `${id} reboots`) ?? leaves(managed, view, 'misplaced', cause);
+    return staysBound(managed, view, `${id} reboots`) ?? leavesUnlessBound(managed, view, 'misplaced', cause);
   }
 
   const step = rebalanceOf(managed, view);
-  return step && leaves(managed, view, 'misplaced', `a rebalance moves it to node ${step.to}`);
+  return step && leavesUnlessBound(managed, view, 'misplaced', `a rebalance moves it to node ${step.to}`);
 }
 
 /** Decides whether a problem of its node evicts an instance: now, later, or not at all. */
@@ -234,7 +248,7 @@ function classifyEviction(managed: ManagedService, view: InstanceView, node: Nod
   const bound = staysBound(managed, view, `${id} ${problem}`);
   if (bound) return bound;
   if (atMs <= managed.context.snapshot.nowMs || isBound(managed, view))
-    return leaves(managed, view, 'misplaced', `node ${id} ${problem}`);
+    return leavesUnlessBound(managed, view, 'misplaced', `node ${id} ${problem}`);
   return blocked(view, explain('moves_soon', { instance: view.id, node: id, problem }), atMs);
 }
 
@@ -246,7 +260,9 @@ function classifyMissingImage(managed: ManagedService, view: InstanceView, node:
   if (run.build)
     return sendersOf(tables, built).length > 0 ? undefined : { state: 'unstartable', cause: 'no node has its image' };
   const isLacking = lacksImage(node, run, sendersOf(tables, run.image));
-  return isLacking ? leaves(managed, view, 'unstartable', `node ${node.node_id} no longer has its image`) : undefined;
+  return isLacking
+    ? leavesUnlessBound(managed, view, 'unstartable', `node ${node.node_id} no longer has its image`)
+    : undefined;
 }
 
 /**
@@ -258,7 +274,16 @@ function refusedRun({ assignment, ready, record }: InstanceView, node: Node): Po
   return mayRun || !assignment ? undefined : nodePolicyRefusal(node, assignment.record);
 }
 
-function leaves(managed: ManagedService, view: InstanceView, state: InstanceState, cause: string): Classified {
+/**
+ * Classifies an instance that should leave its node as `state`. If it is pinned or has data there, it stays current
+ * instead, and is reported as blocked unless a move of its data is under way.
+ */
+function leavesUnlessBound(
+  managed: ManagedService,
+  view: InstanceView,
+  state: InstanceState,
+  cause: string,
+): Classified {
   if (!isBound(managed, view)) return { state, cause };
   const { moves } = managed.context;
   const slot = { service: managed.service.name, slot: view.record.slot ?? 0 };
@@ -270,8 +295,8 @@ function leaves(managed: ManagedService, view: InstanceView, state: InstanceStat
 }
 
 /**
- * Keeps an instance on the node to which its slot is bound, in spite of a problem there. Undefined if it is not bound,
- * or also by data.
+ * Keeps an instance, in spite of a problem, on the node that its slot is bound to because it uses that machine, as with
+ * a published port. Returns undefined if the slot has no such binding, or if data or a pin binds it too.
  */
 function staysBound(managed: ManagedService, view: InstanceView, problem: string): Classified | undefined {
   const binding = bindingOf(managed, view.record.slot ?? -1);

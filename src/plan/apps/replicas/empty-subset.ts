@@ -5,8 +5,8 @@ import { isAbsent } from '#plan/nodes/node-health.ts';
 const firstSubsetOf = ({ assignment }: InstanceView): string | undefined => assignment?.record.subsets?.[0]?.name;
 
 /**
- * Returns the first subset if it is known to be empty. An instance whose agent is absent may be in any, and one without
- * subsets is in it.
+ * Returns the name of a service's first subset, which gets the calls to the service's name, if instances are ready but
+ * none is in it. An instance whose agent is absent may be in any subset, and one without subsets is in the first.
  */
 export function emptySubsetOf(instances: readonly InstanceView[]): string | undefined {
   const ready = instances.find((view) => view.ready && !view.isEnding);

@@ -25,6 +25,7 @@ export function evictionOf(
   const { run = {} } = assignment?.record ?? {};
   const isHindered =
     !view.mayServe && (record.container_id === undefined || nodeReasons.some((code) => hasReason(record, code)));
+  // A fault with `empties` evicts every instance. Any other evicts only an instance that it keeps from working.
   const fault = faultsOf(node, driverOfRun(run)).find(({ empties }) => empties || isHindered);
   const hasEnded = record.state === 'completed' || hasReason(record, 'not_restarted');
   // A joiner follows the container that it joins.

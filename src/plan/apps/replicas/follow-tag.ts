@@ -24,7 +24,10 @@ type Follow = NonNullable<ServiceStatus['follow']>;
 /** `done`: the tag has not moved. `waits`: the check stays due. */
 type Outcome = 'done' | 'waits' | { problem: string; advice: string };
 
-/** Plans the next step, and returns what the status says about it. */
+/**
+ * Plans `update.follow`: if the scheduled check is due, asks the registry whether the image's tag has moved. Returns
+ * the fields of the status: the time of the next check, and conditions for a skipped or failed update.
+ */
 export function planFollow(managed: ManagedService): Pick<ServiceReport, 'conditions' | 'follow'> {
   const { context, entry, service } = managed;
   const { nowMs, schedules, tables } = context.snapshot;
@@ -46,12 +49,13 @@ export function planFollow(managed: ManagedService): Pick<ServiceReport, 'condit
       ],
     };
   }
-  const before = tables.statuses.get(service.name)?.record.follow;
-  const isDue = before !== undefined && (parseTimestamp(before.next_check_at) ?? 0) <= nowMs;
-  const outcome = isDue ? check(managed, before.next_check_at) : before?.skipped;
-  const skipped = outcome === 'waits' ? before?.skipped : outcome === 'done' ? undefined : outcome;
+  const previousFollow = tables.statuses.get(service.name)?.record.follow;
+  const isDue = previousFollow !== undefined && (parseTimestamp(previousFollow.next_check_at) ?? 0) <= nowMs;
+  const outcome = isDue ? checkTag(managed, previousFollow.next_check_at) : previousFollow?.skipped;
+  // While the check waits, it stays due and keeps the reason of the last skip.
+  const skipped = outcome === 'waits' ? previousFollow?.skipped : outcome === 'done' ? undefined : outcome;
   const follow: Follow = {
-    next_check_at: before && outcome === 'waits' ? before.next_check_at : timestamp(nextMs),
+    next_check_at: previousFollow && outcome === 'waits' ? previousFollow.next_check_at : timestamp(nextMs),
     ...(skipped && { skipped }),
   };
   if (outcome !== 'waits') context.blocked.push({ key: entry.key, ...explain('schedule'), retryAt: nextMs });
@@ -89,7 +93,7 @@ function failuresOf(managed: ManagedService): ReportedCondition[] {
  * Asks the registry whether a followed tag has moved, and if so plans the update. It waits while a rollout is
  * unfinished.
  */
-function check(managed: ManagedService, due: string): Outcome {
+function checkTag(managed: ManagedService, due: string): Outcome {
   const { context, decision, image, replicas, service, update } = managed;
   if (decision.rollout.state !== 'complete' || replicas === 0 || update.paused) return 'waits';
   const { memory, tables } = context.snapshot;
@@ -133,6 +137,7 @@ function updateTo(
   if (backup === 'waits') return waits(managed);
   if ('problem' in backup) return skip(backup.problem, backup.advice);
   const { at: backupAt } = backup;
+  // The backup is too old for this update, so this check ends without one.
   if (backupAt !== undefined && nowMs - (parseTimestamp(backupAt) ?? 0) > backupLastsMs) return 'done';
   const record: ServiceRevision = {
     service: name,

@@ -25,27 +25,32 @@ export function globalSlots(
 ): Map<number, string> {
   const { ended, failed, living } = claimsOf(context, parts);
   const volumes = [...(context.snapshot.tables.volumes.get(service.name)?.values() ?? [])];
-  const data = volumes.map(({ record }) => ({ slot: Number(record.slot), node: record.node_id })).sort(bySlot);
-  const open = eligibleNodesOf(context, service, new Set(living.map(({ node }) => node)));
+  const withData = volumes.map(({ record }) => ({ slot: Number(record.slot), node: record.node_id })).sort(bySlot);
+  const nodesWithoutSlot = eligibleNodesOf(context, service, new Set(living.map(({ node }) => node)));
   // An instance that works, or that has another image, keeps its node.
   const working = new Set(
     parts.instances.flatMap(({ node, ready, record }) =>
       ready || record.revision !== requested.revision ? node.id : [],
     ),
   );
-  for (const id of open.difference(working))
-    if (lacksArchitecture(context.nodes.get(id).entry?.record ?? {}, requested.image_architectures)) open.delete(id);
+  for (const id of nodesWithoutSlot.difference(working))
+    if (lacksArchitecture(context.nodes.get(id).entry?.record ?? {}, requested.image_architectures))
+      nodesWithoutSlot.delete(id);
+
+  // Existing claims come first, in this order of precedence. `delete` is true if the node still lacks a slot.
   const slots = new Map<number, string>();
-  const taken = new Set<number>();
-  for (const claims of [living, failed, data, ended]) {
+  const claimedSlots = new Set<number>();
+  for (const claims of [living, failed, withData, ended]) {
     for (const { node, slot } of claims)
-      if (!taken.has(slot) && !slots.has(slot) && open.delete(node)) slots.set(slot, node);
-    for (const { slot } of claims) taken.add(slot);
+      if (!claimedSlots.has(slot) && !slots.has(slot) && nodesWithoutSlot.delete(node)) slots.set(slot, node);
+    for (const { slot } of claims) claimedSlots.add(slot);
   }
+
+  // The remaining nodes get the lowest slots that nothing claims.
   const { invalid } = context.snapshot.tables;
   let slot = 0;
-  for (const node of open) {
-    while (taken.has(slot) || invalid.has(context.key('volume', service.name, String(slot)))) slot++;
+  for (const node of nodesWithoutSlot) {
+    while (claimedSlots.has(slot) || invalid.has(context.key('volume', service.name, String(slot)))) slot++;
     slots.set(slot++, node);
   }
   return slots;
@@ -61,7 +66,7 @@ function claimsOf(
   { snapshot }: PlanContext,
   { instances, name }: ServiceParts,
 ): Record<'ended' | 'failed' | 'living', Claim[]> {
-  const claims = (test: (view: InstanceView) => boolean): Claim[] =>
+  const claimsWhere = (test: (view: InstanceView) => boolean): Claim[] =>
     instances
       .flatMap((view) =>
         view.record.slot !== undefined && test(view) ? { slot: view.record.slot, node: view.node.id } : [],
@@ -71,14 +76,18 @@ function claimsOf(
     !view.gone && !view.failedWithNode && (!view.isEnding || view.staysAsIs);
   // The record of their instance is broken, or was deleted by hand.
   const known = new Set(instances.map(({ id }) => id));
-  const unknown = [...(snapshot.tables.assignments.get(name)?.values() ?? [])].flatMap(
+  const withoutInstanceRecord = [...(snapshot.tables.assignments.get(name)?.values() ?? [])].flatMap(
     ({ record: { desired, instance_id: id, node_id: node, slot } }) =>
       slot !== undefined && desired === 'running' && !known.has(id) ? { slot, node } : [],
   );
   return {
-    living: [...claims((view) => lives(view) && view.ready), ...unknown.sort(bySlot), ...claims(lives)],
-    failed: claims(({ failedWithNode }) => failedWithNode),
-    ended: claims(() => true),
+    living: [
+      ...claimsWhere((view) => lives(view) && view.ready),
+      ...withoutInstanceRecord.sort(bySlot),
+      ...claimsWhere(lives),
+    ],
+    failed: claimsWhere(({ failedWithNode }) => failedWithNode),
+    ended: claimsWhere(() => true),
   };
 }
 

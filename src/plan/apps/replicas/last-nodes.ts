@@ -62,6 +62,7 @@ export function lastNodesOf(
 
 /**
  * Returns the node that a slot remembers for its instance, whether the slot is bound to it, and which node it has left.
+ * A slot is bound once an app that uses the machine itself, such as its ports, has started there.
  */
 function nodeOfInstance(
   context: PlanContext,
@@ -92,11 +93,11 @@ function nodeOfInstance(
 function renumbered(found: LastNodes, replicas: number): LastNodes {
   const kept = new Map([...found].filter(([, { isVacant }]) => !isVacant));
   if (kept.size === found.size) return found;
-  const free = new Set<number>();
-  for (let slot = 0; kept.size + free.size < replicas; slot++) if (!kept.has(slot)) free.add(slot);
-  const others = [...found].filter(([slot]) => !kept.has(slot) && !free.has(slot)).sort(([a], [b]) => a - b);
-  for (const slot of free) {
-    const last = found.get(slot) ?? others.shift()?.[1];
+  const freeNumbers = new Set<number>();
+  for (let slot = 0; kept.size + freeNumbers.size < replicas; slot++) if (!kept.has(slot)) freeNumbers.add(slot);
+  const toRenumber = [...found].filter(([slot]) => !kept.has(slot) && !freeNumbers.has(slot)).sort(([a], [b]) => a - b);
+  for (const slot of freeNumbers) {
+    const last = found.get(slot) ?? toRenumber.shift()?.[1];
     if (last) kept.set(slot, last);
   }
   return kept;
@@ -131,16 +132,18 @@ export function bindingOf({ context, decision, lastNodes, service }: Observed, s
 }
 
 /**
- * Returns why a node binds no slot of a service; undefined if it does. A reboot drains it too, but its address returns.
+ * Returns why slots are no longer bound to a node: it is deleted, excluded, lost or drained. Returns undefined if they
+ * stay bound. That includes the drain for a reboot, because the node and its address return.
  */
 function whyReleased({ invalid, nodes }: PlanContext, { placement = {} }: Service, id: string): string | undefined {
   const { entry, health, intent } = nodes.get(id);
   if (!entry) return invalid.nodes.has(id) ? undefined : 'that node was deleted';
   if (excludes(placement, entry.record)) return 'its placement excludes that node';
   const { reboot } = entry.record;
-  const phase = reboot?.intent === 'draining' ? undefined : reboot?.phase;
-  if (health === 'failed' && phase !== 'ordered') return 'that node was lost';
-  return intent === 'draining' && (phase === undefined || phase === 'checking' || phase === 'returned')
+  const rebootPhase = reboot?.intent === 'draining' ? undefined : reboot?.phase;
+  if (health === 'failed' && rebootPhase !== 'ordered') return 'that node was lost';
+  return intent === 'draining' &&
+    (rebootPhase === undefined || rebootPhase === 'checking' || rebootPhase === 'returned')
     ? 'that node was drained'
     : undefined;
 }

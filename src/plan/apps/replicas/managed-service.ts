@@ -75,7 +75,10 @@ export interface ManagedService extends Recording {
   backUp: BackUpBeforeUpdate;
 }
 
-/** Collects what the three steps of `planManaged` read. */
+/**
+ * Gathers what the plan of a managed service depends on: its instances, its requested revision and image, the state of
+ * its rollout, and how many more instances may start.
+ */
 export function observeService(
   context: PlanContext,
   entry: Entry<Service>,
@@ -90,8 +93,8 @@ export function observeService(
   };
   const update = updateSettingsOf(service, found.instances.some(hasVolumes));
   const { tables, nowMs } = context.snapshot;
-  const base = revisionOfStored(service) ?? '';
-  const revision = requestedIn(tables, service, base);
+  const specRevision = revisionOfStored(service) ?? '';
+  const revision = requestedIn(tables, service, specRevision);
   const image = imageOfRevision(context, service, revision, found.instances);
   const slotNodes = isGlobal(service) ? globalSlots(context, service, found, { revision, ...image }) : undefined;
   const replicas = slotNodes?.size ?? replicasOf(service);
@@ -100,16 +103,17 @@ export function observeService(
   // The limit keeps drains that never end from filling the cluster.
   const overlap =
     update.order === 'start-first' ? Math.min(replicas, existing.filter(({ isEnding }) => isEnding).length) : 0;
-  const room = replicas + update.max_surge + overlap - existing.length - found.orphans.length - found.broken.length;
+  const roomForStarts =
+    replicas + update.max_surge + overlap - existing.length - found.orphans.length - found.broken.length;
   const imageWait = imageWaitOf(context, service, revision, image, replicas);
   const emptySubset = emptySubsetOf(found.instances);
-  const desired = [...running, ...found.orphans.filter(({ record }) => record.desired === 'running')];
+  const meantToRun = [...running, ...found.orphans.filter(({ record }) => record.desired === 'running')];
   const deployment = currentDeploymentStatus(tables, service.stack);
   const decision = decideRollout({
     service: entry,
     replicas,
     revision,
-    isFollowed: revision !== base,
+    isFollowed: revision !== specRevision,
     usesData: deployment?.uses_data?.includes(service.name) === true,
     instancesBefore: deployment?.baseline?.instances[service.name]?.length,
     imageDigest: imageToRun(image),
@@ -121,8 +125,8 @@ export function observeService(
     countRunning: (revisionId) => running.filter(({ record }) => record.revision === revisionId).length,
     hasLost: (revisionId) =>
       running.some(({ record }) => record.revision === revisionId && hasReason(record, 'node_lost')),
-    mayHaveOld: found.broken.length > 0 || desired.some(({ record }) => (record.revision ?? revision) !== revision),
-    heldUpUntilMs: room > overlap ? 0 : drainedByMs(found),
+    mayHaveOld: found.broken.length > 0 || meantToRun.some(({ record }) => (record.revision ?? revision) !== revision),
+    heldUpUntilMs: roomForStarts > overlap ? 0 : drainedByMs(found),
     nowMs,
     isComplete: isComplete(running, revision, replicas, update.max_unavailable) && emptySubset === undefined,
     emptySubset,
@@ -143,19 +147,20 @@ export function observeService(
     beside: [],
     adoptions,
     decision,
-    base,
+    base: specRevision,
     image,
     imageWait,
     replicas,
     slotNodes,
     lastNodes,
     update,
-    room,
+    room: roomForStarts,
     overlap,
     ...startsOf({ context, lastNodes }, decision.target, parts),
   };
 }
 
+/** Returns why a revision waits for its image: for a registry login, or for its first build. Otherwise undefined. */
 function imageWaitOf(
   context: PlanContext,
   service: Service,
@@ -196,16 +201,16 @@ function isComplete(
   replicas: number,
   maxUnavailable: number,
 ): boolean {
-  const slots = new Set<number>();
-  const held = new Set<number>();
+  const availableSlots = new Set<number>();
+  const slotsOnLostNodes = new Set<number>();
   for (const { available, failedWithNode, heldUntilMs, record } of running) {
-    if (heldUntilMs !== undefined && record.slot !== undefined) held.add(record.slot);
+    if (heldUntilMs !== undefined && record.slot !== undefined) slotsOnLostNodes.add(record.slot);
     else if (record.revision === revision) {
-      if (available && record.slot !== undefined) slots.add(record.slot);
+      if (available && record.slot !== undefined) availableSlots.add(record.slot);
     } else if (!failedWithNode) return false;
   }
   // The rollout does not wait for instances on lost nodes, up to max_unavailable: they are updated or replaced later.
-  return slots.size + Math.min(held.difference(slots).size, maxUnavailable) >= replicas;
+  return availableSlots.size + Math.min(slotsOnLostNodes.difference(availableSlots).size, maxUnavailable) >= replicas;
 }
 
 /** Returns the revisions of instances, the most frequent first. */

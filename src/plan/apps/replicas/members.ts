@@ -23,7 +23,7 @@ import { abandonWrites, asideOrderOf, asideWrites, replicaCopiesOf } from '#plan
 import type { ManagedService } from './managed-service.ts';
 import { whyNotPlaceable } from '#plan/nodes/node-health.ts';
 
-const sourceOf = ({ decision }: ManagedService): string | undefined =>
+const replicatedSourceOf = ({ decision }: ManagedService): string | undefined =>
   replicatedVolumeOf(decision.target.spec.run)?.source;
 
 const copiesOf = ({ context, decision, service }: ManagedService): Entry<Volume>[] =>
@@ -34,16 +34,16 @@ export const isMember = ({ assignment }: InstanceView): boolean =>
   replicatedVolumeOf(assignment?.record.run) !== undefined;
 
 /** Checks whether an instance has other data than the next ones, as a single server has before its first replica. */
-function isForeign(managed: ManagedService, { assignment }: InstanceView): boolean {
-  return assignment !== undefined && replicatedVolumeOf(assignment.record.run)?.source !== sourceOf(managed);
+function hasOtherData(managed: ManagedService, { assignment }: InstanceView): boolean {
+  return assignment !== undefined && replicatedVolumeOf(assignment.record.run)?.source !== replicatedSourceOf(managed);
 }
 
 const isPrimary = (view: InstanceView): boolean =>
   isMember(view) && subsetOf(view.record) === view.assignment?.record.subsets?.[0]?.name;
 
 /** Returns the members that are known to be the primary, or to follow one. */
-const readyOf = (managed: ManagedService): InstanceView[] =>
-  managed.running.filter((view) => view.ready && view.node.health === 'alive' && !isForeign(managed, view));
+const readyMembersOf = (managed: ManagedService): InstanceView[] =>
+  managed.running.filter((view) => view.ready && view.node.health === 'alive' && !hasOtherData(managed, view));
 
 /** Checks whether a member runs on a copy that no record names. An unreadable record may name it. */
 function isReleased({ context, service }: ManagedService, view: InstanceView): boolean {
@@ -55,7 +55,7 @@ function isReleased({ context, service }: ManagedService, view: InstanceView): b
 
 /** Checks whether a node has the order to set the copy of a slot aside. */
 function isSetAside(managed: ManagedService, slot: number | undefined, node: string): boolean {
-  const copy = { service: managed.service.name, node, source: volumeOfSlot(sourceOf(managed) ?? '', slot) };
+  const copy = { service: managed.service.name, node, source: volumeOfSlot(replicatedSourceOf(managed) ?? '', slot) };
   return asideOrderOf(managed.context.snapshot.tables, copy) !== undefined;
 }
 
@@ -68,19 +68,19 @@ export function whyMemberEnds(managed: ManagedService, view: InstanceView): stri
 
 /** Checks whether an empty member in this slot would find a primary to clone. */
 function hasPrimary(managed: ManagedService, slot: number | undefined): boolean {
-  return readyOf(managed).some(
+  return readyMembersOf(managed).some(
     (view) => view.record.slot !== slot && isPrimary(view) && whyMemberEnds(managed, view) === undefined,
   );
 }
 
 /**
- * Checks whether a slot begins the data: it has the only copy, or is slot 0 while none has one. An unreadable record
- * may be a copy.
+ * Checks whether a slot is the seed, from which the other members clone the data: it has the only copy, or is slot 0
+ * while none has one, and no other slot has an instance. False if a record is unreadable, as it may be a copy.
  */
 export function isSeed(managed: ManagedService, slot: number): boolean {
   const { context, parts, service } = managed;
   const isBroken = [...context.snapshot.tables.invalid.values()].some(({ ids }) => ids['service'] === service.name);
-  if (sourceOf(managed) === undefined || isBroken || parts.orphans.length > 0) return false;
+  if (replicatedSourceOf(managed) === undefined || isBroken || parts.orphans.length > 0) return false;
   const slots = copiesOf(managed).map(({ record }) => Number(record.slot));
   const isAlone = slots.length === 0 ? slot === 0 : slots.every((candidate) => candidate === slot);
   return isAlone && !parts.instances.some((view) => view.record.slot !== slot && exists(view));
@@ -90,13 +90,14 @@ export function isSeed(managed: ManagedService, slot: number): boolean {
 export function memberWait(managed: ManagedService, slot: number): Explained | undefined {
   const { parts, service } = managed;
   if (!replicatedVolumeOf(service.run)) return undefined;
-  const foreign = parts.instances.find((view) => exists(view) && isForeign(managed, view));
+  const foreign = parts.instances.find((view) => exists(view) && hasOtherData(managed, view));
   if (foreign) return explain('member_waits', { problem: `the end of ${foreign.id}` });
   // The revision of a single server runs until its successor has an image.
-  if (sourceOf(managed) === undefined)
+  if (replicatedSourceOf(managed) === undefined)
     return slot === 0 ? undefined : explain('member_waits', { problem: 'the new revision' });
   const copies = copiesOf(managed).map(({ record }) => Number(record.slot));
   // After a restore, it would join the members that still stop.
+  // This slot has the only copy.
   if (copies.join() === String(slot) && !isSeed(managed, slot) && !hasPrimary(managed, slot))
     return explain('member_waits', { problem: 'the end of the other members' });
   if (copies.includes(slot) || isSeed(managed, slot) || hasPrimary(managed, slot)) return undefined;
@@ -106,9 +107,10 @@ export function memberWait(managed: ManagedService, slot: number): Explained | u
 /** Returns why a slot has no member while the node with its copy is failed or drained. */
 export function whyMemberAbsent(managed: ManagedService, slot: number, id: string): Explained | undefined {
   const node = managed.context.nodes.get(id);
-  if (sourceOf(managed) === undefined || (node.health !== 'failed' && node.intent !== 'draining')) return undefined;
+  if (replicatedSourceOf(managed) === undefined || (node.health !== 'failed' && node.intent !== 'draining'))
+    return undefined;
   // The primary may run without its agent.
-  if (readyOf(managed).length > 0) return explain('member_absent', { node: id, problem: whyNotPlaceable(node) });
+  if (readyMembersOf(managed).length > 0) return explain('member_absent', { node: id, problem: whyNotPlaceable(node) });
   return node.health === 'failed'
     ? explain('member_lost', { node: id, volume: `${managed.service.name}/${slot}` })
     : undefined;
@@ -121,13 +123,13 @@ export function whyMemberAbsent(managed: ManagedService, slot: number, id: strin
 export function oldCopyWait(managed: ManagedService, slot: number, node: string): Explained | undefined {
   const { context, service } = managed;
   const { tables } = context.snapshot;
-  const name = sourceOf(managed);
+  const name = replicatedSourceOf(managed);
   if (name === undefined) return undefined;
   const copy = { service: service.name, node, source: volumeOfSlot(name, slot) };
   const order = asideOrderOf(tables, copy);
-  const isLeft =
+  const hasUnrecordedCopy =
     tables.nodes.get(node)?.record.volumes?.includes(copy.source) && !context.disks.isRecorded(node, copy.source);
-  if (order ? statusOfStep(order)?.state === 'done' : !isLeft || isSeed(managed, slot)) return undefined;
+  if (order ? statusOfStep(order)?.state === 'done' : !hasUnrecordedCopy || isSeed(managed, slot)) return undefined;
   const writes = asideWrites(context, copy);
   if (writes[0])
     planAction(
@@ -144,9 +146,9 @@ export function oldCopyWait(managed: ManagedService, slot: number, node: string)
 }
 
 /**
- * Decides whether a member stops `now`, `later`, or within the budget. Standbys stop before the primary, so that it
- * switches over once. If all stop, released ones are the first, and slot 0 is the last: it then has every write, for an
- * upgrade or a backup.
+ * Decides whether a member of a replicated service stops `now` or `later`; undefined leaves that to the budget.
+ * Standbys stop before the primary, so that it switches over once. If all stop, members without a volume record are the
+ * first, and slot 0 is the last: it then has every write, for an upgrade or a backup.
  */
 export function turnToStop(
   managed: ManagedService,
@@ -154,70 +156,82 @@ export function turnToStop(
   hasStoppedOne: boolean,
 ): 'now' | 'later' | undefined {
   const { context, decision, parts, replicas, service } = managed;
-  if (view.failedWithNode || (!isMember(view) && sourceOf(managed) === undefined)) return undefined;
+  if (view.failedWithNode || (!isMember(view) && replicatedSourceOf(managed) === undefined)) return undefined;
   const others = parts.instances.filter(
     (instance) => instance !== view && !instance.stranded && instance.node.health === 'alive',
   );
-  const rankOf = (view: InstanceView): number =>
-    isReleased(managed, view)
-      ? Number(isPrimary(view)) - 2
-      : replicas === 0 && view.record.slot === 0
-        ? 2
-        : Number(isPrimary(view));
-  const earlier = others.filter((candidate) => exists(candidate) && rankOf(candidate) < rankOf(view));
-  if (replicas === 0) return earlier.length > 0 ? 'later' : 'now';
-  const ready = readyOf(managed);
+  // A lower rank stops first.
+  const rankOf = (member: InstanceView): number => {
+    if (isReleased(managed, member)) return isPrimary(member) ? -1 : -2;
+    if (replicas === 0 && member.record.slot === 0) return 2;
+    return isPrimary(member) ? 1 : 0;
+  };
+  const stopEarlier = others.filter((candidate) => exists(candidate) && rankOf(candidate) < rankOf(view));
+  if (replicas === 0) return stopEarlier.length > 0 ? 'later' : 'now';
+  const ready = readyMembersOf(managed);
   // It would delay the seed, or serve data that a restore has replaced.
   if (isReleased(managed, view) && (ready.length === 0 || isSetAside(managed, view.record.slot, view.node.id)))
     return 'now';
   const isOutdated = (view: InstanceView): boolean =>
     isReleased(managed, view) || decision.isOutdated(view.record.revision, view.mayServe);
-  if (isForeign(managed, view) || (view.node.intent !== 'draining' && isSeed(managed, view.record.slot ?? -1)))
+  if (hasOtherData(managed, view) || (view.node.intent !== 'draining' && isSeed(managed, view.record.slot ?? -1)))
     return 'now';
-  if (view.ready && (ready.length < replicas || (isOutdated(view) && earlier.some(isOutdated)))) return 'later';
+  if (view.ready && (ready.length < replicas || (isOutdated(view) && stopEarlier.some(isOutdated)))) return 'later';
   // A member that is not ready may still have a vote. So it waits from the stop of another one until the successor has
   // started.
   const isReplaced = (view: InstanceView): boolean =>
     view.isEnding || (view.record.state === 'starting' && !isOutdated(view));
   const awaitsAside = ({ health, id }: NodeView): boolean =>
     health === 'alive' && Array.from({ length: replicas }).some((_, slot) => isSetAside(managed, slot, id));
-  const isBusy =
+  const isOtherMemberChanging =
     hasStoppedOne ||
     others.some(isReplaced) ||
     hasHeldInstance(context, service.name) ||
     context.nodes.known.some(awaitsAside);
-  return isBusy && (ready.length > 0 || view.record.started) ? 'later' : undefined;
+  return isOtherMemberChanging && (ready.length > 0 || view.record.started) ? 'later' : undefined;
 }
 
-/** Updates the records of the member that has the current data. Returns whether it does. */
+/**
+ * Plans at most one correction of a replicated service's records, and returns whether it has. It removes `is_seed` once
+ * another slot has a copy, or writes the volume record again for a primary whose slot was released.
+ */
 export function recordPrimary(managed: ManagedService): boolean {
   const { context } = managed;
   for (const view of managed.running) {
     const { assignment, node, record } = view;
     if (!assignment || !isMember(view)) continue;
-    const { is_seed: wasSeed, ...plain } = assignment.record;
+    const { is_seed: wasSeed, ...withoutSeed } = assignment.record;
     // If it is alone again later, only a new instance begins the data again.
     if (wasSeed && copiesOf(managed).some((copy) => Number(copy.record.slot) !== record.slot)) {
       planAction(context, 'assignment_write', assignment.key, 'it is no longer the only member', [
-        replace(assignment, plain),
+        replace(assignment, withoutSeed),
       ]);
       return true;
     }
     // Its machine has returned after the release. A seed would lack the writes that it accepts now.
-    const isCurrent = readyOf(managed).includes(view) && isPrimary(view) && !hasPrimary(managed, record.slot);
-    if (isCurrent && managed.replicas > 0 && isReleased(managed, view) && !isSetAside(managed, record.slot, node.id)) {
+    const isOnlyPrimary =
+      readyMembersOf(managed).includes(view) && isPrimary(view) && !hasPrimary(managed, record.slot);
+    if (
+      isOnlyPrimary &&
+      managed.replicas > 0 &&
+      isReleased(managed, view) &&
+      !isSetAside(managed, record.slot, node.id)
+    ) {
       const reason = `${view.id} is the primary, so its slot is not released`;
-      planAction(context, 'assignment_write', assignment.key, reason, volumeWrites(context, plain));
+      planAction(context, 'assignment_write', assignment.key, reason, volumeWrites(context, withoutSeed));
       return true;
     }
   }
   return false;
 }
 
-/** Lets a slot abandon a copy that is missing, or whose node is gone or drained. Returns whether one does. */
+/**
+ * Lets one slot of a replicated service abandon its copy and clone the primary again, if that copy is missing, or its
+ * node is failed or drained. `hasSpare`: whether a node has room for the slot. Returns whether it planned that.
+ */
 export function rebuildMember(managed: ManagedService, hasSpare: (slot: number) => boolean): boolean {
   const { context, decision, parts, replicas, service } = managed;
-  if (sourceOf(managed) === undefined) return false;
+  if (replicatedSourceOf(managed) === undefined) return false;
   const records = [...(context.snapshot.tables.volumes.get(service.name)?.values() ?? [])].sort((a, b) =>
     a.key < b.key ? -1 : 1,
   );
@@ -229,8 +243,8 @@ export function rebuildMember(managed: ManagedService, hasSpare: (slot: number) 
       context.moves.underWay.some((move) => concerns(move, { service: service.name, slot }))
     )
       continue;
-    const own = parts.instances.filter(({ record }) => record.slot === slot);
-    const missing = own
+    const slotInstances = parts.instances.filter(({ record }) => record.slot === slot);
+    const missing = slotInstances
       .flatMap(({ record }) => missingCopies(record))
       .filter((source) => entry.record.copies?.[source] !== undefined);
     if (missing.length > 0) {
@@ -238,15 +252,15 @@ export function rebuildMember(managed: ManagedService, hasSpare: (slot: number) 
       planAction(context, 'member_rebuild', entry.key, reason, [replace(entry, withoutCopies(entry.record, missing))]);
       return true;
     }
-    const isGone = node.health === 'failed' && heldUntilMs(service, node, context.snapshot) === undefined;
-    const isDrained = node.health === 'alive' && node.intent === 'draining' && own.length === 0;
-    const isVacant = own.every((view) => view.failedWithNode && !view.staysAsIs && !view.record.pinned);
-    if (!(isGone || isDrained) || !isVacant || node.entry?.record.leave_data || slot >= replicas) continue;
+    const isFailed = node.health === 'failed' && heldUntilMs(service, node, context.snapshot) === undefined;
+    const isDrained = node.health === 'alive' && node.intent === 'draining' && slotInstances.length === 0;
+    const isVacant = slotInstances.every((view) => view.failedWithNode && !view.staysAsIs && !view.record.pinned);
+    if (!(isFailed || isDrained) || !isVacant || node.entry?.record.leave_data || slot >= replicas) continue;
     // The spare is meant for the slot that has abandoned its copy before.
     if (records.length < replicas || !hasSpare(slot)) continue;
-    const writes = [...own.flatMap(deletionOf), ...abandonWrites(context, decision.target.spec, entry)];
-    const reason = `node ${node.id} is ${isGone ? 'failed' : 'drained'}; the member starts empty on another node`;
-    planAction(context, 'member_rebuild', entry.key, reason, writes, isGone ? agentAbsentGuard(context, node) : []);
+    const writes = [...slotInstances.flatMap(deletionOf), ...abandonWrites(context, decision.target.spec, entry)];
+    const reason = `node ${node.id} is ${isFailed ? 'failed' : 'drained'}; the member starts empty on another node`;
+    planAction(context, 'member_rebuild', entry.key, reason, writes, isFailed ? agentAbsentGuard(context, node) : []);
     return true;
   }
   return false;

@@ -29,11 +29,11 @@ export function pullWait(managed: ManagedService, view: InstanceView): Explained
   if (format < firstFormatWithPulls || !needsOtherImage(decision.target, view)) return undefined;
 
   const node = view.node.id;
-  const name = `${decision.target.service.name} ${decision.target.revision} ${node}`;
-  const shared = context.pulls.get(name);
-  if (!shared && leavesNode(managed, view)) return undefined;
-  const order = shared ?? findOrCreateOrder(context, decision.target, node);
-  context.pulls.set(name, order);
+  const pullKey = `${decision.target.service.name} ${decision.target.revision} ${node}`;
+  const orderInThisPlan = context.pulls.get(pullKey);
+  if (!orderInThisPlan && leavesNode(managed, view)) return undefined;
+  const order = orderInThisPlan ?? findOrCreateOrder(context, decision.target, node);
+  context.pulls.set(pullKey, order);
 
   const { attempt, problem, state } = order.status ?? {};
   if (state === 'done') return undefined;

@@ -17,23 +17,24 @@ export function serviceReportOf(managed: ManagedService, blocked: BlockedSlot[])
   const { revision } = decision;
   const ready = running.filter((view) => view.ready);
   const completed = ready.filter(({ record }) => record.state === 'completed').length;
-  const nowhere = managed.slotNodes?.size === 0 ? [explain('no_matching_node')] : [];
+  const noMatchingNode = managed.slotNodes?.size === 0 ? [explain('no_matching_node')] : [];
   const slotWaits = blocked.filter(({ message }) => message !== managed.imageWait?.message);
-  const all: BlockedSlot[] = [
-    ...nowhere,
+  const obstacles: BlockedSlot[] = [
+    ...noMatchingNode,
     ...pausedRollout(managed),
     ...adoptions.flatMap((adoption) => adoption.blocked ?? []),
     ...slotWaits,
   ];
   // Even if no instance is due, or the rollout has failed because of it.
-  const missing = secretWait(context, entry.record);
-  if (missing && !all.some(({ reason }) => reason === missing.reason)) all.push(missing);
-  for (const { slot: _slot, ...obstacle } of all) context.blocked.push({ key: entry.key, ...obstacle });
+  const missingSecret = secretWait(context, entry.record);
+  if (missingSecret && !obstacles.some(({ reason }) => reason === missingSecret.reason)) obstacles.push(missingSecret);
+  for (const { slot: _slot, ...obstacle } of obstacles) context.blocked.push({ key: entry.key, ...obstacle });
   reportTimers(managed);
   const images = imagesOf(managed);
   const { conditions, follow } = planFollow(managed);
   const subset = emptySubsetOf(managed.parts.instances);
-  const empty = subset === undefined ? [] : [{ type: 'subset_empty', ...explain('subset_empty', { subset }) }];
+  const emptySubsetConditions =
+    subset === undefined ? [] : [{ type: 'subset_empty', ...explain('subset_empty', { subset }) }];
   return {
     revision,
     ...(revision !== managed.base && { baseRevision: managed.base }),
@@ -46,9 +47,9 @@ export function serviceReportOf(managed: ManagedService, blocked: BlockedSlot[])
     imageDigest:
       imageToRun(context.snapshot.tables.revisions.get(entry.record.name)?.get(revision)?.record) ??
       (images.size === 1 ? [...images.values()][0]?.digest : undefined),
-    blocked: all,
+    blocked: obstacles,
     conditions: [
-      ...empty,
+      ...emptySubsetConditions,
       ...risksOf(managed),
       ...(images.size > 1 && !entry.record.run?.build ? [differentImages([...images.values()])] : []),
       ...conditions,
@@ -83,6 +84,7 @@ function differentImages(images: readonly RunningImage[]): ReportedCondition {
   return { type: 'image_differs', ...explain('image_differs', { images: found }) };
 }
 
+/** Returns what a paused rollout waits for: its image, the promotion of its canaries, or `rollout resume`. */
 function pausedRollout({ decision, imageWait, service }: ManagedService): BlockedSlot[] {
   if (imageWait) return [imageWait];
   const { canary, from_revision: previous, revision, state } = decision.rollout;

@@ -23,8 +23,8 @@ export function risksOf(managed: ManagedService): ReportedCondition[] {
 }
 
 /**
- * Returns a condition if several live members claim to be the primary. A subset of another name may have many members,
- * as with Galera.
+ * Returns a condition if several live members claim to be the primary: `primary_changing` while a report may be
+ * outdated, and after that `two_primaries`. A subset of another name may have many members, as with Galera.
  */
 function secondPrimary({ context, entry, parts, service }: ManagedService): ReportedCondition[] {
   const primaries = parts.instances.filter(

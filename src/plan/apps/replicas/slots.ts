@@ -45,25 +45,27 @@ export interface Classification {
  */
 export function classifySlots(managed: ManagedService, orphans: readonly Entry<Assignment>[]): Classification {
   const { parts, replicas } = managed;
-  const found = new Map<number, Candidate>();
+  const candidates = new Map<number, Candidate>();
   const blocked: BlockedSlot[] = [];
   for (const view of parts.instances) {
     // A lower slot without an instance must not take the place of a held one: it has other data.
-    if (view.record.held && view.record.slot !== undefined) candidate(found, view.record.slot);
+    if (view.record.held && view.record.slot !== undefined) getOrAddCandidate(candidates, view.record.slot);
     if (view.record.slot === undefined || (view.isEnding && !view.staysAsIs) || view.gone) continue;
     const { blocked: reason, cause, state } = classifyInstance(managed, view);
     if (reason) blocked.push(reason);
-    const slot = candidate(found, view.record.slot);
+    const slot = getOrAddCandidate(candidates, view.record.slot);
     slot.occupants.push({ view, state, cause });
     slot.isUnknown ||= view.staysAsIs;
   }
   for (const { record } of orphans)
-    if (record.slot !== undefined && record.desired === 'running') candidate(found, record.slot).isUnknown = true;
-  const broken = parts.broken.map((record) => slotOfBroken(parts.name, record));
-  for (const number of broken) if (number !== undefined) candidate(found, number).isUnknown = true;
-  if (managed.slotNodes) return { slots: slotsOnNodes(found, managed.slotNodes), blocked };
-  const room = Math.max(0, replicas - broken.filter((number) => number === undefined).length);
-  return { slots: chooseSlots(found, room, managed.beside), blocked };
+    if (record.slot !== undefined && record.desired === 'running')
+      getOrAddCandidate(candidates, record.slot).isUnknown = true;
+  const brokenSlots = parts.broken.map((record) => slotOfBroken(parts.name, record));
+  for (const number of brokenSlots) if (number !== undefined) getOrAddCandidate(candidates, number).isUnknown = true;
+  if (managed.slotNodes) return { slots: slotsOnNodes(candidates, managed.slotNodes), blocked };
+  // A broken record whose slot is unknown still takes the place of one replica.
+  const slotsToKeep = Math.max(0, replicas - brokenSlots.filter((number) => number === undefined).length);
+  return { slots: chooseSlots(candidates, slotsToKeep, managed.beside), blocked };
 }
 
 interface Candidate {
@@ -73,7 +75,7 @@ interface Candidate {
   isUnknown: boolean;
 }
 
-function candidate(found: Map<number, Candidate>, number: number): Candidate {
+function getOrAddCandidate(found: Map<number, Candidate>, number: number): Candidate {
   let slot = found.get(number);
   if (!slot) {
     slot = { number, occupants: [], isUnknown: false };
@@ -88,7 +90,7 @@ function candidate(found: Map<number, Candidate>, number: number): Candidate {
 function chooseSlots(found: ReadonlyMap<number, Candidate>, room: number, beside: readonly InstanceView[]): Slot[] {
   const all = [...found.values()];
   // The order matters only if some slots must end.
-  const ordered = all.length > room ? inTurn(all.sort(byWorth)) : all;
+  const ordered = all.length > room ? spreadOverNodes(all.sort(byWorth)) : all;
   const surplus = ordered.slice(room).reverse();
   const kept = ordered.slice(0, room).sort((a, b) => a.number - b.number);
   // A canary shares its slot with the instance that it replaces after the promotion.
@@ -142,7 +144,7 @@ function byWorth(a: Candidate, b: Candidate): number {
 }
 
 /** Orders equal slots so that the kept ones stay spread: first one on each node, then a second one on each. */
-function inTurn(ordered: Candidate[]): Candidate[] {
+function spreadOverNodes(ordered: Candidate[]): Candidate[] {
   const views = ordered.flatMap(({ occupants }) => occupants.map(({ view }) => view));
   if (views.some(({ assignment }) => dataVolumes(assignment?.record.run).length > 0)) return ordered;
   const counts = new Map<string | undefined, number>();
@@ -158,6 +160,7 @@ function inTurn(ordered: Candidate[]): Candidate[] {
   );
 }
 
+/** Scores how much a slot is worth keeping. Each property outweighs all that follow it. */
 function worth(slot: Candidate): number {
   if (slot.isUnknown) return 16;
   const hasOccupant = (test: (view: InstanceView) => boolean): boolean => slot.occupants.some(({ view }) => test(view));

@@ -69,9 +69,9 @@ export function start(pass: Pass, slot: number, reason: string): void {
   if (waitsForBudget(pass) || waitsForDependency(pass, slot)) return;
   const wait = memberWait(managed, slot);
   if (wait) return void pass.blocked.push({ slot, ...wait });
-  const home = homeFor(managed, slot);
-  if (lacksRecord(pass, slot, home) || waitsForPrevious(pass, slot, previous)) return;
-  const place = findPlace(pass, slot, previous, home);
+  const requiredNode = homeFor(managed, slot);
+  if (lacksRecord(pass, slot, requiredNode) || waitsForPrevious(pass, slot, previous)) return;
+  const place = findPlace(pass, slot, previous, requiredNode);
   if (!place) return;
   const { run } = managed.decision.target.spec;
   const hold = holdOn(managed.context, { service: managed.service.name, slot, run, node_id: place.use.view.id });
@@ -137,18 +137,23 @@ function homeFor({ context, decision, parts, service, slotNodes }: ManagedServic
   return joinedHomeOf(context, subject, dataHomeOf(context, subject, place));
 }
 
-/** Checks whether no node has all data that the next instance of a slot needs, or the one that has it has no room. */
+/**
+ * Checks whether the next instance of a slot must wait for its data: no node has all of it, or the node that has it has
+ * no room. If so, records the reason.
+ */
 export function waitsForData(pass: Pass, slot: number): boolean {
   const { blocked, managed } = pass;
   const home = homeFor(managed, slot);
-  const homeless = whyNoNodeForData(home);
-  if (homeless) blocked.push({ slot, ...homeless });
+  const noNodeReason = whyNoNodeForData(home);
+  if (noNodeReason) blocked.push({ slot, ...noNodeReason });
   const tie = tieOf(home, undefined);
   // On the node of the instance that ends, its room becomes free.
-  const isThere = managed.parts.instances.some(
+  const hasInstanceThere = managed.parts.instances.some(
     ({ gone, node, record }) => record.slot === slot && !gone && node.id === tie?.node,
   );
-  return homeless !== undefined || (tie !== undefined && !isThere && chooseNode(pass, slot, tie) === undefined);
+  return (
+    noNodeReason !== undefined || (tie !== undefined && !hasInstanceThere && chooseNode(pass, slot, tie) === undefined)
+  );
 }
 
 /**
@@ -161,7 +166,7 @@ export function waitsForNode(pass: Pass, slot: number): boolean {
   const { revision, spec } = decision.target;
   const binding = bindingOf(managed, slot);
   if (binding && !tieOf(homeFor(managed, slot), undefined)) return waitsForBoundNode(pass, slot, binding);
-  const isLacking = ({ mayServe, node: { entry, id }, record }: InstanceView): boolean => {
+  const isOnUnsuitableNode = ({ mayServe, node: { entry, id }, record }: InstanceView): boolean => {
     if (record.slot !== slot || !entry) return false;
     const node = entry.record;
     if (lacksImage(node, spec.run) || lacksArchitecture(node, architecturesOf(managed, revision))) return true;
@@ -177,9 +182,10 @@ export function waitsForNode(pass: Pass, slot: number): boolean {
       )
     )
       return true;
+    // A fault with `closes` keeps new instances off the node.
     return mayServe && faultsOf(node, driverOfRun(spec.run)).some(({ closes }) => closes);
   };
-  if (!parts.instances.some(isLacking)) return false;
+  if (!parts.instances.some(isOnUnsuitableNode)) return false;
   const tie = tieOf(homeFor(managed, slot), undefined);
   return (tie !== undefined || !hasRoom(managed, slot)) && chooseNode(pass, slot, tie) === undefined;
 }
@@ -199,8 +205,8 @@ function waitsForBoundNode({ blocked, managed }: Pass, slot: number, binding: Bi
 }
 
 /**
- * Checks whether a port that the slot lacks is one that its user no longer requests. Two services that swap ports must
- * not both wait.
+ * Checks whether a port that the slot lacks on its node is about to become free: the service that uses it no longer
+ * requests it. Two services that swap ports must not both wait.
  */
 function getsPortSoon(managed: ManagedService, slot: number, { node }: Binding): boolean {
   const { context } = managed;
@@ -229,11 +235,14 @@ function whyNotOnBoundNode(managed: ManagedService, slot: number, binding: Bindi
   return filter && explain('bound_to_node', { ...binding, problem: lackText(context, filter, use, request) });
 }
 
-/** Checks whether the record of the revision is unreadable, or the node with the data is unknown. */
+/**
+ * Checks whether a slot can't start because no node has its data, or the record of its revision is unreadable. If so,
+ * records the reason.
+ */
 function lacksRecord({ blocked, managed }: Pass, slot: number, home: Home | undefined): boolean {
   const { context, decision, service } = managed;
-  const homeless = whyNoNodeForData(home);
-  if (homeless) blocked.push({ slot, ...homeless });
+  const noNodeReason = whyNoNodeForData(home);
+  if (noNodeReason) blocked.push({ slot, ...noNodeReason });
   else if (decision.unreadable !== undefined) {
     const key = context.key('revision', service.name, decision.unreadable);
     const problem =
@@ -262,10 +271,11 @@ export function sharesData(managed: ManagedService, view: InstanceView): boolean
   // If the operator has released the data, an engine that does not respond delays nothing.
   if (view.gone || view.failedWithNode || (view.stranded && !isBound(managed, view))) return false;
   // An instance without an assignment is assumed to use the same volumes.
-  const own = view.assignment?.record.run ?? run;
+  const instanceRun = view.assignment?.record.run ?? run;
   // The volumes of its image are unknown until its agent has reported a container.
   return (
-    mayWrite(run) && (view.record.container_id === undefined ? mayWrite(own) : hasWritableVolumes(view.record, own))
+    mayWrite(run) &&
+    (view.record.container_id === undefined ? mayWrite(instanceRun) : hasWritableVolumes(view.record, instanceRun))
   );
 }
 
@@ -294,18 +304,21 @@ interface Place {
 }
 
 /**
- * Finds a node with room, and takes ports there. The successor of an ended instance may reuse the resources and ports
- * of that one.
+ * Finds a node with room, and takes ports there. It tries the node that a rebalance or the slot's data prefers, then a
+ * return to its cordoned or draining node, then the usual placement. The successor of an ended instance may reuse the
+ * resources and ports of that one.
  */
 function findPlace(pass: Pass, slot: number, { gone, pinned }: Previous, home: Home | undefined): Place | undefined {
   const { context, decision, service } = pass.managed;
   const assignments = gone.flatMap(({ assignment }) => assignment?.record ?? []);
   return withoutAssignments(context.fleet(), assignments, () => {
-    const tie: Tie | undefined = tieOf(home, pinned) ?? bindingOf(pass.managed, slot);
+    const requiredNode: Tie | undefined = tieOf(home, pinned) ?? bindingOf(pass.managed, slot);
     const step = context.rebalancing.get(service.name);
     const preferred = step?.slot === slot ? step.to : home && 'isOptional' in home ? home.node : undefined;
-    const near = preferred === undefined || tie ? undefined : placeNear(pass.managed, slot, preferred);
-    const use = near ?? placeAgain(pass.managed, slot, tie, gone) ?? chooseNode(pass, slot, tie);
+    const onPreferredNode =
+      preferred === undefined || requiredNode ? undefined : placeNear(pass.managed, slot, preferred);
+    const use =
+      onPreferredNode ?? placeAgain(pass.managed, slot, requiredNode, gone) ?? chooseNode(pass, slot, requiredNode);
     const ports = use && takePorts(use, service, decision.target.spec);
     return use && ports && { use, ports };
   });
@@ -369,6 +382,7 @@ function returningRequest(managed: ManagedService, slot: number, node: string): 
 function chooseNode(pass: Pass, slot: number, tie?: Tie): NodeUse | undefined {
   const { blocked, budget, managed } = pass;
   const { context, parts, update } = managed;
+  // If other instances are starting or ending, the placer may wait for a better node. It then returns no reason.
   const isPatient = budget.starts < update.max_surge || parts.instances.some((view) => view.isEnding || view.gone);
   const request = requestFor(managed, slot, { boundTo: tie?.node, isTied: tie !== undefined, isPatient });
   const placed = managed.placer().place(request);
@@ -391,8 +405,8 @@ function whyNotThere(managed: ManagedService, request: PlacementRequest, tie: Ti
   const absent = tie && whyMemberAbsent(managed, request.slot, tie.node);
   if (absent) return absent;
   const isFailed = tie !== undefined && managed.context.nodes.get(tie.node).health === 'failed';
-  const lost = isFailed ? managed.context.moves.waits.get(tie.volume ?? '') : undefined;
-  if (lost) return lost;
+  const dataMoveWait = isFailed ? managed.context.moves.waits.get(tie.volume ?? '') : undefined;
+  if (dataMoveWait) return dataMoveWait;
   if (isFailed && tie.volume !== undefined && !managed.context.nodes.get(tie.node).entry) {
     const slots = [...new Set([tie.volume, ...managed.context.sharedVolumes().dataAt(request, tie.node)])];
     return explain('data_on_deleted_node', { volume: tie.volume, node: tie.node, slots });

@@ -26,7 +26,11 @@ const maxPreviousWaitMs = 60_000;
 /** How long a rollback waits at most for an app that fails. */
 const maxRollbackWaitS = 30;
 
-/** Returns the probe of an instance that starts now; undefined if it has none. */
+/**
+ * Returns the verify probe of an instance that an unfinished rollout starts; undefined if it has none. A revision that
+ * has never completed a rollout must `pass` it. A proven one, as in a rollback, only waits for a `result`. So does any
+ * revision if the probe is waived, because the previous revision fails it too.
+ */
 export function probeOfNew(managed: ManagedService, assignment: Assignment): VerifyProbe | undefined {
   const { context, decision, service } = managed;
   const { tables } = context.snapshot;
@@ -67,19 +71,22 @@ export function updateProbes(managed: ManagedService): void {
   let written: ReadonlySet<string> | undefined;
   for (const { assignment, node, ready, staysAsIs } of running) {
     if (!assignment || staysAsIs || node.health !== 'alive') continue;
-    const { verify: current, ...rest } = assignment.record;
-    const isGated = current?.ready_after !== undefined;
-    const isRequested = rest.revision === decision.revision;
+    const { verify: current, ...withoutProbe } = assignment.record;
+    const delaysReadiness = current?.ready_after !== undefined;
+    const hasRequestedRevision = withoutProbe.revision === decision.revision;
     // Without its probe, an instance of an abandoned revision would become ready.
-    if (isGated && !isRequested && !ready) continue;
-    const verify = isGated && isRequested ? probeOfNew(managed, rest) : probeOfPrevious(managed, rest);
+    if (delaysReadiness && !hasRequestedRevision && !ready) continue;
+    const verify =
+      delaysReadiness && hasRequestedRevision
+        ? probeOfNew(managed, withoutProbe)
+        : probeOfPrevious(managed, withoutProbe);
     if (sameJson(verify, current)) continue;
 
     // The next plan follows another change of the assignment.
     written ??= writtenKeys(context);
     if (written.has(assignment.key)) continue;
     planAction(context, 'assignment_write', assignment.key, `its verify probe ${verify ? 'changes' : 'ends'}`, [
-      replace(assignment, { ...rest, ...(verify && { verify }) }),
+      replace(assignment, { ...withoutProbe, ...(verify && { verify }) }),
     ]);
   }
 }
@@ -98,7 +105,10 @@ export function previousProbeWait(
   return context.snapshot.nowMs < retryAt ? { ...explain('verify_previous', { instance: id }), retryAt } : undefined;
 }
 
-/** Returns the rollout to record: with its waiver, or at its end, with whether an instance has not passed the probe. */
+/**
+ * Returns the rollout for the status. It has `unverified` while its verify probe is waived, and at its end if a ready
+ * instance has not passed that probe.
+ */
 export function withUnverified(managed: ManagedService): RolloutState {
   const { decision, running } = managed;
   const { unverified: _waived, ...rollout } = decision.rollout;
@@ -115,6 +125,7 @@ function isRecordedAsComplete({ context, decision, service }: ManagedService): b
   return recorded?.state === 'complete' && recorded.revision === decision.revision;
 }
 
+/** Checks whether a rollout need not pass its verify probe, because the previous revision fails it too. */
 const isWaived = oncePer((managed: ManagedService): boolean => {
   if (managed.decision.rollout.unverified) return true;
 

@@ -85,30 +85,33 @@ function advanceBuild(
   service: Service,
   recorded: Entry<ServiceRevision>,
 ): { wait: Explained; orders: string[] } {
-  const { built_image: lost, image_architectures: architectures, revision, spec } = recorded.record;
+  const { built_image: lostImage, image_architectures: architectures, revision, spec } = recorded.record;
   const affinities = context.affinitiesOf(service);
   const request = placementRequestOf(service, spec, { slot: 0, claims: context.disks, architectures, affinities });
   const owner = `revision/${service.name}/${revision}`;
   const entries = entriesOf(context.snapshot.tables.orders)
     .filter(({ record }) => record.owner === owner && mayBuild(context, request, record.node_id))
-    .filter(({ record }) => lost === undefined || record.status?.image !== lost)
+    .filter(({ record }) => lostImage === undefined || record.status?.image !== lostImage)
     .sort((a, b) => a.createRevision - b.createRevision);
   const orders = entries.map(({ key }) => key);
   const tried = entries.map((entry) => checkedOrder(context, entry));
-  const hopeful = tried.filter(({ status }) => status?.problem === undefined);
-  const open = hopeful.find(({ status }) => status?.image !== undefined) ?? hopeful[0];
-  if (open) return { wait: followOrder(context, recorded, open), orders };
+  const withoutProblem = tried.filter(({ status }) => status?.problem === undefined);
+  const currentOrder = withoutProblem.find(({ status }) => status?.image !== undefined) ?? withoutProblem[0];
+  if (currentOrder) return { wait: followOrder(context, recorded, currentOrder), orders };
   const [failed] = tried.map(({ node_id: node, status }) =>
     explain('build_failed', { node, problem: status?.problem ?? '', attempt: status?.attempt }),
   );
   if (failed && tried.length >= maxBuilders) return { wait: failed, orders };
-  const node = chooseBuilder(context, request, tried);
-  if (typeof node !== 'string') return { wait: failed ?? node, orders };
-  orderBuild(context, service, recorded.record, { node_id: node, owner });
-  return { wait: explain('image_building', { node }), orders };
+  const builderOrReason = chooseBuilder(context, request, tried);
+  if (typeof builderOrReason !== 'string') return { wait: failed ?? builderOrReason, orders };
+  orderBuild(context, service, recorded.record, { node_id: builderOrReason, owner });
+  return { wait: explain('image_building', { node: builderOrReason }), orders };
 }
 
-/** Returns an order with the problem that its node does not report: a result that does not count, or silence. */
+/**
+ * Returns a build order, marked as failed if the controller finds a problem that the builder does not report: it claims
+ * an image that another node already has, or it has made no progress for too long.
+ */
 function checkedOrder({ snapshot }: PlanContext, { key, record }: Entry<VolumeOrder>): VolumeOrder {
   const { memory, monotonicMs, tables } = snapshot;
   const failed = (problem: string): VolumeOrder => ({ ...record, status: { state: 'failed', problem } });
@@ -130,7 +133,10 @@ function mayBuild(context: PlanContext, request: PlacementRequest, node: string)
   return refusedBy('service', use, { ...request, ignoresIntent: true }, 0) === undefined;
 }
 
-/** Returns the next node to build on, or why there is none. */
+/**
+ * Returns the next node to build on, or why there is none. It prefers a node with the service's instances or data, then
+ * any that can send the image to others.
+ */
 function chooseBuilder(
   context: PlanContext,
   request: PlacementRequest,
@@ -139,17 +145,21 @@ function chooseBuilder(
   const { tables } = context.snapshot;
   const { run, service } = request;
   const fleet = context.fleet();
-  const isNew = (node: string): boolean => !tried.some(({ node_id: id }) => id === node);
+  const isUntried = (node: string): boolean => !tried.some(({ node_id: id }) => id === node);
   const withData = [
     ...movesOf(tables).flatMap(({ record }) => (record.service === service && !record.ended_at ? record.to : [])),
     ...[...(tables.volumes.get(service)?.values() ?? [])].map(({ record }) => record.node_id),
   ].sort();
-  const running = [...(tables.assignments.get(service)?.values() ?? [])].map(({ record }) => record.node_id).sort();
-  const own = [...running, ...withData].filter((node) => isNew(node) && mayBuild(context, request, node));
-  const staying = own.find((node) => context.nodes.get(node).intent !== 'draining');
+  const withInstances = [...(tables.assignments.get(service)?.values() ?? [])]
+    .map(({ record }) => record.node_id)
+    .sort();
+  const nodesOfService = [...withInstances, ...withData].filter(
+    (node) => isUntried(node) && mayBuild(context, request, node),
+  );
+  const staying = nodesOfService.find((node) => context.nodes.get(node).intent !== 'draining');
   if (staying !== undefined) return staying;
   const place = (isAllowed: (node: Node) => boolean) => {
-    const uses = fleet.uses.filter(({ node }) => isNew(node.node_id) && isAllowed(node));
+    const uses = fleet.uses.filter(({ node }) => isUntried(node.node_id) && isAllowed(node));
     return new Placer({ ...fleet, uses }, request).place({
       ...request,
       boundTo: mayWrite(run) ? withData[0] : undefined,
@@ -158,11 +168,11 @@ function chooseBuilder(
   const placed = place(canSend);
   if (placed.ok) return placed.use.view.id;
   // A draining node is the last choice: it may be turned off before another node has the image.
-  if (own[0] !== undefined) return own[0];
-  const closed = place(() => true);
-  if (!closed.ok) return closed.reason ?? explain('image_building', {});
+  if (nodesOfService[0] !== undefined) return nodesOfService[0];
+  const placedAnywhere = place(() => true);
+  if (!placedAnywhere.ok) return placedAnywhere.reason ?? explain('image_building', {});
   return explain('build_failed', {
-    node: closed.use.view.id,
+    node: placedAnywhere.use.view.id,
     problem: 'no other node could get it, because agent_api is off there',
   });
 }
@@ -198,7 +208,10 @@ function orderBuild(
   planAction(context, 'build_advance', key, `no node has the image of ${at.owner}`, [{ key, record, expect: 0 }]);
 }
 
-/** Records the result of an order once its node reports the image: before, the next plan would take it for lost. */
+/**
+ * Returns the reason `image_building` for an order. Once its node reports the built image, also plans to record that in
+ * the revision: any earlier, the next plan would count the image as lost.
+ */
 function followOrder(
   context: PlanContext,
   recorded: Entry<ServiceRevision>,
@@ -207,14 +220,14 @@ function followOrder(
   const { image = '', output } = status ?? {};
   const builder = context.snapshot.tables.nodes.get(node)?.record;
   if (builder?.images?.includes(image)) {
-    const { built_for: _previous, ...kept } = recorded.record;
+    const { built_for: _previous, ...revisionRecord } = recorded.record;
     const built = {
       built_image: image,
       built_on: node,
       ...(builder.arch !== undefined && { image_architectures: [builder.arch] }),
     };
     planAction(context, 'build_advance', recorded.key, `${node} has built its image`, [
-      replace(recorded, { ...kept, ...built, ...(app?.stack !== undefined && { built_for: app.stack }) }),
+      replace(recorded, { ...revisionRecord, ...built, ...(app?.stack !== undefined && { built_for: app.stack }) }),
     ]);
   }
   return explain('image_building', { node, output });

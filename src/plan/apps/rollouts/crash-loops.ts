@@ -45,24 +45,24 @@ export function findCrashLoop(
   needed: readonly ServiceRecords[],
   before: CrashMemory | undefined,
 ): { looping: ServiceInstance | undefined; memory: CrashMemory } {
-  const others = needed.filter((service) => isStarting(service, own.service));
-  const starting = others.map(({ service }) => service.name).join();
-  const all = [own, ...others].flatMap(({ instances }) => instances);
+  const startingServices = needed.filter((service) => isStarting(service, own.service));
+  const startingNames = startingServices.map(({ service }) => service.name).join();
+  const all = [own, ...startingServices].flatMap(({ instances }) => instances);
   const byId = (value: (instance: ServiceInstance) => number) =>
     new Map(all.map((instance) => [instance.instance_id, value(instance)]));
   const memory: CrashMemory = {
     past: byId(
       ({ instance_id: id, restarts = 0, state }) => before?.past.get(id) ?? (state === 'ready' ? restarts : 0),
     ),
-    starting,
+    starting: startingNames,
     atChange: byId(
       ({ instance_id: id, restarts = 0 }) =>
-        (before?.starting === starting ? before.atChange.get(id) : undefined) ?? restarts,
+        (before?.starting === startingNames ? before.atChange.get(id) : undefined) ?? restarts,
     ),
   };
   // Services that all keep crashing do not wait for each other.
-  const isHopeless = others.every((service) => loopingIn(service, memory));
-  return { looping: isHopeless ? loopingIn(own, memory) : undefined, memory };
+  const noOtherCanRecover = startingServices.every((service) => loopingIn(service, memory));
+  return { looping: noOtherCanRecover ? loopingIn(own, memory) : undefined, memory };
 }
 
 /** Checks whether a service that `caller` may need is still starting. */
@@ -87,7 +87,7 @@ function loopingIn(
   { instances, service, status }: ServiceRecords,
   { atChange, past }: CrashMemory,
 ): ServiceInstance | undefined {
-  const least = restartsWithin(Math.max(minStartPeriodS, healthOf(service).start_period_s));
+  const minRestarts = restartsWithin(Math.max(minStartPeriodS, healthOf(service).start_period_s));
   return instances.find((instance) => {
     const { instance_id: id, reason_code: code = '', restarts = 0 } = instance;
     if (
@@ -99,7 +99,7 @@ function loopingIn(
       return false;
     // The reason of a crash stays for a while after a restart, so only the second restart proves that the first one has
     // failed.
-    return restarts - (past.get(id) ?? 0) >= least && restarts - (atChange.get(id) ?? 0) >= 2;
+    return restarts - (past.get(id) ?? 0) >= minRestarts && restarts - (atChange.get(id) ?? 0) >= 2;
   });
 }
 

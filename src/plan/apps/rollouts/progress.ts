@@ -113,7 +113,7 @@ function summarize(service: string, observed: Observed, status: ServiceStatus): 
   const { completed = 0, ready, updated } = status;
   // The service's own number comes first: the status asks for no instances until the runs of a previous job end.
   const desired = replicas ?? status.desired;
-  const outdated = instances.filter((instance) => isOther(instance, status)).length;
+  const outdated = instances.filter((instance) => isOutdatedOrEnding(instance, status)).length;
 
   const running = [`${ready}/${desired} ready`];
   if (completed > 0) running.push(`${completed} completed`);
@@ -154,7 +154,7 @@ function findFailure(service: string, { instances }: Observed, summary: Summary)
   }
 
   const failed = instances.find(
-    (instance) => lastingReasons.includes(instance.reason_code ?? '') && !isOther(instance, status),
+    (instance) => lastingReasons.includes(instance.reason_code ?? '') && !isOutdatedOrEnding(instance, status),
   );
   return failed && failedProgressOf(failed, counts);
 }
@@ -235,7 +235,7 @@ export function failedProgressOf(instance: ServiceInstance, text: string, more: 
  * Checks whether an instance is of another revision, drains, or is a task of a previous job. Unmanaged services have no
  * revision.
  */
-function isOther(instance: ServiceInstance, status: ServiceStatus): boolean {
+function isOutdatedOrEnding(instance: ServiceInstance, status: ServiceStatus): boolean {
   if (desiredOf(instance) !== 'running' || instance.job) return true;
   return status.revision !== undefined && instance.revision !== undefined && instance.revision !== status.revision;
 }
@@ -257,18 +257,18 @@ export function obstaclesOf(service: string, status: ServiceStatus, instances: r
   const blocked = status.blocked.find(({ reason }) => reason !== 'canary_waiting');
   if (blocked) {
     const { slot } = blocked;
-    const held =
+    const blockedInstance =
       slot === undefined
         ? undefined
         : instances.find((instance) => instance.slot === slot && desiredOf(instance) === 'running');
     found.push({
       ...blocked,
       what: slot === undefined ? '' : `slot ${slot}: `,
-      about: { ...about, ...(held && aboutOf(held)) },
+      about: { ...about, ...(blockedInstance && aboutOf(blockedInstance)) },
     });
   }
-  const ill = instances.filter((instance) => instance.state !== 'ready' && instance.reason !== undefined);
-  const first = ill.find((instance) => !isOther(instance, status)) ?? ill[0];
+  const unready = instances.filter((instance) => instance.state !== 'ready' && instance.reason !== undefined);
+  const first = unready.find((instance) => !isOutdatedOrEnding(instance, status)) ?? unready[0];
   if (first) found.push({ ...reasonIn(first, first.state), what: '', about: { ...about, ...aboutOf(first) } });
   return found.filter((obstacle, at) => found.findIndex(({ reason }) => reason === obstacle.reason) === at);
 }

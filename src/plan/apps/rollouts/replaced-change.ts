@@ -45,7 +45,8 @@ export function replacementOf(
     revision !== status.base_revision
   )
     return `revision ${status.revision}`;
-  const isExact = revision === undefined ? request.replicas !== undefined : request.replicas === 0 || replicas === 0;
-  if (!isExact || replicas === request.replicas) return undefined;
+  const mustMatchReplicas =
+    revision === undefined ? request.replicas !== undefined : request.replicas === 0 || replicas === 0;
+  if (!mustMatchReplicas || replicas === request.replicas) return undefined;
   return replicas === undefined ? 'a record without replicas' : `a change to ${count(replicas, 'replica')}`;
 }

@@ -32,9 +32,11 @@ export function requestedRevision(
     !revisions.some(({ revision }) => revision === status.revision)
   )
     return status.revision;
-  const { after_number: after = -1, revision: chosen } = service.returned_to ?? {};
+
+  // The target of `rollout undo` ranks above all revisions from before the undo, and below later ones.
+  const { after_number: orderAtUndo = -1, revision: undoTarget } = service.returned_to ?? {};
   const rankOf = (revision: ServiceRevision): number => {
-    if (revision.revision === chosen && orderOf(revision) <= after) return after + 0.5;
+    if (revision.revision === undoTarget && orderOf(revision) <= orderAtUndo) return orderAtUndo + 0.5;
     return isAbandoned(revision) ? -1 : orderOf(revision);
   };
   const [newest] = revisionsOfSpec(revisions, base).sort((a, b) => rankOf(b) - rankOf(a));
@@ -62,7 +64,10 @@ export function nextOrder(service: Service, revisions: readonly ServiceRevision[
   return 1 + Math.max(service.returned_to?.after_number ?? 0, ...revisions.map(orderOf));
 }
 
-/** Returns the fields that place a new revision after the recorded ones. */
+/**
+ * Returns the fields that place a new revision after the recorded ones: its `number`, its `order` among the requests if
+ * that differs, and `based_on` if the last requested revision is not the one with the previous number.
+ */
 export function nextPlace(
   service: Service,
   revisions: readonly ServiceRevision[],

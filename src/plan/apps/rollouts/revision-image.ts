@@ -71,8 +71,9 @@ function earlierBuildOf(
 }
 
 /**
- * Returns the digest and the facts of a revision's image, from its instances or the registry. Undefined while the
- * registry is asked.
+ * Returns the digest and the architectures of a revision's image. A running instance decides, else its grant, its pin,
+ * or the registry, for which it requests a lookup. Returns undefined while it waits for the registry, a login or a
+ * grant, and no digest if the revision runs its image as named.
  */
 function pulledImageOf(
   context: PlanContext,
@@ -92,25 +93,26 @@ function pulledImageOf(
   const grant = tables.grants.get(name)?.record;
   const workload = workloadOfService(service, context.reserved);
   // Otherwise a deployer could move the tag, and restart the service.
-  const granted =
+  const grantedImage =
     hasTag && grant?.spec_sha256 !== undefined && grant.spec_sha256 === workload.spec ? grant.image : undefined;
-  if (granted !== undefined && isTagged(granted)) return { image_problem: 'its grant names the image by its tag' };
+  if (grantedImage !== undefined && isTagged(grantedImage))
+    return { image_problem: 'its grant names the image by its tag' };
   // For an image whose digest is known, the registry adds only its architectures.
-  const needsRegistry = granted === undefined && (hasTag || mayBeOfOtherStack(tables, run.image, service.stack));
-  const chosen = granted ?? pinOf(tables, service);
-  const known = chosen === undefined ? {} : { image_digest: chosen };
+  const needsRegistry = grantedImage === undefined && (hasTag || mayBeOfOtherStack(tables, run.image, service.stack));
+  const fixedImage = grantedImage ?? pinOf(tables, service);
+  const fixedDigestField = fixedImage === undefined ? {} : { image_digest: fixedImage };
   // The question is itself an access, if the registry is on loopback.
-  if (requestGap(grant, service, workload)) return needsRegistry ? undefined : known;
-  const asked = imageQuestionOf(context, service, revision);
-  const askedKey = granted === undefined ? asked.key : `${asked.key} ${granted}`;
-  context.images.set(askedKey, { ...asked.question, image: chosen ?? run.image });
-  const answer = memory.images.get(askedKey);
+  if (requestGap(grant, service, workload)) return needsRegistry ? undefined : fixedDigestField;
+  const lookup = imageQuestionOf(context, service, revision);
+  const lookupKey = grantedImage === undefined ? lookup.key : `${lookup.key} ${grantedImage}`;
+  context.images.set(lookupKey, { ...lookup.question, image: fixedImage ?? run.image });
+  const answer = memory.images.get(lookupKey);
   if (!answer || ('refusal' in answer && needsRegistry)) return undefined;
   if ('digest' in answer)
-    return { ...(hasTag && { image_digest: answer.digest }), ...known, ...architecturesIn(answer) };
-  return 'problem' in answer && hasTag && chosen === undefined
+    return { ...(hasTag && { image_digest: answer.digest }), ...fixedDigestField, ...architecturesIn(answer) };
+  return 'problem' in answer && hasTag && fixedImage === undefined
     ? { image_problem: answer.problem.slice(0, 1000) }
-    : known;
+    : fixedDigestField;
 }
 
 /**
@@ -121,12 +123,16 @@ function pinOf(tables: ClusterTables, service: Service): string | undefined {
   const { name, restart, run = {}, stack } = service;
   const pinned = pinnedDigestOf(run);
   if (pinned === undefined && (stack === undefined || !holdsDatabase(service))) return undefined;
-  const [last] = recordedRevisions(tables, name)
+  const [lastRequested] = recordedRevisions(tables, name)
     .filter((revision) => !isAbandoned(revision))
     .sort((a, b) => orderOf(b) - orderOf(a));
   if (pinned === undefined)
-    return last?.spec.run.image === run.image && last?.spec.restart === restart ? last?.image_digest : undefined;
-  return last && pinnedDigestOf(last.spec.run) === pinned && last.image_digest !== pinned ? undefined : pinned;
+    return lastRequested?.spec.run.image === run.image && lastRequested?.spec.restart === restart
+      ? lastRequested?.image_digest
+      : undefined;
+  return lastRequested && pinnedDigestOf(lastRequested.spec.run) === pinned && lastRequested.image_digest !== pinned
+    ? undefined
+    : pinned;
 }
 
 /** Returns the field of a revision's record for the architectures in an answer. */

@@ -26,23 +26,23 @@ function updateRevision(
   const { from_revision: previous, state } = rollout;
   const becomesProven = recorded.record.is_unproven === true && state === 'complete' && previous === undefined;
   const failed = state === 'failed' || state === 'rolled_back';
-  const { failed: wasFailed, ...rest } = recorded.record;
-  const isRequestedAgain = order > orderOf(rest);
-  const run = withVersionsOf(rest.spec.run, service.run);
+  const { failed: wasFailed, ...stored } = recorded.record;
+  const isRequestedAgain = order > orderOf(stored);
+  const run = withVersionsOf(stored.spec.run, service.run);
   const isSameResult = (wasFailed ?? false) === failed;
-  if (!isRequestedAgain && isSameResult && !becomesProven && run === rest.spec.run) return;
+  if (!isRequestedAgain && isSameResult && !becomesProven && run === stored.spec.run) return;
   const request = isRequestedAgain && { order, requested_again_at: timestamp(context.snapshot.nowMs) };
-  const next: ServiceRevision = { ...rest, ...request, spec: { ...rest.spec, run }, ...(failed && { failed }) };
+  const next: ServiceRevision = { ...stored, ...request, spec: { ...stored.spec, run }, ...(failed && { failed }) };
   if (becomesProven) delete next.is_unproven;
   // The backup and the previous revision belong to its first rollout.
-  if (isRequestedAgain && rest.followed)
-    next.followed = { base: rest.followed.base, ...(rest.followed.has_data && { has_data: true }) };
+  if (isRequestedAgain && stored.followed)
+    next.followed = { base: stored.followed.base, ...(stored.followed.has_data && { has_data: true }) };
   // An automatic update is rolled back only if it has not run on the data.
-  else if (state === 'rolled_back' && rest.followed?.from !== undefined)
-    next.followed = { base: rest.followed.base, from: rest.followed.from };
-  const result = failed ? 'its rollout missed the deadline' : 'its rollout starts again';
-  const change = becomesProven ? 'its rollout is complete' : 'a secret has another version';
-  const why = isSameResult ? change : result;
+  else if (state === 'rolled_back' && stored.followed?.from !== undefined)
+    next.followed = { base: stored.followed.base, from: stored.followed.from };
+  const resultReason = failed ? 'its rollout missed the deadline' : 'its rollout starts again';
+  const otherReason = becomesProven ? 'its rollout is complete' : 'a secret has another version';
+  const why = isSameResult ? otherReason : resultReason;
   planAction(context, 'revision_record', recorded.key, isRequestedAgain ? 'the service asks for it again' : why, [
     replace(recorded, next),
   ]);

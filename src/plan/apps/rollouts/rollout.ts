@@ -146,8 +146,9 @@ function afterRequest(input: RolloutInput): RolloutState {
   const { from_revision: previous, state } = recorded;
   // Only a complete rollout with replicas has proved that its revision works.
   const isProven = state === 'complete' && previous === undefined;
-  const hasFollowedOnData = input.revisions?.get(recorded.revision)?.record.followed?.has_data;
-  const fallback = hasFollowedOnData || hasReplacedImageOnData(input, recorded.revision) ? undefined : previous;
+  const isAutoUpdateOnData = input.revisions?.get(recorded.revision)?.record.followed?.has_data;
+  // The previous revision is no fallback once a newer image may have changed the data.
+  const fallback = isAutoUpdateOnData || hasReplacedImageOnData(input, recorded.revision) ? undefined : previous;
   if (recorded.revision !== revision)
     return beginRollout(input, isProven || hasBegunReplicas(input, recorded) ? recorded.revision : fallback);
   if (state === 'complete') return isProven || input.replicas === 0 ? recorded : beginRollout(input, previous);
@@ -254,28 +255,29 @@ function afterProgress(input: RolloutInput, rollout: RolloutState): RolloutState
   if (isComplete && !rollout.canary && state !== 'complete' && state !== 'rolled_back')
     return completed(rollout, input.replicas > 0);
   if (state === 'progressing' && nowMs >= (wrongChecksAtMs(input, rollout) ?? Number.POSITIVE_INFINITY)) {
-    const empty = `with the checks of revision ${rollout.revision}, no instance was in the subset ${input.emptySubset} for ${emptyS} s`;
+    const emptySubsetMessage = `with the checks of revision ${rollout.revision}, no instance was in the subset ${input.emptySubset} for ${emptyS} s`;
     return {
       ...rollout,
       state: 'rolled_back',
       deadline: timestamp(nowMs),
-      message: `${empty}; the service rolls back to revision ${previous}`,
+      message: `${emptySubsetMessage}; the service rolls back to revision ${previous}`,
     };
   }
   if (state !== 'progressing' || nowMs < (timeOf(rollout.deadline) ?? Number.POSITIVE_INFINITY)) return rollout;
-  const { auto_rollback: isAsked, deadline_s: deadlineS } = updateSettingsOf(service.record);
-  const mayRollBack = isAsked || followedOf(input)?.from !== undefined;
-  const late = `revision ${rollout.revision} was not ready within ${deadlineS} s`;
+  const { auto_rollback: autoRollback, deadline_s: deadlineS } = updateSettingsOf(service.record);
+  const mayRollBack = autoRollback || followedOf(input)?.from !== undefined;
+  const lateMessage = `revision ${rollout.revision} was not ready within ${deadlineS} s`;
   const ended = withoutCanary(rollout);
   if (hasChangedData(input) && !awaitsFirstPull(input))
-    return { ...ended, state: 'failed', message: `${late}; it may have changed the data, so it stays` };
+    return { ...ended, state: 'failed', message: `${lateMessage}; it may have changed the data, so it stays` };
   if (mayRollBack && previous !== undefined && revisions?.has(previous)) {
     const secrets = describeVersions(revisions.get(previous)?.record.spec.run, service.record.run);
-    const message = `${late}; the service rolls back to revision ${previous}${secrets ? `, with ${secrets}` : ''}`;
+    const message = `${lateMessage}; the service rolls back to revision ${previous}${secrets ? `, with ${secrets}` : ''}`;
     return { ...ended, state: 'rolled_back', message };
   }
-  const kept = previous === undefined ? 'its instances are kept' : `ready instances of revision ${previous} are kept`;
-  return { ...ended, state: 'failed', message: `${late}; ${kept}` };
+  const keptMessage =
+    previous === undefined ? 'its instances are kept' : `ready instances of revision ${previous} are kept`;
+  return { ...ended, state: 'failed', message: `${lateMessage}; ${keptMessage}` };
 }
 
 /** Checks whether the old instance of every slot still waits for the image of an automatic update, which never ran. */
@@ -291,9 +293,9 @@ function awaitsFirstPull(input: RolloutInput): boolean {
 const emptyS = 60;
 
 /**
- * Returns when the new checks of subsets count as wrong, if that is before the deadline. Nothing shows it earlier: a
- * check for the primary first runs on one after the previous primary has stopped. Only the same `run` can return
- * safely, as another may have changed the data.
+ * Returns when a rollout that changes only the checks of subsets, and leaves the first subset empty, is rolled back;
+ * undefined if not before its deadline. Nothing shows wrong checks earlier: a check for the primary first runs on one
+ * after the previous primary has stopped. With another `run`, the data may have changed, so it stays.
  */
 function wrongChecksAtMs(
   { emptySubset, revisions, service, status }: RolloutInput,
@@ -333,11 +335,11 @@ function targetOf(
 ): Pick<RolloutDecision, 'target' | 'unreadable'> {
   const { imageDigest, revision, revisions } = input;
   const service = input.service.record;
-  const isStopped =
+  const usesPrevious =
     canary !== undefined ||
     (state === 'rolled_back' && followedOf(input)?.from !== undefined) ||
     ((state === 'failed' || state === 'rolled_back' || state === 'paused') && !hasChangedData(input));
-  const recorded = isStopped && previous !== undefined ? revisions?.get(previous)?.record : undefined;
+  const recorded = usesPrevious && previous !== undefined ? revisions?.get(previous)?.record : undefined;
   if (recorded) {
     const target = { service, revision: recorded.revision, spec: recorded.spec, imageDigest: imageToRun(recorded) };
     return { target, unreadable: undefined };
@@ -346,7 +348,7 @@ function targetOf(
   if (!spec) throw new TypeError(`service ${service.name} has no run`);
   return {
     target: { service, revision, spec, imageDigest },
-    unreadable: isStopped && previous !== undefined && isKnown(input, previous) ? previous : undefined,
+    unreadable: usesPrevious && previous !== undefined && isKnown(input, previous) ? previous : undefined,
   };
 }
 

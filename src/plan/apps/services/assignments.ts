@@ -52,13 +52,17 @@ export function takePorts(
 ): OwnPorts | undefined {
   const extra = extraPortsOf(spec);
   for (const port of machinePortsOf(spec.run)) use.ports.take(port.addr, portKeyOf(port));
-  const [main, ...others] = takePairs(use, service, fixedPortsOf({ ...spec, extra_ports: extra }), spec.run) ?? [];
+  const [main, ...extraPairs] = takePairs(use, service, fixedPortsOf({ ...spec, extra_ports: extra }), spec.run) ?? [];
   if (main) {
-    const ports = [main, ...others].flatMap(({ app, mesh }) => [app, mesh]);
+    const ports = [main, ...extraPairs].flatMap(({ app, mesh }) => [app, mesh]);
     countAllocated(use, { service: service.name, stack: service.stack }, countInRange(use.range, ports, spec.run), 1);
   }
   return (
-    main && { port: main.app, ...(main.mesh !== undefined && { mesh_port: main.mesh }), ...withPairs(extra, others) }
+    main && {
+      port: main.app,
+      ...(main.mesh !== undefined && { mesh_port: main.mesh }),
+      ...withPairs(extra, extraPairs),
+    }
   );
 }
 
@@ -240,8 +244,8 @@ export function withLocalPorts(
  * its own.
  */
 export function healthNow(service: Service, { health, protocol }: Assignment): Assignment['health'] {
-  const isAlike = (protocol === undefined) === (calledProtocolOf(service) === undefined);
-  return isAlike ? healthFor(service, health, protocol) : health;
+  const agreesOnHavingPort = (protocol === undefined) === (calledProtocolOf(service) === undefined);
+  return agreesOnHavingPort ? healthFor(service, health, protocol) : health;
 }
 
 /**

@@ -71,8 +71,8 @@ export function inDependencyOrder<T>(items: readonly T[], serviceOf: (item: T) =
 }
 
 /**
- * Returns the jobs of an upgrade that use a volume of `run`, or are about to, even deleted ones: each runs a database
- * server of its own.
+ * Returns why a service must wait for the jobs of its database upgrade, even deleted ones: they use a volume of `run`,
+ * or are about to, and each runs a database server of its own. Returns undefined if there is none.
  */
 export function upgradeWait(
   { snapshot: { tables } }: PlanContext,
@@ -169,26 +169,26 @@ export function lastRun(runs: readonly JobRun[]): JobRun | undefined {
 
 /** Returns the cycle through `after` from a service back to itself; undefined if there is none. */
 export function cycleOf(name: string, afterOf: (name: string) => readonly string[]): string[] | undefined {
-  const from = new Map<string, string>();
-  const open = [name];
-  for (let at = open.shift(); at !== undefined; at = open.shift()) {
+  const reachedFrom = new Map<string, string>();
+  const queue = [name];
+  for (let at = queue.shift(); at !== undefined; at = queue.shift()) {
     for (const next of afterOf(at)) {
       if (next === name) {
-        const way = [name];
-        for (let step: string | undefined = at; step !== undefined && step !== name; step = from.get(step))
-          way.unshift(step);
-        return [name, ...way];
+        const path = [name];
+        for (let step: string | undefined = at; step !== undefined && step !== name; step = reachedFrom.get(step))
+          path.unshift(step);
+        return [name, ...path];
       }
-      if (from.has(next)) continue;
-      from.set(next, at);
-      open.push(next);
+      if (reachedFrom.has(next)) continue;
+      reachedFrom.set(next, at);
+      queue.push(next);
     }
   }
   return undefined;
 }
 
 /** Returns the services that may be part of a cycle: another of them waits for each. */
-function suspects(after: ReadonlyMap<string, readonly string[]>): Map<string, readonly string[]> {
+function possibleCycleMembers(after: ReadonlyMap<string, readonly string[]>): Map<string, readonly string[]> {
   const waiters = new Map<string, number>();
   for (const name of [...after.values()].flat()) waiters.set(name, (waiters.get(name) ?? 0) + 1);
 
@@ -213,17 +213,17 @@ export function cycleConditions(context: PlanContext, name: string): ReportedCon
     const after = new Map<string, readonly string[]>();
     for (const [service, { record }] of context.snapshot.tables.services)
       if (record.after ?? record.after_started ?? record.run?.join) after.set(service, dependenciesOf(record));
-    found = suspects(after);
+    found = possibleCycleMembers(after);
     suspectsOf.set(context, found);
   }
   const all = found;
-  const way = all.has(name) ? cycleOf(name, (dependent) => all.get(dependent) ?? []) : undefined;
-  if (!way) return [];
-  const path = `$.${dependencyFieldOf(context.snapshot.tables.services.get(name)?.record ?? {}, way[1])}`;
+  const cycle = all.has(name) ? cycleOf(name, (dependent) => all.get(dependent) ?? []) : undefined;
+  if (!cycle) return [];
+  const path = `$.${dependencyFieldOf(context.snapshot.tables.services.get(name)?.record ?? {}, cycle[1])}`;
   return [
     {
       type: 'dependency_cycle',
-      ...explain('dependency_cycle', { services: way }),
+      ...explain('dependency_cycle', { services: cycle }),
       key: context.key('service', name),
       path,
     },

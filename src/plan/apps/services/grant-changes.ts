@@ -75,7 +75,7 @@ export function reservedAfter(
   services: readonly Service[],
   laterRevisions: boolean,
 ): Reserved {
-  const kept = grants.map((grant) =>
+  const grantsWithoutOldNames = grants.map((grant) =>
     services.some(({ name }) => name === grant.service)
       ? { ...grant, access: grant.access.filter((access) => !isName(access)) }
       : grant,
@@ -83,13 +83,16 @@ export function reservedAfter(
   const withServices = (reserved: Reserved): Reserved => {
     const next = services.flatMap((service) => {
       const { name, run = {} } = service;
-      const own = [...hostAccessOf(run), ...routeAccessOf(service), ...nameAccessOf(service, reserved)];
+      const requestedAccess = [...hostAccessOf(run), ...routeAccessOf(service), ...nameAccessOf(service, reserved)];
       const grant = grants.find((grant) => grant.service === name);
-      const isLater =
-        laterRevisions || (grant?.later_revisions === true && accessBeyond(grant.access, own).length === 0);
-      return isLater ? [] : [{ service: name, access: [...own, ...sharedAccessOf(run), `namespaces:${name}`] }];
+      const holdsForLaterRevisions =
+        laterRevisions || (grant?.later_revisions === true && accessBeyond(grant.access, requestedAccess).length === 0);
+      // A grant for later revisions reserves nothing.
+      return holdsForLaterRevisions
+        ? []
+        : [{ service: name, access: [...requestedAccess, ...sharedAccessOf(run), `namespaces:${name}`] }];
     });
-    return reservedBy([...kept, ...next]);
+    return reservedBy([...grantsWithoutOldNames, ...next]);
   };
   // The first round shows which aliases need a grant.
   return withServices(withServices(nothingReserved));
@@ -136,14 +139,15 @@ export function grantVerdict(change: ServiceChange): GrantVerdict {
   if (laterRevisions && requested.spec !== undefined && !grant?.later_revisions) return 'ask';
   const isCovered = gapAfter(change) === undefined;
   if (!grant || !before || !wasCovered(change)) return isCovered ? 'keep' : 'ask';
-  const had = workloadOfService(before, change.reserved).access;
+  const previousAccess = workloadOfService(before, change.reserved).access;
   if (!isCovered) {
-    const isOwn = !hasUntrustedInput && !othersSecrets.some((secret) => secret.is_new);
-    const isKnown = isOwn || (runGap(grant, requested) === undefined && isWithinPlacement(grant, after));
-    return isKnown && accessBeyond(had, requested.access).length === 0 ? 'renew' : 'ask';
+    const isOperatorsOwnChange = !hasUntrustedInput && !othersSecrets.some((secret) => secret.is_new);
+    const isTrusted =
+      isOperatorsOwnChange || (runGap(grant, requested) === undefined && isWithinPlacement(grant, after));
+    return isTrusted && accessBeyond(previousAccess, requested.access).length === 0 ? 'renew' : 'ask';
   }
   const isNarrower =
-    accessBeyond(requested.access, had).length > 0 || !sameJson(placementOf(before), placementOf(after));
+    accessBeyond(requested.access, previousAccess).length > 0 || !sameJson(placementOf(before), placementOf(after));
   const pinsAgain = grant.image !== undefined && before.restart !== after.restart;
   return isNarrower || pinsAgain ? 'renew' : 'keep';
 }
@@ -201,7 +205,7 @@ export interface InUse {
 
 /**
  * Returns the grant, without its author, after a change whose verdict is not `keep`; undefined if the service no longer
- * needs one.
+ * needs one. Its `previous` keeps the terms for workloads that may still run, and that the new terms do not cover.
  */
 export function grantAfter(change: ServiceChange, inUse: InUse): Grant | undefined {
   const terms = termsAfter(change);
@@ -211,10 +215,10 @@ export function grantAfter(change: ServiceChange, inUse: InUse): Grant | undefin
   const staysCovered = (workload: Workload): boolean =>
     runGap(next, workload) === undefined &&
     (workload.image === undefined || next.later_revisions === true || image !== undefined);
-  const entries = coveredWorkloads(change, inUse)
+  const stillNeededTerms = coveredWorkloads(change, inUse)
     .filter((workload) => !staysCovered(workload))
     .map(({ spec = withoutSpec, unreserved: _unreserved, ...terms }) => ({ ...terms, spec_sha256: spec }));
-  const all = [...entries, ...(inUse.isIncomplete ? allTermsOf(change.grant) : [])];
+  const all = [...stillNeededTerms, ...(inUse.isIncomplete ? allTermsOf(change.grant) : [])];
   const previous = [...new Map(all.map((terms) => [canonicalJson(terms), terms])).values()];
   if (previous.length > 0) return { ...next, previous };
   return next.access.length > 0 ? next : undefined;
@@ -253,8 +257,8 @@ function coveredWorkloads(change: ServiceChange, { assignments, fromRevision, ru
     const updatedFrom = (service: Service): Workload =>
       workloadOfAssignment(withInPlaceChanges(service, assignment), reserved);
     // Unless the operator confirms them, the hooks of the stored record must have been covered for this instance too.
-    const follows = isConfirmed || (before !== undefined && isCovered(updatedFrom(before)));
-    return follows ? [workload, updatedFrom(after)] : [workload];
+    const getsChangesInPlace = isConfirmed || (before !== undefined && isCovered(updatedFrom(before)));
+    return getsChangesInPlace ? [workload, updatedFrom(after)] : [workload];
   });
   if (!before) return running;
   const ids =

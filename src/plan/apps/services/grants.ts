@@ -61,13 +61,14 @@ export function admitRequest(context: PlanContext, { record: service }: Entry<Se
   if (wait || !grant || requested.access.length === 0 || tag === undefined) return wait;
   const revision = requestedIn(context.snapshot.tables, service);
   // The id of a revision is short: a deployer can find another spec with the same one.
-  const isOther = (revisions.get(service.name)?.get(revision)?.record.spec.run.image ?? tag) !== tag;
-  if (isOther) return grantWait(context, service.name, requested, () => ({ lacks: 'image', access: requested.access }));
-  const found = grant.record.later_revisions
+  const isRecordedWithOtherImage = (revisions.get(service.name)?.get(revision)?.record.spec.run.image ?? tag) !== tag;
+  if (isRecordedWithOtherImage)
+    return grantWait(context, service.name, requested, () => ({ lacks: 'image', access: requested.access }));
+  const revisionImage = grant.record.later_revisions
     ? undefined
     : imageOfRevision(context, service, revision, servicePartsOf(context, service.name, 0).instances);
-  if (!found) return undefined;
-  const image = found.image_digest ?? tag;
+  if (!revisionImage) return undefined;
+  const image = revisionImage.image_digest ?? tag;
   if (grant.record.image === undefined && isTagged(tag) && context.snapshot.memory.images)
     planAction(context, 'grant_pin', grant.key, `its service runs ${image}`, [
       replace(grant, { ...grant.record, image }),
@@ -84,16 +85,16 @@ export function startWait(context: PlanContext, from: InstanceSpec): Explained |
   const { imageDigest, service, spec } = from;
   const image = imageDigest ?? spec.run.image;
   const workload = { ...workloadOfService(service, context.reserved, spec), ...(image !== undefined && { image }) };
-  const elsewhere: GrantGap = { lacks: 'placement', access: workload.access };
+  const placementGap: GrantGap = { lacks: 'placement', access: workload.access };
   const wait = grantWait(context, service.name, workload, (grant) => {
     const gap = runGap(grant, workload);
-    if (!gap) return grant && isWithinPlacement(grant, service) ? undefined : elsewhere;
+    if (!gap) return grant && isWithinPlacement(grant, service) ? undefined : placementGap;
     const isPrevious = service.kind !== 'job' && workloadOfService(service, context.reserved).spec !== workload.spec;
     return isPrevious ? { ...gap, lacks: 'revision' } : gap;
   });
-  const user = { ...service, run: withVersionsOf(spec.run, service.run) };
+  const secretConsumer = { ...service, run: withVersionsOf(spec.run, service.run) };
   const sources = spec.run.volumes?.map(({ source }) => source) ?? [];
-  return wait ?? secretWait(context, user) ?? writerWait(context, sources) ?? buildWait(context, from);
+  return wait ?? secretWait(context, secretConsumer) ?? writerWait(context, sources) ?? buildWait(context, from);
 }
 
 /**
@@ -128,16 +129,19 @@ export function isUngranted(context: PlanContext, assignment: Assignment): boole
 /** A deployer chooses `drain_s`, and could keep a revoked instance running with it. */
 const maxDrainS = drainSecondsOf({});
 
-/** Ends the managed instances that have lost their grant. Returns whether it planned anything. */
+/**
+ * Ends the managed instances that have lost their grant, and shortens a long drain of one that already ends. Returns
+ * whether it planned anything.
+ */
 export function endUngranted(context: PlanContext, name: string): boolean {
   const { assignments, services } = context.snapshot.tables;
-  const isLost = ({ record }: Entry<Assignment>): boolean => record.managed && isUngranted(context, record);
-  if (![...(assignments.get(name)?.values() ?? [])].some(isLost)) return false;
-  const before = context.actions.length;
+  const hasLostGrant = ({ record }: Entry<Assignment>): boolean => record.managed && isUngranted(context, record);
+  if (![...(assignments.get(name)?.values() ?? [])].some(hasLostGrant)) return false;
+  const actionsBefore = context.actions.length;
   const isDeleted = !services.has(name) && !context.invalid.services.has(name);
   for (const view of servicePartsOf(context, name, 0).instances) {
     const { assignment } = view;
-    if (!assignment || !isLost(assignment)) continue;
+    if (!assignment || !hasLostGrant(assignment)) continue;
     const drainS = assignment.record.drain_s ?? maxDrainS;
     const reason = 'no grant covers its access to the machine';
     // The instances of a deleted service end after its routes. The run of a task records its end on a failed node.
@@ -146,5 +150,5 @@ export function endUngranted(context: PlanContext, name: string): boolean {
     else if (view.isEnding && !view.gone && drainS > maxDrainS)
       planAction(context, 'instance_drain', view.entry.key, reason, [drainAssignment(context, assignment, maxDrainS)]);
   }
-  return context.actions.length > before;
+  return context.actions.length > actionsBefore;
 }

@@ -21,8 +21,10 @@ export function decideOrphan(context: PlanContext, { record }: Entry<Assignment>
   const node = context.nodes.get(record.node_id);
   if (isInDoubt(node)) return 'stay';
   const { health } = node;
-  const twin = context.snapshot.tables.instances.get(record.service)?.has(record.instance_id) ?? false;
-  return health === 'failed' || health === 'new' || twin || !record.managed || !record.app ? 'delete' : 'restore';
+  const hasInstanceWithSameId = context.snapshot.tables.instances.get(record.service)?.has(record.instance_id) ?? false;
+  return health === 'failed' || health === 'new' || hasInstanceWithSameId || !record.managed || !record.app
+    ? 'delete'
+    : 'restore';
 }
 
 /** Ends what runs for an assignment that its service does not need. */

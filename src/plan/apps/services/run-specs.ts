@@ -15,14 +15,14 @@ import type { ClusterAction, RecordWrite } from '#plan/core/cluster/actions.ts';
  * parts.
  */
 export function planRunSpecs(context: PlanContext): void {
-  const named = new Set<string>();
+  const namedInThisPlan = new Set<string>();
   const { clusterId, specs } = context.snapshot.tables;
   for (const action of context.actions)
-    action.writes = action.writes.map((write) => withSpecId(context, action, write, named));
+    action.writes = action.writes.map((write) => withSpecId(context, action, write, namedInThisPlan));
   for (const key of [...specs.unsettled.keys()].sort()) {
     const { consumers, known, stored } = specs.get(key) ?? {};
     const expect = modRevisionOf(stored);
-    if (named.has(key)) continue;
+    if (namedInThisPlan.has(key)) continue;
     if (consumers?.size === 0) {
       const { node_id: node, service = '' } = parseKey(clusterId, key)?.ids ?? {};
       const isInDoubt = context.invalid.partsOf
@@ -35,8 +35,8 @@ export function planRunSpecs(context: PlanContext): void {
 }
 
 /**
- * Adds the id of its run spec to the write of an assignment, and to the action what the id needs. Any other write stays
- * as it is.
+ * Returns the write of an assignment with the id of its run spec. If the assignment does not use that spec yet, adds
+ * its key to `named`, and to the action a guard on the stored spec, or else its write. Any other write is unchanged.
  */
 function withSpecId(context: PlanContext, action: ClusterAction, write: RecordWrite, named: Set<string>): RecordWrite {
   const { specs } = context.snapshot.tables;

@@ -44,7 +44,7 @@ interface Checked {
   avoided: unknown;
 }
 
-const current = new WeakMap<Entry<Assignment>, Checked>();
+const knownUpToDate = new WeakMap<Entry<Assignment>, Checked>();
 
 /** Plans the assignments of all running instances of a service: writes missing ones again, and refreshes the others. */
 export function keepUpToDate(
@@ -86,8 +86,9 @@ function refresh(context: PlanContext, entry: Entry<Service>, view: InstanceView
   if (!node) return;
   const digest = record.revision === undefined ? undefined : digestOf(context, entry.record.name, record.revision);
   const avoided = context.snapshot.memory.avoidedPorts.get(view.node.machine);
-  const before = current.get(assignment);
+  const before = knownUpToDate.get(assignment);
   if (
+    // Nothing has changed since an earlier plan found the assignment up to date.
     before?.service === entry &&
     before.instance === view.entry &&
     before.ip === node.ip &&
@@ -106,7 +107,7 @@ function refresh(context: PlanContext, entry: Entry<Service>, view: InstanceView
       planAction(context, 'instance_ports', view.entry.key, 'its assignment has these ports', writes);
     // What the grant or the stack's share holds back is due when that changes.
     else if (next === desired && !lacksUpstreams(entry.record, record))
-      current.set(assignment, {
+      knownUpToDate.set(assignment, {
         service: entry,
         instance: view.entry,
         ip: node.ip,
@@ -118,7 +119,7 @@ function refresh(context: PlanContext, entry: Entry<Service>, view: InstanceView
   }
   // `recover` relies on the limit that a lost agent knows.
   if (view.node.health !== 'alive' && next.stop_after_s !== record.stop_after_s) return;
-  const reason = `its service or its node changed: ${changed(record, next)}`;
+  const reason = `its service or its node changed: ${changedFields(record, next)}`;
   planAction(context, 'assignment_write', assignment.key, reason, [
     replace(assignment, next),
     ...portsWrite(view, next),
@@ -204,23 +205,23 @@ function desiredAssignment(
 ): Assignment | undefined {
   // The calls of an instance with subsets pass its sidecar until its end.
   const service = record.subsets ? { ...entry.record, subsets: record.subsets } : entry.record;
-  const running = record.desired === 'running' && record.drain_deadline === undefined;
-  const plain = (service.upstreams ?? []).length === 0 && (record.mesh.upstreams ?? []).length === 0;
-  const hasSameWay = (record.mesh.needs_sidecars ?? false) === needsSidecars(service);
-  const meshed =
+  const isRunning = record.desired === 'running' && record.drain_deadline === undefined;
+  const hasNoUpstreams = (service.upstreams ?? []).length === 0 && (record.mesh.upstreams ?? []).length === 0;
+  const hasSameSidecarNeed = (record.mesh.needs_sidecars ?? false) === needsSidecars(service);
+  const isMeshCurrent =
     record.mesh.mode === 'none' ||
-    (plain && hasSameWay && record.mesh.control !== undefined && record.mesh.bind !== undefined);
-  const avoids = (context.snapshot.memory.avoidedPorts.get(view.node.machine)?.size ?? 0) > 0;
+    (hasNoUpstreams && hasSameSidecarNeed && record.mesh.control !== undefined && record.mesh.bind !== undefined);
+  const hasAvoidedPorts = (context.snapshot.memory.avoidedPorts.get(view.node.machine)?.size ?? 0) > 0;
   const hasDigest = record.image_digest !== undefined || digest === undefined;
   const ending = record.managed ? endingOf(service) : {};
   const { after, after_started, backup, pre_stop, stop_after_s } = record;
-  const ends = sameJson({ after, after_started, backup, pre_stop, stop_after_s }, ending);
+  const hasSameEnding = sameJson({ after, after_started, backup, pre_stop, stop_after_s }, ending);
   if (
-    running &&
-    meshed &&
-    !avoids &&
+    isRunning &&
+    isMeshCurrent &&
+    !hasAvoidedPorts &&
     hasDigest &&
-    ends &&
+    hasSameEnding &&
     (record.mesh.every_port ?? false) === (record.run !== undefined && hasEveryPort({ ...service, run: record.run })) &&
     record.drain_s === (service.drain_s ?? 30) &&
     sameJson(record.health, healthNow(service, record))
@@ -232,7 +233,7 @@ function desiredAssignment(
   return refreshedAssignment(use, service, { ...rest, desired: 'running' }, digest);
 }
 
-function changed(before: Assignment, after: Assignment): string {
+function changedFields(before: Assignment, after: Assignment): string {
   const names = [...new Set([...Object.keys(before), ...Object.keys(after)])] as (keyof Assignment)[];
   return names.filter((name) => !sameJson(before[name], after[name])).join(', ');
 }

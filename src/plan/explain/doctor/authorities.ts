@@ -9,30 +9,33 @@ import { type Finding, isKnown, type Known } from '#plan/core/finding.ts';
 import { span } from '#model/core/duration.ts';
 import { caExpiryFindings, rotateBeforeMs, unretired } from '#plan/explain/findings/certificates.ts';
 
-/** Checks each generation of the CA directory, and the permissions of its keys. */
+/**
+ * Checks this machine's CA directory: the permissions of its keys, that each generation of the CA in it is intact, and
+ * that it has the CA that signs for the cluster.
+ */
 export function checkDirectory({ authorities }: StoreFacts, directory: Known<DirectoryFacts>): Finding[] {
   if (!isKnown(directory)) return checkFindings('ca_directory', [notChecked(directory)], 0, '');
   const { generations, path, secrets, uid } = directory.value;
-  const troubles = [...generations].map(([caId, problem]) => {
+  const generationTroubles = [...generations].map(([caId, problem]) => {
     if (!isKnown(problem)) return notChecked({ ...problem, unknown: `${path}/${caId}: ${problem.unknown}` });
     return problem.value === undefined
       ? undefined
       : troubleOf(reasonOf('ca_broken', { path: `${path}/${caId}`, problem: problem.value }));
   });
-  const signs = troublesOf(authorities, (record) => {
-    const signing = record && signingCa(record)?.ca_id;
-    if (signing === undefined) return [troubleOf(reasonOf('ca_unnamed'))];
-    return [generations.has(signing) ? undefined : troubleOf(reasonOf('ca_missing', { path, ca: signing }))];
+  const signingTroubles = troublesOf(authorities, (record) => {
+    const signingCaId = record && signingCa(record)?.ca_id;
+    if (signingCaId === undefined) return [troubleOf(reasonOf('ca_unnamed'))];
+    return [generations.has(signingCaId) ? undefined : troubleOf(reasonOf('ca_missing', { path, ca: signingCaId }))];
   });
   return [
     ...checkKeyFiles('ca_key_files', secrets, uid, commandFor('rotateCa')),
     ...checkFindings(
       'ca_directory',
-      troubles,
+      generationTroubles,
       generations.size,
       'keys, certificates and roots in the CA directory belong together',
     ),
-    ...checkFindings('ca_signing', signs, 1, 'the CA that signs for the cluster is in the CA directory'),
+    ...checkFindings('ca_signing', signingTroubles, 1, 'the CA that signs for the cluster is in the CA directory'),
   ];
 }
 

@@ -6,8 +6,8 @@ import { type Finding, isKnown } from '#plan/core/finding.ts';
 import { targetFindings } from '#plan/explain/findings/backups.ts';
 
 /**
- * Checks the targets, which a node may not read. Versioning is advice and no warning: the cluster cannot see whether it
- * is on.
+ * Checks whether an intruder could erase the backups at the targets. Skipped on a node, which may not read them.
+ * Versioning is only recommended, in a passing finding: the cluster cannot see whether it is on.
  */
 export function checkBackupTargets({ backupTargets: targets, controllers, isNode }: StoreFacts): Finding[] {
   if (!targets || isNode || !isKnown(controllers)) return [];

@@ -16,18 +16,18 @@ import { ownedCertificates } from './own-certificates.ts';
 export function checkCertificatesInUse({ nowMs, store }: DoctorFacts, agent: AgentFacts | undefined): Finding[] {
   const others = store.isNode ? { value: [] } : heldElsewhere(store, agent?.nodeId);
   const held = [...(agent ? heldHere(agent) : []), ...(isKnown(others) ? others.value : [])];
-  const elsewhere = isKnown(others)
+  const uncheckedNodes = isKnown(others)
     ? []
     : [notChecked({ ...others, unknown: `certificates of other nodes: ${others.unknown}` })];
-  const revoked = troublesOf(store.revoked, (records) =>
+  const revocationTroubles = troublesOf(store.revoked, (records) =>
     revocationFindings(held, records, nowMs).map(troubleOfFinding),
   );
-  const issuers = troublesOf(store.authorities, (record) => issuerFindings(held, record).map(troubleOfFinding));
-  const expiring = [...renewalFindings(held, nowMs).map(troubleOfFinding), ...elsewhere];
+  const issuerTroubles = troublesOf(store.authorities, (record) => issuerFindings(held, record).map(troubleOfFinding));
+  const expiryTroubles = [...renewalFindings(held, nowMs).map(troubleOfFinding), ...uncheckedNodes];
   return [
-    ...checkFindings('expiry', expiring, held.length, 'certificates in use are valid and renewed in time'),
-    ...checkFindings('revoked', revoked, held.length, 'no certificate in use is revoked'),
-    ...checkFindings('issuer', issuers, held.length, 'the signing CA issued all certificates in use'),
+    ...checkFindings('expiry', expiryTroubles, held.length, 'certificates in use are valid and renewed in time'),
+    ...checkFindings('revoked', revocationTroubles, held.length, 'no certificate in use is revoked'),
+    ...checkFindings('issuer', issuerTroubles, held.length, 'the signing CA issued all certificates in use'),
   ];
 }
 
@@ -44,7 +44,7 @@ function heldHere(agent: AgentFacts): HeldCertificate[] {
 /** Returns the certificates in use on the other live nodes, from their records. */
 function heldElsewhere(
   { alive, assigned, issued, nodeCertificates }: StoreFacts,
-  here: string | undefined,
+  ownNodeId: string | undefined,
 ): Known<HeldCertificate[]> {
   if (!isKnown(alive)) return alive;
   if (!isKnown(assigned)) return assigned;
@@ -52,5 +52,5 @@ function heldElsewhere(
   if (!isKnown(nodeCertificates)) return nodeCertificates;
 
   const records = { alive: alive.value, assigned: assigned.value, issued: issued.value, nodes: nodeCertificates.value };
-  return { value: certificatesInUse(records).filter(({ nodeId }) => nodeId !== here) };
+  return { value: certificatesInUse(records).filter(({ nodeId }) => nodeId !== ownNodeId) };
 }

@@ -15,36 +15,46 @@ const toleratedMs = 90_000;
 /** The controller copies a heartbeat into the node's record after this time. */
 const copiedEveryMs = 300_000;
 
-/** Checks this machine's clock, and reports nodes whose clocks the controller found wrong. */
+/**
+ * Checks this machine's clock against the last heartbeats of the live nodes, and reports the nodes whose clocks the
+ * controller found wrong.
+ */
 export function checkClock({ nowMs, store }: DoctorFacts): Finding[] {
   const { alive, meta, nodes } = store;
-  const heartbeatMs = copiedEveryMs + 1000 * timingsOf(isKnown(meta) ? meta.value : undefined).heartbeat_s;
-  const own = troublesOf(nodes, (records) => {
+  const maxHeartbeatAgeMs = copiedEveryMs + 1000 * timingsOf(isKnown(meta) ? meta.value : undefined).heartbeat_s;
+  const ownClockTroubles = troublesOf(nodes, (records) => {
     if (!isKnown(alive)) return [notChecked(alive)];
-    const behindMs = records
+    const heartbeatAgesMs = records
       .filter(({ node_id: id }) => alive.value.has(id))
       .flatMap(({ last_heartbeat: at }) => (at === undefined ? [] : [nowMs - (parseTimestamp(at) ?? nowMs)]))
       .sort((a, b) => Math.abs(a) - Math.abs(b));
     // The median: if half of the nodes agree with this clock, the others are wrong.
-    const middleMs = behindMs[(behindMs.length - 1) >> 1];
-    if (middleMs === undefined)
+    const medianAgeMs = heartbeatAgesMs[(heartbeatAgesMs.length - 1) >> 1];
+    if (medianAgeMs === undefined)
       return [
         notChecked({
           unknown: 'no live node sends heartbeats to compare with',
           next: adviceOn('clock_differs'),
         }),
       ];
-    return [offsetTrouble(middleMs < 0 ? middleMs : Math.max(0, middleMs - heartbeatMs))];
+    // A heartbeat from the future shows that this clock is behind. Only an age above the normal one shows that it is
+    // ahead.
+    return [offsetTrouble(medianAgeMs < 0 ? medianAgeMs : Math.max(0, medianAgeMs - maxHeartbeatAgeMs))];
   });
-  const others = (isKnown(nodes) ? nodes.value : []).flatMap(({ conditions = [], node_id: id }) =>
+  const nodeClockTroubles = (isKnown(nodes) ? nodes.value : []).flatMap(({ conditions = [], node_id: id }) =>
     conditions
       .filter(({ type }) => type === 'clock_off')
       .map((condition) => troubleOfFinding(conditionFinding(id, condition)))
       .map((trouble) => ({ ...trouble, message: `node/${id}: ${trouble.message}` })),
   );
   // A node has no other heartbeats to compare with.
-  if (store.isNode) return checkFindings('clock', others, 0, '');
-  return checkFindings('clock', [...own, ...others], 1, 'this clock agrees with those of the live nodes');
+  if (store.isNode) return checkFindings('clock', nodeClockTroubles, 0, '');
+  return checkFindings(
+    'clock',
+    [...ownClockTroubles, ...nodeClockTroubles],
+    1,
+    'this clock agrees with those of the live nodes',
+  );
 }
 
 /** Returns a problem if this clock differs too much. `aheadMs`: how far it is ahead of the others. */

@@ -59,17 +59,15 @@ const beyondNode = {
 /** Runs the checks of the requested topics and returns their findings. A check whose facts are unknown never passes. */
 export function diagnose(facts: DoctorFacts, asked: readonly Topic[]): Finding[] {
   const { agent, store } = facts;
-  const broken = store.broken.map((key) => troubleOf(reasonOf('record_skipped', { key })));
+  const unreadableRecords = store.broken.map((key) => troubleOf(reasonOf('record_skipped', { key })));
   // This part of `ingress` sends no request, so a plain `doctor` has it too.
   const checksCaddy = asked.includes('ingress') || usualTopics.every((topic) => asked.includes(topic));
+  const needsAgent = usualTopics.some((topic) => asked.includes(topic));
+  const agentUnknown = needsAgent ? troublesOf(agent, () => []) : [];
+
   return [
-    ...checkFindings(
-      'agent',
-      usualTopics.some((topic) => asked.includes(topic)) ? troublesOf(agent, () => []) : [],
-      0,
-      '',
-    ),
-    ...checkFindings('records', broken, 0, ''),
+    ...checkFindings('agent', agentUnknown, 0, ''),
+    ...checkFindings('records', unreadableRecords, 0, ''),
     ...asked.flatMap((topic) => checksByTopic[topic](facts)),
     ...(checksCaddy ? checkCaddyVersions(store.nodes) : []),
     ...checkFindings(

@@ -43,17 +43,17 @@ export function notChecked({ isOutage, next, unknown }: Unknown): Trouble {
 
 /**
  * Returns the findings of a check: its distinct problems, or else one line that it passed. Empty if there was nothing
- * to check.
+ * to check. `count`: how many things were checked; with 0, only problems are reported.
  */
 export function checkFindings(
   check: string,
   troubles: readonly (Trouble | undefined)[],
   count: number,
-  well: string,
+  passMessage: string,
 ): Finding[] {
-  const found = new Map(troubles.flatMap((trouble) => (trouble === undefined ? [] : [[trouble.message, trouble]])));
-  if (found.size > 0) return [...found.values()].map((trouble) => ({ check, ...trouble }));
-  return count === 0 ? [] : [{ check, result: 'pass', message: well }];
+  const byMessage = new Map(troubles.flatMap((trouble) => (trouble === undefined ? [] : [[trouble.message, trouble]])));
+  if (byMessage.size > 0) return [...byMessage.values()].map((trouble) => ({ check, ...trouble }));
+  return count === 0 ? [] : [{ check, result: 'pass', message: passMessage }];
 }
 
 /** Runs a check on a fact and returns its problems, or a warning if the fact is unknown. */

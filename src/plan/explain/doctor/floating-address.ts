@@ -12,7 +12,8 @@ import { isUnrouted, type RouteAnswer } from './ingress.ts';
 const check = 'floating_address';
 
 /**
- * Returns no finding if the cluster has no floating address. The check of the routes reports records that are unknown.
+ * Checks that one node holds the floating address, and that Caddy responds there. Returns no finding if the cluster has
+ * no such address, or if its records are unknown, which the check of the routes reports.
  */
 export function checkFloatingAddress({
   floatingAnswer: answer,
@@ -24,12 +25,13 @@ export function checkFloatingAddress({
   if (!state) return [];
 
   const findings = floatingFindings(state, nodes.value, alive.value);
-  // Without exactly one holder, the response says nothing more.
+  // A finding of the cluster means no holder, or several. The response then says nothing more.
   const hasOneHolder = findings.every(({ subject }) => subject !== 'cluster');
   const troubles = [hasOneHolder ? answerTrouble(state.address, answer) : undefined, ...findings.map(troubleOfFinding)];
   return checkFindings(check, troubles, 1, `${describeFloating(state)}; Caddy responded there`);
 }
 
+/** Returns a problem unless our Caddy responded to the request to the floating address, which matches no route. */
 function answerTrouble(address: string, answer: RouteAnswer | undefined) {
   if (!answer)
     return notChecked({

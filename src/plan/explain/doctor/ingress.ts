@@ -66,15 +66,17 @@ export function checkIngress(facts: Known<readonly IngressFacts[]>): Finding[] {
       0,
       '',
     );
-  return serving.flatMap((node) => {
-    const count = node.answers.length;
-    const guarded = node.answers.filter((answer) => 'status' in answer && [401, 403].includes(answer.status)).length;
-    const note = guarded === 0 ? '' : `; ${guarded} with 401 or 403`;
+  return serving.flatMap((ingress) => {
+    const count = ingress.answers.length;
+    const deniedCount = ingress.answers.filter(
+      (answer) => 'status' in answer && [401, 403].includes(answer.status),
+    ).length;
+    const note = deniedCount === 0 ? '' : `; ${deniedCount} with 401 or 403`;
     return checkFindings(
       'routes',
-      nodeTroubles(node),
+      nodeTroubles(ingress),
       count,
-      `node ${node.node.node_id} answered for ${count} of ${count} routes${note}`,
+      `node ${ingress.node.node_id} answered for ${count} of ${count} routes${note}`,
     );
   });
 }
@@ -86,10 +88,19 @@ export function checkCaddyVersions(nodes: Known<readonly Node[]>): Finding[] {
 }
 
 /** Returns what is wrong with an ingress node: it is unreachable or behind, its Caddy is too old, or routes fail. */
-function nodeTroubles({ answers, node: record, table, unrouted }: IngressFacts): (Trouble | undefined)[] {
-  const { caddy, ingress_revision: applied, ip, node_id: node } = record;
-  if (unrouted && !isUnrouted(unrouted)) {
-    const problem = 'problem' in unrouted ? unrouted.problem : `another program answered ${unrouted.status}`;
+function nodeTroubles({
+  answers,
+  node: record,
+  table,
+  unrouted: answerWithoutRoute,
+}: IngressFacts): (Trouble | undefined)[] {
+  const { caddy, ingress_revision: appliedRevision, ip, node_id: node } = record;
+  // A request for a host without a route shows whether our Caddy responds at all.
+  if (answerWithoutRoute && !isUnrouted(answerWithoutRoute)) {
+    const problem =
+      'problem' in answerWithoutRoute
+        ? answerWithoutRoute.problem
+        : `another program answered ${answerWithoutRoute.status}`;
     return [
       troubleOf(
         reasonOf('ingress_unreachable', { node, address: `${ip}, port ${ingressPortsOf(record).plain}`, problem }),
@@ -97,7 +108,7 @@ function nodeTroubles({ answers, node: record, table, unrouted }: IngressFacts):
       ),
     ];
   }
-  const isBehind = applied !== table.revision || !caddy;
+  const isBehind = appliedRevision !== table.revision || !caddy;
   const behind = isBehind ? fail(reasonOf('ingress_behind', { node }), { node }) : undefined;
   if (answers.length === 0)
     return [
@@ -109,15 +120,16 @@ function nodeTroubles({ answers, node: record, table, unrouted }: IngressFacts):
     ];
   const lacksProtocol = table.proxies?.proxy_protocol && !caddy?.features.includes('proxy_protocol');
   const tooOld = lacksProtocol ? troubleOf(reasonOf('caddy_too_old')) : undefined;
-  const failed = table.routes.map(({ host, path, service }, at) => {
+  const routeTroubles = table.routes.map(({ host, path, service }, at) => {
     const problem = problemOf(answers[at]);
     return problem === undefined
       ? undefined
       : troubleOf(reasonOf('route_failed', { node, host, path, service, problem }), { node });
   });
-  return [behind, tooOld && { ...tooOld, message: `node ${node}: ${tooOld.message}` }, ...failed];
+  return [behind, tooOld && { ...tooOld, message: `node ${node}: ${tooOld.message}` }, ...routeTroubles];
 }
 
+/** Returns why a route failed: no response, an error of Caddy or a sidecar, or a 5xx status. Otherwise undefined. */
 function problemOf(answer: RouteAnswer | undefined): string | undefined {
   if (!answer || 'problem' in answer) return answer?.problem;
   if (answer.code !== undefined) return `status ${answer.status} (${answer.code.slice(0, 40)})`;

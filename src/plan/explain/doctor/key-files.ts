@@ -24,15 +24,17 @@ export function checkKeyFiles(
 /** Returns a trouble if a key or its directory has the wrong owner, or a mode that gives others access. */
 function exposureOf(
   { path, directory, isForSidecars, mode, uid: owner }: FileFacts,
-  uid: number,
+  expectedUid: number,
   renew: Advice,
 ): Trouble | undefined {
-  const text = (mode & 0o777).toString(8).padStart(4, '0');
+  const octalMode = (mode & 0o777).toString(8).padStart(4, '0');
   // A directory that root owns is safe, but the expected user can't use a key that root owns.
-  if (owner !== uid && !(directory && owner === 0)) return troubleOf(reasonOf('file_owner', { path, owner, uid }));
+  if (owner !== expectedUid && !(directory && owner === 0))
+    return troubleOf(reasonOf('file_owner', { path, owner, uid: expectedUid }));
   if (directory)
-    return (mode & 0o022) === 0 ? undefined : troubleOf(reasonOf('directory_writable', { path, mode: text }));
+    return (mode & 0o022) === 0 ? undefined : troubleOf(reasonOf('directory_writable', { path, mode: octalMode }));
+  // Only the owner may have access, except that the group of the sidecars may read their keys.
   return (mode & (isForSidecars ? 0o037 : 0o077)) === 0
     ? undefined
-    : troubleOf(reasonOf('key_readable', { path, mode: text }), { renew });
+    : troubleOf(reasonOf('key_readable', { path, mode: octalMode }), { renew });
 }

@@ -6,17 +6,25 @@ import { checkFindings, troubleOf, troublesOf } from './finding.ts';
 import { type Finding, isKnown } from '#plan/core/finding.ts';
 
 /** Checks the data directory, the kernel, Docker's settings and the agent's unit. */
-export function checkMachine({ dockerd, isolation, migrates, unit, volatile }: MachineFacts): Finding[] {
-  const kept = troublesOf(volatile, (value) => [value ? troubleOf(reasonOf('data_in_memory')) : undefined]);
-  const handedOn = troublesOf(migrates, (value) => [
+export function checkMachine({
+  dockerd,
+  isolation,
+  migrates: migratesConnections,
+  unit,
+  volatile: isDataInMemory,
+}: MachineFacts): Finding[] {
+  const dataDirTroubles = troublesOf(isDataInMemory, (value) => [
+    value ? troubleOf(reasonOf('data_in_memory')) : undefined,
+  ]);
+  const migrationTroubles = troublesOf(migratesConnections, (value) => [
     value === false ? troubleOf(reasonOf('connections_reset')) : undefined,
   ]);
   return [
-    ...checkFindings('data_dir', kept, 1, 'data_dir is on a disk'),
+    ...checkFindings('data_dir', dataDirTroubles, 1, 'data_dir is on a disk'),
     ...checkFindings(
       'waiting_connections',
-      handedOn,
-      isKnown(migrates) && migrates.value === undefined ? 0 : 1,
+      migrationTroubles,
+      isKnown(migratesConnections) && migratesConnections.value === undefined ? 0 : 1,
       'a change of routes resets no connection',
     ),
     ...checkDockerd(dockerd, isKnown(isolation) && isolation.value === 'on'),
@@ -29,7 +37,7 @@ export function checkMachine({ dockerd, isolation, migrates, unit, volatile }: M
  * Docker's version.
  */
 function checkDockerd(dockerd: MachineFacts['dockerd'], isIsolated: boolean): Finding[] {
-  const count = isKnown(dockerd) && !dockerd.value ? 0 : 1;
+  const engineCount = isKnown(dockerd) && !dockerd.value ? 0 : 1;
   const restarts = troublesOf(dockerd, (engine) => [
     engine?.liveRestore === false ? troubleOf(reasonOf('live_restore_off')) : undefined,
   ]);
@@ -38,6 +46,7 @@ function checkDockerd(dockerd: MachineFacts['dockerd'], isIsolated: boolean): Fi
       ? troubleOf(reasonOf('limits_off', { limits: engine.missingLimits }))
       : undefined,
   ]);
+  // Before version 28, Docker lets other machines reach ports that are published on loopback.
   const reach = troublesOf(dockerd, (engine) => [
     engine && !isIsolated && Number.parseInt(engine.version, 10) < 28
       ? troubleOf(reasonOf('ports_exposed', { version: engine.version }))
@@ -47,15 +56,15 @@ function checkDockerd(dockerd: MachineFacts['dockerd'], isIsolated: boolean): Fi
     engine && !isRuncFixed(engine.runc) ? troubleOf(reasonOf('runc_old', { version: engine.runc })) : undefined,
   ]);
   return [
-    ...checkFindings('live_restore', restarts, count, 'containers keep running while dockerd restarts'),
-    ...checkFindings('limits', limits, count, 'Docker enforces the resource limits of containers'),
+    ...checkFindings('live_restore', restarts, engineCount, 'containers keep running while dockerd restarts'),
+    ...checkFindings('limits', limits, engineCount, 'Docker enforces the resource limits of containers'),
     ...checkFindings(
       'loopback_ports',
       reach,
-      count,
+      engineCount,
       'only this machine reaches ports of apps that are published on loopback',
     ),
-    ...checkFindings('runc', runtime, count, 'runc has the fixes for symlinks in the mounts of containers'),
+    ...checkFindings('runc', runtime, engineCount, 'runc has the fixes for symlinks in the mounts of containers'),
   ];
 }
 

@@ -8,13 +8,16 @@ import { checkFindings, notChecked, troubleOf, troubleOfFinding, troublesOf } fr
 import { type Finding, isKnown, type Known, type Trouble } from '#plan/core/finding.ts';
 import { conditionFinding } from '#plan/explain/findings/nodes.ts';
 
-/** Checks the network of this machine's containers, including the name problems that its agent reports. */
+/**
+ * Checks the network of this machine's containers, including the name problems that its agent reports. `trial` has what
+ * real test packets to and from containers have shown, or why the test could not run.
+ */
 export function checkNetwork(
   { isolation, trial }: MachineFacts,
   nodes: Known<readonly Node[]>,
   nodeId: string,
 ): Finding[] {
-  const untried = trial
+  const trialTroubles = trial
     ? troublesOf(trial, (trial) => [
         'refusal' in trial
           ? troubleOf(reasonOf('no_network', { problem: trial.refusal, advice: trial.advice }))
@@ -22,39 +25,39 @@ export function checkNetwork(
       ])
     : [];
   const packets = trial && isKnown(trial) && 'app' in trial.value ? trial.value : undefined;
-  const count = packets ? 1 : 0;
+  const trialCount = packets ? 1 : 0;
   const conditions = (isKnown(nodes) && nodes.value.find(({ node_id: id }) => id === nodeId)?.conditions) || [];
   const reportedAs = (...types: string[]): Trouble[] =>
     conditions
       .filter(({ type }) => types.includes(type))
       .map((condition) => troubleOfFinding(conditionFinding(nodeId, condition)));
   // The agent knows why its rules are missing, and when they are outdated.
-  const rules = reportedAs('isolation_off')[0] ?? rulesTrouble(isolation);
-  const cause = packets?.hasBridge === false ? troubleOf(reasonOf('bridge_unknown')) : rules;
+  const firewallTrouble = reportedAs('isolation_off')[0] ?? rulesTrouble(isolation);
+  const likelyCause = packets?.hasBridge === false ? troubleOf(reasonOf('bridge_unknown')) : firewallTrouble;
   return [
     ...checkFindings(
       'packet_filter',
-      [rules],
+      [firewallTrouble],
       isKnown(isolation) && !isolation.value ? 0 : 1,
       "the agent's rules are in nftables",
     ),
-    ...checkFindings('containers', untried, 0, ''),
+    ...checkFindings('containers', trialTroubles, 0, ''),
     ...checkFindings(
       'isolation',
-      [packets && isolationTrouble(packets, cause)],
-      count,
+      [packets && isolationTrouble(packets, likelyCause)],
+      trialCount,
       'neither another user nor another service reached a container directly',
     ),
     ...checkFindings(
       'names',
       [
-        packets && namesTrouble(packets, cause ?? reportedAs('names_off')[0]),
+        packets && namesTrouble(packets, likelyCause ?? reportedAs('names_off')[0]),
         ...troublesOf(nodes, () => reportedAs('names_off', 'names_missing')),
       ],
-      count,
+      trialCount,
       'a container resolved a name, and reached the sidecar at its address',
     ),
-    ...checkFindings('way_out', [packets && wayOutTrouble(packets)], count, 'a container reached another machine'),
+    ...checkFindings('way_out', [packets && wayOutTrouble(packets)], trialCount, 'a container reached another machine'),
   ];
 }
 
@@ -72,6 +75,7 @@ function withCause(cause: Trouble | undefined, trouble: Trouble): Trouble {
     : trouble;
 }
 
+/** Returns a problem if another user or service has reached an app's port directly, or if even root could not. */
 function isolationTrouble(packets: Packets, cause: Trouble | undefined): Trouble | undefined {
   const { byRoot, byService, byUser } = packets.app;
   const callers = [
@@ -89,6 +93,7 @@ function namesTrouble({ names, pool }: Packets, cause: Trouble | undefined): Tro
   return withCause(cause, troubleOf(reasonOf(names.resolves ? 'calls_blocked' : 'dns_blocked', { pool })));
 }
 
+/** Returns a problem if a container could not reach the other machines that this machine itself reaches. */
 function wayOutTrouble({ outside: { hosts, isReached }, pool }: Packets): Trouble | undefined {
   if (hosts.length > 0) return isReached ? undefined : troubleOf(reasonOf('no_way_out', { hosts: [...hosts], pool }));
   return notChecked({

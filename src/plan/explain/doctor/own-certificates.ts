@@ -23,11 +23,15 @@ export function ownedCertificates({ holders }: AgentFacts): OwnedCertificate[] {
   });
 }
 
-/** Checks the certificate of this node, and of each service on it. */
+/**
+ * Checks the certificates of this node and its services: each is valid and the latest one in the store, each service is
+ * assigned here, and the trust bundle has the cluster's roots.
+ */
 export function checkHolders(store: StoreFacts, agent: AgentFacts): Finding[] {
   const { holders, nodeId, roots } = agent;
   const owned = ownedCertificates(agent);
   const serviceCertificates = owned.filter(({ holder }) => holder.kind === 'service');
+  // A node may not read the store's records of certificates.
   const recorded = store.isNode ? [] : owned;
   const unassigned = troublesOf(
     serviceCertificates.length === 0 ? { value: new Set<string>() } : store.assigned,
@@ -80,6 +84,7 @@ function certificateTrouble(agent: AgentFacts, holder: HolderFacts): Trouble | u
   return troubleOf(reasonOf('certificate_refused', { holder: holderName, path: files.cert, problem: refusal }), about);
 }
 
+/** Compares the root CAs in this machine's trust bundle with those of the cluster: missing ones, and extra ones. */
 function bundleTroubles({ authorities }: StoreFacts, roots: readonly string[]): Trouble[] {
   if (!isKnown(authorities)) return [notChecked(authorities)];
   const expected = authorities.value ? trustedRoots(authorities.value).map(({ ca_id }) => ca_id) : roots;

@@ -51,14 +51,14 @@ export function parsePathFacts({ mtu, node_id, ports }: Record<string, unknown>)
  * a target.
  */
 export function choosePeers(nodes: readonly string[]): Map<string, string[]> {
-  const others = nodes.length - 1;
-  const each = Math.min(others, Math.max(2, Math.floor(maxPairs / nodes.length)));
-  const peersOf = (at: number): string[] =>
+  const otherCount = nodes.length - 1;
+  const peersPerNode = Math.min(otherCount, Math.max(2, Math.floor(maxPairs / nodes.length)));
+  const peersOf = (index: number): string[] =>
     Array.from(
-      { length: each },
-      (_, step) => nodes[(at + 1 + Math.floor((step * others) / each)) % nodes.length] ?? '',
+      { length: peersPerNode },
+      (_, step) => nodes[(index + 1 + Math.floor((step * otherCount) / peersPerNode)) % nodes.length] ?? '',
     );
-  return new Map(nodes.map((node, at) => [node, peersOf(at)]));
+  return new Map(nodes.map((node, index) => [node, peersOf(index)]));
 }
 
 /** By node: the peers that it had to try, and its answer. */
@@ -66,19 +66,19 @@ export type PairFacts = ReadonlyMap<string, { peers: readonly string[]; paths: K
 
 /** Returns the findings about the paths between nodes: closed ports, the MTU, and paths that were not tried. */
 export function checkPairs(nodes: PairFacts): Finding[] {
-  const all = nodes.size * (nodes.size - 1);
-  const gaps: Trouble[] = [];
+  const pathCount = nodes.size * (nodes.size - 1);
+  const unchecked: Trouble[] = [];
   const tried: (PathFacts & { from: string })[] = [];
   for (const [from, { paths, peers }] of nodes) {
     if (!isKnown(paths)) {
-      gaps.push(notChecked(paths));
+      unchecked.push(notChecked(paths));
       continue;
     }
     for (const to of peers) {
       const path = paths.value.find(({ node_id: id }) => id === to);
       if (path) tried.push({ ...path, from });
       if (!path?.ports.length)
-        gaps.push(
+        unchecked.push(
           notChecked({
             unknown: `${from} has tried no port of ${to}`,
             next: commandFor('explainSubject', { subject: `node/${to}` }),
@@ -86,29 +86,36 @@ export function checkPairs(nodes: PairFacts): Finding[] {
         );
     }
   }
-  if (all === 0) gaps.push(notChecked({ unknown: 'there are fewer than two nodes', next: 'nothing' }));
-  if (all > maxPairs)
-    gaps.push(
+
+  if (pathCount === 0) unchecked.push(notChecked({ unknown: 'there are fewer than two nodes', next: 'nothing' }));
+  if (pathCount > maxPairs)
+    unchecked.push(
       notChecked({
-        unknown: `only a sample of the ${all} paths between ${nodes.size} nodes is tried`,
+        unknown: `only a sample of the ${pathCount} paths between ${nodes.size} nodes is tried`,
         next: `to try all paths between up to ${maxPeers + 1} nodes, name them with --node`,
       }),
     );
+
   const closed = tried.flatMap(({ from, node_id: to, ports }) => {
     const texts = ports.flatMap(({ port, state }) => (state === 'open' ? [] : `port ${port} (${portStates[state]})`));
     return texts.length > 0 ? troubleOf(reasonOf('pair_blocked', { from, to, ports: texts })) : [];
   });
   const connected = tried.filter(({ ports }) => ports.length > 0).length;
-  const sizes = tried.flatMap(({ mtu }) => (typeof mtu === 'string' ? [] : mtu.path));
-  const smallest = sizes.reduce((size, other) => Math.min(size, other), Infinity);
+  const mtus = tried.flatMap(({ mtu }) => (typeof mtu === 'string' ? [] : mtu.path));
+  const smallest = mtus.reduce((size, other) => Math.min(size, other), Infinity);
   return [
-    ...checkFindings('pairs', gaps, 0, ''),
-    ...checkFindings('connections', closed, connected, `${connected} of ${all} paths between nodes accept connections`),
+    ...checkFindings('pairs', unchecked, 0, ''),
+    ...checkFindings(
+      'connections',
+      closed,
+      connected,
+      `${connected} of ${pathCount} paths between nodes accept connections`,
+    ),
     ...checkFindings(
       'mtu',
       tried.map(mtuTrouble),
-      sizes.length,
-      `${sizes.length} of ${all} paths carry the largest packets of their interfaces; the smallest MTU is ${smallest}`,
+      mtus.length,
+      `${mtus.length} of ${pathCount} paths carry the largest packets of their interfaces; the smallest MTU is ${smallest}`,
     ),
   ];
 }

@@ -37,7 +37,10 @@ const outdated = {
   next: commandFor('diagnoseCluster', { topics: ['store'] }),
 };
 
-/** Returns the single points of failure, from the control plane to the data. `voters`: the members of the store. */
+/**
+ * Returns the single points of failure, from the control plane to the data. `voters`: the members of the store.
+ * `isPartial`: the reader sees only some stacks, so the machines are not checked.
+ */
 export function singlePointsOf(
   {
     isPartial,
@@ -49,6 +52,7 @@ export function singlePointsOf(
   certificates: readonly HostCertificate[],
 ): SinglePoint[] {
   const services = [...tables.services.values()].map(({ record }) => record);
+  // A service replicates its data itself, is bound to the nodes that have its data, or is free to run anywhere.
   const groupOf = (service: Service) =>
     replicatedVolumeOf(service.run) ? 'replicated' : nodesWithData(tables, service).length > 0 ? 'bound' : 'free';
   const { bound = [], free = [], replicated = [] } = Object.groupBy(services, groupOf);
@@ -78,17 +82,18 @@ function unchecked(part: SinglePoint['part'], { next, unknown }: Unknown): Singl
 /** Returns a single point of failure if the store would lose its quorum with one machine, or has no quorum. */
 function storePoints(voters: Known<readonly Voter[]>): SinglePoint[] {
   if (!isKnown(voters)) return [unchecked('store', voters)];
-  const all = voters.value;
-  if (all.length <= 1) return [{ part: 'store', message: 'the store has one member', ...adviceFields(addMembers) }];
-  const healthy = all.filter(({ isHealthy }) => isHealthy);
-  const needed = [...new Set(healthy.flatMap(({ hosts }) => hosts))].filter(
-    (host) => healthy.filter(({ hosts }) => !hosts.includes(host)).length <= all.length / 2,
+  const members = voters.value;
+  if (members.length <= 1) return [{ part: 'store', message: 'the store has one member', ...adviceFields(addMembers) }];
+  const healthy = members.filter(({ isHealthy }) => isHealthy);
+  // The machines without which the healthy members are no majority.
+  const criticalHosts = [...new Set(healthy.flatMap(({ hosts }) => hosts))].filter(
+    (host) => healthy.filter(({ hosts }) => !hosts.includes(host)).length <= members.length / 2,
   );
-  if (healthy.length > 0 && needed.length === 0) return [];
-  const message = `the store has no quorum without ${needed.join(' or ') || 'its members'}; healthy members: ${healthy.length} of ${all.length}`;
-  const down = all.flatMap(({ hosts, isHealthy }) => (isHealthy ? [] : hosts.slice(0, 1)));
+  if (healthy.length > 0 && criticalHosts.length === 0) return [];
+  const message = `the store has no quorum without ${criticalHosts.join(' or ') || 'its members'}; healthy members: ${healthy.length} of ${members.length}`;
+  const down = members.flatMap(({ hosts, isHealthy }) => (isHealthy ? [] : hosts.slice(0, 1)));
   const advice =
-    all.length >= 3 && down.length > 0
+    members.length >= 3 && down.length > 0
       ? advise`bring back ${down.join(' and ')}; if a machine is lost permanently, replace it: ${commandFor('replaceNode', { node: down[0] ?? 'NODE', host: 'HOST' })}`
       : 'repair or add members, until three machines have a healthy one: docs/guides/control-plane.md';
   return [{ part: 'store', message, ...adviceFields(advice) }];
@@ -96,21 +101,22 @@ function storePoints(voters: Known<readonly Voter[]>): SinglePoint[] {
 
 /** Returns a single point of failure unless at least two machines have a working controller. */
 function controllerPoints({ controllers, masterKeys }: ClusterTables): SinglePoint[] {
-  const key = masterKeys?.record.current;
+  const currentKeyId = masterKeys?.record.current;
   const all = [...controllers.values()].map(({ record }) => record);
-  const acting = all.filter(
-    ({ distrust, master_key_ids: keys }) => !distrust && (key === undefined || keys.includes(key)),
+  // A controller works if it trusts the store, and has the current master key.
+  const working = all.filter(
+    ({ distrust, master_key_ids: keys }) => !distrust && (currentKeyId === undefined || keys.includes(currentKeyId)),
   );
   // A controller without an API replaces no other.
-  const able = acting.some(({ api }) => api.length > 0) ? acting.filter(({ api }) => api.length > 0) : acting;
-  // Machines may have the same host name.
+  const counted = working.some(({ api }) => api.length > 0) ? working.filter(({ api }) => api.length > 0) : working;
+  // Machines may have the same host name, so the addresses of the API are part of a machine's identity.
   const machines = new Set(
-    able.map(({ api, name = '' }) => [name.split(':')[0], ...api.map((url) => URL.parse(url)?.hostname)].join()),
+    counted.map(({ api, name = '' }) => [name.split(':')[0], ...api.map((url) => URL.parse(url)?.hostname)].join()),
   );
   if (machines.size > 1) return [];
   const message = machines.size === 0 ? 'no controller works' : 'only one machine has a working controller';
   const advice =
-    acting.length < all.length
+    working.length < all.length
       ? commandFor('diagnoseCluster', { topics: ['store'] })
       : advise`start those of the other members, or run ${addMembers}`;
   return [{ part: 'controllers', message, ...adviceFields(advice) }];
@@ -125,7 +131,7 @@ export function servesRoutes({ liveness }: Pick<ClusterTables, 'liveness'>, node
 const isIngress = ({ roles = [] }: Node): boolean => roles.includes(ingressRole);
 const ingressNodesOf = ({ nodes }: ClusterTables): Node[] =>
   [...nodes.values()].map(({ record }) => record).filter(isIngress);
-const isSpread = (tables: ClusterTables, nodes: readonly string[]): boolean =>
+const spansMachines = (tables: ClusterTables, nodes: readonly string[]): boolean =>
   new Set(nodes.map((id) => machineOf(tables, id))).size > 1;
 
 /** Returns the single points of failure among the ingress nodes: for routes, the dashboard, and certificates. */
@@ -140,8 +146,8 @@ function ingressPoints(
   const advice = broken
     ? commandFor('explainSubject', { subject: `node/${broken.node_id}` })
     : 'give more nodes the role ingress: docs/guides/add-machines.md#make-a-node-an-ingress-node';
-  const point = (ids: readonly string[], what: string): SinglePoint[] =>
-    isSpread(tables, ids)
+  const pointUnlessSpread = (ids: readonly string[], what: string): SinglePoint[] =>
+    spansMachines(tables, ids)
       ? []
       : [
           {
@@ -150,12 +156,14 @@ function ingressPoints(
             ...adviceFields(advice),
           },
         ];
-  const host = tables.meta?.record.dashboard_host;
+  const dashboardHost = tables.meta?.record.dashboard_host;
   const withDashboard = serving.filter((id) => tables.ingress.get(id)?.record.dashboard);
   return [
-    ...(nodes.length > 0 || services.some(({ routes = [] }) => routes.length > 0) ? point(serving, 'routes') : []),
-    ...(host === undefined ? [] : point(withDashboard, host)),
-    ...(isSpread(tables, serving) ? certificatePoints(tables, certificates, serving) : []),
+    ...(nodes.length > 0 || services.some(({ routes = [] }) => routes.length > 0)
+      ? pointUnlessSpread(serving, 'routes')
+      : []),
+    ...(dashboardHost === undefined ? [] : pointUnlessSpread(withDashboard, dashboardHost)),
+    ...(spansMachines(tables, serving) ? certificatePoints(tables, certificates, serving) : []),
   ];
 }
 
@@ -168,7 +176,7 @@ function certificatePoints(
   const valid = certificates.filter(({ node_id: id, state }) => state === 'valid' && serving.includes(id));
   const alone = [...Map.groupBy(valid, ({ host }) => host)].flatMap(([host, own]) => {
     const nodes = own.map(({ node_id: id }) => id);
-    return isSpread(tables, nodes) ? [] : named(host, nodes);
+    return spansMachines(tables, nodes) ? [] : labelWithNodes(host, nodes);
   });
   return listing(
     'ingress',
@@ -194,14 +202,15 @@ function addressPoints(tables: ClusterTables, nowMs: number): SinglePoint[] {
   if (problem) return [{ part: 'address', message: sentenceOf(problem), ...adviceFields(adviceOn(problem.code)) }];
   const ids = [...state.holders, ...state.standbys];
   const message = `${ids[0] ? `only ${ids[0]}` : 'no node'} can hold the floating address ${state.address}`;
-  return isSpread(tables, ids)
+  return spansMachines(tables, ids)
     ? []
     : [{ part: 'address', message, ...adviceFields(commandFor('diagnoseCluster', { topics: ['ingress'] })) }];
 }
 
-const named = (service: string, nodes: readonly string[]): string =>
+const labelWithNodes = (service: string, nodes: readonly string[]): string =>
   `${service} (${[...new Set(nodes)].sort().join(', ') || 'not ready'})`;
 
+/** Returns one point that lists all `names` after the text `what`; none if there are no names. */
 function listing(
   part: SinglePoint['part'],
   what: string,
@@ -213,6 +222,7 @@ function listing(
     : [{ part, message: `${what}: ${names.toSorted().join(', ')}`, ...adviceFields(advice) }];
 }
 
+/** Lists the services that publish a port beyond loopback: its clients depend on the address of one machine. */
 function portPoints(services: readonly Service[]): SinglePoint[] {
   const names = services.flatMap(({ name, run, stopped }) =>
     stopped || machinePortsOf(run).every(({ addr }) => isLoopback(addr)) ? [] : name,
@@ -221,7 +231,10 @@ function portPoints(services: readonly Service[]): SinglePoint[] {
   return listing('address', what, names, 'give them routes instead: docs/guides/routes.md');
 }
 
-/** Returns the advice for a service that only lacks nodes whose agent is absent; undefined for any other. */
+/**
+ * Returns the advice to bring back the nodes without a live agent that have instances or volumes of a service.
+ * Undefined if there are none, or if the service has at most one replica, so that their return would not help.
+ */
 function adviceOnAbsent({ instances, liveness, volumes }: ClusterTables, service: Service): string | undefined {
   const records = [...(instances.get(service.name)?.values() ?? []), ...(volumes.get(service.name)?.values() ?? [])];
   const absent = new Set(records.flatMap(({ record: { node_id: id } }) => (liveness.has(id) ? [] : id)));
@@ -239,9 +252,9 @@ function replicaPoints(tables: ClusterTables, services: readonly Service[]): Sin
     const hasEnded =
       instances.every(({ record }) => record.state === 'completed') && (instances.length > 0 || !service.run);
     const nodes = readyInstancesOf(tables, service.name).map(({ node_id: id }) => id);
-    return hasEnded || isSpread(tables, nodes)
+    return hasEnded || spansMachines(tables, nodes)
       ? []
-      : { name: named(service.name, nodes), advice: adviceOnAbsent(tables, service) ?? usual };
+      : { name: labelWithNodes(service.name, nodes), advice: adviceOnAbsent(tables, service) ?? usual };
   });
   return [...Map.groupBy(alone, ({ advice }) => advice)].flatMap(([advice, own]) =>
     listing(
@@ -267,20 +280,21 @@ function nodesWithData({ volumes }: ClusterTables, service: Service): string[] {
 }
 
 function dataPoints(tables: ClusterTables, services: readonly Service[]): SinglePoint[] {
-  const names = services.map((service) => named(service.name, nodesWithData(tables, service)));
+  const names = services.map((service) => labelWithNodes(service.name, nodesWithData(tables, service)));
   const advice = advise`give PostgreSQL replicas: ${commandFor('createDatabaseServer', { image: 'IMAGE', name: 'NAME', replicas: 3 })}. Others wait for that machine, or for a restore of their last backup: docs/guides/volume-backups.md`;
   return listing('data', 'these services have volumes that exist on one machine only', names, advice);
 }
 
 /**
- * Returns the risks of services with members: losing one machine would leave too few, or their health has a warning.
+ * Returns the risks of services that replicate their data: the loss of one machine would leave no majority of ready
+ * members, there are two primaries, or their health check warns.
  */
 function memberPoints(tables: ClusterTables, services: readonly Service[]): SinglePoint[] {
   return services.flatMap((service): SinglePoint[] => {
     const { kind, name } = service;
     const replicas = replicasOf(service);
     const machines = readyInstancesOf(tables, name).map(({ node_id: id }) => machineOf(tables, id));
-    const fewest = Math.min(
+    const readyAfterWorstLoss = Math.min(
       machines.length,
       ...machines.map((lost) => machines.filter((machine) => machine !== lost).length),
     );
@@ -295,15 +309,15 @@ function memberPoints(tables: ClusterTables, services: readonly Service[]): Sing
           ...adviceFields(commandFor('explainSubject', { subject: name })),
         }),
       );
-    if (fewest > replicas / 2) return risks;
+    if (readyAfterWorstLoss > replicas / 2) return risks;
     const message = `${name} would have no majority of its members; ready: ${machines.length} of ${replicas}`;
-    const first = adviceOnAbsent(tables, service) ?? 'each member must be ready, on a machine of its own';
+    const remedy = adviceOnAbsent(tables, service) ?? 'each member must be ready, on a machine of its own';
     return [
       {
         part: 'data',
         message,
         ...adviceFields(
-          advise`${first}. For the state of the members: ${commandFor('explainSubject', { subject: name })}`,
+          advise`${remedy}. For the state of the members: ${commandFor('explainSubject', { subject: name })}`,
         ),
       },
       ...risks,

@@ -14,10 +14,13 @@ import { spaceFindings, trustFindings } from '#plan/explain/findings/store.ts';
 
 /** Checks whether programs trust the store, its space, and its access control. */
 export function checkStore(store: StoreFacts): Finding[] {
-  return [...checkTrust(store), ...checkUse(store)];
+  return [...checkTrust(store), ...checkSpaceAndAccess(store)];
 }
 
-/** Checks the backups of the cluster. A client that may not read the controllers learns that from `store_trust`. */
+/**
+ * Checks that the backups of the cluster are recent and were copied off their machine. Returns nothing if the client
+ * may not read the controllers: the check `store_trust` reports that.
+ */
 export function checkBackups(
   { backupTargets, controllers }: Pick<StoreFacts, 'backupTargets' | 'controllers'>,
   nowMs: number,
@@ -43,14 +46,20 @@ export function checkMasterKey({ controllers, isNode, masterKeys }: StoreFacts):
 }
 
 function checkTrust({ controllers, format }: StoreFacts): Finding[] {
-  const misfit = formatRefusal(format);
-  if (misfit) return checkFindings('store_trust', [troubleOfFinding(findingOf('store', explainReason(misfit)))], 1, '');
+  const unsupportedFormat = formatRefusal(format);
+  if (unsupportedFormat)
+    return checkFindings(
+      'store_trust',
+      [troubleOfFinding(findingOf('store', explainReason(unsupportedFormat)))],
+      1,
+      '',
+    );
   const troubles = troublesOf(controllers, (all) => trustFindings(all).map(troubleOfFinding));
   const count = isKnown(controllers) ? controllers.value.length : 0;
   return checkFindings('store_trust', troubles, count, 'the controllers trust the store');
 }
 
-function checkUse({ access, nodes, operators, isOwn, isNode, voters }: StoreFacts): Finding[] {
+function checkSpaceAndAccess({ access, nodes, operators, isOwn, isNode, voters }: StoreFacts): Finding[] {
   if (!isKnown(access)) return checkFindings('store_access', [notChecked(access)], 1, '');
   const name = nameOfStore(access.value);
   const versions = voters && isKnown(voters) ? voters.value.flatMap(({ version }) => version ?? []) : [];
@@ -90,20 +99,26 @@ function checkOperators(operators: StoreFacts['operators']): Finding[] {
 
 /**
  * Returns the findings about a store's access control and its known limits. `versions` includes the other members, as a
- * client can choose the one with a flaw.
+ * client can choose the one with a flaw. `access.isOn`: the store authenticates its clients.
  */
-function checkAccess(name: string, access: StoreAccessFacts, isOwn: boolean, versions: readonly string[]): Finding[] {
-  if (!access.isOn && isOwn)
+function checkAccess(
+  name: string,
+  access: StoreAccessFacts,
+  acceptsOnlyOwnUser: boolean,
+  versions: readonly string[],
+): Finding[] {
+  if (!access.isOn && acceptsOnlyOwnUser)
     return checkFindings('store_access', [], 1, `${name} accepts only root and its own user on this machine`);
   if (!access.isOn) return checkFindings('store_access', [troubleOf(reasonOf('store_open', { store: name }))], 1, '');
-  const all = [access.version, ...versions].flatMap((version) => storeLimits({ ...access, version }));
-  const limits = [...new Map(all.map((limit) => [limit.id, limit])).values()].flatMap(({ id, message, next = '' }) =>
-    checkFindings(
-      id,
-      [unavoidable.has(id) ? undefined : { result: 'warn', message, advice: next }],
-      1,
-      `known limit: ${message}`,
-    ),
+  const limitsOfAllVersions = [access.version, ...versions].flatMap((version) => storeLimits({ ...access, version }));
+  const limits = [...new Map(limitsOfAllVersions.map((limit) => [limit.id, limit])).values()].flatMap(
+    ({ id, message, next = '' }) =>
+      checkFindings(
+        id,
+        [unavoidable.has(id) ? undefined : { result: 'warn', message, advice: next }],
+        1,
+        `known limit: ${message}`,
+      ),
   );
   return [
     ...checkFindings('store_access', [], 1, `${name} authenticates clients and restricts each to its own keys`),

@@ -28,13 +28,14 @@ const dataReasons = new Set<string>([
 const maxNamed = 4;
 
 /**
- * Returns the advice for a reason: first a copy that the restored records do not know, then a lost image, else the
- * usual advice.
+ * Adjusts the `usual` advice on a reason to the loss of a machine. If no live node has the service's image, it advises
+ * a rebuild. After a restore of the cluster, it first points to copies of the service's volumes that nodes report and
+ * the restored records do not know.
  */
 export function adviceAfterLoss(facts: LossFacts, reason: string, usual: string | Advice): string | Advice {
   const { data, meta, service, stack } = facts;
-  const isLost = imageReasons.has(reason) && stack !== undefined && hasLostImage(service, data().liveNodes);
-  const advice = isLost ? adviceOnLostImage(stack) : usual;
+  const isImageLost = imageReasons.has(reason) && stack !== undefined && hasLostImage(service, data().liveNodes);
+  const advice = isImageLost ? adviceOnLostImage(stack) : usual;
   if (reason === 'files_missing' && stack?.source?.git)
     return advise`the controller sends them from the deployed commit. If this lasts, ${deployLatest(stack)}`;
   // Without a restore, the records know each move, so another copy is one that an operator has released.
@@ -54,6 +55,10 @@ function deployLatest(stack: Stack): Advice {
   return advise`deploy the latest commit${effect}: ${rebuildCommand(stack)}`;
 }
 
+/**
+ * For each slot of a service whose recorded volumes are unusable, names the live nodes that report a copy of them, with
+ * the command that binds the slot to that copy. Returns at most `maxNamed` texts.
+ */
 function describeCopies(facts: DataFacts, name: string): Advice[] {
   const texts = facts.volumes.flatMap((record) => {
     const why = record.service === name ? whyUnusable(facts, record) : undefined;

@@ -20,14 +20,17 @@ export function dataFindings(facts: IndexedFacts): ClusterFinding[] {
   ];
 }
 
-/** Finds the backups of a slot that have failed, are overdue, or wait. */
+/**
+ * Finds the backups of a slot that have failed, are overdue, or wait. A wait is only a notice, and is left out if
+ * another finding names its cause.
+ */
 function slotFindings(backup: Backup, nowMs: number): ClusterFinding[] {
   const { obstacle, service, slot, stack } = backup;
   const subject = `backup/${service}/${slot}`;
   const findings = backupFindings(backup, nowMs).map((reason): ClusterFinding => {
     const finding = findingOf(subject, reason, { service, stack });
-    const isLost = reason.reason === 'backups_damaged' && areAllDamaged(backup);
-    return isLost ? { ...finding, severity: 'critical' } : finding;
+    const hasNoIntactBackup = reason.reason === 'backups_damaged' && areAllDamaged(backup);
+    return hasNoIntactBackup ? { ...finding, severity: 'critical' } : finding;
   });
   if (obstacle === undefined || findings.some(({ details }) => details?.['problem'] === obstacle)) return findings;
 
@@ -35,6 +38,7 @@ function slotFindings(backup: Backup, nowMs: number): ClusterFinding[] {
   return [...findings, quiet(findingOf(subject, wait, { service, stack }))];
 }
 
+/** Finds the problems of the archives of write-ahead logs. */
 function walFindings({ nowMs, tables }: IndexedFacts): ClusterFinding[] {
   const archives = entriesOf(tables.archives).map(({ record }) => record);
   return archives.flatMap((archive) => {
@@ -46,8 +50,12 @@ function walFindings({ nowMs, tables }: IndexedFacts): ClusterFinding[] {
 
 const maxNamed = 5;
 
-/** Finds data without backups. A missing target is one finding of the cluster. */
+/**
+ * Finds the services whose data has no backups. All services without a backup target share one finding of the cluster,
+ * unless the reader sees only some `stacks`.
+ */
 function unsavedFindings({ stacks, tables }: IndexedFacts): ClusterFinding[] {
+  // These records have the backup settings. If one is invalid, the settings are unknown.
   const settingKinds = ['cluster', 'stack', 'backup-target'];
   if ([...tables.invalid.values()].some(({ kind }) => settingKinds.includes(kind))) return [];
 

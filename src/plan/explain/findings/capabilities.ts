@@ -27,7 +27,7 @@ const refusals: readonly Refusal[] = [
  * A volume of another owner causes the same output. It counts only if the app may change its user, and therefore starts
  * as root.
  */
-const closed: Refusal = {
+const permissionDenied: Refusal = {
   says: /permission denied/i,
   doing: /\b(find|chown|chmod|mkdir|install|cp|mv|ln|touch):/,
   takes: ['DAC_OVERRIDE'],
@@ -39,14 +39,16 @@ const closed: Refusal = {
  */
 export function capabilityRemedy(run: Run | undefined, output: string): string | undefined {
   if (!run || !abilitiesOf(run).isContainer || !rootUser.test(run.user ?? '')) return undefined;
-  const has = capabilitiesOf(run);
+  const granted = capabilitiesOf(run);
   const lines = output.split(' | ');
-  const known = has.includes('SETUID') ? [...refusals, closed] : refusals;
-  const met = known.filter(({ says, doing }) => lines.some((line) => says.test(line) && doing.test(line)));
-  const missing = met.flatMap(({ takes }) => takes).filter((name) => !has.includes(name));
+  const candidates = granted.includes('SETUID') ? [...refusals, permissionDenied] : refusals;
+  const matched = candidates.filter(({ says: errorPattern, doing: operationPattern }) =>
+    lines.some((line) => errorPattern.test(line) && operationPattern.test(line)),
+  );
+  const missing = matched.flatMap(({ takes: needed }) => needed).filter((name) => !granted.includes(name));
   if (missing.length === 0) return undefined;
-  const does = missing.some((name) => toChangeUser.includes(name))
+  const behaviour = missing.some((name) => toChangeUser.includes(name))
     ? 'changes its user'
     : 'changes files of other users';
-  return `add run.sandbox.cap_add [${missing.join(', ')}]: this image ${does}`;
+  return `add run.sandbox.cap_add [${missing.join(', ')}]: this image ${behaviour}`;
 }

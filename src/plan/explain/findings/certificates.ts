@@ -94,7 +94,7 @@ export function renewalFindings(held: readonly HeldCertificate[], nowMs: number)
   return findings;
 }
 
-/** Returns the time by which a normal renewal of the certificate has finished. */
+/** Returns the time by which a normal renewal has finished: its start, plus a thirtieth of the lifetime as a margin. */
 function renewedBy({ notBefore, notAfter }: HeldCertificate): number {
   return Math.round(renewalAt({ notBefore, notAfter }, 0) + (notAfter - notBefore) / 30);
 }

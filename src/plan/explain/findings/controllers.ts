@@ -20,6 +20,7 @@ export function controllerFindings(facts: IndexedFacts): ClusterFinding[] {
   ];
 }
 
+/** Returns a finding if no controller leads, with the time of the last event that a controller wrote. */
 function leaderFindings({ events, leader }: IndexedFacts): ClusterFinding[] {
   if (leader !== undefined) return [];
   const controllerEvents = events.filter(({ record }) => record.by?.startsWith('controller/'));
@@ -31,15 +32,15 @@ function leaderFindings({ events, leader }: IndexedFacts): ClusterFinding[] {
  * Returns the nodes with a store member but no controller. Empty if no member has a controller: then the store is the
  * operator's own.
  */
-function nodesWithoutController({ access, silent, tables }: IndexedFacts): string[] {
+function nodesWithoutController({ access, silent: nodesWithoutAgent, tables }: IndexedFacts): string[] {
   const hostOf = (url: string): string | undefined => /^https?:\/\/\[?([^/]*?)\]?(?::\d+)?$/.exec(url)?.[1];
-  const served = new Set(recordsOf(tables.controllers).flatMap(({ api }) => api.map(hostOf)));
-  const members = new Set(access?.peerUrls.map(hostOf));
-  if (members.isDisjointFrom(served)) return [];
+  const controllerHosts = new Set(recordsOf(tables.controllers).flatMap(({ api }) => api.map(hostOf)));
+  const memberHosts = new Set(access?.peerUrls.map(hostOf));
+  if (memberHosts.isDisjointFrom(controllerHosts)) return [];
 
   // A machine that is off has a finding of its own.
   return recordsOf(tables.nodes).flatMap(({ ip, node_id: id }) =>
-    members.has(ip) && !served.has(ip) && !silent.has(id) ? id : [],
+    memberHosts.has(ip) && !controllerHosts.has(ip) && !nodesWithoutAgent.has(id) ? id : [],
   );
 }
 

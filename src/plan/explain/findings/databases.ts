@@ -47,34 +47,42 @@ function primaryFindings({ silent, tables }: IndexedFacts, record: Service): Clu
   return [findingOf(serviceSubject(service), explain('no_writable_primary', { problem }), { service })];
 }
 
-/** Returns why a replicated service accepts no writes; undefined if it does, if it only starts, or if that is unknown. */
+/**
+ * Returns why a replicated service accepts no writes; undefined if it does, if it is still starting, or if that is
+ * unknown. Its primary is the instance in its first subset. `silent`: the nodes whose agents do not report.
+ */
 function whyNotWritable(
   { subsets }: Service,
   instances: readonly ServiceInstance[],
   silent: ReadonlySet<string>,
 ): string | undefined {
   const running = instances.filter(({ state }) => state !== 'gone');
-  const known = running.filter(({ node_id: id }) => !silent.has(id));
-  const ready = known.filter(({ state }) => state === 'ready');
+  const reporting = running.filter(({ node_id: id }) => !silent.has(id));
+  const ready = reporting.filter(({ state }) => state === 'ready');
   const isPrimary = (instance: ServiceInstance): boolean => subsetOf(instance) === subsets?.[0]?.name;
-  const primary = ready.find(isPrimary) ?? known.find(isPrimary);
+  const primary = ready.find(isPrimary) ?? reporting.find(isPrimary);
 
-  // The note may be older than the readiness of a standby.
+  // The note may be outdated, so it counts only while no standby is ready.
   if (primary?.state === 'ready' && ready.length === 1 && primary.health_note?.startsWith(commitsWaitNote))
     return `the commits of ${primary.instance_id} wait for a standby`;
   if (primary) return primary.state === 'unhealthy' ? `${primary.instance_id} fails its health check` : undefined;
   // The primary may run without its agent.
-  if (known.length < running.length && ready.length > 0) return undefined;
-  return known.some(({ state }) => state === 'ready' || state === 'unhealthy') ? 'no member is the primary' : undefined;
+  if (reporting.length < running.length && ready.length > 0) return undefined;
+  return reporting.some(({ state }) => state === 'ready' || state === 'unhealthy')
+    ? 'no member is the primary'
+    : undefined;
 }
 
-/** Finds what absent members cost a service. A member that restarts in a rollout is not absent. */
-function absentMemberFindings({ silent, tables }: IndexedFacts, record: Service): ClusterFinding[] {
+/**
+ * Finds the effects of lost or unplaced members on a replicated service: one more failure would cost its majority, or
+ * its dump cannot run. A member that restarts in a rollout is not absent.
+ */
+function absentMemberFindings({ silent: nodesWithoutAgent, tables }: IndexedFacts, record: Service): ClusterFinding[] {
   const { name: service, stack } = record;
   const instances = recordsOf(tables.instances.get(service));
-  const ready = instances.filter(({ node_id: id, state }) => state === 'ready' && !silent.has(id));
+  const ready = instances.filter(({ node_id: id, state }) => state === 'ready' && !nodesWithoutAgent.has(id));
   const lost = instances
-    .filter(({ node_id: id, reason_code: code }) => silent.has(id) || code === 'node_lost')
+    .filter(({ node_id: id, reason_code: code }) => nodesWithoutAgent.has(id) || code === 'node_lost')
     .map(({ node_id: id, slot }) => {
       const conditions = tables.nodes.get(id)?.record.conditions;
       return { slot, since: conditions?.find(({ type }) => type === 'node_lost')?.since };
@@ -91,11 +99,12 @@ function absentMemberFindings({ silent, tables }: IndexedFacts, record: Service)
     findings.push(findingOf(serviceSubject(service), reason, { service, since }));
   }
 
+  // The member in slot 0 writes the dumps.
   const backup = tables.backups.get(service)?.get('0')?.record;
-  const dumping = absent.find(({ slot }) => slot === 0);
-  if (backup?.due_at !== undefined && dumping) {
+  const absentDumper = absent.find(({ slot }) => slot === 0);
+  if (backup?.due_at !== undefined && absentDumper) {
     const reason = explain('dump_member_absent', { service, node: backup.node_id });
-    findings.push(findingOf(`backup/${service}/0`, reason, { service, stack, since: dumping.since }));
+    findings.push(findingOf(`backup/${service}/0`, reason, { service, stack, since: absentDumper.since }));
   }
   return findings;
 }

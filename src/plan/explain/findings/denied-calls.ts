@@ -30,7 +30,10 @@ export function callFindings({ all, nowMs }: IndexedFacts): ClusterFinding[] {
   );
 }
 
-/** Returns the recent refused calls, one for each pair of existing services. */
+/**
+ * Returns the recent refused calls, one for each pair of existing services: those that no policy allows, and allowed
+ * ones that went directly to a container's address, which the caller cannot reach.
+ */
 function deniedCalls(all: readonly ParsedEntry[], nowMs: number): DeniedCall[] {
   const [meta] = validRecordsOf(all, 'cluster');
   if (!meta) return [];
@@ -44,8 +47,8 @@ function deniedCalls(all: readonly ParsedEntry[], nowMs: number): DeniedCall[] {
   const services = byId(all, 'service');
   const nodes = byId(all, 'node');
   const instances = validRecordsOf(all, 'instance');
-  const places = new Set(instances.map(({ node_id: node, service }) => `${node}/${service}`));
-  const containers = new Map(instances.map((instance) => [instance.container_address, instance]));
+  const servicesOnNodes = new Set(instances.map(({ node_id: node, service }) => `${node}/${service}`));
+  const instanceByAddress = new Map(instances.map((instance) => [instance.container_address, instance]));
   const found = new Map<string, DeniedCall>();
   const add = (source: string, target: string, reason: Explained) =>
     found.set(`${source} ${target}`, { source, target, reason });
@@ -59,27 +62,36 @@ function deniedCalls(all: readonly ParsedEntry[], nowMs: number): DeniedCall[] {
     for (const { denied, last_seen: last, source, target } of calls) {
       // While the calls continue, the node renews their time within `silentMs`.
       const isRecent = nowMs - (parseTimestamp(last) ?? 0) <= silentMs;
-      if (denied && isRecent && services.has(source) && places.has(`${node}/${target}`))
+      if (denied && isRecent && services.has(source) && servicesOnNodes.has(`${node}/${target}`))
         addIfDenied(source, target, node);
     }
+    // Direct connections to the address of a container.
     for (const { address, source } of refused) {
-      const { node_id: other = '', service: target = '' } = containers.get(address) ?? {};
-      const called = services.get(target);
-      if (!called || !places.has(`${node}/${source}`) || addIfDenied(source, target, node)) continue;
+      const { node_id: targetNode = '', service: target = '' } = instanceByAddress.get(address) ?? {};
+      const targetService = services.get(target);
+      if (!targetService || !servicesOnNodes.has(`${node}/${source}`) || addIfDenied(source, target, node)) continue;
       const isProxied =
-        needsSidecars(called) ||
+        needsSidecars(targetService) ||
         !mayCallLocally({ ...query, target }, source) ||
         nodes.get(node)?.policy?.local_calls === false;
-      const from = nodes.get(node);
-      const to = nodes.get(other);
-      const inMesh =
-        from && to && obstacleOnNodes({ node: from, service: source }, { node: to, service: target })
+      const callerNodeRecord = nodes.get(node);
+      const targetNodeRecord = nodes.get(targetNode);
+      const causeInMesh =
+        callerNodeRecord &&
+        targetNodeRecord &&
+        obstacleOnNodes({ node: callerNodeRecord, service: source }, { node: targetNodeRecord, service: target })
           ? 'node'
           : 'no_path';
-      const cause: UnroutedCause = isProxied ? 'sidecars' : anyMeshOf(meta) === undefined ? 'no_network' : inMesh;
+      const cause: UnroutedCause = isProxied ? 'sidecars' : anyMeshOf(meta) === undefined ? 'no_network' : causeInMesh;
       // The report may be older than the connection.
-      if (cause === 'no_path' && from && to && areConnected(from, to)) continue;
-      if (isProxied || other !== node)
+      if (
+        cause === 'no_path' &&
+        callerNodeRecord &&
+        targetNodeRecord &&
+        areConnected(callerNodeRecord, targetNodeRecord)
+      )
+        continue;
+      if (isProxied || targetNode !== node)
         add(source, target, explain('call_unrouted', { source, target, address, cause }));
     }
   }

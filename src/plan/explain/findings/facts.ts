@@ -104,13 +104,20 @@ export function earliest(times: readonly (string | undefined)[]): string | undef
   return known.sort((a, b) => (parseTimestamp(a) ?? 0) - (parseTimestamp(b) ?? 0))[0];
 }
 
-/** Returns a service's status without the ready instances of silent nodes, which a controller may still count. */
+/**
+ * Returns a service's status without the ready instances on nodes whose agents have stopped reporting (`silent`). A
+ * controller may still count those.
+ */
 export function withoutUnknown({ silent, tables }: IndexedFacts, name: string, status: ServiceStatus): ServiceStatus {
   if (silent.size === 0) return status;
   const ready = recordsOf(tables.instances.get(name)).filter(
     ({ desired = 'running', state }) => state === 'ready' && desired === 'running',
   );
-  const known = ready.filter(({ node_id: id }) => !silent.has(id)).length;
-  if (known === ready.length) return status;
-  return { ...status, ready: Math.min(status.ready, known), updated: Math.min(status.updated, known) };
+  const confirmedReady = ready.filter(({ node_id: id }) => !silent.has(id)).length;
+  if (confirmedReady === ready.length) return status;
+  return {
+    ...status,
+    ready: Math.min(status.ready, confirmedReady),
+    updated: Math.min(status.updated, confirmedReady),
+  };
 }

@@ -40,11 +40,14 @@ const finders: readonly ((facts: IndexedFacts) => ClusterFinding[])[] = [
   channelFindings,
 ];
 
-/** Returns the findings of all subjects, each with its final severity and `since`. */
+/**
+ * Returns the findings of all subjects, each with its final severity and `since`. Duplicates are dropped. If the store
+ * has an unsupported format, that is the only finding.
+ */
 export function findAll(facts: IndexedFacts): ClusterFinding[] {
   // Records of another format may look invalid here, and must not be repaired.
-  const misfit = formatRefusal(formatOf(facts.all.find((entry) => entryKindOf(entry) === 'cluster')));
-  if (misfit) return [findingOf('store', explainReason(misfit))];
+  const unsupportedFormat = formatRefusal(formatOf(facts.all.find((entry) => entryKindOf(entry) === 'cluster')));
+  if (unsupportedFormat) return [findingOf('store', explainReason(unsupportedFormat))];
 
   const history = Map.groupBy(facts.history ?? [], historyKeyOf);
   const down = downServices(facts);

@@ -21,15 +21,18 @@ type Seen = TlsReport['hosts'][number];
 export function hostCertificates(all: readonly ParsedEntry[], nowMs: number): HostCertificate[] {
   const reports = byId(all, 'tls-report');
   const liveness = byId(all, 'liveness');
-  const tables = byId(all, 'ingress');
-  const own = new Set(validRecordsOf(all, 'node').flatMap(({ ip, node_id: id }) => (tables.has(id) ? [ip] : [])));
+  const ingressTables = byId(all, 'ingress');
+  const ingressAddresses = new Set(
+    validRecordsOf(all, 'node').flatMap(({ ip, node_id: id }) => (ingressTables.has(id) ? [ip] : [])),
+  );
+  // An ingress node in the WireGuard mesh is also reached at its endpoint outside the mesh.
   for (const { address, endpoint } of validRecordsOf(all, 'peer'))
-    if (endpoint !== undefined && own.has(address)) own.add(endpoint);
-  const rows = [...tables].flatMap(([node, table]) => {
+    if (endpoint !== undefined && ingressAddresses.has(address)) ingressAddresses.add(endpoint);
+  const rows = [...ingressTables].flatMap(([node, table]) => {
     const report = reports.get(node);
-    const seen = new Map(report?.hosts.map((host) => [host.host, host]));
+    const reportByHost = new Map(report?.hosts.map((host) => [host.host, host]));
     return (table?.https?.hosts ?? []).map(({ host, tls }): HostCertificate => {
-      const entry = seen.get(host) ?? { host };
+      const entry = reportByHost.get(host) ?? { host };
       const row = {
         host,
         tls,
@@ -40,16 +43,17 @@ export function hostCertificates(all: readonly ParsedEntry[], nowMs: number): Ho
       if (!liveness.has(node)) return { ...row, state: 'unknown', problems: [] };
       return report?.is_http_only
         ? { ...row, state: 'http_only', problems: [] }
-        : { ...row, ...stateOf(entry, tls, own, nowMs) };
+        : { ...row, ...stateOf(entry, tls, ingressAddresses, nowMs) };
     });
   });
-  // The name may lead to a load balancer, or to a public address of another node.
-  const reached = new Set(
+  // If a host works on any node, it is no problem that its DNS name points elsewhere: it may lead to a load balancer,
+  // or to a public address of another node.
+  const workingHosts = new Set(
     rows.flatMap(({ host, state, problems }) => (state === 'valid' && problems.length === 0 ? [host] : [])),
   );
   return rows
     .map((row) =>
-      reached.has(row.host)
+      workingHosts.has(row.host)
         ? { ...row, problems: row.problems.filter(({ reason }) => reason !== 'host_elsewhere') }
         : row,
     )
@@ -58,14 +62,15 @@ export function hostCertificates(all: readonly ParsedEntry[], nowMs: number): Ho
 
 /** Returns the state of a host's certificate on one node, and its problems. */
 function stateOf(
-  seen: Seen,
+  report: Seen,
   tls: HostCertificate['tls'],
-  own: ReadonlySet<string>,
+  ingressAddresses: ReadonlySet<string>,
   nowMs: number,
 ): Pick<HostCertificate, 'problems' | 'state'> {
-  const { addresses, expires_at: expiresAt, host, problem } = seen;
+  const { addresses, expires_at: expiresAt, host, problem } = report;
   const problems: Explained[] = [];
-  if (addresses && !addresses.some((address) => own.has(address)))
+  // `addresses` are those to which the host name resolves.
+  if (addresses && !addresses.some((address) => ingressAddresses.has(address)))
     problems.push(explain('host_elsewhere', { host, addresses }));
   if (problem !== undefined)
     problems.push(explain(tls === 'acme' ? 'https_failed' : 'https_unusable', { host, problem }));

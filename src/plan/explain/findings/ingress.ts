@@ -47,7 +47,10 @@ function hostFindings({ all, nowMs, tables }: IndexedFacts): ClusterFinding[] {
   });
 }
 
-/** Finds the TCP and UDP routes that are not served, unless a condition says why. */
+/**
+ * Finds the TCP and UDP routes that are pending or have no ingress node. A condition reports the other causes. A
+ * pending route is quiet, which means that `problems` does not list it.
+ */
 function streamFindings({ silent, tables }: IndexedFacts): ClusterFinding[] {
   const ingress = recordsOf(tables.nodes).filter(({ roles }) => roles?.includes(ingressRole));
   const alive = ingress.filter(({ node_id: id }) => tables.liveness.has(id));
@@ -67,7 +70,10 @@ function streamFindings({ silent, tables }: IndexedFacts): ClusterFinding[] {
   });
 }
 
-/** Finds the `.local` names of routes that are not announced. They are quiet if no node announces any name. */
+/**
+ * Finds the `.local` names of routes that are not announced. If no live node uses such names, the findings are quiet:
+ * `problems` does not list them.
+ */
 function localNameFindings({ tables: { liveness, nodes: table, statuses } }: IndexedFacts): ClusterFinding[] {
   const nodes = recordsOf(table);
   const findings = [...statuses].flatMap(([service, { record }]) => {

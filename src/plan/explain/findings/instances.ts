@@ -20,7 +20,10 @@ interface Cause extends ExplainedReason {
   crash?: Event;
 }
 
-/** Returns a finding for each instance that has a problem. It is quiet unless the instance is stuck. */
+/**
+ * Returns a finding for each instance that has a problem. Unless the instance is stuck, the finding is quiet: a notice
+ * that `problems` does not list.
+ */
 export function instanceFindings(facts: IndexedFacts): ClusterFinding[] {
   const { services, statuses } = facts.tables;
   return entriesOf(facts.tables.instances).flatMap(({ record }) => {
@@ -42,10 +45,10 @@ export function instanceFindings(facts: IndexedFacts): ClusterFinding[] {
 /** Returns why an instance is not healthy, or undefined if it is, or its node's finding explains it. */
 function causeOf(facts: IndexedFacts, record: ServiceInstance): Cause | undefined {
   const { node_id: node, reason, reason_code: code, state } = record;
-  const { entry, health } = facts.nodes.get(node);
+  const { entry: nodeEntry, health } = facts.nodes.get(node);
   // An instance that was registered by hand needs no node, and may still have a fault of its own.
   const hasOwnFault = (state === 'unhealthy' || state === 'starting') && reason !== undefined && code !== 'node_lost';
-  if (!entry && health !== 'unknown' && !hasOwnFault) return explain('node_deleted', { node });
+  if (!nodeEntry && health !== 'unknown' && !hasOwnFault) return explain('node_deleted', { node });
   if (code === 'node_lost') return undefined;
 
   const isEnding = state === 'draining' || desiredOf(record) !== 'running';
@@ -83,7 +86,10 @@ function startCause(facts: IndexedFacts, { node_id: node, registered_at: since, 
   return { reason: 'certificate_pending', message, since: failure?.first_at ?? since };
 }
 
-/** Returns the last crash of an app that runs again and is not stable yet, as its own reason does not show that. */
+/**
+ * Returns the last crash of an app that runs again but is not stable yet. Undefined if the crash is too old, or if the
+ * instance reports a reason of its own, other than a failed health check.
+ */
 function recentCrash(facts: IndexedFacts, record: ServiceInstance): Cause | undefined {
   const { instance_id: id, reason, reason_code: code, restarts = 0, state } = record;
   const crash = lastCrash(facts, id);
@@ -109,6 +115,7 @@ export function outputOfEvent({ details }: Event): string {
   return String(details?.['output'] ?? '');
 }
 
+/** Suggests the Linux capabilities that a crashed instance lacks, if its last output shows that. */
 function remedyFor({ tables }: IndexedFacts, record: ServiceInstance, crash: Event): string | undefined {
   const key = keyOf(tables.clusterId, 'assignment', record.node_id, record.service, record.instance_id);
   return capabilityRemedy(tables.assignments.get(record.service)?.get(key)?.record.run, outputOfEvent(crash));
@@ -143,17 +150,18 @@ const startWaits: ReadonlySet<string> = new Set<ReasonCode>([
 ]);
 
 /**
- * Checks whether an instance fails, and is not just starting or ending. A start may take until a rollout's deadline; a
- * task has that of its run.
+ * Checks whether an instance is failing, and not just starting or stopping. A normal wait during its start counts only
+ * after the rollout's deadline, and never for a job's task, whose run has its own deadline.
  */
 function isStuck({ nowMs, tables }: IndexedFacts, record: ServiceInstance, cause: Cause): boolean {
   const { reason, reason_code: code = '', reason_details: details, slot, state } = record;
   if ((state !== 'starting' && state !== 'unhealthy') || cause.reason === 'node_deleted') return false;
   if (cause.crash) return true;
+  // Without a reported reason, only a replica that is still starting can be stuck.
   if (reason === undefined && (slot === undefined || state !== 'starting')) return false;
 
-  const isStep = startSteps.has(code) && details?.['problem'] === undefined;
-  const isWaiting = reason === undefined || startWaits.has(code) || isStep;
+  const isNormalStartStep = startSteps.has(code) && details?.['problem'] === undefined;
+  const isWaiting = reason === undefined || startWaits.has(code) || isNormalStartStep;
   if (state !== 'starting' || !isWaiting) return true;
 
   const service = tables.services.get(record.service)?.record;

@@ -10,8 +10,9 @@ import type { IndexedFacts } from './facts.ts';
 import { type ClusterFinding, findingOf, quiet, serviceSubject } from './finding.ts';
 
 /**
- * Returns a finding for each failed run of a job. A failure is quiet once a later run has completed, and for a one-off
- * run, whose operator sees the result.
+ * Returns a finding for each failed run of a job. It is quiet, so that `problems` does not list it, unless it is the
+ * job's latest failure and no later run has completed. That of a one-off run is always quiet: its operator sees the
+ * result.
  */
 export function jobFindings({ tables }: IndexedFacts): ClusterFinding[] {
   const runs = entriesOf(tables.jobRuns).map(({ record }) => record);
@@ -33,6 +34,7 @@ export function startedTasks({ tasks = [] }: JobRun): number {
   return tasks.filter(({ attempts }) => attempts > 0).length;
 }
 
+/** Returns advice if a task of a WASI job exited with the code which means that its module could not run. */
 function moduleAdvice(job: Service | undefined, { run_id: id, service, tasks = [] }: JobRun): Advice | undefined {
   const task = tasks.find(({ exit_code: code }) => code === moduleFailure);
   if (!task || !job?.run || !abilitiesOf(job.run).isModule) return undefined;

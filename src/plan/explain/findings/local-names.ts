@@ -38,14 +38,15 @@ export function localNameStates(
   const problems: Explained[] = [];
   for (const host of hosts.filter(isLocalName)) {
     const ingress = nodes.filter(({ node_id: id, roles }) => roles?.includes(ingressRole) && liveness.has(id));
-    const before = announced.length + problems.length;
+    const resultsBefore = announced.length + problems.length;
     for (const { local_names: { hosts: states, lan, problem } = {}, node_id: node } of ingress) {
       if (problem !== undefined) problems.push(explain('local_name_failed', { host, problem: `${node}: ${problem}` }));
       else if (states?.[host] === 'conflict') problems.push(explain('local_name_taken', { host, node }));
       else if (states?.[host] === 'announced' && lan)
         announced.push(`${host} is announced as ${lan.address} by ${node}`);
     }
-    if (announced.length + problems.length > before) continue;
+    if (announced.length + problems.length > resultsBefore) continue;
+    // No node has reported anything about this host.
     const lacksLan = ingress.every(({ local_names: names }) => names && !names.lan);
     const problem = 'no ingress node serves routes on a local network with private IPv4 addresses';
     const missing = lacksLan

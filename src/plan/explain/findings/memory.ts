@@ -17,7 +17,8 @@ export function memoryOfRecords(
   term: number | undefined,
   { nowMs, monotonicMs }: { nowMs: number; monotonicMs: number },
 ): ClusterMemory {
-  const at = (text: string | undefined): number =>
+  // A missing or future time counts as now.
+  const toMonotonicMs = (text: string | undefined): number =>
     monotonicMs - Math.max(0, nowMs - ((text === undefined ? undefined : parseTimestamp(text)) ?? nowMs));
   const avoidedPorts = new Map<string, Map<number, number>>();
   const avoid = (nodeId: string, ports: readonly number[]): void => {
@@ -29,8 +30,8 @@ export function memoryOfRecords(
   };
   const absentSinceMs = new Map<string, number>();
   for (const [id, { record }] of tables.nodes) {
-    const lost = (record.conditions ?? []).find(({ type }) => type === 'node_lost');
-    if (lost && !tables.liveness.has(id)) absentSinceMs.set(id, at(lost.since));
+    const lostCondition = (record.conditions ?? []).find(({ type }) => type === 'node_lost');
+    if (lostCondition && !tables.liveness.has(id)) absentSinceMs.set(id, toMonotonicMs(lostCondition.since));
     avoid(id, routePortsTaken(record));
   }
   const readyAt = new Map(
@@ -43,16 +44,20 @@ export function memoryOfRecords(
     for (const [id, { key, record }] of row) {
       // Without the event, the instance counts as ready since its registration, or else since its heartbeat.
       if (record.state === 'ready')
-        readySinceMs.set(key, at(readyAt.get(`${service}/${id}`) ?? record.registered_at ?? record.last_heartbeat));
+        readySinceMs.set(
+          key,
+          toMonotonicMs(readyAt.get(`${service}/${id}`) ?? record.registered_at ?? record.last_heartbeat),
+        );
       avoid(record.node_id, portsTaken(record));
     }
   }
-  // A new leader does not count nodes as lost yet.
-  const waitMs = 2000 * timingsOf(tables.meta?.record).lease_s;
-  const noted = term === undefined ? [] : lossesNoted(tables, events, term).map((text) => at(text) - waitMs);
+  // A new leader waits two leases before it counts a node as lost, so it has led for that long before each loss.
+  const waitMs = 2 * 1000 * timingsOf(tables.meta?.record).lease_s;
+  const leadingSinceTimes =
+    term === undefined ? [] : lossesNoted(tables, events, term).map((text) => toMonotonicMs(text) - waitMs);
   return {
     ...emptyMemory(),
-    leaderSinceMs: noted.reduce((first, ms) => Math.min(first, ms), monotonicMs),
+    leaderSinceMs: leadingSinceTimes.reduce((first, ms) => Math.min(first, ms), monotonicMs),
     absentSinceMs,
     readySinceMs,
     avoidedPorts,
@@ -61,6 +66,7 @@ export function memoryOfRecords(
 
 /**
  * Returns the times when the leading controller marked nodes as lost, from the nodes and from the statuses of services.
+ * Only records that were written after `term`, the store revision of its election, count.
  */
 function lossesNoted(tables: ClusterTables, events: readonly Entry<Event>[], term: number): string[] {
   const lostEvents = events.filter(({ record }) => record.kind === 'node' && record.reason === 'lost');

@@ -24,7 +24,10 @@ export function nodeFindings(facts: IndexedFacts): ClusterFinding[] {
   return [...perNode, ...massLossFindings(facts), ...rollingRebootFindings(facts)];
 }
 
-/** Returns the finding for a node whose agent does not report, if it is such a node. */
+/**
+ * Returns the finding for a node whose agent does not report; none for any other node. It is quiet, so that `problems`
+ * does not list it, if the node never had an agent or a restore of the cluster is unconfirmed.
+ */
 function absenceFindings({ tables }: IndexedFacts, record: Node, view: NodeView): ClusterFinding[] {
   const { conditions, ip, node_id: node } = record;
   if (view.health === 'alive' || view.health === 'unknown') return [];
@@ -32,6 +35,7 @@ function absenceFindings({ tables }: IndexedFacts, record: Node, view: NodeView)
   const reason = absenceReason(view);
   const lost = conditions?.find(({ type }) => type === 'node_lost');
   const lastHeartbeat = tables.reports.get(node)?.node?.record.last_heartbeat;
+  // If the node is a WireGuard peer, a broken path in the mesh may be the cause.
   const isMeshSuspect = tables.peers.has(ip) && reason !== 'node_doubt';
   const advice = isMeshSuspect ? advise`${checkMeshPath}. Otherwise, ${adviceOn(reason, { node })}` : undefined;
   const since = lost?.since ?? lastHeartbeat;
@@ -81,7 +85,7 @@ export function conditionFinding(node: string, condition: Condition): ClusterFin
   return criticalCauses.has(`${type}/${reason}`) ? { ...finding, severity: 'critical' } : finding;
 }
 
-/** Finds what the operator has asked of a node. */
+/** Returns notices, which `problems` does not list, for a requested reboot and for a cordon of a node. */
 function intentFindings(record: Node, { intent }: NodeView): ClusterFinding[] {
   const { node_id: node, reboot } = record;
   const findings: ClusterFinding[] = [];
@@ -94,18 +98,21 @@ function intentFindings(record: Node, { intent }: NodeView): ClusterFinding[] {
   return findings.map(quiet);
 }
 
-/** Finds a mass loss, as one finding of the cluster. The controller notes it in nodes and in statuses. */
+/**
+ * Returns one finding of the cluster if many nodes are lost at once. It uses the controller's conditions in nodes and
+ * service statuses, or else the current health of the nodes.
+ */
 function massLossFindings({ nodes, tables }: IndexedFacts): ClusterFinding[] {
-  const noted = [...recordsOf(tables.nodes), ...recordsOf(tables.statuses)].flatMap(({ conditions = [] }) =>
-    conditions.filter(({ type }) => type === 'mass_loss'),
+  const massLossConditions = [...recordsOf(tables.nodes), ...recordsOf(tables.statuses)].flatMap(
+    ({ conditions = [] }) => conditions.filter(({ type }) => type === 'mass_loss'),
   );
-  const [first] = noted;
+  const [first] = massLossConditions;
   const reason = first ? { ...first, reason: first.type } : explain('mass_loss', { nodes: nodes.lostCount });
   if (!first && !nodes.massLoss) return [];
 
-  const missing = nodes.known.find(({ health, livenessRevision }) => health === 'doubt' && livenessRevision === 0);
-  const since = earliest(noted.map((condition) => condition.since));
-  return [findingOf('cluster', reason, { since, about: missing ? { node: missing.id } : {} })];
+  const exampleNode = nodes.known.find(({ health, livenessRevision }) => health === 'doubt' && livenessRevision === 0);
+  const since = earliest(massLossConditions.map((condition) => condition.since));
+  return [findingOf('cluster', reason, { since, about: exampleNode ? { node: exampleNode.id } : {} })];
 }
 
 /** Finds the failure of the last rolling reboot. It also affects the nodes that still wait. */

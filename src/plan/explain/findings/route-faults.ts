@@ -5,7 +5,10 @@ import { explain, type Explained, readReason } from '#model/explain/reasons.ts';
 import { maxUnusableRoutes } from '#model/ingress/route-options.ts';
 import { secretScopeOf, secretTitle } from '#model/secrets/secrets.ts';
 
-/** Returns why a route of the service cannot check passwords on a node. */
+/**
+ * Returns why a route of the service cannot check its basic auth passwords on a node. The node's condition has details
+ * of the first such route only, and the ids of the `others`.
+ */
 export function accountsFault(service: string, { conditions }: Node, { routes }: IngressTable): Explained | undefined {
   const condition = conditions?.find(({ type }) => type === 'accounts_unusable');
   const reason = condition && readReason(condition.type, condition.details);
@@ -30,23 +33,24 @@ export function certificateFault(service: string, { caddy }: Node, { routes }: I
 }
 
 /**
- * Returns why a route of the service is unusable, or may be, even if the node has had no room to report the cause.
+ * Returns a fault without a cause if the node lists a route of the service as unusable. If that list is full, a route
+ * may be missing in it: then any route with basic auth or a non-ACME certificate counts as unusable.
  */
 export function unexplainedFault(service: string, { caddy }: Node, table: IngressTable): Explained | undefined {
-  const ids = caddy?.unusable_routes;
-  if (!ids) return undefined;
+  const unusableIds = caddy?.unusable_routes;
+  if (!unusableIds) return undefined;
   const routes = table.routes.filter((route) => route.service === service);
-  const listed = routes.find(({ id }) => ids.includes(id));
+  const listed = routes.find(({ id }) => unusableIds.includes(id));
   if (listed)
     return explain('route_unusable', {
       host: listed.host,
       path: listed.path,
       problem: 'the node reports it as unusable',
     });
-  if (ids.length < maxUnusableRoutes) return undefined;
+  if (unusableIds.length < maxUnusableRoutes) return undefined;
 
-  const secured = new Set(table.https?.hosts.flatMap(({ host, tls }) => (tls === 'acme' ? [] : host)));
-  const unknown = routes.find((route) => route.basic_auth !== undefined || secured.has(route.host));
+  const nonAcmeHosts = new Set(table.https?.hosts.flatMap(({ host, tls }) => (tls === 'acme' ? [] : host)));
+  const suspect = routes.find((route) => route.basic_auth !== undefined || nonAcmeHosts.has(route.host));
   const problem = 'the node has more such routes than it can report';
-  return unknown && explain('route_unusable', { host: unknown.host, path: unknown.path, problem });
+  return suspect && explain('route_unusable', { host: suspect.host, path: suspect.path, problem });
 }

@@ -23,6 +23,7 @@ export function serviceFindings(facts: IndexedFacts): ClusterFinding[] {
   return [...unseenChangeFindings(facts), ...perService, ...moduleFindings(facts)];
 }
 
+/** Returns a notice for each service whose latest change the controller has not seen yet. */
 function unseenChangeFindings({ access, leader, tables }: IndexedFacts): ClusterFinding[] {
   // Each of these is the cause, and has a finding of its own.
   if (leader === undefined || access?.isFull) return [];
@@ -47,6 +48,7 @@ function conditionFindings(facts: IndexedFacts, service: string, { conditions }:
 
 const movedSlotShownMs = 86_400_000;
 
+/** Finds the slots of a service that have moved to another node within the last day. */
 function movedSlotFindings({ nowMs }: IndexedFacts, service: string, status: ServiceStatus): ClusterFinding[] {
   const about = { edit: editCommand('service', service) };
   return leftNodesOf(status)
@@ -63,7 +65,7 @@ const rolloutWaits: ReadonlySet<string> = new Set<ReasonCode>([
   'ungranted_writer',
 ]);
 
-/** Returns a finding for each reason that blocks a service. Normal waits are quiet. */
+/** Returns a finding for each reason that blocks a service. A normal wait is quiet: `problems` does not list it. */
 function blockedFindings(service: string, { blocked, conditions, rollout }: ServiceStatus): ClusterFinding[] {
   const reasons = [...conditions.map(({ type }) => type), ...blocked.map(({ reason }) => reason)];
   const isBuilding = reasons.includes('image_building');
@@ -109,7 +111,7 @@ function failedAt(
   );
 }
 
-/** Finds the modules that no node can run, before a run of theirs reports that. */
+/** Returns a notice for each WASI service that no node can run, unless its status already says so. */
 function moduleFindings({ tables }: IndexedFacts): ClusterFinding[] {
   const nodes = recordsOf(tables.nodes);
   return recordsOf(tables.services).flatMap((record) => {

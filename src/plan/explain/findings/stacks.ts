@@ -30,6 +30,7 @@ export function deploymentsOf({ deployments, deploymentStatuses }: ClusterTables
   return withStatuses(recordsOf(deployments.get(stack)), recordsOf(deploymentStatuses.get(stack)));
 }
 
+/** Finds the stacks whose latest deployment has failed, or whose deployment or deletion is only partly done. */
 function deploymentFindings({ tables }: IndexedFacts): ClusterFinding[] {
   const services = Map.groupBy(recordsOf(tables.services), ({ stack }) => stack);
   const stacks = new Set([...tables.stacks.keys(), ...tables.deployments.keys()]);
@@ -51,28 +52,33 @@ function latestFailureFindings(stack: string, [latest]: readonly KeptDeployment[
   return [quiet(findingOf(`stack/${stack}`, reason, { stack, advice }))];
 }
 
-/** Returns why a stack is not wholly on one deployment. `history`: newest first. `services`: its current ones. */
+/**
+ * Returns why a stack is not wholly on one deployment: its deletion has left services, a deployment failed halfway, or
+ * services that the current deployment has dropped still exist. `history`: newest first.
+ */
 function whyNotWhole(
-  { cancelled = 0, deployment: number = 0, stack }: Stack,
+  { cancelled: cancelledUpTo = 0, deployment: currentNumber = 0, stack }: Stack,
   history: readonly KeptDeployment[],
   services: readonly Service[],
 ): ExplainedReason | undefined {
   const names = services.map(({ name }) => name);
-  if (cancelled > 0 && number <= cancelled) {
+  if (cancelledUpTo > 0 && currentNumber <= cancelledUpTo) {
     const remaining = names.filter((name) => history.some((deployment) => Object.hasOwn(deployment.services, name)));
     return remaining.length > 0 ? explain('deletion_partial', { stack, services: remaining }) : undefined;
   }
 
-  const last = history.find(({ status }) => (status?.applied || status?.partial) && status.number > cancelled)?.status;
-  if (last?.state === 'failed' && last.partial) {
-    const details = { stack, number: last.number, problem: describeStatus(last) };
-    return { ...explain('deployment_partial', details), since: last.since };
+  const lastApplied = history.find(
+    ({ status }) => (status?.applied || status?.partial) && status.number > cancelledUpTo,
+  )?.status;
+  if (lastApplied?.state === 'failed' && lastApplied.partial) {
+    const details = { stack, number: lastApplied.number, problem: describeStatus(lastApplied) };
+    return { ...explain('deployment_partial', details), since: lastApplied.since };
   }
 
-  const { dropped = [], status } = history.find((deployment) => deployment.number === number) ?? {};
-  const left = names.filter((name) => dropped.includes(name));
-  if (!status || !hasOutcome(status) || status.state === 'succeeded' || left.length === 0) return undefined;
-  return { ...explain('prune_pending', { number, services: left }), since: status.since };
+  const { dropped = [], status } = history.find((deployment) => deployment.number === currentNumber) ?? {};
+  const notPruned = names.filter((name) => dropped.includes(name));
+  if (!status || !hasOutcome(status) || status.state === 'succeeded' || notPruned.length === 0) return undefined;
+  return { ...explain('prune_pending', { number: currentNumber, services: notPruned }), since: status.since };
 }
 
 /** Finds what keeps stacks from running the latest commit of their repository. */
@@ -83,9 +89,11 @@ function followingFindings({ all, tables }: IndexedFacts): ClusterFinding[] {
     const status = statuses.get(stack);
     const { notes_version: notes, retry, since } = status?.attempt ?? {};
     return followingObstacles(stack, source.git, status).map((reason) => {
-      const hasNotes =
+      const attemptHasDetails =
         notes !== undefined && reason.reason !== 'following_paused' && [since, retry?.since].includes(reason.since);
-      const hint = hasNotes ? `; a deployer sees the details with: ${commandLine('stackStatus', { stack })}` : '';
+      const hint = attemptHasDetails
+        ? `; a deployer sees the details with: ${commandLine('stackStatus', { stack })}`
+        : '';
       return findingOf(`stack/${stack}`, { ...reason, message: reason.message + hint }, { stack });
     });
   });

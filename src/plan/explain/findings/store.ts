@@ -42,7 +42,10 @@ export function trustFindings(controllers: readonly Controller[], own?: Explaine
   return [...byReason.values()].map((refusal) => findingOf('store', refusal, { severity: 'critical' }));
 }
 
-/** Returns why a daemon that knows the previous meta record would not trust the current one. */
+/**
+ * Returns why a daemon that knows the previous version of the cluster's meta record would not trust the store with the
+ * current one; undefined if it would.
+ */
 function refusalOfMeta({ all, previousMeta, tables }: IndexedFacts): ExplainedReason | undefined {
   const meta = tables.meta?.record ?? (byId(all, 'cluster').size > 0 ? 'invalid' : 'absent');
   const memory = parseStoreMemory({ epoch: 0, revision: 0, ...previousMeta });

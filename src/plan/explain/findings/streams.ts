@@ -24,25 +24,27 @@ export interface StreamStates {
 
 /**
  * Returns which TCP and UDP routes of a service are served, refused or missing. `nodes`: those with a live agent.
- * `conditions`: of the service's status.
+ * `serviceConditions`: of the service's status. A route is refused if such a condition closes it. It is missing on each
+ * ingress node that does not serve it yet, and once if there is no ingress node.
  */
 export function streamStates(
   service: Service,
   nodes: readonly Node[],
-  conditions: readonly Condition[] = [],
+  serviceConditions: readonly Condition[] = [],
 ): StreamStates {
   const states: StreamStates = { served: [], refused: [], missing: [] };
-  const ingress = nodes.filter(({ roles }) => roles?.includes(ingressRole));
+  const ingressNodes = nodes.filter(({ roles }) => roles?.includes(ingressRole));
+
   for (const { stream } of streamsOf(service)) {
-    const refused = conditions.filter((condition) => isAbout(condition, stream));
-    states.refused.push(...refused);
-    if (ingress.length === 0) states.missing.push({ reason: explain('no_ingress', placeOfStream(stream)) });
-    for (const { conditions: own = [], ip, node_id: node, streams } of ingress) {
-      if (streams?.[streamName(stream)] === service.name)
+    const closingConditions = serviceConditions.filter((condition) => isAbout(condition, stream));
+    states.refused.push(...closingConditions);
+    if (ingressNodes.length === 0) states.missing.push({ reason: explain('no_ingress', placeOfStream(stream)) });
+    for (const { conditions: nodeConditions = [], ip, node_id: node, streams: serviceByStream } of ingressNodes) {
+      if (serviceByStream?.[streamName(stream)] === service.name)
         states.served.push(`${hostPort(ip, stream.listen)}/${stream.protocol}`);
-      else if (refused.length === 0) {
+      else if (closingConditions.length === 0) {
         const reason =
-          own.find((condition) => isAbout(condition, stream)) ??
+          nodeConditions.find((condition) => isAbout(condition, stream)) ??
           explain('routes_pending', { node, ...placeOfStream(stream) });
         states.missing.push({ node, reason });
       }

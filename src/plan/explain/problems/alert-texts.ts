@@ -65,6 +65,7 @@ export function webhookRequest(
   }
   // Servers that imitate Slack ignore `mrkdwn`, and notify at a bare @channel.
   const escaped = alertText(alert).replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('>', '&gt;');
+  // A zero-width space after `@` and within `](` prevents mentions and Markdown links.
   const text = `${title}\n${escaped.replaceAll(/@|\](?=\()/g, '$&\u200b')}`;
   return { method, headers, body: JSON.stringify({ text, mrkdwn: false, unfurl_links: false, unfurl_media: false }) };
 }

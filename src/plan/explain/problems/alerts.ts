@@ -72,7 +72,10 @@ export function incidentKeyOf({ reason, subject }: ClusterProblem): string {
     : `${recordOfSubject(subject)} ${reason}`;
 }
 
-/** Groups problems into incidents, and returns the most severe problem of each. */
+/**
+ * Groups problems into incidents, and returns the most severe problem of each, by key. Leaves out notices, the problems
+ * of the channel itself, and those of a node beyond its limit.
+ */
 function incidentsOf({ channel, nowMs, problems }: AlertInput): Map<string, Firing> {
   const found = new Map<string, Firing>();
   const counts = new Map<string, number>();
@@ -99,7 +102,8 @@ function incidentsOf({ channel, nowMs, problems }: AlertInput): Map<string, Firi
 
 /**
  * Plans a channel's next alert, and returns the new memory and state. The state is the same object unless it has a new
- * pending alert.
+ * pending alert. An alert is due once an incident has lasted, been critical, or been absent for the channel's delay.
+ * There is none while one is pending, or within the delay after the last one.
  */
 export function planAlert(input: AlertInput): Pick<AlertInput, 'memory' | 'state'> {
   const { channel, id, monotonicMs: now, nowMs, state } = input;
@@ -116,27 +120,31 @@ export function planAlert(input: AlertInput): Pick<AlertInput, 'memory' | 'state
   if (state.pending || now - (memory.alertMs ?? Number.NEGATIVE_INFINITY) < delayMs) return { memory, state };
 
   const open = new Map(state.open.map((problem) => [problem.key, problem]));
+  // A new leader must have observed for a whole delay before it can call an incident resolved.
   const resolved = now - memory.startMs < delayMs ? [] : state.open.filter(({ key }) => !seen.has(key));
   for (const { key } of resolved) open.delete(key);
-  const newFor = (ms: number): Firing[] => {
-    let { size } = open;
+  // Returns the incidents that have been new, or newly critical, for this long, as far as the state has room for them.
+  const unreportedFor = (minDurationMs: number): Firing[] => {
+    let { size: openCount } = open;
     return [...incidents.values()].filter(({ key, subject }) => {
-      const known = open.get(key);
-      const sinceMs = known?.severity === 'critical' ? undefined : seen.get(key)?.[known ? 'criticalMs' : 'firstMs'];
-      if (sinceMs === undefined || now - sinceMs < ms) return false;
-      if (!known && size >= (subject.startsWith('service/') ? alertLimits.withServices : alertLimits.open))
+      const reported = open.get(key);
+      const sinceMs =
+        reported?.severity === 'critical' ? undefined : seen.get(key)?.[reported ? 'criticalMs' : 'firstMs'];
+      if (sinceMs === undefined || now - sinceMs < minDurationMs) return false;
+      if (!reported && openCount >= (subject.startsWith('service/') ? alertLimits.withServices : alertLimits.open))
         return false;
-      if (!known) size++;
+      if (!reported) openCount++;
       return true;
     });
   };
-  if (resolved.length + newFor(delayMs).length === 0) return { memory, state };
+  if (resolved.length + unreportedFor(delayMs).length === 0) return { memory, state };
   // What follows from a problem begins a little later, and belongs in the same alert.
-  const firing = newFor(delayMs / 2).map((problem) => {
+  const firing = unreportedFor(delayMs / 2).map((problem) => {
     // A problem that has returned, such as a crash, knows only its latest beginning.
     const beganMs = Math.round(nowMs - now + (seen.get(problem.key)?.firstMs ?? now));
     return beganMs < (parseTimestamp(problem.since) ?? 0) ? { ...problem, since: timestamp(beganMs) } : problem;
   });
+
   for (const { key, reason, severity, subject } of firing) open.set(key, { key, subject, severity, reason });
   const pending = {
     id,
@@ -175,7 +183,10 @@ export function withoutTexts(alert: Alert, failures: number): Alert | undefined 
   return { ...alert, firing: alert.firing.map((problem) => ({ ...problem, ...texts })) };
 }
 
-/** Returns a channel's state after an attempt to send an alert. `problem`: why the attempt failed. */
+/**
+ * Returns a channel's state after an attempt to send an alert. `problem`: why the attempt failed. The pending alert
+ * stays unless it was the one that was sent successfully. Any other alert is a test.
+ */
 export function afterAttempt(
   { failure, pending, ...state }: AlertState,
   { id }: Alert,

@@ -45,6 +45,7 @@ export function summarizeCluster(facts: ProblemFacts & { revision: number }): Cl
   const { all, leader, revision } = facts;
   const indexed = indexFacts(facts);
   const [meta] = validRecordsOf(all, 'cluster');
+  // In these maps, an invalid record has the value undefined.
   const nodes = byId(all, 'node');
   const services = byId(all, 'service');
   const statuses = byId(all, 'service-status');
@@ -54,13 +55,13 @@ export function summarizeCluster(facts: ProblemFacts & { revision: number }): Cl
     ({ desired = 'running', node_id: id, state }) =>
       state === 'ready' && desired === 'running' && !indexed.silent.has(id),
   );
-  const misfit = formatRefusal(formatOf(all.find((entry) => entryKindOf(entry) === 'cluster')));
+  const unsupportedFormat = formatRefusal(formatOf(all.find((entry) => entryKindOf(entry) === 'cluster')));
   return {
-    meta: misfit ? 'unsupported' : meta ? 'valid' : byId(all, 'cluster').size > 0 ? 'invalid' : 'missing',
+    meta: unsupportedFormat ? 'unsupported' : meta ? 'valid' : byId(all, 'cluster').size > 0 ? 'invalid' : 'missing',
     cluster_id: meta?.cluster_id ?? null,
     environment: meta?.environment ?? null,
     uid: meta?.uid ?? null,
-    format: misfit?.details.format ?? (meta ? (meta.format ?? oldestFormat) : null),
+    format: unsupportedFormat?.details.format ?? (meta ? (meta.format ?? oldestFormat) : null),
     versions: versionsIn(all),
     leader: leader ?? null,
     floating: floatingStateOf(meta, validRecordsOf(all, 'node'), liveness, facts.nowMs) ?? null,

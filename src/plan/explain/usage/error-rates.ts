@@ -64,7 +64,10 @@ export interface RevisionCalls extends CallCount {
   worst?: { instance_id: string; node_id: string; error_rate: number };
 }
 
-/** Sums up calls by revision, with the canaries' revision last. `answers`: the responses, by node. */
+/**
+ * Sums up the calls and errors of instances by revision, with the revision `canary` last. `answers`: the counts that
+ * each node has reported. An instance without counts is `unknown`.
+ */
 export function callsByRevision(
   instances: readonly ServiceInstance[],
   canary: string,

@@ -34,6 +34,10 @@ export function groupDirectories(text: Text, name: string): string[] {
   });
 }
 
+/**
+ * Finds in the `text` of /proc/PID/cgroup each hierarchy with a path segment that contains `name`. Returns its
+ * controllers, and its directory below /sys/fs/cgroup up to that segment.
+ */
 function groupsNamed(text: Text, name: string): { controllers: string[]; directory: string }[] {
   return (text ?? '').split('\n').flatMap((line) => {
     const [, controllers = '', path = ''] = /^\d+:([^:]*):\/(.*)$/.exec(line) ?? [];
@@ -55,7 +59,7 @@ export function usageOfGroup(found: readonly (readonly [path: string, text: Text
   );
   const memory = integer(texts['memory.current'] ?? texts['memory.usage_in_bytes']);
   const disk = texts['io.stat'] ?? texts['blkio.throttle.io_service_bytes_recursive'];
-  return known({
+  return withoutUnknown({
     cpuS:
       texts['cpu.stat'] === undefined
         ? integer(texts['cpuacct.usage']) / 1e9
@@ -86,7 +90,10 @@ export interface EngineStats {
   networks?: Readonly<Record<string, { rx_bytes: number; tx_bytes: number }>>;
 }
 
-/** Returns the counters of a container, from Docker's `stats`. */
+/**
+ * Returns the counters of a container, from Docker's `stats`. It converts them to the texts of cgroup files, to share
+ * their parser.
+ */
 export function usageOfStats({
   blkio_stats: disk,
   cpu_stats: cpu,
@@ -103,7 +110,7 @@ export function usageOfStats({
       ['memory.stat', lines(Object.entries(memory?.stats ?? {}))],
       ['io.stat', lines(disk?.io_service_bytes_recursive?.map(({ op, value }) => ['disk', op, value]))],
     ]),
-    ...known({
+    ...withoutUnknown({
       receivedBytes: total(traffic.map(({ rx_bytes: bytes }) => bytes)),
       sentBytes: total(traffic.map(({ tx_bytes: bytes }) => bytes)),
     }),
@@ -112,10 +119,11 @@ export function usageOfStats({
 
 /** Returns the bytes that a network namespace received and sent. `text`: /proc/PID/net/dev of a process in it. */
 export function networkUsageOf(text: Text, isCounted = (name: string): boolean => name !== 'lo'): Usage {
+  // Captures the name of the interface, the received bytes and the sent bytes.
   const rows = [...(text ?? '').matchAll(/^ *(\S+): *(\d+)(?: +\d+){7} +(\d+)/gm)].filter(([, name = '']) =>
     isCounted(name),
   );
-  return known({
+  return withoutUnknown({
     receivedBytes: total(rows.map((row) => Number(row[2]))),
     sentBytes: total(rows.map((row) => Number(row[3]))),
   });
@@ -141,7 +149,7 @@ export function processesOfSession<P extends Relative>(all: readonly P[], sessio
  */
 export function usageOfFamily(family: readonly { cpuS: number; status: Text; io: Text }[]): Usage {
   const memory = (name: string): number[] => family.map(({ status }) => (field(status, name) || 0) * 1024);
-  return known({
+  return withoutUnknown({
     cpuS: total(family.map(({ cpuS }) => cpuS)),
     memoryBytes: total(memory('RssAnon')) + memory('RssShmem').reduce((max, bytes) => Math.max(max, bytes), 0),
     readBytes: total(family.map(({ io }) => field(io, 'read_bytes'))),
@@ -170,11 +178,12 @@ export function usageOfMachine({ disks, diskstats, meminfo, net, stat, virtual }
   const [user, nice, system, , , irq, softirq] = (/^cpu +(.*)/m.exec(stat ?? '')?.[1] ?? '').split(' ').map(Number);
   const isReal = (name: string): boolean => !virtual.includes(name);
   const traffic = networkUsageOf(net, isReal);
+  // Captures the name of the disk, the sectors read and the sectors written.
   const rows = [...(diskstats ?? '').matchAll(/^ *\d+ +\d+ (\S+) \d+ \d+ (\d+) \d+ \d+ \d+ (\d+)/gm)].filter(
     ([, name = '']) => disks.includes(name) && isReal(name),
   );
   return {
-    ...known({
+    ...withoutUnknown({
       cpuS: total([user, nice, system, irq, softirq]) / ticksPerS,
       memoryBytes: (field(meminfo, 'MemTotal') - field(meminfo, 'MemAvailable')) * 1024,
       readBytes: total(rows.map((row) => Number(row[2]))) * sectorBytes,
@@ -191,7 +200,10 @@ export function limitOfGroup(text: Text): number | undefined {
   return Number.isSafeInteger(bytes) ? bytes : undefined;
 }
 
-/** Returns the memory of a machine. `group`: its topmost cgroup, if that has a limit. */
+/**
+ * Returns the total and available memory of a machine, including swap, and the number of OOM kills; undefined if
+ * /proc/meminfo lacks a value. `group`: its topmost cgroup, if that has a limit.
+ */
 export function memoryOfMachine({
   group,
   meminfo,
@@ -215,7 +227,7 @@ export function memoryOfProcess(status: Text): number {
 }
 
 /** Drops unknown values, which are NaN. */
-function known(values: { [Name in keyof Usage]: number }): Usage {
+function withoutUnknown(values: { [Name in keyof Usage]: number }): Usage {
   return Object.fromEntries(Object.entries(values).filter(([, value]) => Number.isFinite(value)));
 }
 

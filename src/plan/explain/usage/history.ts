@@ -105,7 +105,10 @@ function addSums(total: Sums, more: Sums): Sums {
   return total;
 }
 
-/** Adds sums to those of the same series in `totals`, which are not from a later time. */
+/**
+ * Adds the sums of `more` to the same series in `totals`. Callers add in the order of time, so the total keeps its
+ * `first_ms`. A new series is dropped once there are `maxSeries`.
+ */
 export function addSeries(totals: Map<string, SeriesSums>, more: SeriesSums): void {
   const key = `${more.stack} ${more.service} ${more.route}`;
   const total = totals.get(key);
@@ -143,19 +146,21 @@ export interface Minute {
 }
 
 /**
- * Returns what to record of a minute. Only the node's own table can name a route: other requests count for the service
+ * Returns the sums to record for one minute: the usage of the node and of each service, restarts and requests. A
+ * request counts for a route only if the node's own table gives that route to its service; otherwise for the service
  * alone.
  */
 export function seriesOfMinute({ load, requests, restarted, routes, stacks }: Minute): SeriesSums[] {
   const totals = new Map<string, SeriesSums>();
   const add = (service: string, sums: Sums): void =>
     addSeries(totals, { stack: stacks.get(service) ?? '', service, route: '', sums });
+  // An empty service name means the node itself.
   if (load) add('', { ...load, minutes: 1 });
   for (const disk of load?.disks ?? []) add('', { disk_used_bytes: disk.used_bytes });
   // A service that has left since the measurement has no known stack.
   const services = Map.groupBy(load?.runs.filter((run) => stacks.has(run.service)) ?? [], (run) => run.service);
   for (const [service, runs] of services) {
-    // All of them ran at the end of the minute.
+    // `share` is the part of the minute in which an instance ran. All ran at its end, so the longest covers the rest.
     const minutes = Math.max(...runs.map(({ share }) => share));
     add(service, { running_minutes: minutes, restarts: 0 });
     // A new replica has probably replaced one whose memory was not measured.
@@ -179,12 +184,14 @@ function scaled(load: Load, names: readonly (keyof Load)[], factor: number): Loa
 
 type Fields = Readonly<Record<string, unknown>>;
 
+/** Picks the named non-negative numbers up to `max` from an untrusted value. */
 function sumsIn(value: unknown, names: readonly (keyof Sums)[], max: number): Sums {
   return Object.fromEntries(
     Object.entries(amountsIn(value, names)).filter(([, amount]) => amount !== undefined && amount <= max),
   );
 }
 
+/** Builds a series from untrusted fields; undefined if its stack, service or route is malformed. */
 function seriesIn(fields: Fields, sums: Sums): SeriesSums | undefined {
   const { stack, service, route } = fields;
   const isName = (value: unknown): value is string => typeof value === 'string' && /^[a-z0-9-]{0,63}$/.test(value);
@@ -289,7 +296,8 @@ export interface MergedHistory {
 }
 
 /**
- * Merges the responses to a query, by node. All must have the step of the query: a longer step covers a wider range.
+ * Merges the nodes' responses to a query into one point for each time step, and one row for each service, route or
+ * node. All responses must have the step of the query: a longer step covers a wider range.
  */
 export function mergeHistories(
   subject: HistorySubject,
@@ -301,20 +309,21 @@ export function mergeHistories(
   const sinceMs = floorTo(query.sinceMs, stepMs);
   const untilMs = Math.min(Math.ceil(query.untilMs / stepMs) * stepMs, floorTo(nowMs, minuteMs));
   const histories = [...answers.values()];
-  const nodes = histories.map(({ points }) => Map.groupBy(points, (point) => floorTo(point.atMs, stepMs)));
-  const callers = histories.map(({ points }) => points.some(({ sums }) => sums.requests !== undefined));
+  const pointsByNode = histories.map(({ points }) => Map.groupBy(points, (point) => floorTo(point.atMs, stepMs)));
+  const countsRequests = histories.map(({ points }) => points.some(({ sums }) => sums.requests !== undefined));
   const steps: Step[] = [];
   for (let atMs = sinceMs; atMs < untilMs; atMs += stepMs) {
-    const nodeTotals = nodes.map((node) => totalOf(node.get(atMs) ?? []));
+    const nodeTotals = pointsByNode.map((node) => totalOf(node.get(atMs) ?? []));
     // Not their sum: the nodes measure at the same time.
     const minutes = Math.min(Math.max(0, ...nodeTotals.map((node) => node.minutes ?? 0)), stepMs / minuteMs);
     // A node that counts requests and has not measured may have missed some.
-    const isCounted = callers.includes(true) && nodeTotals.every((node, at) => !callers[at] || node.minutes);
+    const hasAllRequests =
+      countsRequests.includes(true) && nodeTotals.every((node, index) => !countsRequests[index] || node.minutes);
     steps.push({
       atMs,
       endMs: atMs + stepMs,
       minutes,
-      sums: nodeTotals.reduce(addSums, isCounted ? { requests: 0 } : {}),
+      sums: nodeTotals.reduce(addSums, hasAllRequests ? { requests: 0 } : {}),
     });
   }
   const points = steps.map(({ atMs, minutes, sums }) => ({ at: timestamp(atMs), ...figuresOf(sums, minutes) }));
@@ -351,6 +360,7 @@ function rowsOf(subject: HistorySubject, answers: ReadonlyMap<string, NodeHistor
     const [{ route, service, stack }] = group as [SeriesSums];
     const firstMs = group.reduce((ms, series) => Math.min(ms, series.first_ms ?? 0), Infinity);
     const lastMs = group.reduce((ms, series) => Math.max(ms, series.last_ms ?? Infinity), 0);
+    // The measured minutes between the first and the last step with this series.
     const minutes = steps.reduce(
       (sum, step) => (step.endMs > firstMs && step.atMs <= lastMs ? sum + step.minutes : sum),
       0,

@@ -88,6 +88,7 @@ export function latencyOf(sums: RequestSums, share: number): number | undefined 
   const counts = latencyNames.map((name) => sums[name] ?? 0);
   let rank = share * counts.reduce((sum, count) => sum + count, 0);
   for (const [at, count] of counts.entries()) {
+    // Bucket N covers 2^(N-1) to 2^N ms. Interpolate within it.
     if (count > 0 && rank <= count) return Number((2 ** (at - 1 + rank / count)).toPrecision(2));
     rank -= count;
   }

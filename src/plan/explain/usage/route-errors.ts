@@ -44,7 +44,10 @@ type Minute = Omit<InstanceRequests, 'id'>;
 
 const idle: Minute = { requests: 0, errors: 0, paths: [] };
 
-/** Returns the histories after one more minute. Only requests of the node's own routes count. */
+/**
+ * Adds the request counts of one more minute to the error history of each instance behind each route, and returns the
+ * new histories. Drops those of removed routes, and those without recent errors or successes.
+ */
 export function advanceHistories(
   before: RouteHistories,
   requests: readonly CountedRequests[],
@@ -52,12 +55,12 @@ export function advanceHistories(
 ): RouteHistories {
   const routeById = new Map(routes.map((route) => [route.id, route]));
   const histories = new Map(before);
-  const minutes = new Map<string, Minute>();
+  const countsByKey = new Map<string, Minute>();
   for (const { instances = [], route, service } of requests) {
     if (routeById.get(route)?.service !== service) continue;
     for (const counted of instances) {
       const key = failingRouteText({ route, instance: counted.id });
-      minutes.set(key, addMinutes(minutes.get(key) ?? idle, counted));
+      countsByKey.set(key, addMinutes(countsByKey.get(key) ?? idle, counted));
       if (!histories.has(key)) histories.set(key, { route, minutesSinceSuccess: memoryMinutes, series: undefined });
     }
   }
@@ -65,7 +68,7 @@ export function advanceHistories(
   const after = new Map<string, History>();
   for (const [key, history] of histories) {
     const route = routeById.get(history.route);
-    const next = route && advanceHistory(history, minutes.get(key) ?? idle, route.path);
+    const next = route && advanceHistory(history, countsByKey.get(key) ?? idle, route.path);
     if (next && (next.series || next.minutesSinceSuccess < memoryMinutes)) after.set(key, next);
   }
   return after;
@@ -84,7 +87,11 @@ function advanceHistory({ minutesSinceSuccess, route, series }: History, minute:
   return { route, minutesSinceSuccess: sinceSuccess, series: next && next.quiet < memoryMinutes ? next : undefined };
 }
 
-/** Advances a series that is no failure yet. */
+/**
+ * Adds a minute to a series of errors that is no failure yet, or starts one. Returns undefined after a healthy minute.
+ * The series becomes a failure once it has enough errors and minutes, and affects the whole route. `sinceSuccess` is in
+ * minutes.
+ */
 function continueSuspicion(
   series: ErrorSeries | undefined,
   minute: Minute,
@@ -103,6 +110,11 @@ function continueSuspicion(
   return { errors, paths, age, quiet: 0, isFailure: isWholeRoute && errors >= begin.errors && age >= begin.minutes };
 }
 
+/**
+ * Adds a minute to a route's failure. Returns undefined if the failure is over: a request has succeeded, and it has not
+ * continued for `recoveryMinutes`. `sinceSuccess` and `quiet` count the minutes since the last success and the last
+ * failing minute.
+ */
 function continueFailure(series: ErrorSeries, minute: Minute, sinceSuccess: number): ErrorSeries | undefined {
   const hasSucceededSince = sinceSuccess <= series.quiet;
   if (failsWidely(minute, share.toContinue) || (minute.errors > 0 && !hasSucceededSince))

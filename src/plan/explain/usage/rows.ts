@@ -78,6 +78,7 @@ function nearestLimits(all: readonly Limited[]): Pick<Row, 'resources' | 'shares
       const limit = limited.resources[name];
       if (limit === undefined) continue;
       const share = Math.round(((limited[name] ?? Number.NaN) / limit) * 1000) / 1000;
+      // If the usage is unknown, only the limit is shown.
       if (Number.isNaN(share)) resources[name] ??= limit;
       else if (share >= (shares[name] ?? 0)) [resources[name], shares[name]] = [limit, share];
     }

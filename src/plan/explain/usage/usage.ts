@@ -40,8 +40,8 @@ export interface Sample {
 }
 
 /**
- * Adds a new reading to a run's counters, which never fall. Those of a process do if a child exits and its parent does
- * not wait for it.
+ * Adds a new measurement to the totals of a run of a container or process, so that they never fall. The raw counters of
+ * a process fall if a child exits and its parent does not wait for it. A new run starts from its measurement.
  */
 export function continueReading(before: Reading | undefined, run: string, measured: Usage): Reading {
   const usage = { ...measured };
@@ -133,9 +133,10 @@ export function runsBetween(before: Sample, after: Sample): RunLoad[] {
     const ageMs = Math.max(instance.ageMs ?? Infinity, minRunMs);
     // Twice the time: the agent may have seen the start only after the earlier sample.
     const isNew = earlier?.run !== instance.run && ageMs < 2 * elapsedMs;
+    // Counters begin at zero, except those of a network that is shared with an older container.
     const network = instance.sharesNetwork ? {} : { receivedBytes: 0, sentBytes: 0 };
-    const start = { ...instance, usage: { cpuS: 0, readBytes: 0, writtenBytes: 0, ...network } };
-    const load = isNew ? loadBetween(start, instance, ageMs) : loadBetween(earlier, instance, elapsedMs);
+    const zeroReading = { ...instance, usage: { cpuS: 0, readBytes: 0, writtenBytes: 0, ...network } };
+    const load = isNew ? loadBetween(zeroReading, instance, ageMs) : loadBetween(earlier, instance, elapsedMs);
     const isMeasured = (instance.usage.cpuS === undefined ? load.memory_bytes : load.cpu_millicores) !== undefined;
     return isMeasured
       ? [{ ...load, service: instance.service, share: isNew ? Math.min(1, ageMs / elapsedMs) : 1 }]
@@ -181,6 +182,7 @@ function listIn(value: unknown): Fields[] {
   return Array.isArray(value) ? value.filter((value) => typeof value === 'object' && value !== null) : [];
 }
 
+/** Picks the named fields that are finite, non-negative numbers from an untrusted value. */
 export function amountsIn<Name extends string>(value: unknown, names: readonly Name[]): Partial<Record<Name, number>> {
   const fields = (value ?? {}) as Fields;
   const known = names.filter((name) => Number.isFinite(fields[name]) && (fields[name] as number) >= 0);

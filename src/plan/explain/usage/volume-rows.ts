@@ -35,50 +35,58 @@ type Tables = SettingsTables &
 /** Returns one row for each volume on each node. `reports`: by node; absent for a node that has not responded. */
 export function volumeRows(tables: Tables, reports: ReadonlyMap<string, readonly NodeVolume[]>): VolumeRow[] {
   const rows = new Map<string, VolumeRow>();
-  /** Nodes of each service, by volume. */
-  const places = new Map<string, Set<string>>();
+  /** By `SERVICE VOLUME`: the nodes on which the service has that volume. */
+  const nodesByServiceVolume = new Map<string, Set<string>>();
   const rowOf = (volume: string, nodeId: string): VolumeRow => {
     const key = `${nodeId} ${volume}`;
     const row = rows.get(key) ?? { volume, node_id: nodeId, services: [], in_use: false, data_of: [] };
     rows.set(key, row);
     return row;
   };
-  const place = (service: string, volume: string, node: string): void => {
+  const noteUse = (service: string, volume: string, node: string): void => {
     const key = `${service} ${withoutSlot(volume)}`;
-    places.set(key, (places.get(key) ?? new Set()).add(node));
+    nodesByServiceVolume.set(key, (nodesByServiceVolume.get(key) ?? new Set()).add(node));
   };
+
+  // Create the rows from the volume records, the assignments and the agents' reports.
   for (const { node_id: node, service, slot, sources } of recordsIn(tables.volumes))
     for (const source of sources) {
       rowOf(source, node).data_of.push(`${service}/${slot}`);
-      place(service, source, node);
+      noteUse(service, source, node);
     }
   for (const { node_id: node, run, service, slot } of recordsIn(tables.assignments))
     for (const source of mountedVolumes(runOfSlot(run, slot))) {
       rowOf(source, node).in_use = true;
-      place(service, source, node);
+      noteUse(service, source, node);
     }
   for (const [node, volumes] of reports)
     for (const { source, ...report } of volumes)
       if (report.is_own || report.mark || rows.has(`${node} ${source}`)) Object.assign(rowOf(source, node), report);
-  const imageRows = [...rows.values()].filter(({ volume }) => volumePrefixOf(volume) !== undefined);
+
+  // Volumes that an image declares are in no run spec, and are recognized by their names.
+  const imageVolumeRows = [...rows.values()].filter(({ volume }) => volumePrefixOf(volume) !== undefined);
   for (const assignment of recordsIn(tables.assignments))
-    for (const row of imageRows.filter(
+    for (const row of imageVolumeRows.filter(
       ({ node_id: node, volume }) => node === assignment.node_id && isImageVolume(volume, assignment),
     )) {
       row.in_use = true;
-      place(assignment.service, row.volume, row.node_id);
+      noteUse(assignment.service, row.volume, row.node_id);
     }
+
+  // Add the services that mount each volume, now or after a rollback.
   const volumesOf = (run: Run | undefined): string[] => [
     ...mountedVolumes(run),
-    ...imageRows.map(({ volume }) => withoutSlot(volume)).filter((volume) => isImageVolume(volume, { run })),
+    ...imageVolumeRows.map(({ volume }) => withoutSlot(volume)).filter((volume) => isImageVolume(volume, { run })),
   ];
   for (const [name, { record }] of tables.services)
     for (const source of new Set([record.run, runBefore(tables, name)].flatMap(volumesOf))) {
-      const nodes = places.get(`${name} ${source}`);
+      const nodes = nodesByServiceVolume.get(`${name} ${source}`);
       // A service that has never run there may start beside the data.
       for (const row of rows.values())
         if (withoutSlot(row.volume) === source && (nodes?.has(row.node_id) ?? true)) row.services.push(name);
     }
+
+  // Add the state of the backups.
   const backupsBySlot = new Map(
     recordsIn(tables.backups).map((record) => [`${record.service}/${record.slot}`, record]),
   );
@@ -89,9 +97,9 @@ export function volumeRows(tables: Tables, reports: ReadonlyMap<string, readonly
     row.data_of.sort();
     const backups = row.data_of.flatMap((id) => backupsBySlot.get(id) ?? []);
     Object.assign(row, agesOf(backups.filter(({ sources }) => sources.includes(row.volume))));
-    const why = whyNoBackups(tables, { node: row.node_id, source: row.volume }, row.services);
-    if (why === undefined) row.backup_schedules = schedulesOf(tables, row);
-    else row.no_backups = why;
+    const noBackupsReason = whyNoBackups(tables, { node: row.node_id, source: row.volume }, row.services);
+    if (noBackupsReason === undefined) row.backup_schedules = schedulesOf(tables, row);
+    else row.no_backups = noBackupsReason;
   }
   return [...rows.values()].sort((a, b) => compareTexts(a.volume, b.volume) || compareTexts(a.node_id, b.node_id));
 }

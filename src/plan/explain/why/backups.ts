@@ -21,30 +21,32 @@ export function explainBackups(why: Why, name: string): void {
   const service = tables.services.get(name)?.record;
   const { schedule, target } = (service && records.length > 0 && backupSettingsOf(service, tables)) || {};
   if (schedule) answer.desired.push(`backups on the schedule ${schedule.cron}${target ? `, to ${target.name}` : ''}`);
+
   const volumes = [...tables.volumes.values()].flatMap(recordsOf);
   const unsaved = unsavedData(recordsOf(tables.services), volumes, tables).get(name) ?? [];
   answer.actual.push(...unsaved.map(({ message }) => message));
   const archives = archivesOf(tables, name);
   for (const window of windowsOf(archives, tables))
     answer.actual.push(`it can be restored to any time ${describeWindow(window)}`);
+
   const ageOf = (at: string | undefined): string =>
     at === undefined ? 'none' : `${age(nowMs - (parseTimestamp(at) ?? nowMs))} old`;
   for (const record of records.slice(0, maxSlots)) {
     const { running } = record;
     const slot = `${name}/${record.slot}`;
     const {
-      backup_at: last,
+      backup_at: lastBackupAt,
       backup_content: content,
       has_backup_failed: hasFailed,
-      readable_backup_at: readable,
-      verified_backup_at: verified,
+      readable_backup_at: readableAt,
+      verified_backup_at: verifiedAt,
     } = agesOf([record]);
-    const checked = `last ${readable === verified ? 'verified' : 'readable'} one: ${ageOf(readable)}`;
-    const now = running
+    const checkedText = `last ${readableAt === verifiedAt ? 'verified' : 'readable'} one: ${ageOf(readableAt)}`;
+    const runningText = running
       ? `; a ${running.task === 'backup' ? 'backup' : 'verification'} runs since ${running.started_at}`
       : '';
     answer.actual.push(
-      `last backup of ${slot}: ${ageOf(last)}${hasFailed ? ', failed' : ''}; ${checked}${now}${content === 'files' ? `; ${changingFilesAdvice}` : ''}`,
+      `last backup of ${slot}: ${ageOf(lastBackupAt)}${hasFailed ? ', failed' : ''}; ${checkedText}${runningText}${content === 'files' ? `; ${changingFilesAdvice}` : ''}`,
     );
     followAttempts(why, record);
   }
@@ -52,7 +54,7 @@ export function explainBackups(why: Why, name: string): void {
 
 const verbs = { backup: 'backs up', verify: 'verifies the backup of' };
 
-/** Adds the attempt that runs, or else the next ones. */
+/** Adds to the next steps of an explanation the backup or verification that runs, or else when each is due. */
 function followAttempts(why: Why, record: Backup): void {
   const { obstacle, running } = record;
   const slot = `${record.service}/${record.slot}`;

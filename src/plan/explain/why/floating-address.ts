@@ -12,7 +12,10 @@ const addressFaults: ReadonlySet<string> = new Set<ReasonCode>([
   'floating_unheld',
 ]);
 
-/** Adds the holder to the answer, or the problem. For a `node`, also whether it is outside the subnet. */
+/**
+ * Adds to an explanation which node holds the floating address, and its faults as obstacles. For a `node`, it also says
+ * if that is outside the address's subnet.
+ */
 export function explainFloating(why: Why, node?: Node): void {
   const { liveness, meta } = why.tables;
   const nodes = recordsOf(why.tables.nodes);

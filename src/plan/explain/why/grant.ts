@@ -13,26 +13,40 @@ import { type Why } from './parts.ts';
 export function grantLines(why: Why, name: string): string[] {
   const service = why.tables.services.get(name)?.record;
   const grant = why.tables.grants.get(name)?.record;
-  const { access = [], spec } = service ? workloadOfService(service, why.context.reserved) : {};
-  const asked = [
+  const { access = [], spec: specDigest } = service ? workloadOfService(service, why.context.reserved) : {};
+  const requestLines = [
     ...access.map((access) => `asks for ${describeHostAccess(access)}`),
-    ...(spec === undefined ? [] : [`its spec_sha256 is ${spec}`]),
-    ...(service && spec !== undefined ? missingGrantLines(why, service) : []),
+    ...(specDigest === undefined ? [] : [`its spec_sha256 is ${specDigest}`]),
+    ...(service && specDigest !== undefined ? missingGrantLines(why, service) : []),
   ];
-  if (!grant) return asked;
-  const { granted_at: at, granted_by: by, image, later_revisions: isLater, spec_sha256: granted } = grant;
-  const holds = isLater ? 'all later revisions' : granted === spec ? 'this spec' : 'another spec';
+  if (!grant) return requestLines;
+  const {
+    granted_at: at,
+    granted_by: by,
+    image,
+    later_revisions: coversLaterRevisions,
+    spec_sha256: grantedSpec,
+  } = grant;
+  const coverage = coversLaterRevisions
+    ? 'all later revisions'
+    : grantedSpec === specDigest
+      ? 'this spec'
+      : 'another spec';
   const parts = [
     `granted${by === undefined ? '' : ` by ${by}`}${at === undefined ? '' : ` at ${at}`}: ${grant.access.join(', ') || 'only what ran before'}`,
-    ...(isLater || granted !== undefined ? [`for ${holds}`] : []),
+    ...(coversLaterRevisions || grantedSpec !== undefined ? [`for ${coverage}`] : []),
     ...(image === undefined ? [] : [`with the image ${image}`]),
   ];
-  return [...asked, parts.join('; ')];
+  return [...requestLines, parts.join('; ')];
 }
 
-/** Returns the key and the value of the grant that a service lacks. That grant also covers the instances that run. */
+/**
+ * Returns lines that say how to add the grant that a service lacks, by command or with etcdctl; none if its grant
+ * suffices. That grant also covers the instances that run.
+ */
 function missingGrantLines({ context, tables }: Why, service: Service): string[] {
   const { name } = service;
+  // Evaluate the service as a change that changes nothing.
   const change: ServiceChange = {
     grant: tables.grants.get(name)?.record,
     before: service,

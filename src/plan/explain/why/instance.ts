@@ -20,13 +20,16 @@ import { type ClusterFinding, serviceSubject } from '#plan/explain/findings/find
 import { lastCrash } from '#plan/explain/findings/instances.ts';
 import { absences } from '#plan/explain/findings/nodes.ts';
 
-/** Adds the instance to the answer; false if nothing of it exists. */
+/**
+ * Adds an instance to an explanation: its desired and actual state, its obstacles (`block…`) and its next steps
+ * (`follow…`). Returns false if neither a record nor an assignment of it exists.
+ */
 export function explainInstance(why: Why, service: string, id: string): boolean {
   const { answer, context, tables } = why;
   const record = tables.instances.get(service)?.get(id)?.record;
-  const broken = (context.invalid.partsOf.get(service) ?? []).filter(({ ids }) => ids['instance_id'] === id);
+  const invalidRecords = (context.invalid.partsOf.get(service) ?? []).filter(({ ids }) => ids['instance_id'] === id);
   const assignment = assignmentOfInstance(why, service, id);
-  if (!record && !assignment && broken.length === 0) return false;
+  if (!record && !assignment && invalidRecords.length === 0) return false;
   if (record) {
     answer.desired.push(describeDesired(why, record, assignment));
     answer.actual.push(instanceLine(why, record));
@@ -34,18 +37,19 @@ export function explainInstance(why: Why, service: string, id: string): boolean 
       answer.actual.push(`restarted ${record.restarts} ${record.restarts === 1 ? 'time' : 'times'}`);
   } else
     answer.actual.push(
-      broken.length > 0 ? 'unknown: its record is invalid' : 'its record is missing, its assignment exists',
+      invalidRecords.length > 0 ? 'unknown: its record is invalid' : 'its record is missing, its assignment exists',
     );
-  for (const invalid of broken)
+  for (const invalid of invalidRecords)
     blockBroken(why, invalid, 'the instance does not change', { subject: `${invalid.kind} ${id}` });
-  const brokenService = context.invalid.services.get(service);
-  if (brokenService) blockBroken(why, brokenService, 'its instances do not change');
+  const invalidService = context.invalid.services.get(service);
+  if (invalidService) blockBroken(why, invalidService, 'its instances do not change');
   if (record) {
     blockInstance(why, record);
     followInstance(why, record);
     for (const finding of why.findingsOf(serviceSubject(service))) {
       const { reason, slot } = finding;
       if (reason === 'rollout_paused' && isOutdated(why, record)) blockWaiting(why, finding, id);
+      // Of the service's other findings, only those of this instance's slot apply.
       if (slot === undefined || slot !== record.slot || reason === 'node_lost' || reason === 'left_node') continue;
       blockWaiting(why, finding);
     }
@@ -81,37 +85,43 @@ function isUnknown({ context }: Why, { node_id: id, state }: ServiceInstance): b
 /** Formats an instance as one line, with its node and state. */
 export function instanceLine(why: Why, record: ServiceInstance): string {
   const desired = desiredOf(record);
-  const ending =
+  const endingText =
     desired === 'running' || record.state === 'draining' || record.state === 'gone'
       ? ''
       : `, to be ${desired === 'draining' ? 'drained' : desired}`;
   const node = why.context.nodes.get(record.node_id);
   const where = node.health === 'alive' ? record.node_id : `${record.node_id}, which ${whyNotPlaceable(node)}`;
-  if (isUnknown(why, record)) return `${record.instance_id} on ${where}: unknown${ending}`;
+  if (isUnknown(why, record)) return `${record.instance_id} on ${where}: unknown${endingText}`;
   const text = record.state === 'completed' ? explain('completed').message : record.reason;
   const reason = text === undefined ? '' : `: ${text}`;
   const subset = subsetOf(record);
-  const isOutside = record.state === 'ready' && assignmentOfInstance(why, record.service, record.instance_id)?.subsets;
-  const member = subset === undefined ? (isOutside ? ', in no subset' : '') : `, ${subset}`;
+  const hasSubsets = record.state === 'ready' && assignmentOfInstance(why, record.service, record.instance_id)?.subsets;
+  const subsetText = subset === undefined ? (hasSubsets ? ', in no subset' : '') : `, ${subset}`;
   const note = record.state === 'ready' && record.health_note ? `, ${record.health_note}` : '';
-  return `${record.instance_id} on ${where}: ${record.state}${member}${note}${ending}${reason}`;
+  return `${record.instance_id} on ${where}: ${record.state}${subsetText}${note}${endingText}${reason}`;
 }
 
 /** Adds what prevents an instance from being ready: the findings of its node, and its own. */
 export function blockInstance(why: Why, record: ServiceInstance): void {
   const { instance_id: id, node_id: nodeId, service } = record;
   const node = why.context.nodes.get(nodeId);
-  const [own] = why.findingsOf(`instance/${service}/${id}`);
-  if (own?.reason === 'node_deleted') return blockDeleted(why, record, own);
+  const [instanceFinding] = why.findingsOf(`instance/${service}/${id}`);
+  if (instanceFinding?.reason === 'node_deleted') return blockDeleted(why, record, instanceFinding);
   if (isAbsent(node)) return blockAbsentNode(why, record);
   if (node.health === 'unknown') blockInvalidNode(why, record);
   if (node.health === 'doubt') blockDoubtfulNode(why, nodeId, id);
 
-  if (!own || blockFault(why, record)) return;
-  why.block(own, { retryAt: followFinding(why, record, own), about: aboutInstance(why, record) });
+  if (!instanceFinding || blockNodeFault(why, record)) return;
+  why.block(instanceFinding, {
+    retryAt: followFinding(why, record, instanceFinding),
+    about: aboutInstance(why, record),
+  });
 }
 
-/** Adds what follows from the finding of an instance. Returns the time of its next restart, if that is known. */
+/**
+ * Adds the next steps that follow from the finding of an instance: it becomes stable or ready, or the agent retries it.
+ * Returns the time of its next restart, if that is known.
+ */
 function followFinding(why: Why, record: ServiceInstance, { reason }: ClusterFinding): string | undefined {
   const { instance_id: id, state } = record;
   if (state === 'draining' || desiredOf(record) !== 'running') return undefined;
@@ -155,10 +165,10 @@ const preparing: ReadonlySet<string | undefined> = new Set([
 ]);
 
 /**
- * Adds a fault that closes the node of an instance that is not ready. Returns whether the instance's own reason adds
- * nothing.
+ * Adds as an obstacle a fault of the node that keeps an instance from starting there. Returns true if that fault
+ * explains it all, because the instance itself only reports that it waits for its node.
  */
-function blockFault(why: Why, record: ServiceInstance): boolean {
+function blockNodeFault(why: Why, record: ServiceInstance): boolean {
   const { instance_id: id, node_id: node, reason_code: code, service, state } = record;
   const { run } = assignmentOfInstance(why, service, id) ?? {};
   const fault =
@@ -193,7 +203,8 @@ function aboutInstance(why: Why, record: ServiceInstance): Omit<About, 'run'> {
 function blockDeleted(why: Why, record: ServiceInstance, finding: ClusterFinding): void {
   const { instance_id: id, node_id: node } = record;
   why.block(finding);
-  const fate = outlookText(why, record, 2000 * timingsOf(why.tables.meta?.record).lease_s);
+  const leaseMs = 1000 * timingsOf(why.tables.meta?.record).lease_s;
+  const fate = outlookText(why, record, 2 * leaseMs);
   if (fate !== undefined) why.follow(fate, why.soon);
   else if (why.tables.liveness.has(node))
     why.follow(`${id} is replaced or removed`, `when the agent of ${node} has stopped too`);
@@ -210,10 +221,10 @@ function blockAbsentNode(why: Why, record: ServiceInstance): void {
 
   // Its service may wait longer than the cluster does.
   const blocked = tables.statuses.get(record.service)?.record.blocked ?? [];
-  const held = blocked.find(({ reason, slot }) => reason === 'node_lost' && slot === record.slot)?.retry_at;
-  why.block(finding, { ...shown, retryAt: held });
-  const heldMs = held === undefined ? undefined : parseTimestamp(held);
-  if (held === undefined || heldMs === undefined) return;
-  const then = outlookText(why, record, Math.max(0, heldMs - why.snapshot.nowMs) + 1000);
-  if (then !== undefined) why.follow(`${then}, unless node ${node.id} returns`, held);
+  const replaceAt = blocked.find(({ reason, slot }) => reason === 'node_lost' && slot === record.slot)?.retry_at;
+  why.block(finding, { ...shown, retryAt: replaceAt });
+  const replaceAtMs = replaceAt === undefined ? undefined : parseTimestamp(replaceAt);
+  if (replaceAt === undefined || replaceAtMs === undefined) return;
+  const outlook = outlookText(why, record, Math.max(0, replaceAtMs - why.snapshot.nowMs) + 1000);
+  if (outlook !== undefined) why.follow(`${outlook}, unless node ${node.id} returns`, replaceAt);
 }

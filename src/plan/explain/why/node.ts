@@ -17,41 +17,52 @@ import type { ClusterFinding } from '#plan/explain/findings/finding.ts';
 
 const maxLeft = 12;
 
-/** Adds the node to the answer; false if it has no record. */
+/**
+ * Adds a node to an explanation: its desired and actual state, the obstacles (`block…`) of the node and its instances,
+ * and the next steps (`follow…`). Returns false if it has no record.
+ */
 export function explainNode(why: Why, id: string): boolean {
   const { answer, context, tables } = why;
-  const broken = context.invalid.nodes.get(id);
+  const invalidRecord = context.invalid.nodes.get(id);
   const entry = tables.nodes.get(id);
-  if (!entry && !broken) return false;
+  if (!entry && !invalidRecord) return false;
   const view = context.nodes.get(id);
-  const here = instancesOn(why, id);
-  answer.desired.push(broken ? 'unknown: its record is invalid' : describeDesired(view));
-  answer.actual.push(stateLine(view, here.length));
+  const instances = instancesOn(why, id);
+  answer.desired.push(invalidRecord ? 'unknown: its record is invalid' : describeDesired(view));
+  answer.actual.push(stateLine(view, instances.length));
   if (entry?.record.container_engine !== undefined)
     answer.actual.push(`${entry.record.container_engine} runs its containers`);
-  const peer = tables.peers.get(entry?.record.ip ?? '')?.record;
-  if (peer?.endpoint !== undefined)
-    answer.actual.push(`at ${peer.address} in the WireGuard mesh, and at ${peer.endpoint} outside it`);
-  if (broken) blockBroken(why, broken, 'nothing on the node changes');
+  const wireguardPeer = tables.peers.get(entry?.record.ip ?? '')?.record;
+  if (wireguardPeer?.endpoint !== undefined)
+    answer.actual.push(
+      `at ${wireguardPeer.address} in the WireGuard mesh, and at ${wireguardPeer.endpoint} outside it`,
+    );
+
+  if (invalidRecord) blockBroken(why, invalidRecord, 'nothing on the node changes');
   blockLiveness(why, id);
-  for (const finding of why.findingsOf(`node/${id}`)) blockOwn(why, id, finding);
+  for (const finding of why.findingsOf(`node/${id}`)) blockNodeFinding(why, id, finding);
   if (entry?.record.floating) explainFloating(why, entry.record);
   explainMoves(why, ({ from, to }) => from === id || to === id);
   explainRebalance(why, ({ from, to }) => from === id || to === id);
   explainRollingReboot(why, id);
   if (view.intent === 'draining') blockDrain(why, view);
-  else if (view.health === 'alive') for (const { record } of here) blockInstance(why, record);
+  else if (view.health === 'alive') for (const { record } of instances) blockInstance(why, record);
+
   followPlan(
     why,
     (key) =>
-      key.endsWith(`nodes/${id}`) || key.includes(`/assignments/${id}/`) || here.some(({ key: own }) => own === key),
+      key.endsWith(`nodes/${id}`) ||
+      key.includes(`/assignments/${id}/`) ||
+      instances.some(({ key: instanceKey }) => instanceKey === key),
   );
-  const at = failsAt(why, id);
-  if (at !== undefined && here.length === 0) why.follow(`node ${id} counts as failed unless its agent returns`, at);
-  for (const { record } of here) followInstance(why, record);
+  const failsAtTime = failsAt(why, id);
+  if (failsAtTime !== undefined && instances.length === 0)
+    why.follow(`node ${id} counts as failed unless its agent returns`, failsAtTime);
+  for (const { record } of instances) followInstance(why, record);
   return true;
 }
 
+/** Adds the progress of a running rolling reboot to an explanation, if it has not finished with this node yet. */
 function explainRollingReboot(why: Why, id: string): void {
   const run = why.tables.reboot?.record;
   if (!run?.steps.slice(run.done).some(({ node_id: node }) => node === id)) return;
@@ -92,7 +103,8 @@ function blockLiveness(why: Why, id: string): void {
   });
 }
 
-function blockOwn(why: Why, id: string, finding: ClusterFinding): void {
+/** Adds a finding of a node as an obstacle, unless another part of the explanation shows it. */
+function blockNodeFinding(why: Why, id: string, finding: ClusterFinding): void {
   const { host, key, reason } = finding;
   // An invalid record and a drain are explained in more detail.
   if (key !== undefined || reason === 'draining') return;
@@ -104,7 +116,10 @@ function blockOwn(why: Why, id: string, finding: ClusterFinding): void {
   else why.block(finding);
 }
 
-/** Adds what is left on a draining node, and why. */
+/**
+ * Adds each instance that is left on a draining node as an obstacle, with its reason. If none is left, it says that the
+ * node is drained, unless the floating address or a move of data still needs it.
+ */
 function blockDrain(why: Why, view: NodeView): void {
   const { answer, tables } = why;
   const remaining = leftOnNodes(tables, new Set([view.id])).get(view.id) ?? [];
@@ -117,14 +132,14 @@ function blockDrain(why: Why, view: NodeView): void {
     return;
   }
   for (const leftover of remaining.slice(0, maxLeft)) {
-    const holder = whyStillOnNode(tables, leftover);
-    if (holder.reason === 'moving') continue;
+    const cause = whyStillOnNode(tables, leftover);
+    if (cause.reason === 'moving') continue;
     const service = tables.services.get(leftover.service)?.record;
     const { record } = leftover;
     blockForService(
       why,
       { service: leftover.service, slot: record?.slot },
-      { ...holder, message: `still on the node: ${holder.message}`, since },
+      { ...cause, message: `still on the node: ${cause.message}`, since },
       {
         subject: leftover.instance,
         about: {
@@ -135,7 +150,7 @@ function blockDrain(why: Why, view: NodeView): void {
           ...(record && { release: releaseCommandOf(why, record) }),
           ...(record?.job && { run: `${leftover.service}/${record.job.run_id}` }),
         },
-        advice: holder.reason === 'no_node' && service ? whyNoNode(why, service)?.advice : undefined,
+        advice: cause.reason === 'no_node' && service ? whyNoNode(why, service)?.advice : undefined,
       },
     );
   }

@@ -107,9 +107,12 @@ export interface Why extends WhyInput {
   soon: string;
 }
 
-/** Adds what the plan does now about the matching keys, except bookkeeping. */
+/**
+ * Adds the controller's planned actions on the keys that `concerns` selects to the next steps of an explanation, except
+ * bookkeeping. Without a leading controller, it adds one step for all of them.
+ */
 export function followPlan(why: Why, concerns: (key: string) => boolean): void {
-  const silent = new Set<string>([
+  const bookkeepingKinds = new Set<string>([
     'status_write',
     'revision_record',
     'revision_delete',
@@ -121,7 +124,7 @@ export function followPlan(why: Why, concerns: (key: string) => boolean): void {
     'backup_schedule',
   ]);
   for (const action of why.plan.actions) {
-    if (silent.has(action.kind) || !concerns(action.key)) continue;
+    if (bookkeepingKinds.has(action.kind) || !concerns(action.key)) continue;
     if (why.leader === undefined) return why.follow('its pending changes begin', why.soon);
     why.follow(`${clusterActionKinds[action.kind]}: ${shortKey(why, action.key)}: ${action.reason}`, why.soon);
   }
@@ -158,7 +161,10 @@ export function isBound(why: Why, { instance_id: id, pinned, service }: ServiceI
   return pinned === true || tiesOf(why.context, assignmentOfInstance(why, service, id)).length > 0;
 }
 
-/** Returns the command that lets an instance leave its node, together with the services that share its data. */
+/**
+ * Returns the command that lets an instance leave its node, together with the services that share its data. Unless the
+ * instance was placed by hand, it releases the volumes that tie the instance there, if any.
+ */
 export function releaseCommandOf(why: Why, instance: ServiceInstance): Advice {
   const ties = instance.pinned
     ? []
@@ -184,7 +190,7 @@ export function replaceAdvice({ tables }: Why, name: string): string | Advice {
   return advise`apply a fixed revision${previous ? advise`, or run ${commandFor('undoRollout', { service: name })}` : ''}`;
 }
 
-function awaited(context: Why['context'], service: Service): string[] {
+function awaitedDependencies(context: Why['context'], service: Service): string[] {
   return (dependencyWait(context, service)?.details?.['services'] ?? []) as string[];
 }
 
@@ -193,31 +199,34 @@ function awaited(context: Why['context'], service: Service): string[] {
  */
 export function whenDependenciesAre({ context, tables }: Why, service: Service): string | undefined {
   if (cycleConditions(context, service.name).length > 0) return undefined;
-  const texts = awaited(context, service).map((name) => {
+  const texts = awaitedDependencies(context, service).map((name) => {
     if (!service.after?.includes(name)) return `${name} has started`;
     return `${name} ${tables.services.get(name)?.record.kind === 'job' ? 'has succeeded' : 'is ready'}`;
   });
   return texts.length === 0 ? undefined : `when ${texts.join(' and ')}`;
 }
 
-/** Returns the advice on dependencies that are not ready; undefined if all are. */
+/**
+ * Returns the advice for a service that waits for its dependencies: on those that do not exist, or else on why the
+ * first one is not ready. Undefined if it waits for none.
+ */
 export function dependencyAdvice({ context, tables }: Why, service: Service): string | Advice | undefined {
-  const waits = awaited(context, service);
+  const awaited = awaitedDependencies(context, service);
   const fieldOf = (name = ''): string => `\`${dependencyFieldOf(service, name)}\``;
-  const unknown = waits.filter((name) => !tables.services.has(name) && !context.invalid.services.has(name));
+  const unknown = awaited.filter((name) => !tables.services.has(name) && !context.invalid.services.has(name));
   if (unknown.length > 0)
     return advise`apply service ${unknown.join(' and ')}, or correct the name in ${fieldOf(unknown[0])}: ${editCommand('service', service.name)}`;
-  const [first] = waits;
+  const [first] = awaited;
   if (first === undefined) return undefined;
-  const last = lastRun(recordsOf(tables.jobRuns.get(first)));
-  if (last?.state === 'failed') return failedRunAdvice(last);
-  const look = adviceOn('waiting_for_dependency', {}, { services: [first] });
+  const latestRun = lastRun(recordsOf(tables.jobRuns.get(first)));
+  if (latestRun?.state === 'failed') return failedRunAdvice(latestRun);
+  const generalAdvice = adviceOn('waiting_for_dependency', {}, { services: [first] });
   const instances = recordsOf(tables.instances.get(first));
   const stuck = instances.find(
     (instance) => desiredOf(instance) === 'running' && instance.state !== 'ready' && instance.reason !== undefined,
   );
   const cause = stuck && reasonIn(stuck, stuck.state ?? 'pending');
-  if (!cause) return look;
+  if (!cause) return generalAdvice;
   // The message may quote an app or a commit, whose commands a reader would take for our advice.
   const detail = cause.message.toLowerCase().includes(programName) ? '' : `: ${cause.message}`;
   return advise`fix ${first} first (${cause.reason}${detail}): ${commandFor('explainSubject', { subject: `service/${first}` })}`;
@@ -233,7 +242,10 @@ export function blockBroken(why: Why, broken: InvalidRecord, effect?: string, mo
   why.block(finding, { ...more, message: finding.reason === 'invalid_record' ? fault : finding.message });
 }
 
-/** Adds a reason that the plan gives for a service: as its finding if the status has it too, else as a notice. */
+/**
+ * Adds as an obstacle a reason that the plan gives for a service. It uses the service's finding with that reason and
+ * slot if there is one, and otherwise adds a notice.
+ */
 export function blockForService(
   why: Why,
   { service, slot }: { service: string; slot?: number | undefined },

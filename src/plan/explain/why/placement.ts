@@ -23,24 +23,31 @@ import { recordsOf } from '#plan/explain/findings/facts.ts';
 
 const maxNodes = 10;
 
-/** Adds a finding of a service, with the nodes and the commands that would let it continue. */
+/**
+ * Adds a finding of a service as an obstacle. Its message also says what each node lacks, and its advice names the
+ * commands that let the service continue. `subject` replaces the obstacle's label.
+ */
 export function blockWaiting(why: Why, finding: ClusterFinding, subject?: string): void {
   const { reason, service: name = '', slot } = finding;
   const service = why.tables.services.get(name)?.record;
-  const bound = slot === undefined ? undefined : boundIn(why, name, slot);
-  const instance = bound && { instance: `${name}/${bound.instance_id}`, release: releaseCommandOf(why, bound) };
+  const boundInstance = slot === undefined ? undefined : boundIn(why, name, slot);
+  const aboutInstance = boundInstance && {
+    instance: `${name}/${boundInstance.instance_id}`,
+    release: releaseCommandOf(why, boundInstance),
+  };
   const run = activeRun(why, name);
-  const none =
+  const noNode =
     reason === 'no_node' && service && finding.advice === undefined ? whyNoNode(why, service, slot) : undefined;
-  const advice = reason === 'waiting_for_dependency' && service ? dependencyAdvice(why, service) : none?.advice;
-  const about = { ...instance, ...(run && { run: `${name}/${run.run_id}` }) };
+  const specificAdvice =
+    reason === 'waiting_for_dependency' && service ? dependencyAdvice(why, service) : noNode?.advice;
+  const about = { ...aboutInstance, ...(run && { run: `${name}/${run.run_id}` }) };
 
   const revert = revertAdvice(why, name, finding);
-  const usual = advice ?? adviceOn(reason, { ...aboutFinding(finding), ...about }, finding.details);
+  const mainAdvice = specificAdvice ?? adviceOn(reason, { ...aboutFinding(finding), ...about }, finding.details);
   why.block(finding, {
     ...(subject !== undefined && { subject }),
-    message: `${withBackupAge(why, finding)}${none?.text ?? ''}`,
-    advice: revert === undefined ? advice : advise`${usual}; or ${revert}`,
+    message: `${withBackupAge(why, finding)}${noNode?.text ?? ''}`,
+    advice: revert === undefined ? specificAdvice : advise`${mainAdvice}; or ${revert}`,
     about,
   });
 }
@@ -77,8 +84,9 @@ function withBackupAge({ snapshot }: Why, { details, message, reason }: ClusterF
 }
 
 /**
- * Describes what each node lacks, as ` (node-2 is cordoned; …)`, unless the slot is bound to one node. If no node fits,
- * also what would make one fit.
+ * Tries to place one more instance of a service. Returns what each node lacks, as ` (node-2 is cordoned; …)` or empty
+ * for a slot that is bound to one node; whether any node fits; and if none does, the advice. Undefined if no node
+ * refuses it, or the service runs nothing.
  */
 export function whyNoNode(
   why: Why,
@@ -117,36 +125,40 @@ export function whyNoNode(
 
 /** Returns the node that a slot is bound to, and how to start it elsewhere. */
 function tieOf(why: Why, service: Service, slot: number): { node: string; leave: string | Advice } | undefined {
-  const without = 'start elsewhere without its data';
+  const withoutData = 'start elsewhere without its data';
   const bound = boundIn(why, service.name, slot);
-  if (bound) return { node: bound.node_id, leave: advise`${without}: ${releaseCommandOf(why, bound)}` };
+  if (bound) return { node: bound.node_id, leave: advise`${withoutData}: ${releaseCommandOf(why, bound)}` };
   const subject = { service: service.name, slot, run: service.run };
-  const home = joinedHomeOf(why.context, subject, dataHomeOf(why.context, subject));
-  if (!home || !('node' in home) || home.isOptional) return undefined;
-  if ('joins' in home)
+  const dataHome = joinedHomeOf(why.context, subject, dataHomeOf(why.context, subject));
+  if (!dataHome || !('node' in dataHome) || dataHome.isOptional) return undefined;
+  // The service must run beside the one whose network or processes it shares.
+  if ('joins' in dataHome)
     return {
-      node: home.node,
-      leave: advise`move ${home.joins} to another node: ${editCommand('service', home.joins)}`,
+      node: dataHome.node,
+      leave: advise`move ${dataHome.joins} to another node: ${editCommand('service', dataHome.joins)}`,
     };
-  const { node, volume } = home;
-  const shared = why.context.sharedVolumes().dataAt(subject, node);
+  const { node, volume } = dataHome;
+  const sharedData = why.context.sharedVolumes().dataAt(subject, node);
   // Other services still use the data there.
-  if (shared.length > 0 && !isAbsent(why.context.nodes.get(node)))
-    return { node, leave: advise`${without}, by another name of its volume: ${editCommand('service', service.name)}` };
-  return { node, leave: advise`${without}: ${releaseVolumeCommand(...new Set([volume, ...shared]))}` };
+  if (sharedData.length > 0 && !isAbsent(why.context.nodes.get(node)))
+    return {
+      node,
+      leave: advise`${withoutData}, by another name of its volume: ${editCommand('service', service.name)}`,
+    };
+  return { node, leave: advise`${withoutData}: ${releaseVolumeCommand(...new Set([volume, ...sharedData]))}` };
 }
 
 /**
  * Adds what would prevent a service from starting an instance: a dependency, or else that no node fits. Returns whether
  * there is an obstacle.
  */
-export function blockStart(why: Why, what: string, service: Service): boolean {
+export function blockStart(why: Why, subject: string, service: Service): boolean {
   const wait = dependencyWait(why.context, service);
-  const none = wait === undefined ? whyNoNode(why, service) : undefined;
-  if (wait !== undefined) why.note(what, wait, { advice: dependencyAdvice(why, service) });
-  else if (none?.fits === false)
-    why.note(what, { reason: 'no_node', message: `no node fits${none.text}` }, { advice: none.advice });
-  return wait !== undefined || none?.fits === false;
+  const noNode = wait === undefined ? whyNoNode(why, service) : undefined;
+  if (wait !== undefined) why.note(subject, wait, { advice: dependencyAdvice(why, service) });
+  else if (noNode?.fits === false)
+    why.note(subject, { reason: 'no_node', message: `no node fits${noNode.text}` }, { advice: noNode.advice });
+  return wait !== undefined || noNode?.fits === false;
 }
 
 /** Returns the instance of a slot if only the operator may move it. */

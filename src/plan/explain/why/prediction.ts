@@ -35,12 +35,12 @@ export function followAttempt(
   code: string,
   crash: Event | undefined,
 ): string | undefined {
-  const leaves = why.plan.actions.some(
+  const isAboutToDrain = why.plan.actions.some(
     ({ key, kind }) => kind === 'instance_drain' && key === why.context.key('instance', service, id),
   );
   const failure = failures.find((failure) => failure === code);
-  const spec = why.tables.services.get(service)?.record;
-  if (leaves) return undefined;
+  const serviceRecord = why.tables.services.get(service)?.record;
+  if (isAboutToDrain) return undefined;
   if (crashes.has(code)) {
     const at = crash?.details?.['retry_at'];
     if (typeof at === 'string' && (parseTimestamp(at) ?? 0) > why.snapshot.nowMs) {
@@ -50,8 +50,11 @@ export function followAttempt(
     why.follow(`the agent restarts ${id}; the pause grows with each crash`, within(crashBackoff));
   } else if (failure)
     why.follow(`the agent retries ${id}; the pause grows with each failure`, within(backoffFor(failure)));
-  else if (code === 'probe_failed' && spec)
-    why.follow(`the agent probes ${id} again; it is ready after a success`, `every ${healthOf(spec).interval_s} s`);
+  else if (code === 'probe_failed' && serviceRecord)
+    why.follow(
+      `the agent probes ${id} again; it is ready after a success`,
+      `every ${healthOf(serviceRecord).interval_s} s`,
+    );
   return undefined;
 }
 
@@ -78,15 +81,19 @@ export function followInstance(why: Why, record: ServiceInstance): void {
   else followDrain(why, record);
 }
 
+/**
+ * If the agent of an instance's node is missing, adds when the node counts as failed, and what then happens to the
+ * instance.
+ */
 function followNode(why: Why, record: ServiceInstance): void {
-  const at = failsAt(why, record.node_id);
-  if (at === undefined) return;
+  const failsAtTime = failsAt(why, record.node_id);
+  if (failsAtTime === undefined) return;
   const { changesAtMs = 0, health } = why.context.nodes.get(record.node_id);
   const graceMs = 1000 * timingsOf(why.tables.meta?.record).node_grace_s;
-  const then = outlookText(why, record, (health === 'lost' ? 0 : graceMs) + changesAtMs - why.snapshot.monotonicMs);
+  const outlook = outlookText(why, record, (health === 'lost' ? 0 : graceMs) + changesAtMs - why.snapshot.monotonicMs);
   why.follow(
-    `node ${record.node_id} counts as failed unless its agent returns${then === undefined ? '' : `; ${then}`}`,
-    at,
+    `node ${record.node_id} counts as failed unless its agent returns${outlook === undefined ? '' : `; ${outlook}`}`,
+    failsAtTime,
   );
 }
 
@@ -97,19 +104,24 @@ export function outlookText(
   inMs: number,
 ): string | undefined {
   const plan = why.planIn(inMs);
-  const isOwn = (record: AnyRecord | undefined): boolean =>
+  const isInSameSlot = (record: AnyRecord | undefined): boolean =>
     record !== undefined &&
     'instance_id' in record &&
     'state' in record &&
     record.service === service &&
     record.slot === slot;
-  if (plan.actions.some(({ kind, writes }) => kind === 'instance_create' && writes.some(({ record }) => isOwn(record))))
+  if (
+    plan.actions.some(
+      ({ kind, writes }) => kind === 'instance_create' && writes.some(({ record }) => isInSameSlot(record)),
+    )
+  )
     return `${id} is replaced on another node`;
-  const own = why.context.key('instance', service, id);
-  if (plan.actions.some(({ key, kind }) => key === own && kind === 'instance_delete')) return `${id} is removed`;
+  const instanceKey = why.context.key('instance', service, id);
+  if (plan.actions.some(({ key, kind }) => key === instanceKey && kind === 'instance_delete'))
+    return `${id} is removed`;
   const blocked = (plannedStatus(why, plan, service) ?? why.tables.statuses.get(service)?.record)?.blocked ?? [];
-  const held = blocked.find((obstacle) => obstacle.slot === slot);
-  switch (held?.reason) {
+  const obstacleOfSlot = blocked.find((obstacle) => obstacle.slot === slot);
+  switch (obstacleOfSlot?.reason) {
     case 'pinned':
       return `${id} stays there: it was placed by hand`;
     case 'data_on_failed_node':
@@ -135,16 +147,17 @@ export function outlookText(
 function followDrain(why: Why, record: ServiceInstance): void {
   const { instance_id: id, node_id: node, reason_code: code, service, state } = record;
   const assignment = assignmentOfInstance(why, service, id);
-  const at = failsAt(why, node);
-  if (at !== undefined) why.follow(`node ${node} counts as failed unless its agent returns; ${id} is then deleted`, at);
+  const failsAtTime = failsAt(why, node);
+  if (failsAtTime !== undefined)
+    why.follow(`node ${node} counts as failed unless its agent returns; ${id} is then deleted`, failsAtTime);
   if (state === 'gone' || assignment?.desired === 'running' || code === 'driver_off') return;
   if (!assignment || why.context.nodes.get(node).health !== 'alive') return;
   const { drain_deadline: deadline, pre_stop: hook, run } = assignment;
-  const first = hook ? `calls POST ${hook.path} (pre_stop), ` : '';
-  const isCalled = assignment.protocol !== undefined;
-  const then = run
-    ? `the agent ${first}stops ${isCalled ? 'it' : id} within ${resolveRun(run).stop_timeout_s} s and removes it`
+  const preStopText = hook ? `calls POST ${hook.path} (pre_stop), ` : '';
+  const hasCallers = assignment.protocol !== undefined;
+  const removalText = run
+    ? `the agent ${preStopText}stops ${hasCallers ? 'it' : id} within ${resolveRun(run).stop_timeout_s} s and removes it`
     : 'its record is deleted';
-  const what = isCalled ? `the connections of ${id} have ended or are closed; then ${then}` : then;
-  why.follow(what, (isCalled ? deadline : undefined) ?? 'when its agent starts to drain it');
+  const action = hasCallers ? `the connections of ${id} have ended or are closed; then ${removalText}` : removalText;
+  why.follow(action, (hasCallers ? deadline : undefined) ?? 'when its agent starts to drain it');
 }

@@ -54,23 +54,29 @@ const order: readonly PlacementFilter[] = [
   'bound',
 ];
 
-/** Returns the advice that makes the instance fit. `refusals`: the filter that refuses each node, by its id. */
+/**
+ * Returns advice on the one change that lets an instance fit on a node. It relaxes each placement filter in turn, the
+ * cheapest change first, until a node that this filter refused fits. `refusals`: the filter that refuses each node, by
+ * its id.
+ */
 export function remedyOf(
   why: Why,
   search: NodeSearch,
   refusals: ReadonlyMap<string, PlacementFilter | undefined>,
 ): string | Advice {
-  const large: NodeUse[] = [];
+  const tooSmall: NodeUse[] = [];
   for (const filter of order) {
     const refused = new Set([...refusals].filter(([, by]) => by === filter).map(([id]) => id));
     if (refused.size === 0) continue;
-    const fits = refusingFilters(filters[filter].relax(search));
-    const helped = search.fleet.uses.filter(({ view }) => refused.has(view.id) && fits.get(view.id) === undefined);
-    const able = filter === 'resources' ? helped.filter((use) => isLargeEnough(use, search.request)) : helped;
-    if (able.length > 0) return adviceOnFilter(why, filter, able, search);
-    large.push(...helped);
+    const refusalsIfRelaxed = refusingFilters(filters[filter].relax(search));
+    const helped = search.fleet.uses.filter(
+      ({ view }) => refused.has(view.id) && refusalsIfRelaxed.get(view.id) === undefined,
+    );
+    const suitable = filter === 'resources' ? helped.filter((use) => isLargeEnough(use, search.request)) : helped;
+    if (suitable.length > 0) return adviceOnFilter(why, filter, suitable, search);
+    tooSmall.push(...helped);
   }
-  return large.length > 0
+  return tooSmall.length > 0
     ? 'add a larger node, or lower its limits of CPU and memory: no node is large enough'
     : 'add a node that fits, or change placement, resources or ports: every node lacks more than one thing';
 }
@@ -128,13 +134,15 @@ function adviceOnFilter(
   }
 }
 
+/** Returns the advice for nodes that take no new instances: uncordon one that is otherwise fit, or else repair one. */
 function adviceOnNodes(nodes: readonly NodeView[]): string | Advice {
-  const kept = nodes
+  const candidate = nodes
     .filter((node) => isPlaceable({ ...node, intent: 'active' }))
     // A draining node is the last choice.
     .sort((a, b) => Number(a.intent === 'draining') - Number(b.intent === 'draining'))[0];
-  if (kept?.intent === 'draining') return advise`end the drain of ${kept.id}: ${uncordonCommand(kept.id)}`;
-  if (kept) return advise`let ${kept.id} take new instances: ${uncordonCommand(kept.id)}`;
+  if (candidate?.intent === 'draining')
+    return advise`end the drain of ${candidate.id}: ${uncordonCommand(candidate.id)}`;
+  if (candidate) return advise`let ${candidate.id} take new instances: ${uncordonCommand(candidate.id)}`;
   const [node] = nodes as [NodeView];
   return advise`repair ${node.id}, which ${whyNotPlaceable(node)}: ${commandFor('explainSubject', { subject: `node/${node.id}` })}`;
 }
@@ -164,18 +172,21 @@ function adviceOnPools(nodes: readonly NodeUse[], { request: { claims, disks } }
 function adviceOnPorts(why: Why, nodes: readonly NodeUse[], { request }: NodeSearch): string | Advice {
   const { run, service } = request;
   const missing = nodes.flatMap((use) => {
-    const at = missingPort(use, request);
-    return at ? [{ use, port: at.port, user: portUser(why.context, use, at) }] : [];
+    const address = missingPort(use, request);
+    return address ? [{ use, port: address.port, user: portUser(why.context, use, address) }] : [];
   });
   const [first] = missing;
   if (!first) return 'free a port on a node, add a node, or widen the port_range of a node';
-  const extra = hostPortsOf(request).includes(first.port) ? 'its host_port in extra_ports' : 'the bind of the upstream';
-  const isOwn = run.network === 'host' && hostPortsOf(request).includes(first.port);
-  const field = isOwn ? 'the port of the app' : first.port === run.host_port ? 'run.host_port' : extra;
+  const otherField = hostPortsOf(request).includes(first.port)
+    ? 'its host_port in extra_ports'
+    : 'the bind of the upstream';
+  const isHostNetworkPort = run.network === 'host' && hostPortsOf(request).includes(first.port);
+  const field = isHostNetworkPort ? 'the port of the app' : first.port === run.host_port ? 'run.host_port' : otherField;
   const isPublished = machinePortsOf(run).some(({ port }) => port === first.port);
-  const others = advise`add a node, or change ${isPublished ? 'the published port' : field}: ${editCommand('service', service)}`;
-  const { user, use, port } = missing.find((lack) => lack.user) ?? first;
-  if (!user) return advise`free port ${port} on a node, ${others}`;
-  if (user.service === service) return `add a node, or lower replicas: ${use.view.id} already runs an instance of it`;
-  return advise`move service ${user.service} off ${use.view.id}, where ${user.text} uses port ${port}; ${others}`;
+  const alternatives = advise`add a node, or change ${isPublished ? 'the published port' : field}: ${editCommand('service', service)}`;
+  const { user: occupant, use, port } = missing.find((lack) => lack.user) ?? first;
+  if (!occupant) return advise`free port ${port} on a node, ${alternatives}`;
+  if (occupant.service === service)
+    return `add a node, or lower replicas: ${use.view.id} already runs an instance of it`;
+  return advise`move service ${occupant.service} off ${use.view.id}, where ${occupant.text} uses port ${port}; ${alternatives}`;
 }

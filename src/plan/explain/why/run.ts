@@ -26,7 +26,10 @@ const withOwnAdvice = [
   'size_exceeded',
 ];
 
-/** Adds the run to the answer; false if it has no record. */
+/**
+ * Adds a run of a job to an explanation: its state and unfinished tasks, its obstacles (`block…`) and its next steps
+ * (`follow…`). Returns false if it has no record.
+ */
 export function explainRun(why: Why, service: string, id: string): boolean {
   const { answer, context, plan, tables } = why;
   const run = tables.jobRuns.get(service)?.get(id)?.record;
@@ -47,6 +50,7 @@ export function explainRun(why: Why, service: string, id: string): boolean {
       `task ${task.index}: ${task.state ?? 'pending'}${where}, attempt ${task.attempts}${exit}${task.reason === undefined ? '' : `: ${task.reason}`}`,
     );
   }
+
   const broken = context.invalid.services.get(service);
   if (broken) blockBroken(why, broken);
   blockRun(why, run);
@@ -59,14 +63,14 @@ export function explainRun(why: Why, service: string, id: string): boolean {
   }
   for (const obstacle of plan.blocked) if (obstacle.key === key) blockPlanned(why, run, obstacle);
   followRun(why, run);
-  // This plan has no answers of registries.
+  // The plan of `why` has no responses of registries, so its actions are wrong while a login is missing.
   const login = why.findingsOf(serviceSubject(service)).find(({ reason }) => reason === 'login_needed');
   if (login && run.revision === undefined) why.block(login);
   else followPlan(why, (planned) => planned === key);
   return true;
 }
 
-/** Adds what the run waits for, according to the plan. */
+/** Adds what a run waits for according to the plan: a timer as a next step, and any other reason as an obstacle. */
 function blockPlanned(
   why: Why,
   { deadline, run_id: id, service }: JobRun,
@@ -79,14 +83,14 @@ function blockPlanned(
     return;
   }
   const job = why.tables.services.get(service)?.record;
-  const none = reason === 'no_node' && job ? whyNoNode(why, job) : undefined;
-  const explained = { reason, details, message: `${message}${none?.text ?? ''}` };
+  const noNode = reason === 'no_node' && job ? whyNoNode(why, job) : undefined;
+  const explained = { reason, details, message: `${message}${noNode?.text ?? ''}` };
   const task = details?.['task'];
-  const what = typeof task === 'number' ? `task ${task}` : `run ${id}`;
+  const subject = typeof task === 'number' ? `task ${task}` : `run ${id}`;
   const advice =
-    none?.advice ??
+    noNode?.advice ??
     (task === undefined && !withOwnAdvice.includes(reason) && job ? dependencyAdvice(why, job) : undefined);
-  blockForService(why, { service }, explained, { subject: what, retryAt: when, advice });
+  blockForService(why, { service }, explained, { subject, retryAt: when, advice });
   if (when !== undefined) why.follow(`the controller retries it: ${explained.message}`, when);
 }
 
@@ -101,9 +105,9 @@ export function blockRun(why: Why, run: JobRun): void {
   if (run.started_at !== undefined || startedTasks(run) > 0) return why.block(finding);
 
   const job = why.tables.services.get(service)?.record;
-  const isHeld = job !== undefined && blockStart(why, `run ${id}`, job);
+  const isStillBlocked = job !== undefined && blockStart(why, `run ${id}`, job);
   why.block(finding, {
-    advice: advise`${isHeld ? 'fix that; then ' : ''}run it again: ${commandFor('runJob', { job: service })}`,
+    advice: advise`${isStillBlocked ? 'fix that; then ' : ''}run it again: ${commandFor('runJob', { job: service })}`,
   });
 }
 
@@ -114,8 +118,8 @@ export function followRun(
 ): void {
   if (endedAt !== undefined || ending !== undefined || why.leader === undefined) return;
   const job = why.tables.services.get(service)?.record;
-  const there = job && revision === undefined ? whenDependenciesAre(why, job) : undefined;
-  if (there !== undefined) why.follow(`run ${id} starts`, there);
+  const startCondition = job && revision === undefined ? whenDependenciesAre(why, job) : undefined;
+  if (startCondition !== undefined) why.follow(`run ${id} starts`, startCondition);
   if (deadline !== undefined) why.follow(`run ${id} fails unless it has ended by then`, deadline);
 }
 

@@ -54,21 +54,24 @@ const maxRuns = 3;
  */
 function statusNow(why: Why, name: string): ServiceStatus | undefined {
   const recorded = why.tables.statuses.get(name)?.record;
-  const asked = why.tables.services.get(name)?.modRevision ?? 0;
+  const lastChangeRevision = why.tables.services.get(name)?.modRevision ?? 0;
   // Without a leader, no plan is executed.
-  if (why.leader === undefined || (recorded && recorded.observed_mod_revision >= asked)) return recorded;
+  if (why.leader === undefined || (recorded && recorded.observed_mod_revision >= lastChangeRevision)) return recorded;
   return plannedStatus(why, why.plan, name) ?? recorded;
 }
 
-/** Adds the service to the answer; false if nothing of it exists. */
+/**
+ * Adds a service to an explanation: its desired and actual state, its obstacles (`block…`), its next steps (`follow…`)
+ * and its backups. Returns false if nothing of it exists.
+ */
 export function explainService(why: Why, name: string): boolean {
   const { answer, context, tables } = why;
   const entry = tables.services.get(name);
-  const broken = context.invalid.services.get(name);
+  const invalidRecord = context.invalid.services.get(name);
   const status = statusNow(why, name);
   const instances = instancesOf(why, name);
-  if (!entry && !broken && instances.length === 0 && !tables.statuses.has(name)) return false;
-  answer.desired.push(...describeDesired(entry?.record, broken !== undefined), ...grantLines(why, name));
+  if (!entry && !invalidRecord && instances.length === 0 && !tables.statuses.has(name)) return false;
+  answer.desired.push(...describeDesired(entry?.record, invalidRecord !== undefined), ...grantLines(why, name));
   if (status) answer.actual.push(...statusLines(withoutUnknown(why.facts, name, status), entry?.record));
   else if (entry) answer.actual.push('waiting for a controller');
   if (entry && status?.rollout?.canary) answer.has_canaries = true;
@@ -80,9 +83,9 @@ export function explainService(why: Why, name: string): boolean {
   );
   if (entry) answer.actual.push(...limitLines(why, entry.record, instances), ...boundLines(entry.record, status));
 
-  if (broken) blockBroken(why, broken, 'its instances do not change');
+  if (invalidRecord) blockBroken(why, invalidRecord, 'its instances do not change');
   if (status) blockRepeated(why, name, status);
-  for (const finding of why.findingsOf(serviceSubject(name))) blockOwn(why, name, finding);
+  for (const finding of why.findingsOf(serviceSubject(name))) blockServiceFinding(why, name, finding);
   if (status && status !== tables.statuses.get(name)?.record) notePlanned(why, name, status);
   blockNodeFaults(why, name, instances);
   explainMoves(why, (move) => [move, ...(move.slots ?? [])].some(({ service }) => service === name));
@@ -112,7 +115,7 @@ function blockRepeated(why: Why, name: string, { conditions }: ServiceStatus): v
 }
 
 /** Adds a finding of a service to its obstacles, unless another part of the explanation shows it. */
-function blockOwn(why: Why, name: string, finding: ClusterFinding): void {
+function blockServiceFinding(why: Why, name: string, finding: ClusterFinding): void {
   const { instance, key, reason, run, service, slot, subject } = finding;
   // Other parts of the answer have these, with more detail.
   if ((instance ?? key ?? run) !== undefined || reason === 'left_node' || reason === 'mass_loss') return;
@@ -282,6 +285,7 @@ function boundLines({ run }: Service, status: ServiceStatus | undefined): string
   ];
 }
 
+/** Returns a line for each node with an instance of the service that cannot enforce its resource limits. */
 function limitLines({ tables }: Why, service: Service, instances: readonly ServiceInstance[]): string[] {
   return [...new Set(instances.map(({ node_id: id }) => id))].flatMap((node) => {
     const condition = tables.nodes.get(node)?.record.conditions?.find(({ type }) => type === 'limits_off');
@@ -300,27 +304,30 @@ function runsOf({ tables }: Why, name: string): JobRun[] {
   return recordsOf(tables.jobRuns.get(name)).sort((a, b) => (a.created_at < b.created_at ? 1 : -1));
 }
 
-/** Adds a failed rollout, after what prevented it from starting instances. */
+/**
+ * Adds a failed or rolled-back rollout as an obstacle, with the last crash of its revision. If its instances could not
+ * start at all, the advice is to fix that first.
+ */
 function blockRollout(why: Why, name: string, finding: ClusterFinding): void {
   const { blocked = [], rollout } = why.tables.statuses.get(name)?.record ?? {};
   if (rollout?.state !== 'failed' && rollout?.state !== 'rolled_back') return;
   const { from_revision: from, revision } = rollout;
-  const own = instancesOf(why, name).filter((record) => record.revision === revision);
-  const isHeld =
-    own.every(({ state }) => state === 'ready' || state === 'completed') &&
+  const newInstances = instancesOf(why, name).filter((record) => record.revision === revision);
+  const couldNotStart =
+    newInstances.every(({ state }) => state === 'ready' || state === 'completed') &&
     (blocked.some(({ reason }) => startReasons.has(reason)) ||
-      (from !== undefined && blockPrevious(why, name, revision)));
-  const again =
+      (from !== undefined && blockRolledBackRevision(why, name, revision)));
+  const retryAdvice =
     from === undefined
       ? 'fix that: the controller then starts the missing instances'
       : advise`fix that; if the service itself did not change, then run ${commandFor('restartService', { service: name })}`;
   const crash = lastCrashOf(why, name, revision);
   const remedy = crash && capabilityRemedy(why.tables.services.get(name)?.record.run, outputOfEvent(crash));
-  const made = isHeld ? own.length : Math.max(1, own.length);
-  const explained = explain(`rollout_${rollout.state}`, { revision, made, previous: from });
+  const createdCount = couldNotStart ? newInstances.length : Math.max(1, newInstances.length);
+  const explained = explain(`rollout_${rollout.state}`, { revision, made: createdCount, previous: from });
   why.block(finding, {
     message: crash ? `${explained.message}. ${crash.id}: ${crash.message}` : explained.message,
-    advice: isHeld ? again : remedy,
+    advice: couldNotStart ? retryAdvice : remedy,
     about: { replace: replaceAdvice(why, name) },
   });
 }
@@ -340,7 +347,7 @@ const startReasons: ReadonlySet<string> = new Set([
  * Adds what prevents a revision from starting after the service returned to the previous one. Returns whether there is
  * an obstacle.
  */
-function blockPrevious(why: Why, name: string, revision: string): boolean {
+function blockRolledBackRevision(why: Why, name: string, revision: string): boolean {
   const service = why.tables.services.get(name)?.record;
   if (!service || placedInstanceIds(why, name, revision).length > 0) return false;
   // During a rollout, a node may exceed max_per_node by one.
@@ -373,7 +380,8 @@ function followService(
   const blocked = status?.blocked ?? [];
   // The plan of `why` has no responses of registries, so its actions are wrong while a login is missing.
   const needsLogin = blocked.some(({ reason }) => reason === 'login_needed');
-  if (!needsLogin) followPlan(why, (key) => isOf(why.tables.clusterId, key, name) && !isUnplaceable(why, key, blocked));
+  if (!needsLogin)
+    followPlan(why, (key) => isKeyOfService(why.tables.clusterId, key, name) && !isUnplaceable(why, key, blocked));
   for (const record of instances) followInstance(why, record);
 
   // All further steps need a controller.
@@ -413,7 +421,7 @@ function followTimers(why: Why, name: string, status: ServiceStatus | undefined,
     const when = timeText(retryAt);
     if (when === undefined) continue;
 
-    if (reason === 'min_ready' && isOf(tables.clusterId, key, name)) {
+    if (reason === 'min_ready' && isKeyOfService(tables.clusterId, key, name)) {
       why.note(shortKey(why, key), { reason, message }, { retryAt: when });
       why.follow(`${shortKey(why, key)} counts as available, and the rollout continues`, when);
     }
@@ -435,6 +443,7 @@ function describeDeadline(
   status: ServiceStatus | undefined,
   service: Service | undefined,
 ): string {
+  // `followed` is set if the revision is an automatic update to the new image of a tag.
   const { followed } = tables.revisions.get(name)?.get(status?.revision ?? '')?.record ?? {};
   const hasRollback = followed?.from !== undefined || (service && updateSettingsOf(service).auto_rollback);
   const from = status?.rollout?.from_revision;
@@ -456,6 +465,7 @@ function followRollout(why: Why, status: ServiceStatus, instances: readonly Serv
     why.follow('the rollout continues with the next instance', `when those of revision ${revision} are ready`);
 }
 
+/** Describes the next scheduled run of a job, which may have to wait for the current one. */
 function nextRunText(why: Why, service: Service | undefined): string {
   const schedule = service && scheduleOf(service);
   const running = service && activeRun(why, service.name);
@@ -464,7 +474,7 @@ function nextRunText(why: Why, service: Service | undefined): string {
     : 'the next run starts';
 }
 
-function isOf(clusterId: string, key: string, service: string): boolean {
+function isKeyOfService(clusterId: string, key: string, service: string): boolean {
   const ids = parseKey(clusterId, key)?.ids;
   return ids !== undefined && (ids['service'] ?? ids['name']) === service;
 }

@@ -17,10 +17,10 @@ const maxExplainedServices = 10;
 export function explainStack(input: WhyInput, stack: string): Explanation | undefined {
   const { tables } = input.snapshot;
   const { services, stacks, statuses } = tables;
-  const own = [...services.values()].flatMap(({ record }) =>
+  const stackServices = [...services.values()].flatMap(({ record }) =>
     record.stack === stack && !isOneOff(record) ? record : [],
   );
-  if (own.length === 0 && !stacks.has(stack)) return undefined;
+  if (stackServices.length === 0 && !stacks.has(stack)) return undefined;
 
   const history = deploymentsOf(tables, stack);
   const [latest] = history;
@@ -28,7 +28,7 @@ export function explainStack(input: WhyInput, stack: string): Explanation | unde
   const desired = current
     ? `deployment ${current.number} by ${current.created_by}: ${describeOrigin(current.origin)}`
     : 'the records of its services';
-  const actual = own.flatMap(({ kind, name }) => {
+  const actual = stackServices.flatMap(({ kind, name }) => {
     const status = statuses.get(name)?.record;
     const counts = status ? withoutUnknown(input.facts, name, status) : { desired: 0, ready: 0 };
     return kind === 'job' ? [] : `${name}: ${counts.ready}/${counts.desired} ready`;
@@ -36,30 +36,34 @@ export function explainStack(input: WhyInput, stack: string): Explanation | unde
   if (latest) actual.unshift(`deployment ${latest.number}: ${withoutCause(latest.status)}`);
 
   const withProblem = new Set(input.findings.flatMap(({ isQuiet, service }) => (isQuiet ? [] : service)));
-  const troubled = own.filter(({ name }) => {
+  const needingExplanation = stackServices.filter(({ name }) => {
     const status = statuses.get(name)?.record;
     if (!status || withProblem.has(name)) return true;
     // Outdated instances may serve while their replacements fail.
     const lacksInstances = Math.min(status.ready, status.updated) < status.desired;
     return lacksInstances || status.blocked.length + status.conditions.length > 0;
   });
-  const explanations = troubled
+  const explanations = needingExplanation
     .slice(0, maxExplainedServices)
     .flatMap(({ name }) => explain(input, { kind: 'service', ids: [name] }) ?? []);
-  const advise = createAdviser(tables);
+  const adviser = createAdviser(tables);
   const stackObstacles = input.findings
     .filter(({ subject }) => subject === `stack/${stack}` || subject === `takeover/${stack}`)
-    .map((finding) => obstacleOf(finding, advise, { subject: finding.subject }));
+    .map((finding) => obstacleOf(finding, adviser, { subject: finding.subject }));
   // Each service repeats what blocks the whole cluster.
   const serviceObstacles = explanations.flatMap((explanation) => explanation.blocked);
   const distinct = new Map(serviceObstacles.map((obstacle) => [JSON.stringify(obstacle), obstacle]));
   const blocked = [...stackObstacles, ...distinct.values()];
 
-  const isOpen = latest !== undefined && !hasOutcome(latest.status);
-  const settled =
+  const isDeploying = latest !== undefined && !hasOutcome(latest.status);
+  const settledText =
     stackObstacles.length > 0 ? 'nothing, until the next deployment' : 'nothing to do, as it matches the desired state';
-  const idle = explanations.some((explanation) => explanation.blocked.length > 0) ? 'see its services' : settled;
-  const next = [{ action: isOpen ? `the controller continues deployment ${latest.number}` : idle, when: 'now' }];
+  const idleText = explanations.some((explanation) => explanation.blocked.length > 0)
+    ? 'see its services'
+    : settledText;
+  const next = [
+    { action: isDeploying ? `the controller continues deployment ${latest.number}` : idleText, when: 'now' },
+  ];
   return { kind: 'stack', id: stack, desired: [desired], actual, blocked, next, history: [] };
 }
 

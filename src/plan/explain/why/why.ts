@@ -33,21 +33,23 @@ export function whyInputOf(facts: IndexedFacts, snapshot: ClusterSnapshot): WhyI
 
 /** Answers `why` for a subject of events; undefined if neither a record nor an event is left of it. */
 export function explain(input: WhyInput, subject: WhySubject): Explanation | undefined {
-  const why = begin(input);
-  const [first = '', second = ''] = subject.ids;
+  const why = createWhy(input);
+  const [firstId = '', secondId = ''] = subject.ids;
   explainCluster(why);
   let found: boolean;
-  if (subject.kind === 'service') found = explainService(why, first);
-  else if (subject.kind === 'instance') found = explainInstance(why, first, second);
-  else if (subject.kind === 'node') found = explainNode(why, first);
-  else if (subject.kind === 'job-run') found = explainRun(why, first, second);
-  else found = explainSettings(why, subject.kind, first);
+  if (subject.kind === 'service') found = explainService(why, firstId);
+  else if (subject.kind === 'instance') found = explainInstance(why, firstId, secondId);
+  else if (subject.kind === 'node') found = explainNode(why, firstId);
+  else if (subject.kind === 'job-run') found = explainRun(why, firstId, secondId);
+  else found = explainSettings(why, subject.kind, firstId);
+
   const { answer } = why;
   const about = { kind: subject.kind, id: subject.ids.filter((id) => id !== '').join('/') };
   const history = historyOf(input.facts.events, subject);
   if (!found && history.length === 0) return undefined;
   if (!found) return { ...about, desired: [], actual: ['it no longer exists'], blocked: [], next: [], history };
-  if (subject.kind !== 'node') explainMasterKey(why, first);
+
+  if (subject.kind !== 'node') explainMasterKey(why, firstId);
   if (answer.blocked.some(({ reason }) => reason === 'mass_loss')) {
     const { node_grace_s: graceS } = timingsOf(why.tables.meta?.record);
     why.follow(
@@ -68,7 +70,7 @@ export function explain(input: WhyInput, subject: WhySubject): Explanation | und
 }
 
 /** Creates an empty explanation, with the functions that add to it without duplicates. */
-function begin(input: WhyInput): Why {
+function createWhy(input: WhyInput): Why {
   const answer: Why['answer'] = { desired: [], actual: [], blocked: [], next: [], history: [] };
   const plans = new Map<number, ClusterPlan>();
   const planIn = (ms: number): ClusterPlan => {
@@ -135,19 +137,20 @@ function explainCluster(why: Why): void {
 }
 
 /**
- * Adds the cluster or a policy to the answer, with the invalid records whose events it has; false if it does not exist.
+ * Adds the cluster itself or a network policy to an explanation, with the invalid records that belong to it. Returns
+ * false if it does not exist.
  */
 function explainSettings(why: Why, kind: 'cluster' | 'policy', id: string): boolean {
   const { answer, leader, tables } = why;
-  const broken = [...tables.invalid.values()].filter(({ key }) =>
+  const invalidRecords = [...tables.invalid.values()].filter(({ key }) =>
     sameJson(eventSubjectOf(tables.clusterId, key), { kind, id }),
   );
-  for (const invalid of broken.filter((other) => other.kind !== 'cluster'))
+  for (const invalid of invalidRecords.filter((other) => other.kind !== 'cluster'))
     blockBroken(why, invalid, undefined, { subject: shortKey(why, invalid.key) });
   if (kind === 'policy') {
     const { source_service: source, target_service: target } = tables.policies.get(id)?.record ?? {};
     if (source !== undefined) answer.desired.push(`a policy for calls from ${source} to ${target}`);
-    return source !== undefined || broken.length > 0;
+    return source !== undefined || invalidRecords.length > 0;
   }
   answer.desired.push(
     `a leading controller, and a store that takes writes. For services and nodes: ${commandLine('clusterStatus')}`,
@@ -158,7 +161,7 @@ function explainSettings(why: Why, kind: 'cluster' | 'policy', id: string): bool
     const { isQuiet, key, subject } = finding;
     if ((subject === 'cluster' || subject === 'store') && !isQuiet && key === undefined) why.block(finding);
   }
-  return id === tables.clusterId && (tables.meta !== undefined || broken.length > 0);
+  return id === tables.clusterId && (tables.meta !== undefined || invalidRecords.length > 0);
 }
 
 /**
@@ -172,6 +175,7 @@ function explainMasterKey(why: Why, name: string): void {
     if (finding.reason === 'sealed' || finding.reason === 'master_key_lost') why.block(finding);
 }
 
+/** Returns the latest events of a subject, oldest first. Those of a service include its instances and runs. */
 function historyOf(events: readonly Entry<Event>[], subject: WhySubject): Event[] {
   const id = eventId(subject.kind, subject.ids);
   const about = events.filter(

@@ -26,8 +26,9 @@ export function verifiedIpOf({ nodes }: ClusterTables, id: string): string | und
 }
 
 /**
- * Returns the port of the controller at an address. The `published` one stays through a restart, until the machine has
- * left the store too.
+ * Returns the API port of the controller at an address; undefined if the machine has none. While its controller is
+ * missing, as during a restart, the `published` port stays as long as the machine is a member of the store, or no
+ * controller is known.
  */
 export function controllerPortOf(tables: ClusterTables, ip: string, published: number | undefined): number | undefined {
   const controllers = [...tables.controllers.values()].map(({ record }) => record);
@@ -39,17 +40,25 @@ export function controllerPortOf(tables: ClusterTables, ip: string, published: n
   return controllers.length === 0 || isMember ? published : undefined;
 }
 
-/** Returns the dashboard's route for each node that serves it. `serving`: the ids of all ingress nodes. */
+/**
+ * Returns the dashboard's route for each ingress node whose machine has a controller, with the addresses of the other
+ * such nodes as `peers`. `serving`: the ids of all ingress nodes.
+ */
 export function settleDashboard(tables: ClusterTables, serving: readonly string[]): Map<string, Dashboard> {
   const host = dashboardHostOf(tables);
   if (host === undefined) return new Map();
-  const found = serving.flatMap((id) => {
+  const withController = serving.flatMap((id) => {
     const ip = verifiedIpOf(tables, id);
     if (ip === undefined) return [];
     const published = tables.ingress.get(id)?.record.dashboard;
     const port = controllerPortOf(tables, ip, published?.ip === ip ? published.port : undefined);
     return port === undefined ? [] : [{ id, ip, port }];
   });
-  const all = found.map(({ ip }) => ip).sort();
-  return new Map(found.map(({ id, ip, port }) => [id, { host, ip, port, peers: all.filter((other) => other !== ip) }]));
+  const addresses = withController.map(({ ip }) => ip).sort();
+  return new Map(
+    withController.map(({ id, ip, port }) => [
+      id,
+      { host, ip, port, peers: addresses.filter((other) => other !== ip) },
+    ]),
+  );
 }

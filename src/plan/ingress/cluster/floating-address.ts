@@ -10,8 +10,9 @@ import { controllerPortOf, verifiedIpOf } from './dashboard.ts';
 type Floating = NonNullable<IngressTable['floating']>;
 
 /**
- * Returns the part `floating` of the table of each of the ingress `nodes`; while the cluster's record is unreadable,
- * the published one.
+ * Returns, by ingress node, the settings of its keepalived for the floating address, such as its peers. Empty if the
+ * cluster has no such address, or if it is a node's own. While the cluster's record is unreadable, each node keeps its
+ * published settings.
  */
 export function settleFloatingAddress(
   tables: ClusterTables,
@@ -22,6 +23,7 @@ export function settleFloatingAddress(
   const address = floatingAddressOf(tables.meta.record);
   const records = [...tables.nodes.values()].map(({ record }) => record);
   if (address === undefined || ownerOfAddress(address, records) !== undefined) return new Map();
+  // Once any node has held the address, it stays claimed: an agent then skips the check whether it is in use.
   const isClaimed = nodes.some(({ entry, id }) => {
     const published = publishedOn(id);
     const reported = entry?.record.floating;
@@ -31,10 +33,12 @@ export function settleFloatingAddress(
     );
   });
   // The keepalived of a node with an unreadable record still runs, and would take the address if its peers fell silent.
-  const unreadable = [...tables.ingress.keys()].flatMap((id) =>
+  const unreadableNodeIps = [...tables.ingress.keys()].flatMap((id) =>
     tables.nodes.has(id) ? [] : (publishedOn(id)?.ip ?? []),
   );
-  const all = [...new Set([...nodes.flatMap(({ id }) => verifiedIpOf(tables, id) ?? []), ...unreadable])].sort();
+  const participantIps = [
+    ...new Set([...nodes.flatMap(({ id }) => verifiedIpOf(tables, id) ?? []), ...unreadableNodeIps]),
+  ].sort();
   return new Map(
     nodes.map(({ id, intent }) => {
       const ip = verifiedIpOf(tables, id);
@@ -44,7 +48,7 @@ export function settleFloatingAddress(
       const floating: Floating = {
         address,
         ip,
-        peers: all.filter((other) => other !== ip),
+        peers: participantIps.filter((other) => other !== ip),
         ...(port !== undefined && { controller_port: port }),
         ...(intent === 'draining' && { is_draining: true }),
         ...(isClaimed && { is_claimed: true }),

@@ -15,7 +15,11 @@ export function authPortOf({ port, service }: ForwardAuth): CalledPort {
   return { service, ...(port !== undefined && { port }) };
 }
 
-/** Returns why a route of `source` may not ask this service; undefined if it may. */
+/**
+ * Returns why a route of the service `source` may not call the service in its `forward_auth`; undefined if the network
+ * policies allow it. While a policy or the cluster's record is invalid, only a call that is already published is
+ * allowed.
+ */
 export function authRefusal(tables: ClusterTables, source: string, auth: ForwardAuth): Explained | undefined {
   const { service: target } = auth;
   const refusal = (problem: string): Explained => explain('auth_refused', { service: source, target, problem });

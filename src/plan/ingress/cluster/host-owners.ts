@@ -15,38 +15,42 @@ export interface HostOwner {
 /** By the names of the services. */
 export type Statuses = ReadonlyMap<string, Entry<ServiceStatus>>;
 
-/** Returns a function that names the owner of a host name if that is another stack. */
+/**
+ * Decides which stack owns each host name: first the names in the services' statuses, then new routes. Returns a
+ * function that gives the owner of a host, or of an overlapping wildcard, if that is not the given stack.
+ */
 export function settleHosts(
   services: readonly Entry<Service>[],
   statuses: Statuses,
 ): (host: string, stack?: string) => HostOwner | undefined {
   const owners = new Map<string, HostOwner>();
   /** For each wildcard, one owner from each stack that has a name below it. */
-  const below = new Map<string, HostOwner[]>();
+  const ownersBelowWildcard = new Map<string, HostOwner[]>();
   const rivalOf = (host: string, stack?: string): HostOwner | undefined =>
-    [owners.get(host), owners.get(wildcardOf(host)), ...(below.get(host) ?? [])].find(
+    [owners.get(host), owners.get(wildcardOf(host)), ...(ownersBelowWildcard.get(host) ?? [])].find(
       (owner) => owner && owner.stack !== stack,
     );
-  const take = (owner: HostOwner): void => {
+  const claimIfFree = (owner: HostOwner): void => {
     const { host, stack } = owner;
     if (owners.has(host) || rivalOf(host, stack)) return;
     owners.set(host, owner);
-    const others = below.get(wildcardOf(host)) ?? [];
-    if (!others.some((other) => other.stack === stack)) below.set(wildcardOf(host), [...others, owner]);
+    const others = ownersBelowWildcard.get(wildcardOf(host)) ?? [];
+    if (!others.some((other) => other.stack === stack)) ownersBelowWildcard.set(wildcardOf(host), [...others, owner]);
   };
+
   const routed = services.filter(({ record }) => record.routes);
   const records = new Map(routed.map(({ record }) => [record.name, record]));
-  const holding = [...statuses].filter(([, { record }]) => record.hosts);
-  for (const [service, { record }] of holding.sort(
+  const statusesWithHosts = [...statuses].filter(([, { record }]) => record.hosts);
+  for (const [service, { record }] of statusesWithHosts.sort(
     ([, a], [, b]) => a.createRevision - b.createRevision || (a.key < b.key ? -1 : 1),
   )) {
     // A service that joins a stack brings its names.
     const stack = (records.get(service) ?? record.hosts)?.stack;
-    for (const host of record.hosts?.names ?? []) take({ host, service, stack });
+    for (const host of record.hosts?.names ?? []) claimIfFree({ host, service, stack });
   }
   // Of new claims, the earlier write wins: an old service can get a route at any time.
   for (const { record } of routed.sort((a, b) => a.modRevision - b.modRevision || (a.key < b.key ? -1 : 1)))
     for (const { host } of record.routes ?? [])
-      if (host !== undefined) take({ host, service: record.name, stack: record.stack });
+      if (host !== undefined) claimIfFree({ host, service: record.name, stack: record.stack });
   return rivalOf;
 }

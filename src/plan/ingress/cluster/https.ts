@@ -33,8 +33,9 @@ export function defaultTls(host: string, acme: ClusterMeta['acme']): NonNullable
 }
 
 /**
- * Returns the hosts with HTTPS. Adds a condition to `conflicts` for each service that asks for another source of the
- * certificate.
+ * Returns the hosts with HTTPS, each with the source of its certificate, which the host's oldest service decides. If
+ * its route or the default is unreadable, the published source stays. Adds a condition to `conflicts` for each service
+ * that asks for another source.
  */
 export function settleHttps(
   context: PlanContext,
@@ -42,24 +43,25 @@ export function settleHttps(
   conflicts: Map<string, ReportedCondition[]>,
 ): Https['hosts'] {
   const { ingress, meta, services } = context.snapshot.tables;
-  const published = (host: string) =>
+  const publishedSourceOf = (host: string) =>
     [...ingress.values()].flatMap(({ record }) => record.https?.hosts ?? []).find((entry) => entry.host === host);
   const decided = new Map<string, { holder: string; source: Https['hosts'][number] | undefined }>();
   for (const { host, isKept, path, service } of claims.toSorted((a, b) => a.createdRevision - b.createdRevision)) {
     const entry = isKept ? undefined : services.get(service);
-    const at = entry?.record.routes?.findIndex((route) => route.host === host && (route.path ?? '/') === path) ?? -1;
-    const route = entry?.record.routes?.[at];
+    const routeIndex =
+      entry?.record.routes?.findIndex((route) => route.host === host && (route.path ?? '/') === path) ?? -1;
+    const route = entry?.record.routes?.[routeIndex];
     const tls = route?.tls ?? defaultTls(host, meta?.record.acme);
-    const isKnown = route !== undefined && (meta !== undefined || route.tls !== undefined);
+    const isSourceKnown = route !== undefined && (meta !== undefined || route.tls !== undefined);
     const secret = route?.tls_secret && {
       secret: { scope: secretScopeOf(entry?.record.stack), name: route.tls_secret },
     };
-    const source = isKnown ? (tls === 'off' ? undefined : { host, tls, ...secret }) : published(host);
-    const first = decided.get(host);
-    if (!first) decided.set(host, { holder: service, source });
-    else if (entry && route?.tls !== undefined && !sameJson(first.source, source)) {
-      const explained = explain('tls_conflict', { host, holder: first.holder, tls: first.source?.tls ?? 'off' });
-      const condition = { type: 'tls_conflict', ...explained, key: entry.key, path: `$.routes[${at}].tls` };
+    const source = isSourceKnown ? (tls === 'off' ? undefined : { host, tls, ...secret }) : publishedSourceOf(host);
+    const decision = decided.get(host);
+    if (!decision) decided.set(host, { holder: service, source });
+    else if (entry && route?.tls !== undefined && !sameJson(decision.source, source)) {
+      const explained = explain('tls_conflict', { host, holder: decision.holder, tls: decision.source?.tls ?? 'off' });
+      const condition = { type: 'tls_conflict', ...explained, key: entry.key, path: `$.routes[${routeIndex}].tls` };
       conflicts.set(service, [...(conflicts.get(service) ?? []), condition]);
     }
   }
@@ -80,7 +82,10 @@ function issuerVersion(context: PlanContext, published: string | undefined): str
     : version;
 }
 
-/** Returns the part `https` of a node's table. `serving`: the ids of all ingress nodes. */
+/**
+ * Returns the HTTPS settings of a node's ingress table: the hosts, the version of the internal CA, and for ACME its
+ * settings and the peers that share challenges. Undefined without hosts. `serving`: the ids of all ingress nodes.
+ */
 export function httpsOf(
   context: PlanContext,
   nodeId: string,
@@ -89,16 +94,16 @@ export function httpsOf(
 ): Https | undefined {
   const { ingress, meta, nodes } = context.snapshot.tables;
   if (hosts.length === 0) return undefined;
-  const ca =
+  const internalCaVersion =
     hosts.some(({ tls }) => tls === 'internal') &&
     issuerVersion(context, ingress.get(nodeId)?.record.https?.internal_ca);
-  const always = { hosts, ...(ca && { internal_ca: ca }) };
-  if (!hosts.some(({ tls }) => tls === 'acme')) return { ...always, peers: [] };
+  const common = { hosts, ...(internalCaVersion && { internal_ca: internalCaVersion }) };
+  if (!hosts.some(({ tls }) => tls === 'acme')) return { ...common, peers: [] };
   const acme = meta ? meta.record.acme : ingress.get(nodeId)?.record.https?.acme;
   const peers = serving.flatMap((id) => {
     const peer = nodes.get(id)?.record;
     // Caddy must not connect to an address that only the node itself has stated.
     return peer && id !== nodeId && peer.joined_from === undefined ? [peer.ip] : [];
   });
-  return { ...always, peers: peers.sort(), ...(acme && { acme }) };
+  return { ...common, peers: peers.sort(), ...(acme && { acme }) };
 }

@@ -19,7 +19,10 @@ interface Claim {
   service: string;
 }
 
-/** Returns the `.local` names that fit the shares of their stacks, and reports the others. */
+/**
+ * Returns the claimed `.local` names that fit their stacks' quotas of such names. Adds a condition to `reported` for
+ * each service with names beyond that.
+ */
 function namesWithinShares(
   context: PlanContext,
   claims: readonly Claim[],
@@ -44,18 +47,20 @@ function namesWithinShares(
 }
 
 /** Ranks a node as the announcer of `.local` names; lower is better. */
-function rankOf(node: NodeView, announces: boolean): number {
+function rankOf(node: NodeView, isCurrentAnnouncer: boolean): number {
   const { conditions = [], ingress_revision: applied, local_names: names } = node.entry?.record ?? {};
   // No need to wait until a node counts as lost: while it still answers, the next one finds a conflict.
-  const isThere = node.health === 'alive' || (announces && node.health === 'unknown');
+  const isPresent = node.health === 'alive' || (isCurrentAnnouncer && node.health === 'unknown');
   const serves = applied !== undefined && !conditions.some(({ reason }) => reason === 'caddy_unreachable');
-  const faults = [!isThere, !serves, names?.problem !== undefined, node.intent === 'draining', !announces];
+  // The worst fault first: each outweighs all after it.
+  const faults = [!isPresent, !serves, names?.problem !== undefined, node.intent === 'draining', !isCurrentAnnouncer];
   return faults.reduce((rank, fault) => rank * 2 + Number(fault), 0);
 }
 
 /**
- * Returns the names that each of the ingress `nodes` announces. Takes the names from lost ones, whose tables get no
- * other changes.
+ * Returns the `.local` names that each of the ingress `nodes` announces. One node of each subnet and site announces all
+ * names, except those of machines, which only their own node announces. Also plans writes that take the names from lost
+ * nodes, whose tables get no other changes.
  */
 export function settleLocalNames(
   context: PlanContext,
@@ -76,27 +81,33 @@ export function settleLocalNames(
   const machineNames = new Set(
     [...context.nodes.known.flatMap(({ entry }) => entry?.record ?? []), ...unreadable].flatMap(localNamesOf),
   );
+
   const rank = (node: NodeView): number =>
     rankOf(
       node,
       publishedOn(node.id).some((host) => !machineNames.has(host)),
     );
-  const connected = nodes.filter(({ entry }) => entry?.record.local_names?.lan);
+  const nodesOnLan = nodes.filter(({ entry }) => entry?.record.local_names?.lan);
   const networks = Map.groupBy(
-    connected,
+    nodesOnLan,
     ({ entry }) => `${entry?.record.local_names?.lan?.subnet} ${siteOf(entry?.record) ?? ''}`,
   );
-  const chosen = new Set([...networks.values()].flatMap((all) => all.sort((a, b) => rank(a) - rank(b))[0]?.id ?? []));
+  const announcers = new Set(
+    [...networks.values()].flatMap((all) => all.sort((a, b) => rank(a) - rank(b))[0]?.id ?? []),
+  );
+
   for (const { id } of nodes.filter(({ health }) => health !== 'alive')) {
     const table = ingress.get(id);
-    if (!table?.record.announces || chosen.has(id)) continue;
+    if (!table?.record.announces || announcers.has(id)) continue;
     const { announces: _announces, ...rest } = table.record;
     planAction(context, 'ingress_write', table.key, 'another node announces the local names', [replace(table, rest)]);
   }
   return new Map(
-    connected.flatMap(({ entry, id }) => {
-      const own = localNamesOf(entry?.record ?? { node_id: id });
-      const names = hosts.filter((host) => (machineNames.has(host) ? own.includes(host) : chosen.has(id)));
+    nodesOnLan.flatMap(({ entry, id }) => {
+      const ownMachineNames = localNamesOf(entry?.record ?? { node_id: id });
+      const names = hosts.filter((host) =>
+        machineNames.has(host) ? ownMachineNames.includes(host) : announcers.has(id),
+      );
       return names.length === 0 ? [] : [[id, names] as const];
     }),
   );

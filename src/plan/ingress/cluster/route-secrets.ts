@@ -21,8 +21,8 @@ export function currentVersion(context: PlanContext, id: SecretId, published: st
 }
 
 /**
- * Returns the secret versions for the services with a published route, if any. Adds a condition to `problems` for each
- * missing secret.
+ * Returns the current versions of the secrets that the claimed routes need; undefined if they need none. A route that
+ * is only kept from a published table keeps its secrets. Adds a condition to `problems` for each missing secret.
  */
 export function settleSecrets(
   context: PlanContext,
@@ -35,17 +35,20 @@ export function settleSecrets(
     [...ingress.values()].flatMap(({ record }) => record.secrets ?? []).map((secret) => [secretKey(secret), secret]),
   );
   const settled = new Map<string, SecretVersionId>();
-  const keptOf = publishedSecretsOf(hosts);
-  for (const [name, own] of Map.groupBy(claims, ({ service }) => service)) {
-    const service = own[0]?.isKept ? undefined : services.get(name)?.record;
+  const secretsOfKeptRoute = publishedSecretsOf(hosts);
+  for (const [serviceName, serviceClaims] of Map.groupBy(claims, ({ service }) => service)) {
+    const service = serviceClaims[0]?.isKept ? undefined : services.get(serviceName)?.record;
     for (const id of service
       ? routeSecretsOf(service)
-      : own.flatMap((claim) => keptOf({ ...claim, ...claim.options }))) {
+      : serviceClaims.flatMap((claim) => secretsOfKeptRoute({ ...claim, ...claim.options }))) {
       const version = currentVersion(context, id, published.get(secretKey(id))?.version);
       const missing = version === undefined && service && secretMissing({ ...id, version }, [], service);
       if (version !== undefined) settled.set(secretKey(id), { ...id, version });
       if (missing)
-        problems.set(name, [...(problems.get(name) ?? []), { type: 'secret_missing', ...explainReason(missing) }]);
+        problems.set(serviceName, [
+          ...(problems.get(serviceName) ?? []),
+          { type: 'secret_missing', ...explainReason(missing) },
+        ]);
     }
   }
   return settled.size === 0 ? undefined : [...settled.values()].sort((a, b) => (secretKey(a) < secretKey(b) ? -1 : 1));

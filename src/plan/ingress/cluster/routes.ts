@@ -55,28 +55,32 @@ export interface IngressPlan {
   isRouted(service: string): boolean;
 }
 
-/** Plans the table of routes of each ingress node, and returns the conflicts between services. */
+/**
+ * Plans the table of routes of each live ingress node, and deletes those of other nodes. Returns what the statuses of
+ * services need: the conditions about their routes, their host names, and whether a node still routes to them.
+ */
 export function planIngress(context: PlanContext): IngressPlan {
   const conflicts = new Map<string, ReportedCondition[]>();
   const { claims, hostsOf } = settleClaims(context, conflicts);
   const routed = new Set<string>();
-  const hosts = settleHttps(context, claims, conflicts);
+  const httpsHosts = settleHttps(context, claims, conflicts);
   const streamsOf = planStreams(context, conflicts);
-  const routeSecrets = settleSecrets(context, claims, hosts, conflicts);
+  const routeSecrets = settleSecrets(context, claims, httpsHosts, conflicts);
   const nodes = context.nodes.known.filter(({ entry }) => entry?.record.roles?.includes(ingressRole));
-  const serving = nodes.map(({ id }) => id);
-  const unreported = brokenWithoutRoutes(context);
-  const dashboards = settleDashboard(context.snapshot.tables, serving);
+  const ingressIds = nodes.map(({ id }) => id);
+  const invalidWithoutRoutes = brokenWithoutRoutes(context);
+  const dashboards = settleDashboard(context.snapshot.tables, ingressIds);
   const localNames = settleLocalNames(context, nodes, claims, conflicts);
   const floating = settleFloatingAddress(context.snapshot.tables, nodes);
+
   for (const node of nodes) {
     if (!node.entry || node.health !== 'alive') continue;
     const dashboard = dashboards.get(node.id);
     const https = httpsOf(
       context,
       node.id,
-      dashboard ? [...hosts, { host: dashboard.host, tls: 'acme' }] : hosts,
-      serving,
+      dashboard ? [...httpsHosts, { host: dashboard.host, tls: 'acme' }] : httpsHosts,
+      ingressIds,
     );
     const secrets = dashboard ? [...(routeSecrets ?? []), proxyKeyVersion(context, node.id)] : routeSecrets;
     const served = {
@@ -88,16 +92,17 @@ export function planIngress(context: PlanContext): IngressPlan {
       secrets,
       streamsOf,
     };
-    for (const called of publish(context, node, node.entry.record, served, unreported))
+    for (const called of publish(context, node, node.entry.record, served, invalidWithoutRoutes))
       routed.add(parseCalledName(called).service);
   }
-  withdraw(context, new Set(serving));
+  withdraw(context, new Set(ingressIds));
   return { conflicts, hostsOf, isRouted: (service) => routed.has(service) };
 }
 
 /**
- * Gives each path to the oldest service of the host's stack that claims it. `published`: claims of services with
- * unreadable records.
+ * Gives each host and path to the oldest service that claims it within the stack that owns the host. Returns the
+ * winning claims, the conflicts of the others, and the host names of each service. `published`: the routes that
+ * services with unreadable records keep.
  */
 export function settleRoutes(
   services: readonly Entry<Service>[],
@@ -107,7 +112,7 @@ export function settleRoutes(
   const rivalOf = settleHosts(services, statuses);
   const claims = new Map<string, Claim>();
   const conflicts: RouteConflict[] = [];
-  const all: { claim: Claim; at: number; key: string }[] = [];
+  const candidates: { claim: Claim; at: number; key: string }[] = [];
   for (const entry of services) {
     for (const [at, route] of (entry.record.routes ?? []).entries()) {
       if (!isHttpRoute(route)) continue;
@@ -125,19 +130,20 @@ export function settleRoutes(
       };
       const owner = rivalOf(host, entry.record.stack);
       if (owner) conflicts.push({ claim, holder: owner.service, owner, at, key: entry.key });
-      else all.push({ claim, at, key: entry.key });
+      else candidates.push({ claim, at, key: entry.key });
     }
   }
-  for (const claim of published) all.push({ claim, at: 0, key: '' });
-  all.sort(
+  for (const claim of published) candidates.push({ claim, at: 0, key: '' });
+  candidates.sort(
     (a, b) =>
       a.claim.createdRevision - b.claim.createdRevision ||
       (a.claim.service < b.claim.service ? -1 : a.claim.service > b.claim.service ? 1 : a.at - b.at),
   );
-  for (const { claim, at, key } of all) {
+  for (const { claim, at, key } of candidates) {
     const name = `${claim.host} ${claim.path}`;
     const holder = claims.get(name);
     if (!holder) claims.set(name, claim);
+    // An empty key marks a published claim, which has no record to report a conflict for.
     else if (key !== '' && holder.service !== claim.service) conflicts.push({ claim, holder: holder.service, at, key });
   }
   const hostsOf: IngressPlan['hostsOf'] = ({ routes = [], stack }) => ({
@@ -157,7 +163,10 @@ function explainConflict({ claim: { host, path, service }, holder, owner }: Rout
   return explain('route_conflict', { host, path, service, holder });
 }
 
-/** Decides which service gets each host and path, in the order of the table. */
+/**
+ * Decides which service gets each host and path, the most specific first. Drops the dashboard's host and what does not
+ * fit into the table, and checks each `forward_auth`. Adds a condition to `reported` for each refusal.
+ */
 function settleClaims(
   context: PlanContext,
   reported: Map<string, ReportedCondition[]>,
@@ -170,6 +179,7 @@ function settleClaims(
     const { at, claim, key } = conflict;
     report(claim.service, { type: 'route_conflict', ...explainConflict(conflict), key, path: `$.routes[${at}]` });
   }
+
   const dashboard = dashboardHostOf(tables);
   // On the other nodes, a wildcard would get the dashboard's requests with their sessions.
   const isReserved = ({ host }: Claim): boolean =>
@@ -178,11 +188,13 @@ function settleClaims(
     const explained = explain('host_reserved', { host, service, dashboard: dashboard ?? '' });
     report(service, { type: 'route_conflict', ...explained, key: context.key('service', service) });
   }
+
   const allowed = settled.claims.filter((claim) => !isReserved(claim));
   const { claims, refused } = fitIntoTable(tables, allowed);
   for (const [service, explained] of refused)
     report(service, { type: 'route_conflict', ...explained, key: context.key('service', service) });
   settled.claims = claims;
+
   for (const claim of settled.claims.sort(bySpecificity)) {
     const {
       options: { forward_auth: auth },
@@ -232,7 +244,10 @@ function bySpecificity(a: Claim, b: Claim): number {
 /** How long the local port and the target of a removed route stay while the agent has not applied the new table. */
 const patienceMs = 10_000;
 
-/** Checks whether the node's Caddy may still serve an old table. */
+/**
+ * Checks whether the node's Caddy may still serve an old table, for `patienceMs` at most. If so, it also adds that wait
+ * to the plan, with the time to retry.
+ */
 function isBehind(context: PlanContext, node: NodeView): boolean {
   const { memory, monotonicMs, nowMs } = context.snapshot;
   const sinceMs = memory.ingressBehindSinceMs.get(node.id);
@@ -259,27 +274,31 @@ interface Served {
 
 /**
  * Updates the table and the mesh-only assignment of an ingress node in one transaction. Returns the services, with
- * their extra ports, that the node may still route to.
+ * their extra ports, that the node may still route to. `invalidWithoutRoutes`: services with invalid records, whose
+ * routes an unreadable table may have.
  */
 function publish(
   context: PlanContext,
   node: NodeView,
   record: Node,
   { claims, streamsOf, ...parts }: Served,
-  unreported: readonly string[],
+  invalidWithoutRoutes: readonly string[],
 ): ReadonlySet<string> {
   const { tables } = context.snapshot;
   const table = tables.ingress.get(node.id);
   const tableKey = context.key('ingress', node.id);
   const id = `ingress-${sha256Hex(node.id).slice(0, 8)}`;
   const assignmentKey = context.key('assignment', node.id, reservedService, id);
-  const before = tables.assignments.get(reservedService)?.get(assignmentKey);
+  const previousAssignment = tables.assignments.get(reservedService)?.get(assignmentKey);
 
   const inTable = calledByTable(table?.record);
-  const inTableOrAssignment = new Set([...inTable, ...(before?.record.mesh.upstreams ?? []).map(calledName)]);
+  const inTableOrAssignment = new Set([
+    ...inTable,
+    ...(previousAssignment?.record.mesh.upstreams ?? []).map(calledName),
+  ]);
   const isTableInvalid = context.invalid.ingress.has(node.id);
-  if (isTableInvalid && unreported.length > 0) {
-    const problem = `is invalid, and may have routes of services whose records are invalid too (${unreported.join(', ')})`;
+  if (isTableInvalid && invalidWithoutRoutes.length > 0) {
+    const problem = `is invalid, and may have routes of services whose records are invalid too (${invalidWithoutRoutes.join(', ')})`;
     context.blocked.push({ key: tableKey, ...explain('invalid_record', { key: tableKey, problem }) });
     return inTableOrAssignment;
   }
@@ -289,11 +308,13 @@ function publish(
   const stillCalled = mayServeOlderTable ? inTableOrAssignment : inTable;
   const authServices = claims.flatMap(({ auth }) => auth ?? []);
   const called = [...new Set([...claims.map(calledName), ...authServices.map(calledName), ...stillCalled])].sort();
-  const streams = streamsOf(node.id, before?.record);
+  const streams = streamsOf(node.id, previousAssignment?.record);
 
   // The assignment stays, even without routes: its deletion would release ports on which the sidecar still listens.
-  const needsAssignment = called.length > 0 || streams.length > 0 || before !== undefined;
-  const assignment = needsAssignment ? withStreams(meshOnly(context, node, id, called, before), streams) : undefined;
+  const needsAssignment = called.length > 0 || streams.length > 0 || previousAssignment !== undefined;
+  const assignment = needsAssignment
+    ? withStreams(meshOnly(context, node, id, called, previousAssignment), streams)
+    : undefined;
   const routes = routesThrough(assignment, appAddrOf(record), tables.clusterId, claims);
   if (routes.length < claims.length)
     context.blocked.push({ key: tableKey, ...explain('no_free_port', { node: node.id }) });
@@ -303,8 +324,8 @@ function publish(
   const writes: RecordWrite[] = [];
   if (nextTable)
     writes.push({ key: tableKey, record: nextTable, expect: table?.modRevision ?? modRevisionOf(context, tableKey) });
-  if (assignment && !sameJson(assignment, before?.record)) {
-    const expect = before?.modRevision ?? modRevisionOf(context, assignmentKey);
+  if (assignment && !sameJson(assignment, previousAssignment?.record)) {
+    const expect = previousAssignment?.modRevision ?? modRevisionOf(context, assignmentKey);
     writes.push({ key: assignmentKey, record: assignment, expect });
   }
   if (writes.length > 0) planAction(context, 'ingress_write', tableKey, 'its routes changed', writes);
@@ -372,7 +393,10 @@ function modRevisionOf(context: PlanContext, key: string): number {
   return context.snapshot.tables.invalid.get(key)?.modRevision ?? 0;
 }
 
-/** Returns the assignment that gives a node's ingress a sidecar for calling these services. It has no app. */
+/**
+ * Returns the assignment that gives a node's ingress a sidecar for calling these services. It has no app. It keeps the
+ * previous one if that has the same upstreams and no port must be avoided.
+ */
 function meshOnly(
   context: PlanContext,
   node: NodeView,
@@ -381,12 +405,12 @@ function meshOnly(
   before: Entry<Assignment> | undefined,
 ): Assignment | undefined {
   const upstreams = called.map(parseCalledName);
-  const has = before?.record.mesh.upstreams ?? [];
-  const avoided = context.snapshot.memory.avoidedPorts.get(node.machine);
-  if (before && !avoided?.size && sameJson(has.map(calledName).sort(), called)) return before.record;
-  const use = context.fleet().use(node.id);
-  if (!use) return before?.record;
-  const from: Pick<Service, 'name' | 'upstreams'> = { name: reservedService, upstreams };
+  const currentUpstreams = before?.record.mesh.upstreams ?? [];
+  const avoidedPorts = context.snapshot.memory.avoidedPorts.get(node.machine);
+  if (before && !avoidedPorts?.size && sameJson(currentUpstreams.map(calledName).sort(), called)) return before.record;
+  const nodeUse = context.fleet().use(node.id);
+  if (!nodeUse) return before?.record;
+  const caller: Pick<Service, 'name' | 'upstreams'> = { name: reservedService, upstreams };
   return {
     ...before?.record,
     instance_id: id,
@@ -395,7 +419,7 @@ function meshOnly(
     managed: false,
     desired: 'running',
     health: { type: 'none' },
-    mesh: allocateSidecar(use, from, undefined, undefined),
+    mesh: allocateSidecar(nodeUse, caller, undefined, undefined),
   };
 }
 

@@ -38,8 +38,9 @@ const totalBytes = (routes: readonly Claim[]): number => routes.reduce((sum, rou
 const placeOf = ({ host, path }: Claim): string => `${host} ${path}`;
 
 /**
- * Closes the kept routes of a service that its record no longer has, and all that may get the requests of a host whose
- * access rules are not published. A closed route keeps its space, and passes no request on to a shorter one.
+ * Returns the published routes that a service keeps, because its `desired` ones do not fit. It closes those that are no
+ * longer desired, and all that may get the requests of a host whose access rules are not published yet. A closed route
+ * keeps its space, and passes no request on to a shorter one.
  */
 function closeOutdated(kept: readonly Claim[], desired: readonly Claim[]): Claim[] {
   const published = new Map(kept.map((claim) => [placeOf(claim), claim.options]));
@@ -54,32 +55,35 @@ function closeOutdated(kept: readonly Claim[], desired: readonly Claim[]): Claim
 }
 
 /**
- * Returns the routes that fit, and why the other services do not. New and grown routes are refused first, beginning
- * with the largest stack.
+ * Returns the routes that fit into the size limit of an ingress table, and the reason for each refused service. New and
+ * grown routes are refused first, beginning with the largest stack. A refused service keeps its published routes.
  */
 export function fitIntoTable(
   { ingress, services }: ClusterTables,
   claims: Claim[],
 ): { claims: Claim[]; refused: Map<string, Explained> } {
-  const sizes = [...Map.groupBy(claims, ({ service }) => service)].map(([service, own]) => ({
+  const sizes = [...Map.groupBy(claims, ({ service }) => service)].map(([service, requested]) => ({
     service,
-    own,
-    owner: own[0]?.stack === undefined ? `service ${service}` : `stack ${own[0].stack}`,
-    bytes: totalBytes(own) + secretBytes(services.get(service)?.record),
+    own: requested,
+    owner: requested[0]?.stack === undefined ? `service ${service}` : `stack ${requested[0].stack}`,
+    bytes: totalBytes(requested) + secretBytes(services.get(service)?.record),
   }));
   const refused = new Map<string, Explained>();
   if (sizes.reduce((sum, { bytes }) => sum + bytes, 0) <= largeStackLimitBytes) return { claims, refused };
+
   // The table of an unreachable node may be old, so the latest one decides.
   const latest = [...ingress.values()].sort((a, b) => b.modRevision - a.modRevision)[0]?.record;
   const published = Map.groupBy(latest?.routes.map(keptClaimOf) ?? [], ({ service }) => service);
   const certificates = new Map(latest?.https?.hosts.map(({ host, secret }) => [host, secret?.name]));
-  const taken = new Map<string, number>();
+  const bytesByOwner = new Map<string, number>();
+
+  // Find what each service keeps if it is refused. Then rank: services that have not grown first, then by stack size.
   const ranked = sizes
     .sort((a, b) => (a.own[0]?.createdRevision ?? 0) - (b.own[0]?.createdRevision ?? 0))
     .map((size) => {
-      const had = published.get(size.service) ?? [];
+      const publishedRoutes = published.get(size.service) ?? [];
       // A host that the service no longer names may belong to another stack.
-      const kept = had.filter(({ host }) => size.own.some((claim) => claim.host === host));
+      const kept = publishedRoutes.filter(({ host }) => size.own.some((claim) => claim.host === host));
       const routes = kept.map(({ host, options }) => {
         // A certificate counts once, for the oldest service of its host.
         const name = certificates.get(host);
@@ -87,23 +91,25 @@ export function fitIntoTable(
       });
       const keptBytes = totalBytes(kept) + secretBytes({ routes, stack: size.own[0]?.stack ?? '' });
       // Routes that a stack keeps count towards its size, or it could add one small service after another.
-      taken.set(size.owner, (taken.get(size.owner) ?? 0) + keptBytes);
-      return { ...size, kept, keptBytes, isServed: totalBytes(size.own) <= totalBytes(had) };
+      bytesByOwner.set(size.owner, (bytesByOwner.get(size.owner) ?? 0) + keptBytes);
+      return { ...size, kept, keptBytes, isServed: totalBytes(size.own) <= totalBytes(publishedRoutes) };
     })
     .sort((a, b) => Number(b.isServed) - Number(a.isServed) || a.bytes - b.bytes || (a.service < b.service ? -1 : 1))
     .map((service) => {
-      const stackBytes = (taken.get(service.owner) ?? 0) + service.bytes - service.keptBytes;
-      taken.set(service.owner, stackBytes);
+      const stackBytes = (bytesByOwner.get(service.owner) ?? 0) + service.bytes - service.keptBytes;
+      bytesByOwner.set(service.owner, stackBytes);
       return { ...service, stackBytes, isSmall: stackBytes <= smallStackBytes };
     })
     .sort((a, b) => Number(b.isServed) - Number(a.isServed) || a.stackBytes - b.stackBytes);
+
+  // Admit the growth of each service in that order, as far as it fits.
   let total = ranked.reduce((sum, { keptBytes }) => sum + keptBytes, 0);
   let largeStackBytes = ranked.reduce((sum, { isSmall, keptBytes }) => sum + (isSmall ? 0 : keptBytes), 0);
-  for (const { bytes, isServed, isSmall, keptBytes, service } of ranked) {
+  for (const { bytes, isServed: hasNotGrown, isSmall, keptBytes, service } of ranked) {
     const growth = bytes - keptBytes;
     const limitBytes = isSmall ? maxBytes : largeStackLimitBytes;
     // Served routes do not give way to small stacks, but their secrets may have grown.
-    const used = isServed && !isSmall ? largeStackBytes : total;
+    const used = hasNotGrown && !isSmall ? largeStackBytes : total;
     if (growth > 0 && (used + growth > limitBytes || total + growth > maxBytes))
       refused.set(service, explain('routes_too_large', { service, bytes, most: limitBytes }));
     else {
@@ -111,6 +117,7 @@ export function fitIntoTable(
       largeStackBytes = largeStackBytes + (isSmall ? 0 : growth);
     }
   }
+
   const kept = ranked.flatMap((service) =>
     refused.has(service.service) ? closeOutdated(service.kept, service.own) : [],
   );

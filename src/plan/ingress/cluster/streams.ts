@@ -34,7 +34,10 @@ export function streamClaims(services: Iterable<Entry<Service>>): StreamClaim[] 
     .flatMap(({ key, record }) => streamsOf(record).map((stream) => ({ ...stream, key })));
 }
 
-/** Gives each port to one claim. `holderOf`: the service that had a port last. */
+/**
+ * Gives each TCP or UDP port to one claim: to the service that had it last (`holderOf`), or else to the first claim.
+ * Returns those, and a conflict for each other claim.
+ */
 export function settleStreams(
   claims: readonly StreamClaim[],
   holderOf: (name: string) => string | undefined,
@@ -62,13 +65,13 @@ export type StreamsOfNode = (node: string, before: Assignment | undefined) => St
 
 /**
  * Decides which TCP and UDP routes ingress nodes get. Adds a condition to each service that does not get one of its
- * routes.
+ * routes. Returns a function that gives the routes of one node, and reserves their ports on its machine.
  */
 export function planStreams(context: PlanContext, reported: Reported): StreamsOfNode {
   const published = lastPublished(context);
-  const frozen = [...published.values()].filter(({ service }) => context.invalid.services.has(service));
+  const keptOfInvalidServices = [...published.values()].filter(({ service }) => context.invalid.services.has(service));
   const claims = [
-    ...frozen.map(({ generation: _generation, ...stream }) => ({
+    ...keptOfInvalidServices.map(({ generation: _generation, ...stream }) => ({
       stream,
       key: context.key('service', stream.service),
       at: 0,
@@ -92,6 +95,7 @@ export function planStreams(context: PlanContext, reported: Reported): StreamsOf
       cause: 'limit',
       problem: `the cluster has ${maxStreams} TCP and UDP routes already`,
     });
+  // The generation rises whenever a port goes to another service.
   const routes = granted.map(({ stream }) => {
     const { generation = 0, service } = published.get(streamName(stream)) ?? {};
     return { ...stream, generation: service === stream.service ? generation : generation + 1 };
@@ -142,8 +146,9 @@ function lastPublished({ snapshot: { memory, tables } }: PlanContext): Map<strin
 }
 
 /**
- * Checks whether a grant covers a route and each instance: a deployer could start a confined one, then return to the
- * granted record.
+ * Checks whether a route needs no grant, or has one that covers it and each running instance of its service: a deployer
+ * could start a confined instance, then return to the granted record. While the grant is unreadable, only a published
+ * route stays.
  */
 function isGranted(context: PlanContext, stream: Stream, published: StreamRoute | undefined): boolean {
   const access = streamAccessOf(stream);

@@ -19,7 +19,7 @@ const maxAccounts = 100;
 export const accountsPlaceholder = '{http.vars.accounts}';
 
 /** Parses the accounts of a route, one `USER:HASH` on each line, into a handler for Caddy, or returns the problem. */
-function checkOf(id: string, text: string): Check {
+function parseAccounts(id: string, text: string): Check {
   const accounts = new Map<string, string>();
   for (const [at, line] of text.split(/\r?\n/).entries()) {
     if (line === '' || line.startsWith('#')) continue;
@@ -41,8 +41,8 @@ function handlersIn(value: unknown, found = new Map<unknown, object>()): Map<unk
 }
 
 /**
- * Returns Caddy's handler that sets the accounts of a route, or why there is none; undefined for a route without
- * `basic_auth`.
+ * Returns a function that gives Caddy's handler with the accounts of a route, or why there is none; undefined for a
+ * route without `basic_auth`. Until the agent has fetched the secret, it reuses the handler that Caddy is running.
  */
 export function passwordChecks(
   table: IngressTable,
@@ -54,7 +54,7 @@ export function passwordChecks(
     const key = secretKey({ scope: secretScopeOf(stack), name });
     const id = `photoncloud-${route}-${sha256Hex(key).slice(0, 16)}`;
     const text = secrets?.get(key);
-    if (text !== undefined) return checkOf(id, text);
+    if (text !== undefined) return parseAccounts(id, text);
     if (!table.secrets?.some((secret) => secretKey(secret) === key)) return { problem: 'it does not exist' };
     const handler = (loaded ??= handlersIn(running?.known && running.value)).get(id);
     return handler ? { handler } : { problem: 'no controller has sent it yet' };

@@ -76,11 +76,11 @@ export function desiredServer(table: IngressTable, caddy: Serving, taken: readon
 
 /** Returns the certificates that Caddy should have loaded. */
 export function desiredPems(table: IngressTable, caddy: Serving): LoadedPem[] {
-  const loaded = caddy.running?.known ? at(caddy.running.value, 'apps/tls/certificates/load_pem') : undefined;
+  const loaded = caddy.running?.known ? valueAtPath(caddy.running.value, 'apps/tls/certificates/load_pem') : undefined;
   return loadedPems(table, caddy, (loaded ?? []) as LoadedPem[]);
 }
 
-function at(value: unknown, path: string): unknown {
+function valueAtPath(value: unknown, path: string): unknown {
   let found = value;
   for (const part of path.split('/')) {
     if (found === null || typeof found !== 'object') return undefined;
@@ -99,10 +99,10 @@ function takenOf({ served }: Routed['mesh']): readonly string[] {
 }
 
 /** Returns the next write that brings Caddy to the desired routes; undefined if it has them. */
-function missingWrite({ caddy, mesh }: Routed, table: IngressTable, running: unknown): CaddyWrite | undefined {
+function nextWrite({ caddy, mesh }: Routed, table: IngressTable, running: unknown): CaddyWrite | undefined {
   const server = desiredServer(table, caddy, takenOf(mesh));
   const tls = desiredTls(table, caddy, server.listen, desiredPems(table, caddy));
-  const differs = (path: string, value: unknown): boolean => !sameJson(at(running, path), value);
+  const differs = (path: string, value: unknown): boolean => !sameJson(valueAtPath(running, path), value);
   if (caddy.mode === 'managed' && differs('apps/tls', tls)) {
     const acmeRoots = table.https?.acme?.roots_pem;
     return {
@@ -120,7 +120,7 @@ function missingWrite({ caddy, mesh }: Routed, table: IngressTable, running: unk
 export function appliedRevision({ caddy, mesh }: Routed): number | undefined {
   const { table, running, mode } = caddy;
   if (mode === 'off' || !table || !running.known) return undefined;
-  return missingWrite({ caddy, mesh }, table, running.value) ? undefined : table.revision;
+  return nextWrite({ caddy, mesh }, table, running.value) ? undefined : table.revision;
 }
 
 /** Returns the milliseconds until routes no longer wait for the sidecar; undefined if they need not wait. */
@@ -147,7 +147,10 @@ function dialledIn(value: unknown): unknown[] {
   return 'dial' in value ? [value.dial] : Object.values(value).flatMap(dialledIn);
 }
 
-/** Plans the next step towards the desired routes of this node. */
+/**
+ * Plans the next step towards the desired routes of this node: fetch their secrets, start a managed Caddy, or write the
+ * routes. For a limited time, the write waits for the secrets and the sidecar's ports.
+ */
 export function planCaddy(snapshot: NodeSnapshot): Steps {
   const { caddy, trustLevel } = snapshot;
   const steps: Steps = { actions: [], blocked: [] };
@@ -160,6 +163,7 @@ export function planCaddy(snapshot: NodeSnapshot): Steps {
     if (trustLevel === 'trusted' && !caddy.tableUnknown) planWithoutTable(snapshot, steps);
     return steps;
   }
+
   const fetches = planRouteSecrets(snapshot);
   steps.actions.push(...fetches);
   if (caddy.mode === 'managed' && !processRuns(snapshot, steps)) return steps;
@@ -167,17 +171,18 @@ export function planCaddy(snapshot: NodeSnapshot): Steps {
     steps.blocked.push({ key, ...explain('caddy_unreachable', { problem: caddy.running.reason }) });
     return steps;
   }
-  const write = missingWrite(snapshot, caddy.table, caddy.running.value);
+
+  const write = nextWrite(snapshot, caddy.table, caddy.running.value);
   if (!write) return steps;
-  const running = at(caddy.running.value, caddyServerPath);
-  const dueInMs = routesDueInMs(snapshot);
+  const runningServer = valueAtPath(caddy.running.value, caddyServerPath);
+  const waitLeftMs = routesDueInMs(snapshot);
   // One reload for the routes and all their secrets.
-  if (dueInMs !== undefined && fetches.some((fetch) => !snapshot.waits.has(fetch.key))) return steps;
-  if (dueInMs !== undefined && isAheadOfSidecar(snapshot, caddy.table, running)) {
-    steps.blocked.push({ key, ...explain('sidecar_pending'), retryAt: snapshot.nowMs + dueInMs });
+  if (waitLeftMs !== undefined && fetches.some((fetch) => !snapshot.waits.has(fetch.key))) return steps;
+  if (waitLeftMs !== undefined && isAheadOfSidecar(snapshot, caddy.table, runningServer)) {
+    steps.blocked.push({ key, ...explain('sidecar_pending'), retryAt: snapshot.nowMs + waitLeftMs });
     return steps;
   }
-  const reason = running === undefined ? 'Caddy has no routes of the cluster yet' : 'the routes have changed';
+  const reason = runningServer === undefined ? 'Caddy has no routes of the cluster yet' : 'the routes have changed';
   steps.actions.push({ kind: 'put_routes', key, ...write, revision: caddy.table.revision, reason });
   return steps;
 }
@@ -215,7 +220,7 @@ function planWithoutTable(snapshot: NodeSnapshot, steps: Steps): void {
     }
     return;
   }
-  if (caddy.running.known && at(caddy.running.value, caddyServerPath) !== undefined) {
+  if (caddy.running.known && valueAtPath(caddy.running.value, caddyServerPath) !== undefined) {
     steps.actions.push({ kind: 'remove_routes', key, reason: 'this node serves no routes' });
   }
 }

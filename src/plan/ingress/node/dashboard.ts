@@ -33,6 +33,7 @@ export function dashboardRoutes(
   const roots = [...rootsPem.matchAll(/BEGIN CERTIFICATE-+([^-]+)/g)].map(([, base64 = '']) =>
     base64.replaceAll(/\s/g, ''),
   );
+  // The key that Caddy shows to the controller. Until the agent has fetched it, the one that Caddy runs with stays.
   const key = secrets?.get(secretKey(proxyKey)) ?? keysIn(running?.known && running.value)[0];
   const proxy = {
     handler: 'reverse_proxy',
@@ -49,7 +50,7 @@ export function dashboardRoutes(
     ...streamSettings(features?.includes('stream_close_delay') === true),
   };
   // Without roots, Caddy would trust those of the system.
-  const secure = roots.length > 0 ? proxy : answer(503, 'this node cannot verify its controller');
-  const routes = [{ match: [{ protocol: 'https' }], handle: [secure] }, { handle: [toHttps] }];
+  const httpsHandler = roots.length > 0 ? proxy : answer(503, 'this node cannot verify its controller');
+  const routes = [{ match: [{ protocol: 'https' }], handle: [httpsHandler] }, { handle: [toHttps] }];
   return [{ '@id': routeId, match: [{ host: [host] }], handle: [{ handler: 'subroute', routes }], terminal: true }];
 }

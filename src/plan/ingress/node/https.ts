@@ -20,19 +20,19 @@ export function secureAddress(listen: readonly string[]): string | undefined {
   return listen.find((address) => address.endsWith(`:${installPorts.secureRoutes}`));
 }
 
-function orderedHosts({ https }: IngressTable): string[] {
+function acmeHosts({ https }: IngressTable): string[] {
   return (https?.hosts ?? []).flatMap(({ host, tls }) => (tls === 'acme' ? [host] : []));
 }
 
 const isWildcard = (host: string): boolean => host.startsWith('*');
 
-const passedOn = 'Photoncloud-Challenge';
+const forwardedHeader = 'Photoncloud-Challenge';
 const unknownChallenge = { handler: 'static_response', status_code: 404, body: 'no such challenge\n' };
 const nextHandler = [{ handle: [{ handler: 'vars' }] }];
 
 /**
- * Answers with the peer's response if it knows the challenge. After any other response or an error, the next handler
- * runs.
+ * Returns Caddy's handler that passes an ACME challenge to another ingress node, and uses its response if that is 200.
+ * After any other response or an error, the next handler runs.
  */
 function askPeer(ip: string): object {
   const proxy = {
@@ -41,7 +41,7 @@ function askPeer(ip: string): object {
     // The CA waits only for seconds, and several peers may be down.
     transport: { protocol: 'http', dial_timeout: '1s', response_header_timeout: '2s', keep_alive: { enabled: false } },
     headers: {
-      request: { set: { [passedOn]: ['1'] }, delete: ['Authorization', 'Cookie'] },
+      request: { set: { [forwardedHeader]: ['1'] }, delete: ['Authorization', 'Cookie'] },
       response: { set: { 'Content-Type': ['text/plain'] }, delete: ['Set-Cookie'] },
     },
     handle_response: [{ match: { status_code: [200] }, status_code: 200 }, { routes: nextHandler }],
@@ -54,20 +54,21 @@ function askPeer(ip: string): object {
  * any route.
  */
 function challengeRoutes(table: IngressTable): object[] {
-  const refusal = { match: [{ header: { [passedOn]: [] } }], handle: [unknownChallenge], terminal: true };
-  const passing = (host: string[], peers: readonly string[]): object[] => {
+  // A challenge that a peer has already passed on is not passed on again.
+  const refusal = { match: [{ header: { [forwardedHeader]: [] } }], handle: [unknownChallenge], terminal: true };
+  const forwardingRoutes = (host: string[], peers: readonly string[]): object[] => {
     const match = { protocol: 'http', method: ['GET'], host, path: ['/.well-known/acme-challenge/*'] };
     return host.length === 0
       ? []
       : [{ match: [match], handle: [...peers.map(askPeer), unknownChallenge], terminal: true }];
   };
   const { dashboard, https } = table;
-  const serviceHosts = orderedHosts(table).filter((host) => host !== dashboard?.host);
+  const serviceHosts = acmeHosts(table).filter((host) => host !== dashboard?.host);
   // A peer that answers a challenge gets a certificate for its host.
   return [
     refusal,
-    ...passing(serviceHosts, https?.peers ?? []),
-    ...(dashboard ? passing([dashboard.host], dashboard.peers) : []),
+    ...forwardingRoutes(serviceHosts, https?.peers ?? []),
+    ...(dashboard ? forwardingRoutes([dashboard.host], dashboard.peers) : []),
   ];
 }
 
@@ -78,16 +79,16 @@ export const toHttps = {
 };
 
 /**
- * Matches the requests for these hosts. A wildcard would match hosts with routes of their own too; `not` has further
- * exceptions.
+ * Returns Caddy's matcher for the requests to these hosts, except those that match one of `not`. If there is a
+ * wildcard, it also excludes the other hosts that have routes of their own.
  */
-function hostMatcher({ routes }: IngressTable, host: string[], not: object[] = []): object {
+function hostMatcher({ routes }: IngressTable, hosts: string[], not: object[] = []): object {
   const exact = new Set(
-    host.some(isWildcard) ? routes.map((route) => route.host).filter((name) => !isWildcard(name)) : [],
+    hosts.some(isWildcard) ? routes.map((route) => route.host).filter((name) => !isWildcard(name)) : [],
   );
-  const others = [...exact.difference(new Set(host))];
+  const others = [...exact.difference(new Set(hosts))];
   const except = [...(others.length > 0 ? [{ host: others }] : []), ...not];
-  return { host, ...(except.length > 0 && { not: except }) };
+  return { host: hosts, ...(except.length > 0 && { not: except }) };
 }
 
 const pendingPage = {
@@ -117,21 +118,23 @@ function pendingRoutes(table: IngressTable, { files }: Serving, pems: readonly L
 
   const tags = new Set(pems.flatMap((pem) => pem.tags));
   const unloaded = loadedHosts(table).flatMap((host) => (tags.has(secretKey(certificateId(host))) ? [] : [host.host]));
-  const ordered = orderedHosts(table);
-  const stored = { file: { root: files.certificates, try_files: ['/*/{http.request.host}/{http.request.host}.crt'] } };
+  const hostsWithAcme = acmeHosts(table);
+  const hasCertificateFile = {
+    file: { root: files.certificates, try_files: ['/*/{http.request.host}/{http.request.host}.crt'] },
+  };
   // No file has such a name, even if the host has a certificate.
   const upperCase = { header_regexp: { Host: { pattern: '[A-Z]' } } };
 
   const match = [
     ...(unloaded.length > 0 ? [hostMatcher(table, unloaded)] : []),
-    ...(ordered.length > 0 ? [hostMatcher(table, ordered, [stored, upperCase])] : []),
+    ...(hostsWithAcme.length > 0 ? [hostMatcher(table, hostsWithAcme, [hasCertificateFile, upperCase])] : []),
   ];
   return match.length > 0 ? [{ match, handle: [pendingPage] }] : [];
 }
 
 /**
- * Replaces Caddy's own redirects, which would come after the catch-all route and would not wait for the first
- * certificate.
+ * Returns the route that redirects HTTP to HTTPS, or shows a page while the host has no certificate. It replaces
+ * Caddy's own redirects, which would come after the catch-all route and would not wait for the first certificate.
  */
 function redirectRoutes(table: IngressTable, caddy: Serving, pems: readonly LoadedPem[]): object[] {
   const host = (table.https?.hosts ?? []).map((host) => host.host);
@@ -155,10 +158,10 @@ function connectionPolicies(table: IngressTable, { files }: Serving): object[] {
     match: { sni: [certificate.host] },
     certificate_selection: { any_tag: [secretKey(certificateId(certificate))] },
   });
-  const ordered = wildcards.length > 0 ? orderedHosts(table) : [];
+  const acmeBeforeWildcards = wildcards.length > 0 ? acmeHosts(table) : [];
   return [
     ...exact.map(policyOf),
-    ...(ordered.length > 0 ? [{ match: { sni: ordered } }] : []),
+    ...(acmeBeforeWildcards.length > 0 ? [{ match: { sni: acmeBeforeWildcards } }] : []),
     ...wildcards.map(policyOf),
     {},
   ];
@@ -173,9 +176,9 @@ export function httpsServer(
 ): Omit<CaddyServer, 'listen'> {
   if (!secureAddress(listen))
     return { automatic_https: { disable: true }, routes: table.https ? challengeRoutes(table) : [] };
-  const others = new Set(table.routes.map(({ host }) => host)).difference(new Set(orderedHosts(table)));
+  const hostsWithoutAcme = new Set(table.routes.map(({ host }) => host)).difference(new Set(acmeHosts(table)));
   return {
-    automatic_https: { disable_redirects: true, ignore_loaded_certificates: true, skip: [...others].sort() },
+    automatic_https: { disable_redirects: true, ignore_loaded_certificates: true, skip: [...hostsWithoutAcme].sort() },
     // HTTP/3 would take a UDP port that no firewall rule of `install` opens.
     protocols: ['h1', 'h2'],
     tls_connection_policies: connectionPolicies(table, caddy),
@@ -205,14 +208,14 @@ export function desiredTls(
     // Only HTTP challenges can be passed on.
     challenges: { 'tls-alpn': { disabled: true } },
   };
-  const subjects = orderedHosts(table);
+  const subjects = acmeHosts(table);
   // Otherwise Caddy connects to an address in a deployer's certificate.
-  const offline = { disable_ocsp_stapling: true };
+  const withoutOcsp = { disable_ocsp_stapling: true };
   return {
-    ...offline,
+    ...withoutOcsp,
     ...(pems.length > 0 && { certificates: { load_pem: pems } }),
     automation: {
-      policies: [...(subjects.length > 0 ? [{ subjects, issuers: [issuer], ...offline }] : []), offline],
+      policies: [...(subjects.length > 0 ? [{ subjects, issuers: [issuer], ...withoutOcsp }] : []), withoutOcsp],
       // Certificates of a private CA may live for less than Caddy's ten minutes between two checks.
       ...(ca && { renew_interval: '5s' }),
     },

@@ -18,7 +18,7 @@ import { secureAddress } from './https.ts';
 export const keepalivedKey = 'keepalived';
 
 /** VRRP needs an address even if a command moves the real one. This one reaches no network. */
-const marker = { address: '127.0.0.112', device: 'lo' };
+const placeholderAddress = { address: '127.0.0.112', device: 'lo' };
 
 /** Longer than the agent of a removed peer needs to stop its keepalived. */
 const keepPeersMs = 60_000;
@@ -76,7 +76,7 @@ function desiredOf({ caddy, keepalived }: NodeSnapshot): Desired | undefined {
       address: peer,
       isNeighbour: lan !== undefined && [ip, peer].every((address) => isHostIn(address, lan.cidr)),
     }));
-  const held = lan ? { address, device: lan.device } : marker;
+  const held = lan ? { address, device: lan.device } : placeholderAddress;
   return {
     config: {
       address,
@@ -93,26 +93,29 @@ function desiredOf({ caddy, keepalived }: NodeSnapshot): Desired | undefined {
   };
 }
 
-/** Plans the next step towards the desired keepalived of this node. */
+/**
+ * Plans the next step towards the desired keepalived of this node: start, reload or stop it, or wait after a crash. It
+ * plans nothing while the process, the ingress table or the trust in the store is unknown.
+ */
 export function planKeepalived(snapshot: NodeSnapshot): Steps {
   const { caddy, keepalived, trustLevel } = snapshot;
   const key = keepalivedKey;
-  const only = (...actions: NodeAction[]): Steps => ({ actions, blocked: [] });
-  if (!keepalived?.process.known || trustLevel === 'waiting' || (!caddy.table && caddy.tableUnknown)) return only();
+  const stepsOf = (...actions: NodeAction[]): Steps => ({ actions, blocked: [] });
+  if (!keepalived?.process.known || trustLevel === 'waiting' || (!caddy.table && caddy.tableUnknown)) return stepsOf();
   const { failures, retryAtMs = 0, state } = keepalived.process.value;
   const desired = desiredOf(snapshot);
   if (!desired || !('config' in desired))
     return state === 'absent'
-      ? only()
-      : only({ kind: 'stop_keepalived', key, reason: 'this node may hold no floating address' });
+      ? stepsOf()
+      : stepsOf({ kind: 'stop_keepalived', key, reason: 'this node may hold no floating address' });
   const { config } = desired;
   if (state === 'running') {
     const { address, held } = config;
     if (!sameJson(keepalived.started, { address, held }))
-      return only({ kind: 'stop_keepalived', key, reason: 'its address has changed' });
+      return stepsOf({ kind: 'stop_keepalived', key, reason: 'its address has changed' });
     return sameJson(keepalived.loaded, config)
-      ? only()
-      : only({ kind: 'reload_keepalived', key, config, reason: 'its peers may differ' });
+      ? stepsOf()
+      : stepsOf({ kind: 'reload_keepalived', key, config, reason: 'its peers may differ' });
   }
   const remainingMs = retryAtMs - snapshot.monotonicMs;
   if (remainingMs > 0) {
@@ -121,7 +124,7 @@ export function planKeepalived(snapshot: NodeSnapshot): Steps {
   }
   const checksAddress = !config.command && !caddy.table?.floating?.is_claimed;
   const reason = state === 'exited' ? 'it exited' : 'the cluster has a floating address';
-  return only({ kind: 'start_keepalived', key, config, checksAddress, reason });
+  return stepsOf({ kind: 'start_keepalived', key, config, checksAddress, reason });
 }
 
 /** Returns why this node cannot hold the floating address until the operator acts. */
@@ -146,7 +149,11 @@ export function keepalivedProblem(
     : reasonOf('floating_command_failed', { address, output: keepalived.failure });
 }
 
-/** Returns the part `floating` of the node's report. While the processes are unknown, it stays. */
+/**
+ * Returns what the node reports about the floating address: whether it holds it, is a standby, is outside its subnet,
+ * or waits. It is `moving` while it has the address but its command has not moved it yet. While the processes are
+ * unknown, the previous report stays.
+ */
 export function floatingReport(snapshot: NodeSnapshot, before: NodeReport['floating']): NodeReport['floating'] {
   const desired = desiredOf(snapshot);
   const { keepalived } = snapshot;
@@ -157,8 +164,8 @@ export function floatingReport(snapshot: NodeSnapshot, before: NodeReport['float
   const isCurrent = started?.address === address;
   const isHeld = isCurrent && hasAddress;
   const isStandby = isCurrent && process.value.state === 'running' && isFit;
-  const other = isStandby ? 'standby' : 'outside' in desired ? 'outside' : 'waiting';
-  const state = isHeld ? (command && !isMoved ? 'moving' : 'holding') : other;
+  const stateWithoutAddress = isStandby ? 'standby' : 'outside' in desired ? 'outside' : 'waiting';
+  const state = isHeld ? (command && !isMoved ? 'moving' : 'holding') : stateWithoutAddress;
   return before?.address === address && before.state === state
     ? before
     : { address, state, since: timestamp(snapshot.nowMs) };

@@ -20,14 +20,14 @@ import type { CaddyServer, CaddySnapshot } from '#plan/core/node/snapshot.ts';
 type Caddy = Pick<CaddySnapshot, 'features'> & AccountSource;
 
 /** What all routes of a node share. */
-interface Door {
+interface SharedSettings {
   table: IngressTable;
   /** Undefined if there are no trusted proxies. */
   trusted: string[] | undefined;
   has: (feature: ProbedFeature) => boolean;
 }
 
-function doorOf(table: IngressTable, { features = [] }: Caddy): Door {
+function sharedSettingsOf(table: IngressTable, { features = [] }: Caddy): SharedSettings {
   return {
     table,
     trusted: table.proxies?.trusted_proxies.map(asNetwork),
@@ -58,7 +58,7 @@ const when = (match: object[], ...handle: object[]): object => ({ handler: 'subr
 
 /** Returns the settings of Caddy's server for the load balancers in front of it. */
 export function proxySettings(table: IngressTable, caddy: Caddy): Partial<CaddyServer> {
-  const { has, trusted } = doorOf(table, caddy);
+  const { has, trusted } = sharedSettingsOf(table, caddy);
   if (!trusted) return {};
   const wrappers = [{ wrapper: 'proxy_protocol', allow: trusted, timeout: '5s' }, { wrapper: 'tls' }];
   return {
@@ -79,36 +79,41 @@ export function proxiedHttps({ proxies }: IngressTable): object[] {
 }
 
 /**
- * Returns the handlers of each route of the table. `taken`: addresses where another process listens instead of the
- * sidecar.
+ * Returns a function that gives Caddy's handlers for a route of the table: guards, authentication, limits, then the
+ * proxy or a redirect. A route whose checks cannot run responds with 503. `taken`: addresses where another process
+ * listens instead of the sidecar.
  */
 export function routeHandlers(
   table: IngressTable,
   caddy: Caddy,
   taken: readonly string[],
 ): (route: TableRoute) => object[] {
-  const door = doorOf(table, caddy);
+  const shared = sharedSettingsOf(table, caddy);
   const checkFor = passwordChecks(table, caddy);
   const byService = Map.groupBy(table.routes, ({ service }) => service);
   return (route) => {
     if (route.closed) return [answer(503, 'this route is closed until its latest change applies')];
     const { allow, auth_addr: authAddr, forward_auth: auth, max_body_bytes: limit, path, redirect } = route;
     const guards = pathGuards(route, protectedBelow(route, byService.get(route.service) ?? []));
-    const first = [...guards, ...responseHeaders(route, door), ...(allow ? addressGuard(allow, door) : [])];
+    const leadingHandlers = [
+      ...guards,
+      ...responseHeaders(route, shared),
+      ...(allow ? addressGuard(allow, shared) : []),
+    ];
     if ([route.upstream_addr, authAddr].some((address) => address !== undefined && taken.includes(address)))
-      return [...first, answer(503, 'the port of this route is in use by another process')];
+      return [...leadingHandlers, answer(503, 'the port of this route is in use by another process')];
     if (auth && authAddr === undefined)
-      return [...first, answer(503, 'this route cannot ask its service for authentication')];
+      return [...leadingHandlers, answer(503, 'this route cannot ask its service for authentication')];
     const passwords = checkFor(route);
-    if (passwords && 'problem' in passwords) return [...first, passwordsUnchecked];
+    if (passwords && 'problem' in passwords) return [...leadingHandlers, passwordsUnchecked];
     const prefix = route.strip_prefix ? path.replace(/\/$/, '') : '';
     return [
-      ...first,
-      ...(passwords ? [passwords.handler, askForPassword(route, door)] : []),
-      ...(auth && authAddr !== undefined ? forwardAuth(auth, authAddr, door) : []),
+      ...leadingHandlers,
+      ...(passwords ? [passwords.handler, askForPassword(route, shared)] : []),
+      ...(auth && authAddr !== undefined ? forwardAuth(auth, authAddr, shared) : []),
       ...(limit === undefined ? [] : bodyLimit(limit)),
       ...(prefix === '' ? [] : [{ handler: 'rewrite', strip_path_prefix: prefix }]),
-      redirect ? redirection(redirect) : proxyToApp(route, prefix, door),
+      redirect ? redirection(redirect) : proxyToApp(route, prefix, shared),
     ];
   };
 }
@@ -125,8 +130,8 @@ const separator = `(${slash}(${dot})?|;[^/]*)`;
 const quoted = (path: string): string => path.replace(/[.+]/g, '\\$&');
 
 /**
- * Returns the path guards of a route, for each host of the `inner` routes: a wildcard also gets requests that match no
- * route there.
+ * Returns the handlers that keep requests within a route's path. `inner`: the protected routes below it. Those of other
+ * hosts get a guard for their host, because a wildcard also gets requests that match no route there.
  */
 function pathGuards({ host, path }: TableRoute, inner: readonly TableRoute[]): object[] {
   const pathsAt = (name: string): string[] => inner.flatMap((other) => (other.host === name ? [other.path] : []));
@@ -140,7 +145,8 @@ function pathGuards({ host, path }: TableRoute, inner: readonly TableRoute[]): o
 
 /**
  * Refuses requests that an app may understand as outside of the prefix, or as below one of the `inner` ones. Caddy
- * matches the decoded and cleaned path, but sends the original one: `/admin/../public` matches `/public`.
+ * matches the decoded and cleaned path, but sends the original one: `/admin/../public` matches `/public`. `verdict`:
+ * the placeholder of Caddy that holds the result.
  */
 function pathGuard(path: string, inner: readonly string[], verdict: string): object[] {
   if (path === '/' && inner.length === 0) return [];
@@ -161,7 +167,7 @@ function pathGuard(path: string, inner: readonly string[], verdict: string): obj
 }
 
 /** Returns Caddy's handlers that refuse clients outside these ranges with 403, also behind trusted proxies. */
-function addressGuard(ranges: string[], { has, trusted }: Door): object[] {
+function addressGuard(ranges: string[], { has, trusted }: SharedSettings): object[] {
   const refusal = answer(403, 'this address may not use the route');
   if (!trusted) return [when([{ not: [{ remote_ip: { ranges } }] }], refusal)];
   if (has('trusted_proxies_strict')) return [when([{ not: [{ client_ip: { ranges } }] }], refusal)];
@@ -209,7 +215,7 @@ function headerOperations(headers: Readonly<Record<string, string>>): object {
 }
 
 /** Returns Caddy's handlers that set a route's response headers, and HSTS for requests over HTTPS. */
-function responseHeaders({ hsts, response_headers: headers }: RouteOptions, { table }: Door): object[] {
+function responseHeaders({ hsts, response_headers: headers }: RouteOptions, { table }: SharedSettings): object[] {
   const setting = (values: Record<string, string>): object => ({
     handler: 'headers',
     response: { ...headerOperations(values), deferred: true },
@@ -235,7 +241,7 @@ function redirection({ keep_path: keepsPath = true, permanent, to }: NonNullable
 const sidecarTransport = { protocol: 'http', dial_timeout: '30s' };
 
 /** Returns Caddy's handler that passes a request to a port of the sidecar. */
-function proxyTo(address: string, { trusted }: Door): object {
+function proxyTo(address: string, { trusted }: SharedSettings): object {
   return {
     handler: 'reverse_proxy',
     upstreams: [{ dial: address }],
@@ -248,7 +254,7 @@ function proxyTo(address: string, { trusted }: Door): object {
  * Returns the handler that lets a request pass if the sidecar accepts its password. Caddy's own `basic_auth` would run
  * bcrypt for all guesses at once (ADR 56).
  */
-function askForPassword({ id, upstream_addr: address }: TableRoute, door: Door): object {
+function askForPassword({ id, upstream_addr: address }: TableRoute, shared: SharedSettings): object {
   const { accountsHeader, method, resultHeader, target } = passwordCheck;
   const on = (result: PasswordResult, handler: object): object => ({
     match: { headers: { [resultHeader]: [result] } },
@@ -256,10 +262,10 @@ function askForPassword({ id, upstream_addr: address }: TableRoute, door: Door):
   });
   const own = { [accountsHeader]: [accountsPlaceholder], [routeHeader]: [id] };
   // Behind several proxies, the sidecar would take the outer one for the visitor.
-  const findsVisitor = door.trusted !== undefined && door.has('trusted_proxies_strict');
+  const findsVisitor = shared.trusted !== undefined && shared.has('trusted_proxies_strict');
   const visitor = findsVisitor ? { 'X-Forwarded-For': ['{http.vars.client_ip}'] } : {};
   return {
-    ...proxyTo(address, door),
+    ...proxyTo(address, shared),
     rewrite: { method, uri: target },
     headers: { request: { set: { ...own, ...visitor }, delete: ['Connection', 'Upgrade'] } },
     handle_response: [
@@ -286,32 +292,35 @@ const headerSigns = "!#$%&'*+.^_`|~".split('');
 function forwardAuth(
   { copy_headers: names = [], path = '/' }: NonNullable<RouteOptions['forward_auth']>,
   address: string,
-  door: Door,
+  shared: SharedSettings,
 ): object[] {
-  const copies = names.map(canonical).flatMap((name, at) => {
+  const copyHandlers = names.map(canonical).flatMap((name, index) => {
     const source = `{http.reverse_proxy.header.${name}}`;
-    const isSet = `{photoncloud.copied.${at}}`;
+    const isSet = `{photoncloud.copied.${index}}`;
     return [
       { handler: 'map', source, destinations: [isSet], mappings: [{ input_regexp: '.', outputs: ['yes'] }] },
       when([{ vars: { [isSet]: ['yes'] } }], { handler: 'headers', request: { set: { [name]: [source] } } }),
     ];
   });
   // Some apps read each sign as `-`, and a header that Connection names would not reach the app.
-  const forged = {
+  const removeForgedHeaders = {
     delete: [...names, ...headerSigns.map((sign) => `*${sign}*`)],
     replace: { Connection: [{ search_regexp: '(?i)^.*?(upgrade|$).*$', replace: '$1' }] },
   };
-  const asked = { 'X-Forwarded-Method': ['{http.request.method}'], 'X-Forwarded-Uri': ['{http.request.uri}'] };
+  const originalRequestHeaders = {
+    'X-Forwarded-Method': ['{http.request.method}'],
+    'X-Forwarded-Uri': ['{http.request.uri}'],
+  };
   const ownHeaders = [routeHeader, stickyHeader, passwordCheck.accountsHeader];
-  const question = {
-    ...proxyTo(address, door),
+  const authRequest = {
+    ...proxyTo(address, shared),
     // Without `?`, the service would get the query of the client.
     rewrite: { method: 'GET', uri: path.includes('?') ? path : `${path}?` },
-    headers: { request: { set: asked, delete: ['Connection', 'Upgrade', ...ownHeaders] } },
+    headers: { request: { set: originalRequestHeaders, delete: ['Connection', 'Upgrade', ...ownHeaders] } },
     // Only a route with a handler continues to the app.
-    handle_response: [{ match: { status_code: [2] }, routes: [{ handle: [{ handler: 'vars' }, ...copies] }] }],
+    handle_response: [{ match: { status_code: [2] }, routes: [{ handle: [{ handler: 'vars' }, ...copyHandlers] }] }],
   };
-  return [...(names.length > 0 ? [{ handler: 'headers', request: forged }] : []), question];
+  return [...(names.length > 0 ? [{ handler: 'headers', request: removeForgedHeaders }] : []), authRequest];
 }
 
 /** The sidecar's codes for a service without a usable instance. */
@@ -330,7 +339,7 @@ const defaultPage =
 export const streamSettings = (hasDelay: boolean): object => (hasDelay ? { stream_close_delay: '3650d' } : {});
 
 /** Returns Caddy's handler that passes a request on towards the app, with the route's headers. */
-function proxyToApp(route: TableRoute, prefix: string, door: Door): object {
+function proxyToApp(route: TableRoute, prefix: string, shared: SharedSettings): object {
   const { request_headers: own = {}, sticky } = route;
   const named = Object.fromEntries(Object.entries(own).map(([name, value]) => [canonical(name), value]));
   const headers = {
@@ -341,17 +350,18 @@ function proxyToApp(route: TableRoute, prefix: string, door: Door): object {
     [stickyHeader]: sticky ? 'cookie' : '',
   };
   return {
-    ...proxyTo(route.upstream_addr, door),
+    ...proxyTo(route.upstream_addr, shared),
     ...(route.grpc && { transport: { ...sidecarTransport, versions: ['h2c', '2'] } }),
     headers: { request: headerOperations(headers) },
-    ...streamSettings(door.has('stream_close_delay')),
-    ...responseHandlers(route, door),
+    ...streamSettings(shared.has('stream_close_delay')),
+    ...responseHandlers(route, shared),
   };
 }
 
+/** Returns the proxy's response handlers: compression, and the page for a service without a usable instance. */
 function responseHandlers(
   { compress = true, unavailable_page: page = defaultPage }: RouteOptions,
-  { has }: Door,
+  { has }: SharedSettings,
 ): object {
   // An older Caddy delays streams. 2.6 also ends a truncated response as a whole one, which browsers then cache.
   const handlers = compress && has('encoder_flush') ? compression() : [];

@@ -57,16 +57,17 @@ function needsOf({ caddy: { mode, table }, nowMs }: Cached): Need[] {
   if (!table || mode === 'off') return [];
   const hosts = loadedHosts(table);
   const { acme, internal_ca: ca } = table.https ?? {};
-  const about = (id: SecretId) => ({ key: actionKey(id), id, reason: 'a route needs it' });
+  const actionFields = (id: SecretId) => ({ key: actionKey(id), id, reason: 'a route needs it' });
   const fetched = (table.secrets ?? []).flatMap((secret): Need[] => {
-    const user = hosts.find((host) => host.secret && secretKey(host.secret) === secretKey(secret));
-    if (user && mode !== 'managed') return [];
-    const id = user ? certificateId(user) : { scope: secret.scope, name: secret.name };
+    const certificateHost = hosts.find((host) => host.secret && secretKey(host.secret) === secretKey(secret));
+    // The agent gives certificates only to a Caddy that it manages.
+    if (certificateHost && mode !== 'managed') return [];
+    const id = certificateHost ? certificateId(certificateHost) : { scope: secret.scope, name: secret.name };
     const action: NodeAction = {
-      ...about(id),
+      ...actionFields(id),
       kind: 'fetch_route_secret',
       secret,
-      ...(user && { rootsPem: acme?.roots_pem ?? '' }),
+      ...(certificateHost && { rootsPem: acme?.roots_pem ?? '' }),
     };
     return [{ id, action, isCurrent: (version) => version === secret.version }];
   });
@@ -82,7 +83,7 @@ function needsOf({ caddy: { mode, table }, nowMs }: Cached): Need[] {
         id,
         isCurrent,
         action: {
-          ...about(id),
+          ...actionFields(id),
           kind: 'issue_route_certificate',
           host: host.host,
           ca,

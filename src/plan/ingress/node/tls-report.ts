@@ -16,7 +16,10 @@ export function issuerName(lines = ''): string {
   return parts.join(' ').replaceAll('\\,', ',').slice(0, 100).toWellFormed();
 }
 
-/** Reads the result of each host's last order from Caddy's log: the CA's reason, or undefined after a success. */
+/**
+ * Reads the result of each host's last ACME order from Caddy's log: the CA's reason for a failure, or undefined after a
+ * success.
+ */
 export function orderResults(log: string): Map<string, string | undefined> {
   const results = new Map<string, string | undefined>();
   for (const line of log.split('\n')) {

@@ -9,7 +9,10 @@ import { unusableCertificates } from './route-secrets.ts';
 
 const maxCertificates = 64;
 
-/** Returns the fields of the report about unusable routes. `hasHttps`: Caddy listens for HTTPS. */
+/**
+ * Returns the fields of a node's report about routes that lack their certificate or their basic auth accounts. It names
+ * at most one route of each service. `hasHttps`: Caddy listens for HTTPS.
+ */
 export function reportUnusable(
   snapshot: NodeSnapshot,
   table: IngressTable,

@@ -145,8 +145,8 @@ export class Peer {
     throw refusal === undefined ? this.#refusal(status, parseLine(text)[0]?.['message']) : this.#unreachable(refusal);
   }
 
-  #refusal(status: number, message: unknown): PhotonError {
-    const reason = typeof message === 'string' ? plainText(message.slice(0, 500)) : 'it gave no reason';
+  #refusal(status: number, peerText: unknown): PhotonError {
+    const reason = typeof peerText === 'string' ? plainText(peerText.slice(0, 500)) : 'it gave no reason';
     return status === 409
       ? new PhotonError('conflict', `${this.name} takes no data: ${reason}`)
       : this.#unreachable(reason);

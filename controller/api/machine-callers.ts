@@ -4,7 +4,7 @@
 import { X509Certificate } from 'node:crypto';
 import type { TLSSocket } from 'node:tls';
 import type { FastifyRequest } from 'fastify';
-import { advise, commandFor } from '#model/core/advice.ts';
+import { commandLine } from '#model/core/advice.ts';
 import { senderOf } from '#model/core/address.ts';
 import { asPhotonError, type ErrorCode, type PhotonError } from '#model/core/errors.ts';
 import { unlessThrown } from '#model/core/unless-thrown.ts';
@@ -173,7 +173,7 @@ export class MachineCallers {
  * read the reason.
  */
 function joinAgain(nodeId: string, reason: string | undefined): object {
-  const next = advise`To have this machine join again: ${commandFor('createToken', { node: nodeId, replace: true })}`;
+  const next = `To have this machine join again: ${commandLine('createToken', { node: nodeId, replace: true })}`;
   const message =
     reason === nodeDeleted
       ? 'an operator deleted this node'

@@ -73,7 +73,7 @@ function printStatus({ clusterId, terminal }: Context, status: ClusterStatus, ta
   const { colour, out } = terminal;
   const metaProblems = {
     invalid: ` has an invalid meta record: ${adviceOn('invalid_meta').text}`,
-    missing: ` has no meta record: ${adviceOn('no_meta').text}`,
+    missing: ' has no meta record',
     unsupported: ' has an unsupported format: this overview may be wrong',
   };
   out(`cluster    ${clusterId}${meta === 'valid' ? ` (${environment})` : paint(metaProblems[meta], 'bad', colour)}\n`);

@@ -217,7 +217,7 @@ test('status shows what keeps instances from being ready; history shows the runn
   await ctl(context, 'status');
   assert.match(
     context.printed.out,
-    /Needs attention:\n.*no_leader.*\n.*\n {2}service\/web: image_missing: web-0 and 1 more: no such image app:2\n {4}do: push the image/,
+    /Needs attention:\n.*no_meta.*\n.*\n.*no_leader.*\n.*\n {2}service\/web: image_missing: web-0 and 1 more: no such image app:2\n {4}do: push the image/,
   );
   await putStatus(context, { ...rollout, state: 'rolled_back' });
   context.printed.out = '';

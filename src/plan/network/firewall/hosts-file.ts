@@ -1,15 +1,23 @@
 // Maintains the lines of an agent in the machine's hosts file. Pure.
 // Guarantees: all other lines stay as they are.
 
-/** Returns a hosts file with these lines between the agent's marks; without lines, the marks are removed too. */
+/**
+ * Returns the hosts file `text` with `lines` between the markers `# BEGIN owner` and `# END owner`. Replaces an
+ * existing block, or else appends one. Without lines, the markers are removed too.
+ */
 export function hostsAfter(text: string, owner: string, lines: readonly string[]): string {
   const begin = `# BEGIN ${owner}`;
   const end = `# END ${owner}`;
   const all = text.split('\n');
-  const from = all.indexOf(begin);
-  const to = from < 0 ? -1 : all.indexOf(end, from);
+  const endIndex = all.includes(begin) ? all.indexOf(end, all.indexOf(begin)) : -1;
   const block = lines.length === 0 ? [] : [begin, ...lines, end];
-  if (to >= 0) return [...all.slice(0, from), ...block, ...all.slice(to + 1)].join('\n');
+  if (endIndex >= 0) {
+    // An earlier marker has lost its end, so the lines after it may be the operator's.
+    const beginIndex = all.lastIndexOf(begin, endIndex);
+    return all.toSpliced(beginIndex, endIndex + 1 - beginIndex, ...block).join('\n');
+  }
   if (block.length === 0) return text;
-  return `${text === '' || text.endsWith('\n') ? text : `${text}\n`}${block.join('\n')}\n`;
+
+  const terminatedText = text === '' || text.endsWith('\n') ? text : `${text}\n`;
+  return `${terminatedText}${block.join('\n')}\n`;
 }

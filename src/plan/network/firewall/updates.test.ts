@@ -566,6 +566,10 @@ test('names are in the hosts file only while the operator wants them there, and 
   assert.equal(after(named, true), named);
   assert.equal(after(`${named}10.0.0.1 more\n`, false), `${own}10.0.0.1 more\n`);
   assert.equal(after(own, false), own);
+
+  // An editor may have lost the end marker. The lines after the first marker are then no longer known to be ours.
+  const unterminated = `${named.replace(/# END .*\n/, '')}10.0.0.1 more\n`;
+  assert.equal(after(after(unterminated, true), false), unterminated);
 });
 
 test('a container on the host network gets no bridge, and starts only after the rules have its cgroup', () => {

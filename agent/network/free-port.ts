@@ -10,21 +10,22 @@ import { listenProblem } from '#platform/net/listen.ts';
 import { boundPorts, processWithSocket } from '#platform/system/procfs.ts';
 
 /**
- * Throws `port_taken` if the port is in use, with the program if known. Returns any other reason why the agent can't
- * listen there.
+ * Tests a port by binding it, and returns undefined if it is free. Throws `port_taken` if it is in use, naming the
+ * process if known. Any other error of the bind is returned, not thrown.
  */
 export async function checkPortFree(desired: MachinePort): Promise<Error | undefined> {
   const { addr, port, protocol } = desired;
   const problem = await listenProblem(addr, port, protocol);
   if (!problem) return undefined;
-  const socket = boundPorts(protocol).find((port) =>
-    isSamePort(desired, { addr: normalizedIp(port.address) ?? port.address, port: port.port, protocol }),
+  const socket = boundPorts(protocol).find((bound) =>
+    isSamePort(desired, { addr: normalizedIp(bound.address) ?? bound.address, port: bound.port, protocol }),
   );
-  // An agent that is not root can't bind a port below 1024, and has only the table.
+  // An agent that is not root can't bind a port below 1024, so only the kernel's socket table shows its use.
   if (!socket && problem.code !== 'EADDRINUSE') return problem;
-  const user = socket && processWithSocket(socket.inode);
+
+  const owner = socket && processWithSocket(socket.inode);
   const facts = { address: hostPort(socket?.address ?? addr, port), port };
-  const name = user ? `${user.title} (pid ${user.pid})` : 'another process';
+  const name = owner ? `${owner.title} (pid ${owner.pid})` : 'another process';
   throw new PhotonError('port_taken', `${facts.address}${protocol === 'udp' ? '/udp' : ''} is in use by ${name}`, {
     facts,
     next: nextStep('port_taken', {}, facts),

@@ -25,19 +25,20 @@ export function machineAddresses(): string[] {
 }
 
 /**
- * Returns the lookup of these ports. `table`: the routes of this node, if it serves any. `own` returns the addresses of
- * this machine.
+ * Returns a lookup from a port to the name of the cluster's component that reserves it on this machine, such as 'the
+ * store' or 'Caddy'. `table`: the ingress routes of this node, if it serves any. `localAddresses` returns the addresses
+ * of this machine; it is slow, and called only if needed.
  */
 export function ownPortsOf(
   { agent_api: api, caddy, cluster, health, mesh }: AgentConfig,
   { controllers, storeEndpoints, wireguard }: Pick<AgentInterfaces, 'controllers' | 'storeEndpoints' | 'wireguard'>,
   table: IngressTable | undefined,
-  own: () => readonly string[],
+  localAddresses: () => readonly string[],
 ): NonNullable<NodeSnapshot['ownPorts']> {
-  const isHere = (url: string): boolean => mayLeadTo(own, url);
+  const isHere = (url: string): boolean => mayLeadTo(localAddresses, url);
   const apis = (controllers?.apis() ?? []).filter(isHere);
   const members = storeEndpoints?.() ?? cluster.endpoints;
-  const addresses = {
+  const addressesByComponent = {
     'the store': members
       .filter(isHere)
       .flatMap((member) => (members.length > 1 ? [member, `:${installPorts.storePeers}`] : [member])),
@@ -48,16 +49,16 @@ export function ownPortsOf(
     Caddy: table && caddy.mode !== 'off' ? [caddy.admin, ...caddyAddressesOf(table, caddy)] : [],
   };
   const portsIn = (address: string): number[] => /:(\d+)\/?$/.exec(address)?.slice(1).map(Number) ?? [];
-  const named = Object.entries(addresses).flatMap(([name, all]) =>
-    all.flatMap(portsIn).map((port) => [port, name] as const),
+  const ownerEntries = Object.entries(addressesByComponent).flatMap(([name, addresses]) =>
+    addresses.flatMap(portsIn).map((port) => [port, name] as const),
   );
-  const owners = new Map(named);
+  const owners = new Map(ownerEntries);
   const get = (port: number): string | undefined => owners.get(port) ?? (isNamesPort(port) ? 'the sidecar' : undefined);
   return { get, has: (port) => get(port) !== undefined };
 }
 
-/** Checks whether a URL may lead to this machine, as any host name may. */
-function mayLeadTo(own: () => readonly string[], url: string): boolean {
+/** Checks whether a URL may point to this machine. Host names are not resolved, so each of them counts. */
+function mayLeadTo(localAddresses: () => readonly string[], url: string): boolean {
   const host = URL.parse(url)?.hostname.replace(/^\[|\]$/g, '') ?? '';
-  return isIP(host) === 0 || host.startsWith('127.') || own().includes(host);
+  return isIP(host) === 0 || host.startsWith('127.') || localAddresses().includes(host);
 }

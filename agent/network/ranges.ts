@@ -8,7 +8,7 @@ import type { Subnet } from '#plan/core/subnet.ts';
 import { containerRangesOf } from '#plan/network/addresses/routed-containers.ts';
 
 /** From the first assignment that needs a bridge. No record says that the cluster's ranges are used up. */
-const patienceMs = 5000;
+const rangeTimeoutMs = 5000;
 
 type Interfaces = Pick<AgentInterfaces, 'addresses' | 'clock' | 'wireguard'>;
 
@@ -17,39 +17,45 @@ export class NodeRanges {
   readonly #config: AgentConfig;
   /** Resolves when the node has its range, or has waited for it once. */
   readonly #settled = Promise.withResolvers<void>();
-  #own: string | undefined;
-  /** Each full pass forgets them. */
-  #networks: readonly Subnet[] | undefined;
+  #nodeRange: string | undefined;
+  /** Cached until the next full pass. */
+  #machineNetworks: readonly Subnet[] | undefined;
 
   constructor(interfaces: Interfaces, config: AgentConfig) {
     this.#interfaces = interfaces;
     this.#config = config;
   }
 
-  /** Returns the last known ranges. */
+  /**
+   * Returns the address ranges of the nodes' containers from the last known records, and remembers this node's range
+   * for `forNewBridge`. A `full` pass lists the machine's networks again instead of using the cache.
+   */
   async observe({ desired: { ranges: records = [] } }: StoreReading, full: boolean): Promise<ContainerRanges> {
     const { addresses, wireguard } = this.#interfaces;
     const nodeId = this.#config.node.node_id;
     const pool = this.#config.docker.network_pool;
-    if (full) this.#networks = undefined;
-    if (records.some(({ node_id: id }) => id !== nodeId)) this.#networks ??= await addresses.networks?.();
+    if (full) this.#machineNetworks = undefined;
+    if (records.some(({ node_id: id }) => id !== nodeId)) this.#machineNetworks ??= await addresses.networks?.();
     const ranges = containerRangesOf({
       records,
       nodeId,
       pool,
-      networks: this.#networks ?? [],
+      networks: this.#machineNetworks ?? [],
       direct: wireguard?.directRanges(),
     });
-    this.#own = ranges.own;
+    this.#nodeRange = ranges.own;
     if ((ranges.own ?? pool) !== undefined) this.#settled.resolve();
     return ranges;
   }
 
-  /** Returns the range for a new bridge; undefined if it belongs into the pool. */
+  /**
+   * Returns the range from which a new bridge gets its subnet; undefined if it is to use the local pool. While this
+   * node has neither a range nor a configured pool, it waits for the range, but only once and for `rangeTimeoutMs`.
+   */
   async forNewBridge(): Promise<string | undefined> {
-    const timer = this.#interfaces.clock.after(patienceMs, () => this.#settled.resolve());
+    const timer = this.#interfaces.clock.after(rangeTimeoutMs, () => this.#settled.resolve());
     await this.#settled.promise;
     timer.cancel();
-    return this.#own;
+    return this.#nodeRange;
   }
 }

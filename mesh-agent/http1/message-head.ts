@@ -38,20 +38,20 @@ const methods = new Set(METHODS);
 const requestLine =
   /^([A-Z-]{1,32}) ((?:\/|[A-Za-z][A-Za-z0-9+.-]*:\/\/)[\x21-\x7e\x80-\xff]*|\*|[^\s/]+:[0-9]{1,5}) HTTP\/([0-9])\.([0-9])\r\n/;
 const statusLine = /^HTTP\/1\.([01]) ([1-9][0-9]{2}(?: [^\r\n]*)?)\r\n/;
-const length = /^[0-9]{1,15}$/;
+const validLength = /^[0-9]{1,15}$/;
 
 /** Parses the head of a request. `text` is the head up to its empty line, each line with CR LF. Throws BadMessage. */
 export function readRequestHead(text: string): RequestHead {
   const line = requestLine.exec(text);
   if (!line) throw new BadMessage('invalid HTTP/1 request');
-  const [{ length: at }, method = '', target = ''] = line;
+  const [{ length: fieldsStart }, method = '', target = ''] = line;
   if (!methods.has(method)) throw new BadMessage(`unknown method ${method}`);
   if (line[3] !== '1' || (line[4] !== '0' && line[4] !== '1'))
     throw new BadMessage(`HTTP/${line[3]}.${line[4]} is not supported`);
   if (isAuthority(target) !== (method === 'CONNECT'))
     throw new BadMessage('the request target does not fit the method');
   const minor = line[4] === '1' ? 1 : 0;
-  const fields = new Fields(text, at);
+  const fields = new Fields(text, fieldsStart);
   const hosts = fields.count('host');
   if (hosts > 1) throw new BadMessage('duplicate host field');
   if (hosts === 0 && minor === 1) throw new BadMessage('the host field is missing');
@@ -65,7 +65,10 @@ export function readRequestHead(text: string): RequestHead {
   return { method, target, minor, fields, stated, body, keepAlive: keepsAlive(connection, minor), upgrade };
 }
 
-/** Returns the head to send. `lines`: its fields with CR LF, except those of framing and upgrade. */
+/**
+ * Serializes the head of a request for the upstream, and adds the framing and upgrade fields itself. `lines`: all other
+ * fields, each with CR LF.
+ */
 export function writeRequestHead({ method, upgrade, stated }: RequestHead, target: string, lines: string): string {
   const upgraded = upgrade === undefined ? '' : `connection: upgrade\r\nupgrade: ${upgrade}\r\n`;
   return `${method} ${target} HTTP/1.1\r\n${lines}${framingField(stated)}${upgraded}\r\n`;
@@ -90,7 +93,10 @@ export function readAnswerHead(text: string, method: string): AnswerHead {
   return { status, statusText, minor, fields, stated: unframed ? undefined : stated, body, keepAlive };
 }
 
-/** Returns the head to send. `lines`: further fields with CR LF. */
+/**
+ * Serializes the head of a response for the client, without the `dropped` fields, and adds the framing field itself.
+ * `lines`: further fields, each with CR LF.
+ */
 export function writeAnswerHead({ statusText, fields, stated }: AnswerHead, dropped: Dropped, lines = ''): string {
   return `HTTP/1.1 ${statusText}\r\n${fields.passed(dropped)}${framingField(stated)}${lines}\r\n`;
 }
@@ -100,12 +106,15 @@ function framingField(framing: Head['stated']): string {
   return framing === 'chunked' ? 'transfer-encoding: chunked\r\n' : `content-length: ${framing}\r\n`;
 }
 
-/** Returns the length of a body, or `chunked`, as its fields state it. Throws BadMessage if they are ambiguous. */
+/**
+ * Returns the length of a body, or `chunked`, as its fields state it; undefined if they state neither. Throws
+ * BadMessage if they are ambiguous. `minor`: the x of HTTP/1.x.
+ */
 function statedFraming(fields: Fields, minor: 0 | 1): Head['stated'] {
   const coding = fields.get('transfer-encoding');
   const size = fields.get('content-length');
   if (coding === undefined) {
-    if (size !== undefined && !length.test(size))
+    if (size !== undefined && !validLength.test(size))
       throw new BadMessage('content-length is not a number, or is duplicate');
     return size === undefined ? undefined : Number(size);
   }
@@ -115,6 +124,7 @@ function statedFraming(fields: Fields, minor: 0 | 1): Head['stated'] {
   return 'chunked';
 }
 
+/** Checks by the `connection` field whether the connection stays open: by default in HTTP/1.1, on request in 1.0. */
 function keepsAlive(connection: string | undefined, minor: 0 | 1): boolean {
   if (connection === undefined) return minor === 1;
   const options = tokensOf(connection);

@@ -4,7 +4,10 @@
 import { BadMessage, Fields, noFields } from './headers.ts';
 import type { Framing } from './message-head.ts';
 
-/** What follows a head: chunks of which only the payload is passed on, another head, or nothing. */
+/**
+ * What follows a head, apart from a body that is passed on as it is. `payload`: a chunked body whose chunk framing is
+ * removed. `again`: another head, as after a 1xx response. `over`: nothing.
+ */
 export type Followed = 'payload' | 'again' | 'over';
 
 export interface MessageSink {
@@ -28,9 +31,9 @@ export class MessageReader {
   readonly #sink: MessageSink;
   readonly #maxHead: number;
   /** The first part of an incomplete head. */
-  #held: Buffer | undefined;
+  #partialHead: Buffer | undefined;
   #framing: Framing | 'head' | 'payload' | 'over' = 'head';
-  #left = 0;
+  #bodyBytesLeft = 0;
   #chunks: ChunkScanner | undefined;
 
   constructor(sink: MessageSink, maxHeadBytes: number) {
@@ -40,7 +43,7 @@ export class MessageReader {
 
   /** Checks whether a part of a head has arrived. */
   get begun(): boolean {
-    return this.#held !== undefined;
+    return this.#partialHead !== undefined;
   }
 
   /** Checks whether the message ends with the connection. */
@@ -60,14 +63,18 @@ export class MessageReader {
     return rest && this.#readBody(rest);
   }
 
-  /** Collects bytes until a head is complete, hands that to the sink, and returns the bytes after it. */
-  #readHead(came: Buffer): Buffer | undefined {
-    let bytes = came;
+  /**
+   * Collects bytes until a head is complete, hands that to the sink, and returns the bytes after it; undefined while it
+   * is incomplete. If the sink returns 'again', as for a 1xx response, the next head is read too.
+   */
+  #readHead(received: Buffer): Buffer | undefined {
+    let bytes = received;
     let scanned = 0;
-    if (this.#held) {
-      scanned = Math.max(0, this.#held.length - 3);
-      bytes = Buffer.concat([this.#held, came]);
-      this.#held = undefined;
+    if (this.#partialHead) {
+      // The four bytes that end a head may be split between two reads.
+      scanned = Math.max(0, this.#partialHead.length - 3);
+      bytes = Buffer.concat([this.#partialHead, received]);
+      this.#partialHead = undefined;
     }
     for (;;) {
       // A client may send an empty line after a body (RFC 9112 §2.2).
@@ -81,27 +88,29 @@ export class MessageReader {
       if (end < 0) {
         // A client that ends lines with LF alone may never send the empty line that is expected.
         if (hasBareLf(bytes, scanned)) throw new BadMessage('a header line does not end with CR LF');
-        if (bytes.length > 0) this.#held = bytes;
+        if (bytes.length > 0) this.#partialHead = bytes;
         return undefined;
       }
       const framing = this.#sink.head(bytes.toString('latin1', 0, end + 2));
       bytes = bytes.subarray(end + 4);
       scanned = 0;
       if (framing === 'again') continue;
-      this.#begin(framing);
+      this.#beginBody(framing);
       return bytes;
     }
   }
 
-  #begin(framing: Framing | 'payload' | 'over'): void {
+  /** Prepares to read a body with this framing. A number is its length in bytes; 0 completes the message at once. */
+  #beginBody(framing: Framing | 'payload' | 'over'): void {
     this.#framing = framing;
     if (framing === 'chunked' || framing === 'payload') this.#chunks = new ChunkScanner();
     else if (typeof framing === 'number') {
-      this.#left = framing;
+      this.#bodyBytesLeft = framing;
       if (framing === 0) this.#finish(noFields);
     }
   }
 
+  /** Completes the message and notifies the sink. Throws BadMessage if a trailer is a framing field. */
   #finish(trailers: Fields): void {
     // Another parser could use it to find the end of the message.
     if (framing.some((name) => trailers.count(name) > 0))
@@ -111,6 +120,7 @@ export class MessageReader {
     this.#sink.end(trailers);
   }
 
+  /** Passes the bytes of the body to the sink, and returns those after the message; undefined if there are none. */
   #readBody(bytes: Buffer): Buffer | undefined {
     if (bytes.length === 0) return undefined;
     if (this.#framing === 'over') return bytes;
@@ -121,24 +131,29 @@ export class MessageReader {
     return this.#chunks ? this.#readChunks(bytes, this.#chunks) : this.#readSized(bytes);
   }
 
+  /** Passes on a part of a body of known length. At its end, returns the bytes after it, if there are any. */
   #readSized(bytes: Buffer): Buffer | undefined {
-    const count = Math.min(this.#left, bytes.length);
-    this.#left -= count;
+    const count = Math.min(this.#bodyBytesLeft, bytes.length);
+    this.#bodyBytesLeft -= count;
     this.#sink.body(count === bytes.length ? bytes : bytes.subarray(0, count));
-    if (this.#left > 0) return undefined;
+    if (this.#bodyBytesLeft > 0) return undefined;
     this.#finish(noFields);
     return count === bytes.length ? undefined : bytes.subarray(count);
   }
 
-  /** Passes on a part of a chunked body. At its end, returns the bytes after it, if there are any. */
+  /**
+   * Passes on a part of a chunked body: with its chunk framing, or only the data if the framing is 'payload'. At the
+   * body's end, returns the bytes after it, if there are any.
+   */
   #readChunks(bytes: Buffer, chunks: ChunkScanner): Buffer | undefined {
-    const payload = this.#framing === 'payload' ? (part: Buffer) => this.#sink.body(part) : undefined;
-    const passed = chunks.scan(bytes, payload);
-    if (passed > 0 && !payload) this.#sink.body(passed === bytes.length ? bytes : bytes.subarray(0, passed));
+    const onPayload = this.#framing === 'payload' ? (part: Buffer) => this.#sink.body(part) : undefined;
+    const scanned = chunks.scan(bytes, onPayload);
+    if (scanned > 0 && !onPayload) this.#sink.body(scanned === bytes.length ? bytes : bytes.subarray(0, scanned));
     if (chunks.trailers === undefined) return undefined;
-    const at = chunks.at;
+
+    const bodyEnd = chunks.at;
     this.#finish(chunks.trailers === '' ? noFields : new Fields(chunks.trailers, 0));
-    return at === bytes.length ? undefined : bytes.subarray(at);
+    return bodyEnd === bytes.length ? undefined : bytes.subarray(bodyEnd);
   }
 }
 
@@ -159,17 +174,19 @@ export class ChunkScanner {
   /** Number of digits of the size so far. */
   #digits = 0;
   #extension = '';
-  #trailer = '';
+  #partialTrailers = '';
 
   /**
-   * Returns how many of the bytes belong to chunks, including the line of the last one. The trailer section follows.
+   * Scans the next bytes of a chunked body, and returns how many of them belong to chunks, including the size line of
+   * the last one. The trailers that follow are not counted, but collected in `trailers`. `onPayload` gets the data of
+   * the chunks without their framing.
    */
-  scan(bytes: Buffer, payload?: (bytes: Buffer) => void): number {
+  scan(bytes: Buffer, onPayload?: (bytes: Buffer) => void): number {
     let at = 0;
     while (at < bytes.length) {
       if (this.#state === 'data') {
         const end = Math.min(bytes.length, at + this.#size);
-        payload?.(bytes.subarray(at, end));
+        onPayload?.(bytes.subarray(at, end));
         this.#size -= end - at;
         at = end;
         if (this.#size === 0) this.#state = 'data_cr';
@@ -231,27 +248,34 @@ export class ChunkScanner {
     if (byte !== expected) throw new BadMessage('a chunk does not end after its size');
   }
 
-  /** Collects the trailers of a chunked body up to their empty line, which may arrive in a later call. */
+  /**
+   * Collects the trailers of a chunked body up to their empty line, which may arrive in a later call. Sets `trailers`
+   * once they are complete, and `at` to the position in `bytes` up to which it has consumed them.
+   */
   #readTrailers(bytes: Buffer, from: number): void {
-    const before = this.#trailer.length;
-    const text = this.#trailer + bytes.toString('latin1', from, Math.min(bytes.length, from + maxTrailers));
-    const lines = text.startsWith('\r\n') ? 0 : text.indexOf('\r\n\r\n') + 2;
-    // Not found: the empty line has not arrived yet.
-    if (lines === 1) {
+    const bufferedLength = this.#partialTrailers.length;
+    const text = this.#partialTrailers + bytes.toString('latin1', from, Math.min(bytes.length, from + maxTrailers));
+    const hasNoTrailers = text.startsWith('\r\n');
+    const terminatorAt = hasNoTrailers ? 0 : text.indexOf('\r\n\r\n');
+    if (terminatorAt < 0) {
       if (text.length >= maxTrailers) throw new BadMessage('the trailers are too large', true);
-      this.#trailer = text;
+      this.#partialTrailers = text;
       this.at = bytes.length;
       return;
     }
-    this.trailers = text.slice(0, lines);
-    this.at = from + lines + 2 - before;
+
+    // The trailers include the CR LF of their last line, but not the empty line.
+    const trailersLength = hasNoTrailers ? 0 : terminatorAt + 2;
+    this.trailers = text.slice(0, trailersLength);
+    this.at = from + trailersLength + 2 - bufferedLength;
   }
 }
 
 const maxTrailers = 16_384;
 
+/** Returns the value of an ASCII hex digit, or -1 for any other byte. */
 function hexOf(byte: number): number {
   if (byte >= 0x30 && byte <= 0x39) return byte - 0x30;
-  const letter = byte | 0x20;
-  return letter >= 0x61 && letter <= 0x66 ? letter - 0x57 : -1;
+  const lowerCase = byte | 0x20;
+  return lowerCase >= 0x61 && lowerCase <= 0x66 ? lowerCase - 0x57 : -1;
 }

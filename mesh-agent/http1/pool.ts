@@ -29,14 +29,14 @@ export class Pool {
   }
 
   /**
-   * Takes an idle connection, if any. Checks its age, as the timer may be late on a busy machine while the upstream's
-   * is not.
+   * Takes the most recently used idle connection, if any, and closes broken or expired ones on the way. It checks the
+   * age itself, as the pool's timer may be late on a busy machine while the upstream's is not.
    */
   take(): Upstream | undefined {
-    const before = this.#options.clock.monotonic() - this.#options.idleMs;
+    const expiryCutoff = this.#options.clock.monotonic() - this.#options.idleMs;
     for (;;) {
       const found = this.#idle.at(-1);
-      const isGood = found === undefined || (found.isUsable && found.idleSince > before);
+      const isGood = found === undefined || (found.isUsable && found.idleSince > expiryCutoff);
       this.#idle.pop();
       if (isGood) return found;
       found.stream.destroy();
@@ -54,6 +54,10 @@ export class Pool {
     }
   }
 
+  /**
+   * Returns a connection to the pool after its request. Closes it instead if it is broken, or the pool is full or
+   * retired.
+   */
   put(upstream: Upstream): void {
     upstream.release();
     if (this.#retired || !upstream.isUsable || this.#idle.length >= maxIdle) {
@@ -62,7 +66,7 @@ export class Pool {
     }
     upstream.idleSince = this.#options.clock.monotonic();
     this.#idle.push(upstream);
-    this.#sweep ??= this.#options.clock.after(this.#options.idleMs, this.#closeOld);
+    this.#sweep ??= this.#options.clock.after(this.#options.idleMs, this.#closeExpired);
   }
 
   /** Closes idle connections, after a broken one or when the endpoint is no longer used. */
@@ -81,11 +85,12 @@ export class Pool {
     this.dropIdle();
   }
 
-  #closeOld = contain('http1_pool', this, (): void => {
+  /** Closes the connections that have been idle for `idleMs`, and sets the timer for the next one to expire. */
+  #closeExpired = contain('http1_pool', this, (): void => {
     const { clock, idleMs } = this.#options;
-    const before = clock.monotonic() - idleMs;
-    while (this.#idle[0] && this.#idle[0].idleSince <= before) this.#idle.shift()?.stream.destroy();
+    const expiryCutoff = clock.monotonic() - idleMs;
+    while (this.#idle[0] && this.#idle[0].idleSince <= expiryCutoff) this.#idle.shift()?.stream.destroy();
     const [oldest] = this.#idle;
-    this.#sweep = oldest && clock.after(Math.max(1, oldest.idleSince - before), this.#closeOld);
+    this.#sweep = oldest && clock.after(Math.max(1, oldest.idleSince - expiryCutoff), this.#closeExpired);
   });
 }

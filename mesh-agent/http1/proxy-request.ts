@@ -66,6 +66,9 @@ export type ExchangeResult =
   /** The response had begun, and the client has seen it break. */
   | { end: 'cut'; by: 'client' | 'upstream'; headMs: number | undefined };
 
+/**
+ * Forwards one HTTP/1 request over a pooled connection, streams the response to the client, and returns the outcome.
+ */
 export function exchange(options: ExchangeOptions): Promise<ExchangeResult> {
   return new Promise((resolve) => new Exchange(options, resolve).start());
 }
@@ -78,16 +81,16 @@ class Exchange implements RequestUser, AnswerUser {
   readonly #options: ExchangeOptions;
   readonly #resolve: (result: ExchangeResult) => void;
   #upstream: Upstream | undefined;
-  #waitsSince = 0;
+  #waitStartedAtMs = 0;
   #headMs: number | undefined;
   #answer: AnswerHead | undefined;
-  #code: string | undefined;
+  #failureCode: string | undefined;
   #answerFraming: Framing | Followed = 0;
   /** Whether the client's connection stays open after this response. */
-  #keep = false;
+  #keepsClientOpen = false;
   #timedOut = false;
   /** Whether parts of the response wait for the end of this turn of the event loop. */
-  #isGathering = false;
+  #isFlushScheduled = false;
   #done = false;
 
   constructor(options: ExchangeOptions, resolve: (result: ExchangeResult) => void) {
@@ -99,6 +102,7 @@ class Exchange implements RequestUser, AnswerUser {
     this.#begin().catch((thrown: unknown) => endOwner('http1_request', this, thrown));
   }
 
+  /** Takes an idle upstream connection or opens a new one, and sends the request on it. */
   async #begin(): Promise<void> {
     const { downstream, pool } = this.#options;
     // The client may have disconnected while the target was looked up, and will not report it again.
@@ -120,16 +124,21 @@ class Exchange implements RequestUser, AnswerUser {
     this.#upstream?.outbox.bytes(bytes, freeable(bytes));
   }
 
+  /** Ends the request's body, with its trailers if it is chunked, and starts the timeout for the response. */
   requestEnd(trailers: Fields): void {
     if (this.#options.request.body === 'chunked')
       this.#upstream?.outbox.text(`${passedTrailers(trailers, ownInRequests)}\r\n`);
-    this.#await();
+    this.#startHeadTimeout();
   }
 
+  /**
+   * Writes the buffered part of the request to the upstream. On backpressure, it pauses the client and starts the
+   * timeout, so that an upstream that never reads fails the request.
+   */
   requestFlush(): void {
     if (!this.#upstream || this.#upstream.flush()) return;
     this.#options.downstream.pause();
-    this.#await();
+    this.#startHeadTimeout();
     this.#countUnread();
   }
 
@@ -138,6 +147,7 @@ class Exchange implements RequestUser, AnswerUser {
     this.#countUnread();
   }
 
+  /** Resumes the client after backpressure. The timeout stops if the rest of the request is still to come. */
   upstreamDrained(): void {
     const { downstream } = this.#options;
     if (!downstream.requestIsWhole) this.#upstream?.alarm.clear();
@@ -151,28 +161,34 @@ class Exchange implements RequestUser, AnswerUser {
     this.#finish({ end: 'cut', by: 'client', headMs: this.#headMs });
   }
 
-  /** Forwards the head of a response to the client, and returns how its body is framed. */
+  /**
+   * Forwards the head of a response to the client, and returns how the parser must read on: the body's framing,
+   * 'payload' to remove the chunk framing for an HTTP/1.0 client, 'again' after a 1xx response, or 'over' to stop. A
+   * mesh agent's failure response that leads to a retry is not forwarded.
+   */
   answerHead(text: string): Framing | Followed {
     const { downstream, request, addToAnswer = '', dropFromAnswer, closeAfter } = this.#options;
     const answer = readAnswerHead(text, request.method);
     const { status, fields } = answer;
-    if (status === switching) return this.#switch(answer);
-    if (status < 200) return this.#inform(answer);
-    this.#gotHead();
-    // The code of an app says nothing about the mesh.
-    this.#code = dropFromAnswer.has(errorHeader) ? undefined : fields.get(errorHeader);
-    const withheld = this.#code === undefined ? undefined : this.#withheld(this.#code);
-    if (withheld) {
+    if (status === switching) return this.#forwardUpgrade(answer);
+    if (status < 200) return this.#forwardInformational(answer);
+    this.#noteHeadReceived();
+
+    // The error header is dropped from an app's responses: only a mesh agent may report a failure with it.
+    this.#failureCode = dropFromAnswer.has(errorHeader) ? undefined : fields.get(errorHeader);
+    const retryResult = this.#failureCode === undefined ? undefined : this.#retryResultFor(this.#failureCode);
+    if (retryResult) {
       this.#upstream?.reset();
-      this.#finish(withheld);
+      this.#finish(retryResult);
       return 'over';
     }
+
     this.#answer = answer;
     const unchunk = answer.body === 'chunked' && request.minor === 0;
     this.#answerFraming = unchunk ? 'payload' : answer.body;
     // A response that ends with its connection is forwarded as such: with new framing, a truncated one would look
     // complete.
-    this.#keep = downstream.keepsAlive && answer.body !== 'close' && !unchunk && !closeAfter();
+    this.#keepsClientOpen = downstream.keepsAlive && answer.body !== 'close' && !unchunk && !closeAfter();
     const sent = unchunk ? { ...answer, stated: undefined } : answer;
     const dropped = unchunk ? new Set([...dropFromAnswer, 'trailer']) : dropFromAnswer;
     downstream.outbox.text(writeAnswerHead(sent, dropped, addToAnswer + this.#connectionField()));
@@ -180,9 +196,10 @@ class Exchange implements RequestUser, AnswerUser {
   }
 
   /** Returns the result if a response with this failure code leads to a retry, so that the client must not see it. */
-  #withheld(code: string): ExchangeResult | undefined {
+  #retryResultFor(code: string): ExchangeResult | undefined {
     const { mayMove, unsentBy } = this.#options;
-    if (code === 'upstream_failed' && mayMove?.(false))
+    const isSilent = false;
+    if (code === 'upstream_failed' && mayMove?.(isSilent))
       return { end: 'unanswered', error: new Error('its app sent no valid response'), reused: false, timedOut: false };
     const error = unsentBy?.(code);
     return error && { end: 'unsent', error };
@@ -192,7 +209,10 @@ class Exchange implements RequestUser, AnswerUser {
     this.#options.downstream.outbox.bytes(bytes, spent);
   }
 
-  /** Ends the request last, so that an exception before still ends it. */
+  /**
+   * Completes the response to the client, and returns the upstream connection to the pool if it can be reused. The
+   * exchange is marked as done last, so that `destroy` still cleans up after an exception in an earlier step.
+   */
   answerEnd(trailers: Fields): void {
     const { downstream, pool, dropFromAnswer } = this.#options;
     const upstream = this.#upstream;
@@ -207,10 +227,15 @@ class Exchange implements RequestUser, AnswerUser {
       upstream.release();
       upstream.stream.destroy();
     }
-    downstream.finish(this.#keep);
-    this.#finish({ end: 'answered', status: answer.status, headMs: this.#headMs ?? 0, code: this.#code });
+    downstream.finish(this.#keepsClientOpen);
+    this.#finish({ end: 'answered', status: answer.status, headMs: this.#headMs ?? 0, code: this.#failureCode });
   }
 
+  /**
+   * Writes the buffered part of the response to the client, and pauses the upstream on backpressure. If more data may
+   * follow in this turn of the event loop (`mayContinue`), a small write is deferred to join them. After status 101, it
+   * splices the two connections instead.
+   */
   answerFlush(mayContinue = false): void {
     if (this.#answer?.status === switching) return this.#splice(this.#answer.status);
     if (this.#done) return;
@@ -222,11 +247,12 @@ class Exchange implements RequestUser, AnswerUser {
     this.#countUnread();
   }
 
+  /** Schedules one flush of the response for the end of this turn of the event loop. */
   #flushSoon(): void {
-    if (this.#isGathering) return;
-    this.#isGathering = true;
+    if (this.#isFlushScheduled) return;
+    this.#isFlushScheduled = true;
     const flush = (): void => {
-      this.#isGathering = false;
+      this.#isFlushScheduled = false;
       // After a switch the streams are spliced. A second splice would write each read again, from freed memory.
       if (this.#answer?.status !== switching) this.answerFlush();
     };
@@ -237,6 +263,7 @@ class Exchange implements RequestUser, AnswerUser {
     if (this.#upstream) this.#options.downstream.countUnread(this.#upstream.stream);
   }
 
+  /** Fails the request because the head of the response has timed out. */
   answerLate(): void {
     this.#timedOut = true;
     this.#upstream?.reset();
@@ -245,7 +272,8 @@ class Exchange implements RequestUser, AnswerUser {
 
   /** Ends the attempt on an endpoint that does not respond, if the request may move to another one. */
   endpointSilent(): void {
-    if (!this.#options.mayMove?.(true)) return;
+    const isSilent = true;
+    if (!this.#options.mayMove?.(isSilent)) return;
     this.#upstream?.reset();
     this.#options.downstream.use(undefined);
     this.#finish({
@@ -258,15 +286,17 @@ class Exchange implements RequestUser, AnswerUser {
   }
 
   /**
-   * Handles a connection that ends before the response is complete: it cuts the client off, repeats the request, or
-   * reports no response.
+   * Handles an upstream connection that fails before the response is complete. If the head has arrived, the client's
+   * connection is reset, so that it sees the truncation. If a pooled connection turns out to have been closed already,
+   * an idempotent request is sent again. Otherwise the result is `unanswered`, and the caller decides about a retry.
    */
   answerLost(error: Error): void {
     if (this.#done) return;
     const { downstream, pool, request } = this.#options;
-    if (this.#headMs !== undefined) {
-      // Caddy repeats a request whose connection ends before the first byte of a response.
-      if (error instanceof BadMessage || this.#isGathering) downstream.outbox.flush();
+    const hasHeadArrived = this.#headMs !== undefined;
+    if (hasHeadArrived) {
+      // Send what is buffered: Caddy repeats a request whose connection ends before the first byte of a response.
+      if (error instanceof BadMessage || this.#isFlushScheduled) downstream.outbox.flush();
       resetStream(downstream.stream);
       this.#finish({ end: 'cut', by: 'upstream', headMs: this.#headMs });
       return;
@@ -282,6 +312,7 @@ class Exchange implements RequestUser, AnswerUser {
     this.#finish({ end: 'unanswered', error, reused, timedOut: this.#timedOut });
   }
 
+  /** Opens an upstream connection. If that fails, it ends the exchange as `unsent` and returns undefined. */
   async #connect(): Promise<Upstream | undefined> {
     try {
       return await this.#options.pool.connect();
@@ -301,32 +332,37 @@ class Exchange implements RequestUser, AnswerUser {
       return this.#finish({ end: 'unsent', error: new Error('the connection closed before it was used') });
     upstream.use(this);
     this.#options.silence?.sent(this);
-    this.#waitsSince = this.#options.clock.monotonic();
+    this.#waitStartedAtMs = this.#options.clock.monotonic();
     upstream.outbox.text(head);
     downstream.read();
     this.requestFlush();
   }
 
-  /** Starts the deadline when the upstream must act. A client may send as slowly as it wants. */
-  #await(): void {
+  /**
+   * Starts or restarts the timeout for the head of the response, unless that has arrived. Call only while waiting for
+   * the upstream: a client may send as slowly as it wants.
+   */
+  #startHeadTimeout(): void {
     if (this.#headMs !== undefined) return;
     const { headTimeoutMs } = this.#options;
-    this.#waitsSince = this.#options.clock.monotonic();
+    this.#waitStartedAtMs = this.#options.clock.monotonic();
     this.#upstream?.alarm.set(headTimeoutMs);
   }
 
-  #gotHead(): void {
+  /** Stops the timeouts for the head of the response, and records how long it took. */
+  #noteHeadReceived(): void {
     this.#options.silence?.ended(this, true);
     this.#upstream?.alarm.clear();
-    this.#headMs = this.#options.clock.monotonic() - this.#waitsSince;
+    this.#headMs = this.#options.clock.monotonic() - this.#waitStartedAtMs;
   }
 
   #connectionField(): string {
-    if (!this.#keep) return 'connection: close\r\n';
+    if (!this.#keepsClientOpen) return 'connection: close\r\n';
     return this.#options.request.minor === 0 ? 'connection: keep-alive\r\n' : '';
   }
 
-  #inform(answer: AnswerHead): 'again' {
+  /** Forwards a 1xx response to an HTTP/1.1 client, and returns 'again', as another head follows. */
+  #forwardInformational(answer: AnswerHead): 'again' {
     const { downstream, request, dropFromAnswer } = this.#options;
     // Only a client that asked for status 100 expects it.
     const isExpected =
@@ -335,10 +371,14 @@ class Exchange implements RequestUser, AnswerUser {
     return 'again';
   }
 
-  #switch(answer: AnswerHead): 'over' {
+  /**
+   * Forwards a 101 response, and returns 'over' to stop parsing HTTP. Throws BadMessage if the client asked for no
+   * upgrade.
+   */
+  #forwardUpgrade(answer: AnswerHead): 'over' {
     const { downstream, request, addToAnswer = '', dropFromAnswer } = this.#options;
     if (request.upgrade === undefined) throw new BadMessage('the app switched protocols without a request to do so');
-    this.#gotHead();
+    this.#noteHeadReceived();
     this.#answer = answer;
     const upgrade = answer.fields.get('upgrade') ?? request.upgrade;
     downstream.outbox.text(
@@ -347,14 +387,15 @@ class Exchange implements RequestUser, AnswerUser {
     return 'over';
   }
 
+  /** Pipes the raw connections into each other after an upgrade, and ends the exchange when they close. */
   #splice(status: number): void {
     const upstream = this.#upstream;
     if (this.#done || !upstream) return;
     const { downstream, clock } = this.#options;
     downstream.outbox.flush();
-    const near = downstream.detach();
-    const far = upstream.detach();
-    splice(near, far, { ...this.#options.splice, backlog: downstream.backlog, clock })
+    const clientStream = downstream.detach();
+    const upstreamStream = upstream.detach();
+    splice(clientStream, upstreamStream, { ...this.#options.splice, backlog: downstream.backlog, clock })
       .then(() => this.#finish({ end: 'answered', status, headMs: this.#headMs ?? 0, code: undefined }))
       .catch((thrown: unknown) => endOwner('http1_request', this, thrown));
   }

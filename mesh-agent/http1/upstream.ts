@@ -51,22 +51,24 @@ export class Upstream implements MessageSink {
   idleSince = 0;
   readonly #reader: MessageReader;
   /** Ends the connection after `#idleMs` without traffic in either direction. */
-  readonly #idle: Alarm;
+  readonly #idleAlarm: Alarm;
   readonly #idleMs: number;
-  #user: AnswerUser | undefined;
+  #receiver: AnswerUser | undefined;
   #error: Error | undefined;
-  #rest: Buffer | undefined;
+  #bytesAfterResponse: Buffer | undefined;
   /** The current read, until the first part of a body takes it along. Heads and trailers are copied as text. */
-  #spent: Buffer | undefined;
+  #readToFree: Buffer | undefined;
 
   constructor(stream: Socket, limits: Limits, clock: Clock) {
     this.stream = stream;
     this.outbox = new Outbox(stream);
     this.#reader = new MessageReader(this, limits.maxHeadBytes);
-    this.alarm = new Alarm(clock, what, this, () => this.#user?.answerLate());
-    this.#idle = new Alarm(clock, what, this, () => this.#lost(new Error('the connection was idle for too long')));
+    this.alarm = new Alarm(clock, what, this, () => this.#receiver?.answerLate());
+    this.#idleAlarm = new Alarm(clock, what, this, () =>
+      this.#abort(new Error('the connection was idle for too long')),
+    );
     this.#idleMs = limits.idleMs;
-    this.#idle.set(limits.idleMs);
+    this.#idleAlarm.set(limits.idleMs);
     stream.on('data', this.#onData);
     stream.on('drain', this.#onDrain);
     stream.on('end', this.#onEnd);
@@ -79,112 +81,119 @@ export class Upstream implements MessageSink {
     return !this.stream.destroyed && this.stream.writable && !this.stream.readableEnded;
   }
 
+  /** Assigns the connection to a request, whose `user` receives the events of the next response. */
   use(user: AnswerUser): void {
-    this.#user = user;
+    this.#receiver = user;
     if (this.uses > 0) this.#reader.next();
     this.uses++;
   }
 
   /** Sends the content of the outbox. False if the upstream accepts no more for now. */
   flush(): boolean {
-    this.#idle.set(this.#idleMs);
+    this.#idleAlarm.set(this.#idleMs);
     return this.outbox.flush();
   }
 
   /** Releases the connection after a complete response: its user gets no more calls. */
   release(): void {
     this.alarm.clear();
-    this.#user = undefined;
+    this.#receiver = undefined;
     this.stream.resume();
   }
 
   /** Resets the connection, so that the upstream sees a failure instead of a waiting client. */
   reset(): void {
     this.alarm.clear();
-    this.#user = undefined;
+    this.#receiver = undefined;
     resetStream(this.stream);
   }
 
   /** Resets the connection in any state. */
   destroy(error: Error): void {
     this.alarm.stop();
-    this.#idle.stop();
-    this.#lost(error);
+    this.#idleAlarm.stop();
+    this.#abort(error);
   }
 
-  /** Leaves HTTP: returns the stream, with the bytes after the head put back. */
+  /** Stops parsing HTTP after an upgrade, and returns the paused stream, with the bytes after the head put back. */
   detach(): Duplex {
     const { stream } = this;
     stream.pause();
-    this.#idle.stop();
+    this.#idleAlarm.stop();
     stream.off('data', this.#onData);
     stream.off('drain', this.#onDrain);
     stream.off('end', this.#onEnd);
-    this.#user = undefined;
+    this.#receiver = undefined;
     this.alarm.stop();
-    if (this.#rest) stream.unshift(this.#rest);
-    this.#rest = undefined;
+    if (this.#bytesAfterResponse) stream.unshift(this.#bytesAfterResponse);
+    this.#bytesAfterResponse = undefined;
     return stream;
   }
 
   head(text: string): Framing | Followed {
-    return this.#user?.answerHead(text) ?? 'over';
+    return this.#receiver?.answerHead(text) ?? 'over';
   }
 
   body(bytes: Buffer): void {
-    this.#user?.answerBody(bytes, this.#spent);
-    this.#spent = undefined;
+    this.#receiver?.answerBody(bytes, this.#readToFree);
+    this.#readToFree = undefined;
   }
 
   end(trailers: Fields): void {
-    this.#user?.answerEnd(trailers);
+    this.#receiver?.answerEnd(trailers);
   }
 
+  /** Parses received bytes as the current response, and has its receiver flush them to the client. */
   #onData = contain(what, this, (bytes: Buffer): void => {
-    const user = this.#user;
+    const user = this.#receiver;
     // Unexpected data on an idle connection, such as a last error of the app.
     if (!user) return void this.stream.destroy();
-    this.#idle.set(this.#idleMs);
+    this.#idleAlarm.set(this.#idleMs);
     try {
       if (this.uses === 1 && !this.#reader.begun && beginsWithSettings(bytes)) throw new BadMessage(wrongProtocol);
-      this.#spent = freeable(bytes);
-      this.#rest = this.#reader.push(bytes);
-      this.#spent = undefined;
-      user.answerFlush(bytes.length === fullRecordBytes);
+      this.#readToFree = freeable(bytes);
+      this.#bytesAfterResponse = this.#reader.push(bytes);
+      this.#readToFree = undefined;
+      const mayContinue = bytes.length === fullRecordBytes;
+      user.answerFlush(mayContinue);
     } catch (thrown) {
-      return this.#failed(user, thrown);
+      return this.#abortAfterException(user, thrown);
     }
     // Extra bytes must not reach the next request as its response.
-    if (this.#rest) this.#lost(new Error('the app sent more than one response'));
+    if (this.#bytesAfterResponse) this.#abort(new Error('the app sent more than one response'));
   });
 
   #onDrain = contain(what, this, (): void => {
-    this.#idle.set(this.#idleMs);
-    this.#user?.upstreamDrained();
+    this.#idleAlarm.set(this.#idleMs);
+    this.#receiver?.upstreamDrained();
   });
 
+  /** Handles the end of the stream: it completes a response without a stated length, and fails any other. */
   #onEnd = contain(what, this, (): void => {
-    const user = this.#user;
+    const user = this.#receiver;
     if (!user) return void this.stream.destroy();
-    if (!this.#reader.endsWithConnection) return this.#endedEarly();
+    if (!this.#reader.endsWithConnection) return this.#reportEarlyEnd();
     try {
       user.answerEnd(noFields);
       user.answerFlush();
     } catch (thrown) {
-      this.#failed(user, thrown);
+      this.#abortAfterException(user, thrown);
     }
   });
 
   /**
-   * Reports an early end. If the peer had closed a reused connection before the request arrived, its kernel has
-   * answered with a reset, which only a write shows. Node.js hides the error of an empty write over TLS.
+   * Fails the request because the connection ended before the response was complete. On a reused connection it first
+   * tries an empty write: if the peer had closed before the request arrived, its kernel has sent a reset, and the write
+   * fails with EPIPE, which allows a retry. Over TLS, Node.js hides the error of an empty write.
    */
-  #endedEarly(): void {
+  #reportEarlyEnd(): void {
     const { stream } = this;
-    const lost = (error?: Error | null): void =>
-      this.#lost(error ?? new Error('the connection closed before the response was complete'));
-    if (this.uses === 1 || this.#reader.begun || stream.writableLength > 0 || stream instanceof TLSSocket) lost();
-    else stream.write('', contain(what, this, lost));
+    const fail = (error?: Error | null): void =>
+      this.#abort(error ?? new Error('the connection closed before the response was complete'));
+    const skipsProbe =
+      this.uses === 1 || this.#reader.begun || stream.writableLength > 0 || stream instanceof TLSSocket;
+    if (skipsProbe) fail();
+    else stream.write('', contain(what, this, fail));
   }
 
   #onError = (error: Error): void => {
@@ -196,20 +205,21 @@ export class Upstream implements MessageSink {
   );
 
   /**
-   * Reports a failure to `user`, which may have released the connection during this event: another request may use it
-   * now.
+   * Reports an exception to `user`, and aborts the connection. `user` is passed in because it may have released the
+   * connection during this event, so that another request uses it now.
    */
-  #failed(user: AnswerUser, thrown: unknown): void {
+  #abortAfterException(user: AnswerUser, thrown: unknown): void {
     if (!(thrown instanceof BadMessage)) noteException(what, thrown);
     const error = thrown instanceof Error ? thrown : new Error(String(thrown));
     user.answerLost(error);
-    this.#lost(error);
+    this.#abort(error);
   }
 
-  #lost(error: Error): void {
+  /** Resets the connection, and reports the error to the receiver of the current response, if there is one. */
+  #abort(error: Error): void {
     if (!this.stream.destroyed) resetStream(this.stream);
     // Cleared last, as an exception in the call above leads here again.
-    this.#user?.answerLost(error);
-    this.#user = undefined;
+    this.#receiver?.answerLost(error);
+    this.#receiver = undefined;
   }
 }

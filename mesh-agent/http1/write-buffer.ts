@@ -7,56 +7,59 @@ const joinedBytes = 16_384;
 
 export class Outbox {
   readonly #stream: Duplex;
-  #text = '';
+  #leadingText = '';
   #chunks: Buffer[] = [];
   #bytes = 0;
   /** The reads to free after the write. */
-  #spent: Buffer[] = [];
+  #readsToFree: Buffer[] = [];
 
   constructor(stream: Duplex) {
     this.#stream = stream;
   }
 
-  /** Returns the number of bytes that wait, without a text before them. */
+  /** Returns the number of buffered bytes, not counting text that was added before the first of them. */
   get size(): number {
     return this.#bytes;
   }
 
   /** Adds a text, as Latin-1. */
   text(text: string): void {
-    if (this.#chunks.length === 0) this.#text += text;
+    if (this.#chunks.length === 0) this.#leadingText += text;
     else this.bytes(Buffer.from(text, 'latin1'));
   }
 
   /** Adds bytes. `spent`: the read that they are from, to free it after the write (see read-memory.ts). */
   bytes(bytes: Buffer, spent?: Buffer): void {
-    if (spent) this.#spent.push(spent);
+    if (spent) this.#readsToFree.push(spent);
     this.#chunks.push(bytes);
     this.#bytes += bytes.length;
   }
 
-  /** Returns whether the stream accepts more now; if not, it emits `drain` later. */
+  /**
+   * Writes the buffered text and bytes in as few writes as possible, and empties the buffer. Returns whether the stream
+   * accepts more now; if not, it emits `drain` later. If the stream is closed, the data is dropped.
+   */
   flush(): boolean {
-    const text = this.#text;
+    const text = this.#leadingText;
     const chunks = this.#chunks;
     const size = this.#bytes;
-    const spent = this.#spent;
+    const spent = this.#readsToFree;
     const stream = this.#stream;
     if (text === '' && size === 0) return !stream.writableNeedDrain;
-    this.#text = '';
+    this.#leadingText = '';
     this.#chunks = [];
     this.#bytes = 0;
-    this.#spent = [];
+    this.#readsToFree = [];
     if (!stream.writable) return true;
     const [first] = chunks;
     if (!first) return stream.write(text, 'latin1');
 
-    const written = freeAfterWrite(stream, spent);
-    if (text === '' && chunks.length === 1) return stream.write(first, written);
-    if (text.length + size <= joinedBytes) return stream.write(join(text, chunks, size), written);
+    const onWritten = freeAfterWrite(stream, spent);
+    if (text === '' && chunks.length === 1) return stream.write(first, onWritten);
+    if (text.length + size <= joinedBytes) return stream.write(join(text, chunks, size), onWritten);
     stream.cork();
     if (text !== '') stream.write(text, 'latin1');
-    for (const [at, chunk] of chunks.entries()) stream.write(chunk, at === chunks.length - 1 ? written : undefined);
+    for (const [at, chunk] of chunks.entries()) stream.write(chunk, at === chunks.length - 1 ? onWritten : undefined);
     stream.uncork();
     return !stream.writableNeedDrain;
   }

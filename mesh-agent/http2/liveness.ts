@@ -21,7 +21,11 @@ export type Verdict = 'alive' | 'ping' | 'silent' | 'lost';
 const pausesMs = [1000, 30_000, 310_000] as const;
 const silentMs = 3000;
 
-/** Decides whether to ping, or whether the peer is silent or lost. `lostMs`: how long a ping may stay unanswered. */
+/**
+ * Decides what to do about an HTTP/2 peer for which requests are waiting. While a ping is unanswered, the peer is
+ * `silent` after `silentMs` and `lost` after `lostMs`. Otherwise the result is `ping` once the connection has been idle
+ * for a pause that grows with each ping. All other cases are `alive`. Times are monotonic ms.
+ */
 export function checkLiveness(
   { lastReceivedAt, lastResponseAt, pingedAt, pings }: Contact,
   now: number,
@@ -32,6 +36,6 @@ export function checkLiveness(
     if (waitedMs >= lostMs) return 'lost';
     return waitedMs >= silentMs ? 'silent' : 'alive';
   }
-  const quietSince = Math.max(lastReceivedAt, lastResponseAt, pingedAt ?? 0);
-  return now - quietSince >= (pausesMs[pings] ?? pausesMs[2]) ? 'ping' : 'alive';
+  const idleSince = Math.max(lastReceivedAt, lastResponseAt, pingedAt ?? 0);
+  return now - idleSince >= (pausesMs[pings] ?? pausesMs[2]) ? 'ping' : 'alive';
 }

@@ -35,6 +35,7 @@ export interface RelayOptions {
 const unavailable = 14;
 const maxRefusals = 5;
 
+/** Forwards one HTTP/2 request to an upstream, streams the response to the client, and returns the outcome. */
 export function relay(options: RelayOptions): Promise<ExchangeResult> {
   return new Promise((resolve) => new Relay(options, resolve).start());
 }
@@ -42,15 +43,15 @@ export function relay(options: RelayOptions): Promise<ExchangeResult> {
 class Relay implements StreamUser, Try {
   readonly #options: RelayOptions;
   readonly #resolve: (result: ExchangeResult) => void;
-  readonly #near: Stream;
-  #far: Stream | undefined;
+  readonly #downstream: Stream;
+  #upstream: Stream | undefined;
   /** Not for gRPC, which has its own deadlines. */
   readonly #alarm: Alarm | undefined;
-  #isAwaited = false;
-  #waitsSince = 0;
+  #isTimeoutRunning = false;
+  #waitStartedAtMs = 0;
   #headMs: number | undefined;
   #status = 0;
-  #code: string | undefined;
+  #failureCode: string | undefined;
   /** The whole response has arrived. */
   #isAnswered = false;
   #refusals = 0;
@@ -59,9 +60,9 @@ class Relay implements StreamUser, Try {
   constructor(options: RelayOptions, resolve: (result: ExchangeResult) => void) {
     this.#options = options;
     this.#resolve = resolve;
-    this.#near = options.request.stream;
+    this.#downstream = options.request.stream;
     if (!options.request.isGrpc)
-      this.#alarm = new Alarm(options.clock, 'http2_stream', this.#near, () => this.#timedOut());
+      this.#alarm = new Alarm(options.clock, 'http2_stream', this.#downstream, () => this.#timedOut());
   }
 
   start(): void {
@@ -71,7 +72,7 @@ class Relay implements StreamUser, Try {
   /** Ends a request after a fault. */
   destroy(error: Error): void {
     const reset: Reset = { code: errors.internal, by: 'fault', isUnprocessed: false, message: error.message };
-    this.#far?.reset(errors.internal);
+    this.#upstream?.reset(errors.internal);
     this.onReset(reset);
   }
 
@@ -81,69 +82,85 @@ class Relay implements StreamUser, Try {
     // The request was cancelled while it waited for another attempt.
     if (this.#isDone) return;
     // The client may have disconnected while the target was looked up, and will not report it again.
-    if (this.#near.isOver) return this.#finish({ end: 'cut', by: 'client', headMs: undefined });
+    if (this.#downstream.isOver) return this.#finish({ end: 'cut', by: 'client', headMs: undefined });
     request.use(this);
     // Start the deadline now, as a busy app may take long to confirm HTTP/2.
-    this.#await(true);
+    const isWaitingForUpstream = true;
+    this.#updateHeadTimeout(isWaitingForUpstream);
     try {
-      const far = await sessions.begin(request.caller, () => {
+      const upstream = await sessions.begin(request.caller, () => {
         const isEnd = request.isWhole && !request.trailers && request.body?.length === 0;
         return this.#isDone ? undefined : { fields: head, isEnd, user: this };
       });
-      this.#far = far;
+      this.#upstream = upstream;
     } catch (thrown) {
       return this.#finish({ end: 'unsent', error: thrown instanceof Error ? thrown : new Error(String(thrown)) });
     }
-    if (!this.#far) return;
+    if (!this.#upstream) return;
     // The client may have cancelled during the same event, before there was a stream to reset.
-    if (this.#isDone) this.#far.reset(errors.cancel);
-    else this.#send(this.#far);
+    if (this.#isDone) this.#upstream.reset(errors.cancel);
+    else this.#send(this.#upstream);
   }
 
   /** Sends upstream as much of the request's body and trailers as has arrived. */
-  #send(far: Stream): void {
+  #send(upstream: Stream): void {
     const { body = [], isWhole, trailers } = this.#options.request;
-    this.#waitsSince = this.#options.clock.monotonic();
-    for (const [at, bytes] of body.entries()) far.data(bytes, isWhole && !trailers && at === body.length - 1);
-    if (trailers) far.trailers(withoutFields(trailers, ownInRequests));
+    this.#waitStartedAtMs = this.#options.clock.monotonic();
+    for (const [index, bytes] of body.entries()) {
+      const isEnd = isWhole && !trailers && index === body.length - 1;
+      upstream.data(bytes, isEnd);
+    }
+    if (trailers) upstream.trailers(withoutFields(trailers, ownInRequests));
     // The end may have arrived after the head was sent.
-    else if (isWhole && body.length === 0 && !far.isSent) far.data(Buffer.alloc(0), true);
-    this.#await();
+    else if (isWhole && body.length === 0 && !upstream.isSent) upstream.data(Buffer.alloc(0), true);
+    this.#updateHeadTimeout();
   }
 
   // ---------------------------------------------------------------- calls from the client's side
 
+  /**
+   * Forwards a part of the request's body. If the upstream stream has closed, the bytes are dropped, but the client
+   * still gets its flow-control credit back.
+   */
   requestData(bytes: Buffer, isEnd: boolean): void {
     const { request } = this.#options;
     // Without a connection, the request itself keeps its body.
-    if (!this.#far) return;
-    if (this.#far.isOver) return request.passed(bytes.length);
-    this.#far.data(bytes, isEnd);
+    if (!this.#upstream) return;
+    if (this.#upstream.isOver) return request.passed(bytes.length);
+    this.#upstream.data(bytes, isEnd);
     request.keepLess();
-    this.#await();
+    this.#updateHeadTimeout();
   }
 
   requestTrailers(fields: readonly Field[]): void {
-    this.#far?.trailers(withoutFields(fields, ownInRequests));
-    this.#await();
+    this.#upstream?.trailers(withoutFields(fields, ownInRequests));
+    this.#updateHeadTimeout();
   }
 
+  /** Handles a client that has cancelled or disconnected: resets the upstream stream, always with an error code. */
   requestGone(code: number): void {
-    this.#far?.reset(code === errors.none ? errors.cancel : code);
+    this.#upstream?.reset(code === errors.none ? errors.cancel : code);
     this.#finish({ end: 'cut', by: 'client', headMs: this.#headMs });
   }
 
+  /** Returns flow-control credit to the upstream for bytes of the response that were sent to the client. */
   answerSent(bytes: number): void {
-    this.#far?.consumed(bytes);
+    this.#upstream?.consumed(bytes);
   }
 
-  /** Runs the deadline while the upstream must act: it has the whole request, or accepts no more of it. */
-  #await(isItsTurn = this.#options.request.isWhole || (this.#far?.waitingBytes ?? 0) > 0): void {
+  /**
+   * Starts or stops the timeout for the head of the response. It runs only while the relay waits for the upstream: by
+   * default, if the whole request has arrived or the upstream accepts no more of it. A running timeout is not
+   * restarted. gRPC calls have none.
+   */
+  #updateHeadTimeout(
+    isWaitingForUpstream = this.#options.request.isWhole || (this.#upstream?.waitingBytes ?? 0) > 0,
+  ): void {
     if (!this.#alarm || this.#headMs !== undefined || this.#isDone) return;
-    if (isItsTurn === this.#isAwaited) return;
-    this.#isAwaited = isItsTurn;
-    if (!isItsTurn) return this.#alarm.clear();
-    this.#waitsSince = this.#options.clock.monotonic();
+    if (isWaitingForUpstream === this.#isTimeoutRunning) return;
+    this.#isTimeoutRunning = isWaitingForUpstream;
+    if (!isWaitingForUpstream) return this.#alarm.clear();
+    this.#waitStartedAtMs = this.#options.clock.monotonic();
     this.#alarm.set(this.#options.headTimeoutMs);
   }
 
@@ -152,10 +169,14 @@ class Relay implements StreamUser, Try {
     const { headTimeoutMs } = this.#options;
     const message = `no response within ${Math.round(headTimeoutMs)} ms`;
     // Nothing was sent, so another endpoint may get the request.
-    if (!this.#far)
-      return this.#giveUp({ end: 'unsent', error: new CallFailure('connect_failed', message), timedOut: true });
-    this.#far.reset(errors.cancel);
-    this.#giveUp({
+    if (!this.#upstream)
+      return this.#finishWithoutResponse({
+        end: 'unsent',
+        error: new CallFailure('connect_failed', message),
+        timedOut: true,
+      });
+    this.#upstream.reset(errors.cancel);
+    this.#finishWithoutResponse({
       end: 'unanswered',
       error: new Error(message),
       reused: false,
@@ -165,90 +186,109 @@ class Relay implements StreamUser, Try {
 
   // ---------------------------------------------------------------- calls from the upstream side
 
-  /** Passes the head of a response on to the caller. */
+  /**
+   * Passes the head of a response on to the client. A final one (not 1xx) stops the timeout and rules out a retry, so
+   * the buffered request body is released.
+   */
   onHead(fields: readonly Field[], isEnd: boolean): void {
     const status = Number(valueOf(fields, ':status'));
     const passed = withoutFields(fields, this.#options.dropFromAnswer);
-    if (status < 200) return this.#near.head(passed);
+    if (status < 200) return this.#downstream.head(passed);
     this.#alarm?.stop();
-    this.#headMs = this.#options.clock.monotonic() - this.#waitsSince;
+    this.#headMs = this.#options.clock.monotonic() - this.#waitStartedAtMs;
     this.#status = status;
-    this.#code = valueOf(passed, errorHeader);
+    this.#failureCode = valueOf(passed, errorHeader);
     this.#options.request.settle();
-    this.#near.head(passed, isEnd);
-    if (isEnd) this.#answered(fields);
-  }
-
-  onData(bytes: Buffer, isEnd: boolean): void {
-    if (this.#near.isOver) this.#far?.consumed(bytes.length);
-    else this.#near.data(bytes, isEnd);
-    if (isEnd) this.#answered();
-  }
-
-  onTrailers(fields: readonly Field[]): void {
-    this.#near.trailers(withoutFields(fields, this.#options.dropFromAnswer));
-    this.#answered(fields);
-  }
-
-  onSent(bytes: number): void {
-    this.#options.request.passed(bytes);
-    // The upstream accepts more of the request: restart the deadline if it still must act.
-    if (this.#isAwaited) this.#alarm?.clear();
-    this.#isAwaited = false;
-    this.#await();
-  }
-
-  onReset(reset: Reset): void {
-    // The upstream does not need the rest of the request.
-    if (this.#isAnswered) return this.#near.stopAfterEnd(reset.by === 'peer' ? reset.code : errors.none);
-    if (this.#isDone) return;
-    if (this.#headMs === undefined) this.#unanswered(reset);
-    else this.#cut(reset);
-  }
-
-  /** Reports a complete response. `last`: the fields that ended it. */
-  #answered(last: readonly Field[] = []): void {
-    const isGrpcFault = this.#options.request.isGrpc && grpcFaults.has(valueOf(last, 'grpc-status'));
-    // Report the result first: until then an exception belongs to the request.
-    this.#finish({ end: 'answered', status: this.#status, headMs: this.#headMs ?? 0, code: this.#code, isGrpcFault });
-    this.#isAnswered = true;
-  }
-
-  /** Handles a reset before any response: retries a request that was not processed, or passes the failure on. */
-  #unanswered(reset: Reset): void {
-    const { request } = this.#options;
-    const isUnsent = reset.isUnprocessed && request.body !== undefined;
-    // A closing session accepts no more requests: try the next session.
-    if (isUnsent && this.#refusals++ < maxRefusals) {
-      this.#far = undefined;
-      return void setImmediate(contain('http2_stream', this, () => this.start()));
-    }
-    if (isUnsent) return this.#giveUp({ end: 'unsent', error: new Error(reset.message) });
-    // The client may still have the whole request, and retry it.
-    if (reset.isUnprocessed) return this.#cut({ ...reset, by: 'peer', code: errors.refused });
-    if (reset.by === 'peer') return this.#cut(reset);
-    this.#giveUp({ end: 'unanswered', error: new Error(reset.message), reused: false, timedOut: false });
+    this.#downstream.head(passed, isEnd);
+    if (isEnd) this.#finishAnswered(fields);
   }
 
   /**
-   * Ends a response that has begun, or that the upstream reset. gRPC clients get a status with the reason, except after
-   * a reset.
+   * Forwards a part of the response's body. If the client's stream has closed, the bytes are acknowledged and dropped.
    */
-  #cut({ by, code, message }: Reset): void {
+  onData(bytes: Buffer, isEnd: boolean): void {
+    if (this.#downstream.isOver) this.#upstream?.consumed(bytes.length);
+    else this.#downstream.data(bytes, isEnd);
+    if (isEnd) this.#finishAnswered();
+  }
+
+  onTrailers(fields: readonly Field[]): void {
+    this.#downstream.trailers(withoutFields(fields, this.#options.dropFromAnswer));
+    this.#finishAnswered(fields);
+  }
+
+  /** Returns flow-control credit to the client for bytes of the request that were sent upstream. */
+  onSent(bytes: number): void {
+    this.#options.request.passed(bytes);
+    // The upstream accepts more of the request: restart the deadline if it still must act.
+    if (this.#isTimeoutRunning) this.#alarm?.clear();
+    this.#isTimeoutRunning = false;
+    this.#updateHeadTimeout();
+  }
+
+  /** Handles a reset of the upstream stream: before the response, in the middle of it, or after it. */
+  onReset(reset: Reset): void {
+    // After a complete response, a reset only says that the upstream does not need the rest of the request.
+    if (this.#isAnswered) return this.#downstream.stopAfterEnd(reset.by === 'peer' ? reset.code : errors.none);
+    if (this.#isDone) return;
+    if (this.#headMs === undefined) this.#handleResetBeforeHead(reset);
+    else this.#abortResponse(reset);
+  }
+
+  /** Reports a complete response. `lastFields`: the head or trailers that ended it, which have the gRPC status. */
+  #finishAnswered(lastFields: readonly Field[] = []): void {
+    const isGrpcFault = this.#options.request.isGrpc && grpcFaults.has(valueOf(lastFields, 'grpc-status'));
+    // Report the result first: until then an exception belongs to the request.
+    this.#finish({
+      end: 'answered',
+      status: this.#status,
+      headMs: this.#headMs ?? 0,
+      code: this.#failureCode,
+      isGrpcFault,
+    });
+    this.#isAnswered = true;
+  }
+
+  /**
+   * Handles a reset before any response. A request that the upstream has certainly not processed, and whose body is
+   * still buffered, is sent again up to `maxRefusals` times, and then reported as `unsent`. Other resets by the
+   * upstream are passed on to the client. Any other failure, such as a lost connection, is reported as `unanswered`.
+   */
+  #handleResetBeforeHead(reset: Reset): void {
+    const { request } = this.#options;
+    const canResend = reset.isUnprocessed && request.body !== undefined;
+    // A closing session accepts no more requests: try the next session.
+    if (canResend && this.#refusals++ < maxRefusals) {
+      this.#upstream = undefined;
+      return void setImmediate(contain('http2_stream', this, () => this.start()));
+    }
+    if (canResend) return this.#finishWithoutResponse({ end: 'unsent', error: new Error(reset.message) });
+    // The client may still have the whole request, and retry it.
+    if (reset.isUnprocessed) return this.#abortResponse({ ...reset, by: 'peer', code: errors.refused });
+    if (reset.by === 'peer') return this.#abortResponse(reset);
+    this.#finishWithoutResponse({ end: 'unanswered', error: new Error(reset.message), reused: false, timedOut: false });
+  }
+
+  /**
+   * Ends the client's stream after the upstream has failed, so that the response can't look complete. A reset by the
+   * upstream (`by: 'peer'`) is passed on. After any other failure, a gRPC client gets the status UNAVAILABLE with the
+   * reason, and other clients get a reset.
+   */
+  #abortResponse({ by, code, message }: Reset): void {
     // Without an error code, some clients would take the reset for a normal end.
-    if (by === 'peer') this.#near.resetAfterData(code === errors.none ? errors.internal : code);
+    if (by === 'peer') this.#downstream.resetAfterData(code === errors.none ? errors.internal : code);
     else if (this.#options.request.isGrpc) {
-      this.#near.trailers(grpcStatus(unavailable, message));
-      this.#near.stopAfterEnd();
-      this.#near.dropIfStalled();
-    } else if (by === 'connection') this.#near.resetAfterData(errors.internal);
+      this.#downstream.trailers(grpcStatus(unavailable, message));
+      this.#downstream.stopAfterEnd();
+      this.#downstream.dropIfStalled();
+    } else if (by === 'connection') this.#downstream.resetAfterData(errors.internal);
     // A malformed response is not forwarded (RFC 9113 §8.1.1).
-    else this.#near.reset(errors.internal);
+    else this.#downstream.reset(errors.internal);
     this.#finish({ end: 'cut', by: 'upstream', headMs: this.#headMs });
   }
 
-  /** Returns the request to the caller, which retries it elsewhere or refuses it. */
-  #giveUp(result: ExchangeResult): void {
+  /** Detaches from the request and ends this attempt, so that the caller can retry it elsewhere or refuse it. */
+  #finishWithoutResponse(result: ExchangeResult): void {
     this.#options.request.use(undefined);
     this.#finish(result);
   }
@@ -265,8 +305,10 @@ class Relay implements StreamUser, Try {
  * Returns the fields to forward: with a new authority, without reserved fields, and with the fields that the mesh adds.
  */
 export function requestHead(fields: readonly Field[], authority: string, added: readonly Field[]): readonly Field[] {
-  const kept = fields.filter(({ name }) => name !== ':authority' && name !== 'host' && !isDropped(name, ownInRequests));
-  return [knownField(':authority', authority), ...kept, ...added];
+  const forwarded = fields.filter(
+    ({ name }) => name !== ':authority' && name !== 'host' && !isDropped(name, ownInRequests),
+  );
+  return [knownField(':authority', authority), ...forwarded, ...added];
 }
 
 const withoutFields = (fields: readonly Field[], dropped: Dropped): readonly Field[] =>

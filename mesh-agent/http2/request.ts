@@ -28,13 +28,13 @@ export class Http2Request implements StreamUser {
   readonly isGrpc: boolean;
   /** The body so far; undefined if it was too large to keep. */
   body: Buffer[] | undefined = [];
-  #keptBytes = 0;
+  #retryBufferBytes = 0;
   /** The whole body has arrived. */
   isWhole: boolean;
   trailers: readonly Field[] | undefined;
-  #try: Try | undefined;
-  /** Received bytes that are not forwarded yet; bytes sent twice count twice. */
-  #owedBytes = 0;
+  #attempt: Try | undefined;
+  /** Received bytes for which the client has not got its flow-control credit back. */
+  #unacknowledgedBytes = 0;
 
   constructor(caller: Connection, stream: Stream, head: readonly Field[], isWhole: boolean) {
     this.caller = caller;
@@ -56,68 +56,80 @@ export class Http2Request implements StreamUser {
 
   /** Passes further events to `next`. Earlier parts of the request are in `body`. */
   use(next: Try | undefined): void {
-    this.#try = next;
+    this.#attempt = next;
   }
 
-  /** Drops the body once a response has begun, as no retry follows. */
+  /** Releases the copy of the body that was buffered for a retry. Call once no retry can follow. */
   settle(): void {
     this.body = undefined;
-    this.stream.keep(-this.#keptBytes);
-    this.#keptBytes = 0;
+    this.stream.keep(-this.#retryBufferBytes);
+    this.#retryBufferBytes = 0;
   }
 
   /**
-   * Drops the body if it is too large. Call after the body so far was forwarded; before, the client's window limits it.
+   * Releases the copy of the body that was buffered for a retry if it exceeds `maxKeptBytes`. Call only after the body
+   * so far was forwarded; until then, the client's flow-control window limits its size.
    */
   keepLess(): void {
-    if (this.#keptBytes > maxKeptBytes) this.settle();
+    if (this.#retryBufferBytes > maxKeptBytes) this.settle();
   }
 
-  /** Notes that `bytes` of the body were forwarded. */
+  /**
+   * Returns flow-control credit to the client for `bytes` of the body that were forwarded. It never returns more than
+   * was received, although a retry forwards bytes twice.
+   */
   passed(bytes: number): void {
-    const released = Math.min(bytes, this.#owedBytes);
-    this.#owedBytes -= released;
+    const released = Math.min(bytes, this.#unacknowledgedBytes);
+    this.#unacknowledgedBytes -= released;
     this.stream.consumed(released);
   }
 
-  /** Answers with the reason why the request was not forwarded. */
+  /**
+   * Responds with the reason why the request was not forwarded: as a gRPC status for gRPC, and otherwise as an HTTP
+   * status with plain text. Both have the mesh's error code in a header.
+   */
   fail(failure: CallFailure): void {
     this.use(undefined);
     this.settle();
-    const own = new Field(errorHeader, failure.code);
-    if (this.isGrpc) this.stream.head([ok, grpcType, ...grpcStatus(failure.grpcStatus, failure.message), own], true);
+    const errorField = new Field(errorHeader, failure.code);
+    const isEnd = true;
+    if (this.isGrpc)
+      this.stream.head([ok, grpcType, ...grpcStatus(failure.grpcStatus, failure.message), errorField], isEnd);
     else {
       const isHead = this.get(':method') === 'HEAD';
-      this.stream.head([new Field(':status', String(failure.status)), plainText, own], isHead);
-      if (!isHead) this.stream.data(Buffer.from(`${failure.message}\n`), true);
+      this.stream.head([new Field(':status', String(failure.status)), plainText, errorField], isHead);
+      if (!isHead) this.stream.data(Buffer.from(`${failure.message}\n`), isEnd);
     }
     // The rest of the request is not needed.
     this.stream.stopAfterEnd();
   }
 
+  /**
+   * Receives a part of the body, buffers it for a retry if one is still possible, and passes it to the current attempt.
+   */
   onData(bytes: Buffer, isEnd: boolean): void {
     this.isWhole = isEnd;
-    this.#owedBytes += bytes.length;
+    this.#unacknowledgedBytes += bytes.length;
     if (this.body && bytes.length > 0) {
       appendRetained(this.body, bytes);
-      this.#keptBytes += bytes.length;
+      this.#retryBufferBytes += bytes.length;
       this.stream.keep(bytes.length);
     }
-    this.#try?.requestData(bytes, isEnd);
+    this.#attempt?.requestData(bytes, isEnd);
   }
 
   onTrailers(fields: readonly Field[]): void {
     this.isWhole = true;
     this.trailers = fields;
-    this.#try?.requestTrailers(fields);
+    this.#attempt?.requestTrailers(fields);
   }
 
   onReset({ code }: Reset): void {
-    this.#try?.requestGone(code);
+    this.#attempt?.requestGone(code);
   }
 
   onSent(bytes: number): void {
-    this.#try?.answerSent(bytes);
+    this.#attempt?.answerSent(bytes);
   }
 }
 
@@ -127,6 +139,6 @@ const plainText = new Field('content-type', 'text/plain; charset=utf-8', 'indexe
 
 /** Returns the fields that end a gRPC call (https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md). */
 export function grpcStatus(status: number, message: string): Field[] {
-  const coded = encodeURIComponent(message).replaceAll('%20', ' ');
-  return [new Field('grpc-status', String(status)), new Field('grpc-message', coded)];
+  const encoded = encodeURIComponent(message).replaceAll('%20', ' ');
+  return [new Field('grpc-status', String(status)), new Field('grpc-message', encoded)];
 }

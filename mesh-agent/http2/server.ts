@@ -30,15 +30,15 @@ export class Http2Front {
     this.#keepAliveMs = keepAliveMs;
   }
 
-  /** Serves HTTP/2 on an accepted socket, and closes the connection once it has been idle for long. */
+  /** Serves HTTP/2 on an accepted socket, and sends GOAWAY once the connection has had no request for `keepAliveMs`. */
   take(socket: Duplex, limits: Http2Limits): void {
     const { clock } = this.#ports;
-    const idle = new Alarm(clock, 'http2_connection', { destroy: () => connection.destroy() }, () =>
+    const idleTimeout = new Alarm(clock, 'http2_connection', { destroy: () => connection.destroy() }, () =>
       connection.leave(),
     );
     const connection: Connection = new Connection(socket, limits, clock, {
       onRequest: (stream, fields, isEnd) => {
-        idle.clear();
+        idleTimeout.clear();
         this.#answer(new Http2Request(connection, stream, fields, isEnd));
       },
       onTooLarge: (stream) => {
@@ -49,17 +49,18 @@ export class Http2Front {
         new Http2Request(connection, stream, [], false).fail(failure);
       },
       onOver: () => {
-        if (connection.openStreams === 0) idle.set(this.#keepAliveMs);
+        if (connection.openStreams === 0) idleTimeout.set(this.#keepAliveMs);
       },
       onClose: () => {
-        idle.stop();
+        idleTimeout.stop();
         this.#connections.delete(connection);
       },
     });
     this.#connections.add(connection);
-    idle.set(this.#keepAliveMs);
+    idleTimeout.set(this.#keepAliveMs);
   }
 
+  /** Forwards a request, and responds with the failure if that throws. If even that fails, the stream is destroyed. */
   #answer(request: Http2Request): void {
     this.#pass(request, request.caller.socket)
       .catch((thrown: unknown) => request.fail(thrownFailure(thrown)))
@@ -67,16 +68,19 @@ export class Http2Front {
   }
 
   /**
-   * Sends GOAWAY to the connections that `leaving` selects, at once or spread over a time: open requests finish, new
-   * ones are refused.
+   * Sends GOAWAY to the connections that `shouldClose` selects, at once or spread over `withinMs`: open requests
+   * finish, new ones are refused.
    */
-  leave(leaving: (socket: Duplex) => boolean, withinMs = 0): void {
+  leave(shouldClose: (socket: Duplex) => boolean, withinMs = 0): void {
     for (const connection of this.#connections)
-      if (leaving(connection.socket)) leaveWithin(this.#ports, withinMs, connection);
+      if (shouldClose(connection.socket)) leaveWithin(this.#ports, withinMs, connection);
   }
 }
 
-/** Ends a connection now, or at a random time, so that its clients do not all reconnect at once. */
+/**
+ * Closes a connection gracefully at a random time within `ms`, so that clients do not all reconnect at once. With 0, it
+ * does so now.
+ */
 export function leaveWithin({ clock, random }: Ports, ms: number, connection: Owner & { leave(): void }): void {
   const leave = contain('http2_connection', connection, () => connection.leave());
   if (ms === 0) leave();

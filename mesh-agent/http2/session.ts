@@ -73,16 +73,19 @@ export class Session {
    * or not in time; the caller then owns the socket.
    */
   static async open(socket: Duplex, options: SessionOptions): Promise<Session> {
-    let giveUp: (() => void) | undefined;
+    let cancelTimeout: (() => void) | undefined;
     try {
       const session = new Session(socket, options);
-      const late = (): void =>
+      const onTimeout = (): void =>
         session.#connection.refuse(errors.none, `no response in HTTP/2 within ${options.greetingMs} ms`);
-      giveUp = options.clock.deadline(options.greetingMs, contain('http2_connection', session.#connection, late));
+      cancelTimeout = options.clock.deadline(
+        options.greetingMs,
+        contain('http2_connection', session.#connection, onTimeout),
+      );
       await session.#ready.promise;
       return session;
     } finally {
-      giveUp?.();
+      cancelTimeout?.();
     }
   }
 
@@ -92,7 +95,7 @@ export class Session {
 
   /** Checks whether a request may begin on this session. */
   get hasRoom(): boolean {
-    return this.#connection.room > 0 && !this.#isSpent && !this.#isSilent;
+    return this.#connection.room > 0 && !this.#isWornOut && !this.#isSilent;
   }
 
   /** Checks whether another caller may use it, as few of its requests were cancelled. */
@@ -100,7 +103,10 @@ export class Session {
     return this.#connection.resetsSent < maxInheritedCancelled;
   }
 
-  get #isSpent(): boolean {
+  /**
+   * Checks whether the server refuses requests, or has seen so many cancelled ones that it may close the connection.
+   */
+  get #isWornOut(): boolean {
     return this.#connection.isRefusing || this.#connection.resetsSent >= maxCancelled;
   }
 
@@ -114,14 +120,21 @@ export class Session {
     this.#connection.leave();
   }
 
+  /**
+   * Runs every `checkMs`: closes the session gracefully if it is worn out, already closing, or would exceed its idle
+   * time before the next check. Otherwise checks that the server is alive while requests are open.
+   */
   #check(now: number): void {
     if (!this.#connection.isReady) return;
-    if (this.#isSpent || this.#connection.isLeaving || (this.isIdle && now - this.#idleSince + checkMs > this.#idleMs))
-      return this.leave();
+    if (this.#isWornOut || this.#connection.isLeaving) return this.leave();
+    if (this.isIdle && now - this.#idleSince + checkMs > this.#idleMs) return this.leave();
     if (!this.isIdle) this.#checkLiveness(now);
   }
 
-  /** Pings a quiet server, and closes the connection if it does not respond. */
+  /**
+   * Pings a server that has sent nothing for a while. An unanswered ping first keeps new requests off this session, and
+   * after `lostMs` closes the connection.
+   */
   #checkLiveness(now: number): void {
     const { lastReceivedAt, lastResponseAt } = this.#connection;
     if (lastResponseAt > (this.#pingedAt ?? 0)) this.#pings = 0;

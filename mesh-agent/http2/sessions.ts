@@ -20,7 +20,7 @@ export interface SessionRequest {
 }
 
 /** The sessions of one caller's connection. */
-interface Own {
+interface SessionGroup {
   sessions: Set<Session>;
   opening: Promise<void> | undefined;
 }
@@ -29,7 +29,7 @@ const maxTries = 3;
 
 export class Sessions {
   readonly #options: SessionsOptions;
-  readonly #callers = new Map<Connection, Own>();
+  readonly #callers = new Map<Connection, SessionGroup>();
   #isRetired = false;
 
   constructor(options: SessionsOptions) {
@@ -37,22 +37,23 @@ export class Sessions {
   }
 
   /**
-   * Begins a request. Calls `request` once a session is available, which may return undefined to cancel. Throws the
-   * errors of connecting.
+   * Opens a stream for a request on a session that belongs to the caller's connection. If none has room, it takes over
+   * an unused session or connects; simultaneous requests share that attempt. `request` is called once a session is
+   * available, and may return undefined to cancel, which is then the result. Throws the errors of connecting.
    */
   async begin(caller: Connection, request: () => SessionRequest | undefined): Promise<Stream | undefined> {
     for (;;) {
-      const own = this.#ownOf(caller);
-      const session = withRoom(own) ?? this.#inherit(caller, own);
+      const group = this.#groupOf(caller);
+      const session = withRoom(group) ?? this.#inherit(caller, group);
       if (session) {
-        const found = request();
-        return found && session.begin(found.fields, found.isEnd, found.user);
+        const prepared = request();
+        return prepared && session.begin(prepared.fields, prepared.isEnd, prepared.user);
       }
-      own.opening ??= this.#open(caller, own).finally(() => {
-        own.opening = undefined;
-        this.#forget(caller, own);
+      group.opening ??= this.#open(caller, group).finally(() => {
+        group.opening = undefined;
+        this.#forgetIfEmpty(caller, group);
       });
-      await own.opening;
+      await group.opening;
     }
   }
 
@@ -61,48 +62,64 @@ export class Sessions {
     for (const { sessions } of this.#callers.values()) for (const session of sessions) session.leave();
   }
 
-  #ownOf(caller: Connection): Own {
+  #groupOf(caller: Connection): SessionGroup {
     const found = this.#callers.get(caller);
     if (found) return found;
-    const own: Own = { sessions: new Set(), opening: undefined };
-    this.#callers.set(caller, own);
-    return own;
+    const group: SessionGroup = { sessions: new Set(), opening: undefined };
+    this.#callers.set(caller, group);
+    return group;
   }
 
-  #forget(caller: Connection, own: Own): void {
-    if (own.sessions.size === 0 && !own.opening) this.#callers.delete(caller);
+  #forgetIfEmpty(caller: Connection, group: SessionGroup): void {
+    if (group.sessions.size === 0 && !group.opening) this.#callers.delete(caller);
   }
 
-  /** Takes over a session of the same client, from a connection that has closed. */
-  #inherit({ limits }: Connection, newOwner: Own): Session | undefined {
-    for (const [caller, own] of this.#callers) {
+  /**
+   * Moves an idle session from a closed connection of the same client to `newOwner`, and returns it, if there is one.
+   * The connections of one client are recognized by sharing the same `limits` object.
+   */
+  #inherit({ limits }: Connection, newOwner: SessionGroup): Session | undefined {
+    for (const [caller, group] of this.#callers) {
       if (!caller.socket.destroyed || caller.limits !== limits) continue;
-      const session = [...own.sessions].find((session) => session.isIdle && session.hasRoom && session.canBeInherited);
+      const session = [...group.sessions].find(
+        (session) => session.isIdle && session.hasRoom && session.canBeInherited,
+      );
       if (!session) continue;
-      own.sessions.delete(session);
-      this.#forget(caller, own);
+      group.sessions.delete(session);
+      this.#forgetIfEmpty(caller, group);
       newOwner.sessions.add(session);
       return session;
     }
     return undefined;
   }
 
-  async #open({ limits }: Connection, own: Own): Promise<void> {
+  /**
+   * Connects a new session and adds it to the group. Throws CallFailure if `maxTries` sessions in a row accept no
+   * requests.
+   */
+  async #open({ limits }: Connection, group: SessionGroup): Promise<void> {
     let session = await this.#connect(limits);
     // A server that is being replaced may send GOAWAY at once. The next connection reaches its successor.
     for (let tries = 1; !session.hasRoom && tries < maxTries; tries++) session = await this.#connect(limits);
     if (!session.hasRoom) throw new CallFailure('connect_failed', 'the server accepts no requests');
-    own.sessions.add(session);
+    group.sessions.add(session);
     // The endpoint was removed while it was being connected.
     if (this.#isRetired) setImmediate(() => session.leave());
   }
 
-  /** Opens a connection, and starts an HTTP/2 session on it. */
+  /**
+   * Opens a connection, and starts an HTTP/2 session on it. A session that accepts no requests is returned with its
+   * socket destroyed.
+   */
   async #connect(limits: Connection['limits']): Promise<Session> {
     const { connect, ...options } = this.#options;
     const socket = await connect();
     try {
-      const session = await Session.open(socket, { ...options, limits, onClose: (closed) => this.#closed(closed) });
+      const session = await Session.open(socket, {
+        ...options,
+        limits,
+        onClose: (closed) => this.#removeSession(closed),
+      });
       if (!session.hasRoom) socket.destroy();
       return session;
     } catch (thrown) {
@@ -111,12 +128,12 @@ export class Sessions {
     }
   }
 
-  #closed(session: Session): void {
-    for (const [caller, own] of this.#callers) if (own.sessions.delete(session)) this.#forget(caller, own);
+  #removeSession(session: Session): void {
+    for (const [caller, group] of this.#callers) if (group.sessions.delete(session)) this.#forgetIfEmpty(caller, group);
   }
 }
 
-function withRoom({ sessions }: Own): Session | undefined {
+function withRoom({ sessions }: SessionGroup): Session | undefined {
   for (const session of sessions) if (session.hasRoom) return session;
   return undefined;
 }

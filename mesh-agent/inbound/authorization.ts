@@ -10,8 +10,9 @@ import type { PortContext } from './options.ts';
 import { countRefusal, type Refusal, refuse } from './refusal.ts';
 
 /**
- * Returns why the caller may not connect, if so. Also sets `peer.deniedBy`: such a caller may connect, and gets the
- * reason later.
+ * Checks a caller against the revocations and the mTLS policy, and returns why it may not connect; undefined if it may.
+ * Also stores the result of the access policy in `peer.deniedBy`: a caller that is only denied there may connect, so
+ * that its requests can get the reason.
  */
 export function authorize(context: PortContext, peer: Peer): Refusal | undefined {
   const { caller, fingerprint } = peer;
@@ -28,8 +29,8 @@ export function authorize(context: PortContext, peer: Peer): Refusal | undefined
 }
 
 /**
- * Returns why an open connection must end now, or undefined. One that was denied from its start stays, as its calls get
- * the reason.
+ * Authorizes an open connection again after a change, and returns why it must end now, or undefined. A connection that
+ * the access policy had denied before stays open, as each of its requests gets the reason.
  */
 export function reauthorize(context: PortContext, peer: Peer): Refusal | undefined {
   const wasAllowed = !peer.deniedBy;
@@ -56,20 +57,20 @@ export function checkRequest(context: PortContext, connection: Connection | unde
   return denial;
 }
 
-/** Resets a denied connection to a service of protocol `tcp`, which has no form for the reason. */
+/** Writes a denied connection to the access log and resets it: plain TCP has no way to send the reason. */
 export function denyTcp(context: PortContext, connection: Connection, { message, rule }: Denial): void {
   const { accessLog, called: target, clock } = context;
   const code = 'access_denied';
   if (accessLog.wants(undefined, code)) {
     const { peer, since, spiffeId: source } = connection;
-    const unasked = { method: undefined, path: undefined, status: undefined, traceparent: undefined };
+    const noHttpFields = { method: undefined, path: undefined, status: undefined, traceparent: undefined };
     const call = {
       side: 'inbound',
       source,
       target,
       instance: context.instance().id,
       protocol: 'tcp',
-      ...unasked,
+      ...noHttpFields,
     } as const;
     accessLog.note({ ...call, transport: peer?.caller.transport, code, rule, durationMs: clock.now() - since });
   }

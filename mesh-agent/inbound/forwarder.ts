@@ -32,8 +32,10 @@ export class Forwarder {
   }
 
   /**
-   * Forwards a connection until the parser has it or the splice ends. `protocol`: of the first bytes; none in TLS or
-   * after a preamble.
+   * Forwards an admitted connection to the app, unless its caller has too many. Its requests are parsed as HTTP if the
+   * app needs the caller's identity, or if they must be refused with a reason; otherwise bytes are copied unchanged.
+   * Resolves when the HTTP parser has the connection, or the copying ends. `protocol`: what the first bytes have shown;
+   * undefined if it must still be detected, as inside TLS or after a preamble.
    */
   async forward(connection: Connection, peer: Peer, protocol: DetectedProtocol | undefined): Promise<void> {
     const { clock, limits, metrics, service, sendsPeer } = this.#context;
@@ -41,15 +43,17 @@ export class Forwarder {
     const client = this.#connections.clientOf(connection);
     if (!client.connect(tcp)) return refuseOverLimit(this.#context, connection, 'too_many_connections');
     metrics.inboundConnections.inc({ service, transport: peer.caller.transport });
-    // If the app does not want the caller's identity, nothing is parsed, except to refuse calls with the reason.
-    if (connection.otherPort !== undefined || (!sendsPeer() && !peer.deniedBy))
-      return this.#spliceAsCall(connection, peer, client);
+
+    const passesUnparsed = connection.otherPort !== undefined || (!sendsPeer() && !peer.deniedBy);
+    if (passesUnparsed) return this.#spliceAsCall(connection, peer, client);
+
     const detected = protocol ?? (await detect(clock, stream, limits.requestHeadMs));
     if (detected === 'closed' || detected === 'silent') tcp.destroy();
     else this.#http.take(stream, detected);
     this.#handover.noteParsed();
   }
 
+  /** Splices a connection, and counts it as one open call of its client. Resets it if the client is over its limits. */
   async #spliceAsCall(connection: Connection, peer: Peer, client: Client): Promise<void> {
     try {
       await client.call(() => this.#splice(connection, peer, client));
@@ -63,19 +67,23 @@ export class Forwarder {
   async #splice(connection: Connection, peer: Peer, { backlog }: Client): Promise<void> {
     const { otherPort, stream, remote } = connection;
     const { calls, clock, instance, limits, metrics, service, log } = this.#context;
+    // Port 0 means that the instance has stopped.
     if (instance().app.port === 0) return resetStream(stream);
     const address = { ...instance().app, ...(otherPort && { port: otherPort.port }) };
     let app: Duplex;
     try {
       app = await (otherPort?.isUdp ? openUdp(address) : openTcp(clock, address, limits.appConnectMs));
     } catch (thrown) {
-      calls.note(true);
+      const hasFailed = true;
+      calls.note(hasFailed);
       metrics.refusals.inc({ service, reason: 'app_unreachable' });
       log.warn({ err: asPhotonError(thrown), instance: instance().id, remote }, 'could not reach the app');
       resetStream(stream);
       return;
     }
-    calls.note(false);
+    const hasFailed = false;
+    calls.note(hasFailed);
+
     const { idleMs, halfClosedIdleMs } = limits;
     const isGrpc = instance().protocol === 'grpc' && otherPort === undefined;
     const options = { idleMs, halfClosedIdleMs, backlog, clock, ...(isGrpc && { goaway: new Goaway() }) };

@@ -32,7 +32,8 @@ export class PortHandover {
   }
 
   /**
-   * Begins the handover. `withinMs`: the time until this process ends. Resolves when the last connection has closed.
+   * Leaves new connections to the next process, and asks the callers of open ones to reconnect. `withinMs`: the time
+   * until this process exits. Resolves when the last connection has closed.
    */
   begin(withinMs: number): Promise<void> {
     const closed = this.#port.handOver(this.#context.clock.now() + withinMs);

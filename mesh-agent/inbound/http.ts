@@ -53,7 +53,7 @@ export const spreadMs = 5000;
 
 export class InboundHttp {
   readonly #options: InboundHttpOptions;
-  readonly #front: Http1Front;
+  readonly #http1: Http1Front;
   readonly #http2: Http2Front;
   #pool: Pool;
   #sessions: Sessions;
@@ -61,8 +61,8 @@ export class InboundHttp {
   constructor(options: InboundHttpOptions) {
     this.#options = options;
     const { clientOf, clock, limits } = options;
-    this.#front = new Http1Front(
-      (downstream, request) => clientOf(downstream.stream).call(() => this.#pass(downstream, request)),
+    this.#http1 = new Http1Front(
+      (downstream, request) => clientOf(downstream.stream).call(() => this.#forwardHttp1(downstream, request)),
       {
         clock,
         limits,
@@ -70,32 +70,36 @@ export class InboundHttp {
       },
     );
     this.#http2 = new Http2Front(
-      (request, connection) => clientOf(connection).call(() => this.#relay(request, connection)),
+      (request, connection) => clientOf(connection).call(() => this.#forwardHttp2(request, connection)),
       options,
       limits.keepAliveMs,
     );
-    [this.#pool, this.#sessions] = this.#connect();
+    [this.#pool, this.#sessions] = this.#createAppConnections();
   }
 
-  take(stream: Duplex, spoken: DetectedProtocol): void {
+  /** Serves the requests of a connection: as HTTP/2 if it began with that preface, and otherwise as HTTP/1. */
+  take(stream: Duplex, protocol: DetectedProtocol): void {
     const client = this.#options.clientOf(stream);
-    if (spoken === 'h2c') this.#http2.take(stream, client.http2);
-    else this.#front.take(stream, client.backlog);
+    if (protocol === 'h2c') this.#http2.take(stream, client.http2);
+    else this.#http1.take(stream, client.backlog);
   }
 
   /** Reconnects after the app has got a new address. */
   appChanged(): void {
     this.close();
-    [this.#pool, this.#sessions] = this.#connect();
+    [this.#pool, this.#sessions] = this.#createAppConnections();
   }
 
   /** Closes connections that wait for a request; sends GOAWAY over HTTP/2. */
   closeIdle(): void {
-    this.#front.closeIdle();
+    this.#http1.closeIdle();
     this.#http2.leave(() => true);
   }
 
-  /** Closes outdated connections: HTTP/2 sessions within this time, HTTP/1 connections after their next response. */
+  /**
+   * Sends GOAWAY, spread over `withinMs`, on the HTTP/2 connections that `options.closing` selects. HTTP/1 connections
+   * need no call: they check `closing` at their next response.
+   */
   leaveOutdated(withinMs = spreadMs): void {
     this.#http2.leave(this.#options.closing, withinMs);
   }
@@ -105,13 +109,13 @@ export class InboundHttp {
     this.#sessions.retire();
   }
 
-  #connect(): [Pool, Sessions] {
+  #createAppConnections(): [Pool, Sessions] {
     const { app, clock, limits } = this.#options;
     return connectionsToApp(this.#options, () => openTcp(clock, app(), limits.appConnectMs));
   }
 
   /** Checks the caller's access, passes an HTTP/2 request to the app, and logs the result. */
-  async #relay(request: Http2Request, connection: Duplex): Promise<void> {
+  async #forwardHttp2(request: Http2Request, connection: Duplex): Promise<void> {
     const { clock, limits } = this.#options;
     const peer = this.#options.peerOf(connection);
     const facts = { method: request.get(':method'), path: request.target, traceparent: request.get(traceField) };
@@ -134,7 +138,7 @@ export class InboundHttp {
   }
 
   /** Checks the caller's access, passes an HTTP/1 request to the app, and logs the result. */
-  async #pass(downstream: Downstream, request: RequestHead): Promise<void> {
+  async #forwardHttp1(downstream: Downstream, request: RequestHead): Promise<void> {
     const { clock, closing, limits } = this.#options;
     const { method, target: path, fields } = request;
     const facts = { method, path, traceparent: fields.get(traceField) };
@@ -170,7 +174,10 @@ export class InboundHttp {
     throw failure;
   }
 
-  /** Logs the result of a request. Throws CallFailure if no response has begun. */
+  /**
+   * Counts a request for the error rate, and logs it. Then throws CallFailure if no response has begun, so that the
+   * client gets an error response.
+   */
   #logResult(call: CallFacts, result: ExchangeResult): void {
     const failure = failureOf(result);
     const code = failure?.code ?? (result.end === 'cut' ? `cut_by_${result.by}` : undefined);
@@ -203,6 +210,10 @@ export class InboundHttp {
     accessLog.note({ ...call, durationMs: clock.monotonic() - startedAt });
   }
 
+  /**
+   * Returns the HTTP/1 head for the app: without the fields that only the mesh may set, with a default host, and with
+   * the caller's verified identity if it has one.
+   */
   #headOf(stream: Duplex, request: RequestHead): string {
     const { target, fields } = request;
     const peer = this.#options.peerOf(stream);
@@ -238,15 +249,16 @@ export async function exchangeWithApp(options: ExchangeOptions): Promise<Exchang
   if (result.end !== 'unanswered' || !result.reused || result.timedOut || !isRepeatable(request)) return result;
 
   pool.dropIdle();
-  const again = await exchange({ ...options, headTimeoutMs: Math.max(1, deadline - clock.monotonic()) });
+  const retry = await exchange({ ...options, headTimeoutMs: Math.max(1, deadline - clock.monotonic()) });
   // The request may have made the app exit: its caller must not take it for unsent.
-  return again.end === 'unsent' ? result : again;
+  return retry.end === 'unsent' ? result : retry;
 }
 
 export function unreachableApp(cause: Error): CallFailure {
   return new CallFailure('app_unreachable', `could not reach the app: ${cause.message}`);
 }
 
+/** Returns the failure to report to the client if the app sent no response; undefined once a response has begun. */
 function failureOf(result: ExchangeResult): CallFailure | undefined {
   if (result.end === 'unsent') return unreachableApp(result.error);
   if (result.end !== 'unanswered') return undefined;

@@ -89,7 +89,10 @@ export class Inbound {
     }));
   }
 
-  /** Returns the way to the app for a service of this process; undefined if it must connect to the port. */
+  /**
+   * Returns a shortcut by which a service of this sidecar calls the app without connecting to this mesh port; undefined
+   * if it must connect to the port.
+   */
   shortcutFor(caller: LocalCaller): Shortcut | undefined {
     const { draining, protocol, subsets } = this.#instance;
     if (draining || subsets || protocol === 'tcp' || !this.#port.listening) return undefined;
@@ -107,9 +110,9 @@ export class Inbound {
    * cannot.
    */
   async update(instance: InstanceConfig): Promise<void> {
-    const moved = formatAddress(instance.app) !== formatAddress(this.#instance.app);
+    const hasAppMoved = formatAddress(instance.app) !== formatAddress(this.#instance.app);
     this.#instance = instance;
-    if (moved) this.#appChanged();
+    if (hasAppMoved) this.#appChanged();
     this.#applyDrain();
     if (instance.draining || this.#port.listening || this.#port.state.is === 'handed_over') return;
     await this.listen();
@@ -122,7 +125,8 @@ export class Inbound {
   }
 
   /**
-   * Checks all open connections again. Call after a change of policies, networks, revocations or the service's record.
+   * Authorizes all open connections again, and resets those that are no longer allowed or on which this port presented
+   * a certificate that is now revoked. Call after a change of policies, networks, revocations or the service's record.
    */
   recheck(): void {
     for (const connection of this.#connections.all) {
@@ -133,7 +137,7 @@ export class Inbound {
       else if (this.#tls.presentedRevoked(peer)) this.#tls.closeRevoked(connection);
     }
     this.#shortcuts.recheck();
-    // Connections that were parsed only to refuse their calls.
+    // If the app needs no identity, connections were parsed only to refuse their calls, which may be allowed now.
     if (!this.#context.sendsPeer()) this.#http.leaveOutdated();
   }
 
@@ -176,6 +180,7 @@ export class Inbound {
     this.#shortcuts.retire();
   }
 
+  /** Begins or cancels the drain, as the instance's configuration says. */
   #applyDrain(): void {
     if (!this.#instance.draining) return this.#drain.cancel();
     this.#shortcuts.retire();
@@ -207,17 +212,15 @@ export class Inbound {
   }
 
   /**
-   * Detects from its first bytes whether a new connection uses TLS, a preamble or plaintext, and accepts it as such.
+   * Detects from its first bytes whether a new connection uses TLS, a preamble or plaintext, and accepts it as such. A
+   * preamble is a few bytes by which a calling sidecar without TLS names a port of the app.
    */
   async #accept(tcp: Socket): Promise<void> {
     const { clock, limits } = this.#context;
     const connection = this.#connections.add(tcp);
     // Only a `tcp` app may speak first. Other callers get more time: TCP may take 3 s to repeat a lost first packet.
-    const protocol = await detectInbound(
-      clock,
-      tcp,
-      this.#instance.protocol === 'tcp' ? limits.detectMs : limits.handshakeMs,
-    );
+    const timeoutMs = this.#instance.protocol === 'tcp' ? limits.detectMs : limits.handshakeMs;
+    const protocol = await detectInbound(clock, tcp, timeoutMs);
     if (protocol === 'closed') tcp.destroy();
     else if (protocol === 'tls') await this.#acceptTls(connection);
     else if (protocol === 'preamble') {
@@ -233,11 +236,15 @@ export class Inbound {
     });
   }
 
+  /** Records the port that the caller has named as `otherPort`, unless it is the app's TCP port for this mesh port. */
   #notePort(connection: Connection, named: NamedPort | undefined): void {
     if (named?.isUdp || named?.port !== this.#instance.app.port) connection.otherPort = named;
   }
 
-  /** Serves a connection without TLS, if the policy allows that. */
+  /**
+   * Serves a connection without TLS, if the policy allows that. A caller that has sent nothing (`silent`) is refused,
+   * except by a `tcp` service, whose server may speak first. `protocol` is undefined after a preamble.
+   */
   async #acceptPlain(
     connection: Connection,
     protocol: Exclude<DetectedProtocol, 'tls' | 'closed'> | undefined,
@@ -256,7 +263,12 @@ export class Inbound {
     await this.#serve(connection, peer, protocol);
   }
 
-  /** Checks whether a caller may reach this instance, and then forwards its connection or refuses it. */
+  /**
+   * Dispatches a connection whose transport is authorized. Two TLS server names mark control connections: one confirms
+   * that the caller has left a draining instance, the other watches the instance's subset. Any other connection is
+   * checked for access, port and subset, and then forwarded to the app. A denied HTTP caller is forwarded too, so that
+   * each of its requests is refused with the reason.
+   */
   async #serve(connection: Connection, peer: Peer, protocol: DetectedProtocol | undefined): Promise<void> {
     if (connection.isLeaving) {
       this.#drain.noteLeaving(connection);
@@ -264,13 +276,18 @@ export class Inbound {
     }
     // Also for a denied caller, whose calls then get the reason. Sidecars can read the subset in the store anyway.
     if (connection.serverName === watchingName) return this.#watch(connection, peer);
+
     const denial = denialOf(this.#context, peer);
     const { clock, recentCalls, service } = this.#context;
-    if (denial && peer.caller.transport === 'mtls') recentCalls.note(peer.caller.source, service, clock.now(), true);
-    const { everyPort, protocol: own } = this.#instance;
+    const isDenied = denial !== undefined;
+    if (isDenied && peer.caller.transport === 'mtls')
+      recentCalls.note(peer.caller.source, service, clock.now(), isDenied);
+    const { everyPort, protocol: appProtocol } = this.#instance;
     const { otherPort } = connection;
-    if (denial && (own === 'tcp' || otherPort !== undefined)) return denyTcp(this.#context, connection, denial);
-    // Unparsed, a caller could send any identity to an app that trusts `x-photoncloud-peer`.
+    if (denial && (appProtocol === 'tcp' || otherPort !== undefined)) return denyTcp(this.#context, connection, denial);
+
+    // Bytes to another port pass unparsed, so a caller could send any identity to an app that trusts
+    // `x-photoncloud-peer`. The service must allow every port, and not exclude this one.
     if (otherPort !== undefined && (!everyPort || (!otherPort.isUdp && everyPort.except.includes(otherPort.port))))
       return refuse(this.#context, connection, {
         reason: 'no_port',
@@ -278,11 +295,15 @@ export class Inbound {
       });
     const refusal = subsetRefusal(this.#context, connection, peer);
     if (refusal) return refuse(this.#context, connection, refusal);
+
     this.#drain.noteCall(connection);
     this.#connections.admit(connection, peer);
     return this.#forwarder.forward(connection, peer, protocol);
   }
 
+  /**
+   * Subscribes a caller to the instance's subset and sends the current one, unless the caller has too many connections.
+   */
   #watch(connection: Connection, peer: Peer): void {
     if (!this.#connections.clientOf(connection).connect(connection.tcp))
       return refuseOverLimit(this.#context, connection, 'too_many_connections');

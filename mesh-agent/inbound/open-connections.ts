@@ -36,7 +36,7 @@ export class OpenConnections {
     return this.#byStream.get(stream);
   }
 
-  /** Returns the caller by its verified identity, or else by its address. */
+  /** Returns the client whose limits apply to a connection: chosen by the caller's identity, or else by its address. */
   clientOf(connection: Connection | undefined): Client {
     const { clients, stack } = this.#context;
     return clients.of(connection?.spiffeId ?? senderOf(connection?.tcp.remoteAddress ?? ''), stack());
@@ -82,6 +82,10 @@ export class OpenConnections {
     for (const connection of this.#all) this.#noteCaller(connection);
   }
 
+  /**
+   * Records the caller of an admitted, allowed connection as a recent caller of the service. A caller without an mTLS
+   * identity is recorded as `anyService`.
+   */
   #noteCaller({ state }: Connection): void {
     if ((state.is !== 'admitted' && state.is !== 'spliced') || state.peer.deniedBy) return;
     const { caller } = state.peer;

@@ -40,7 +40,10 @@ const maxCallers = 4096;
 /** Callers should learn that their connections are closed before the app stops. */
 const beforeStopMs = 1000;
 
-/** Returns a key for the caller: one service on one machine. */
+/**
+ * Returns a key for the caller: its service identity, with its address if it is on another machine. Returns undefined
+ * for a caller without an identity.
+ */
 function callerOf({ isShortcut, spiffeId, tcp }: Connection): string | undefined {
   if (spiffeId === undefined) return undefined;
   // A caller that used a shortcut confirms over a connection.
@@ -54,7 +57,7 @@ export class PortDrain {
   readonly #port: ListeningPort;
   readonly #connections: OpenConnections;
   readonly #http: InboundHttp;
-  readonly #spliced: Drain;
+  readonly #splicedDrain: Drain;
   /** Callers that have connected, and have not confirmed since that they have left. */
   readonly #callers = new Set<string>();
   #state: DrainState = { is: 'none' };
@@ -66,7 +69,7 @@ export class PortDrain {
     this.#http = http;
     const { instance, hasOther, limits, clock } = context;
     if (instance().draining) this.#callers.add(unknownCaller);
-    this.#spliced = new Drain({
+    this.#splicedDrain = new Drain({
       open: () => connections.spliced(),
       leftMs: () => {
         const resetAt = port.state.is === 'handed_over' ? port.state.resetAt : undefined;
@@ -80,25 +83,32 @@ export class PortDrain {
     });
   }
 
-  /** Begins the drain, unless it has begun. */
+  /**
+   * Begins the drain, unless it has begun: starts to close connections gracefully, and keeps listening until no new
+   * callers arrive or all have confirmed that they have left.
+   */
   begin(): void {
     if (this.#state.is !== 'none') return;
     this.closeSplicedInTurn();
     this.#http.leaveOutdated(this.#context.limits.drainOpenMs / 2);
-    this.#waitForQuiet();
-    this.#stopIfLeft();
+    this.#waitForNoNewCallers();
+    this.#stopIfAllCallersLeft();
   }
 
   /** Cancels the drain. After a handover, idle connections still close. */
   cancel(): void {
     if ('timer' in this.#state) this.#state.timer.cancel();
     this.#state = { is: 'none' };
-    if (this.#port.state.is !== 'handed_over') this.#spliced.stop();
+    if (this.#port.state.is !== 'handed_over') this.#splicedDrain.stop();
   }
 
-  /** Notes that a caller was admitted. */
+  /**
+   * Notes that a caller was admitted: the drain now expects its confirmation that it has left, and may keep the port
+   * open for longer. A caller without an identity, or beyond `maxCallers`, counts as one that never confirms.
+   */
   noteCall(connection: Connection): void {
-    this.#callers.add((this.#callers.size < maxCallers ? callerOf(connection) : undefined) ?? unknownCaller);
+    const caller = this.#callers.size < maxCallers ? callerOf(connection) : undefined;
+    this.#callers.add(caller ?? unknownCaller);
     if (this.#state.is === 'quiet') this.#state = { is: 'called', timer: this.#state.timer };
   }
 
@@ -107,7 +117,7 @@ export class PortDrain {
    */
   noteLeaving(connection: Connection): void {
     const caller = callerOf(connection);
-    if (caller !== undefined && this.#callers.delete(caller)) this.#stopIfLeft();
+    if (caller !== undefined && this.#callers.delete(caller)) this.#stopIfAllCallersLeft();
   }
 
   /**
@@ -115,7 +125,7 @@ export class PortDrain {
    * left.
    */
   closeSplicedInTurn(): void {
-    this.#spliced.start();
+    this.#splicedDrain.start();
   }
 
   /** Stops accepting at once, lets open connections finish for up to drainMs, then resets them. */
@@ -126,26 +136,37 @@ export class PortDrain {
         for (const { stream } of this.#connections.all) resetStream(stream);
       },
     });
-    this.#spliced.stop();
+    this.#splicedDrain.stop();
   }
 
   /**
    * Stops accepting once all callers have left. Idle connections stay: a request that began before may be on its way.
    */
-  #stopIfLeft(): void {
+  #stopIfAllCallersLeft(): void {
     if (this.#state.is !== 'none' && this.#callers.size === 0) void this.#port.stopAccepting();
   }
 
-  #waitForQuiet(): void {
+  /**
+   * Keeps the port open for `drainOpenMs`, and repeats that while new callers arrive (state `called`). It continues
+   * with the next phase after a period without any, or if this sidecar has no store and another instance can take the
+   * calls.
+   */
+  #waitForNoNewCallers(): void {
     const { clock, hasOther, hasStore, limits } = this.#context;
     const stop = (): void => void this.#stopAccepting();
     // Without the store no caller learns of the drain: a refusal sends it to another instance, before the app stops.
     const check = (): void =>
-      this.#state.is === 'called' && (hasStore() || !hasOther()) ? this.#waitForQuiet() : this.#waitForLate();
+      this.#state.is === 'called' && (hasStore() || !hasOther())
+        ? this.#waitForNoNewCallers()
+        : this.#waitForLastRequests();
     this.#state = { is: 'quiet', timer: clock.after(limits.drainOpenMs, contain('drain', { destroy: stop }, check)) };
   }
 
-  #waitForLate(): void {
+  /**
+   * Stops listening, but keeps idle HTTP/1 connections for `drainLateMs`, as a request may be on its way on one. The
+   * wait ends `beforeStopMs` before the app is stopped at the latest.
+   */
+  #waitForLastRequests(): void {
     const { clock, instance, limits } = this.#context;
     const stop = (): void => void this.#stopAccepting();
     const waitMs = Math.min(limits.drainLateMs, (instance().drainUntil ?? Infinity) - beforeStopMs - clock.now());
@@ -155,6 +176,10 @@ export class PortDrain {
     this.#http.leaveOutdated(0);
   }
 
+  /**
+   * Ends the drain's waiting, stops listening and closes idle HTTP connections. Resolves when the last connection has
+   * closed.
+   */
   #stopAccepting(): Promise<void> {
     if ('timer' in this.#state) {
       this.#state.timer.cancel();

@@ -28,10 +28,10 @@ export class Shortcuts {
   readonly #connections: OpenConnections;
   readonly #drain: PortDrain;
   /** By the calling service. */
-  readonly #ways = new Map<string, Way>();
+  readonly #byCaller = new Map<string, CallerShortcut>();
   readonly #callers = new WeakMap<Connection, string>();
   readonly #draining = new WeakSet<Connection>();
-  readonly #open = new LocalConnections();
+  readonly #appSockets = new LocalConnections();
   #connecting = 0;
 
   constructor(context: PortContext, connections: OpenConnections, drain: PortDrain) {
@@ -45,32 +45,45 @@ export class Shortcuts {
     return this.#connecting;
   }
 
-  /** Returns the shortcut of a caller, if it may have one. `own`: the identity of the port. */
-  find(caller: LocalCaller, own: Identity | undefined): Shortcut | undefined {
+  /**
+   * Returns the shortcut by which a service of this sidecar calls the app directly; undefined if the policies forbid
+   * it, or if the call would use TLS and a certificate is missing or expired. The shortcut is cached for each caller,
+   * and replaced when a certificate or the transport changes.
+   */
+  find(caller: LocalCaller, portIdentity: Identity | undefined): Shortcut | undefined {
     const { identity, service, transport } = caller;
     const now = this.#context.clock.now();
-    if (transport !== 'plain' && !(identity && own && now < Math.min(identity.notAfter, own.notAfter)))
+    if (
+      transport !== 'plain' &&
+      !(identity && portIdentity && now < Math.min(identity.notAfter, portIdentity.notAfter))
+    )
       return undefined;
 
-    let way = this.#ways.get(service);
-    if (!way || way.caller.identity !== identity || way.caller.transport !== transport || way.own !== own) {
-      way?.retire();
-      way = new Way(this.#context, caller, own, () => this.#connect(caller, own));
-      way.isAllowed = this.#allows(caller, own);
-      this.#ways.set(service, way);
+    let shortcut = this.#byCaller.get(service);
+    if (
+      !shortcut ||
+      shortcut.caller.identity !== identity ||
+      shortcut.caller.transport !== transport ||
+      shortcut.portIdentity !== portIdentity
+    ) {
+      shortcut?.retire();
+      shortcut = new CallerShortcut(this.#context, caller, portIdentity, () => this.#connect(caller, portIdentity));
+      shortcut.isAllowed = this.#allows(caller, portIdentity);
+      this.#byCaller.set(service, shortcut);
     }
-    return way.isAllowed ? way : undefined;
+    return shortcut.isAllowed ? shortcut : undefined;
   }
 
   /**
-   * Applies a change of policies or revocations. The port itself ends the connections of callers that it refuses. After
-   * a demand for TLS, the caller is still allowed, so its open requests may finish as in a drain.
+   * Applies a change of policies or revocations: retires the shortcuts that are no longer allowed, and resets their
+   * open connections if the port's certificate is revoked. If a policy now demands TLS, the caller is still allowed, so
+   * its open requests get `drainMs` to finish. The port itself resets the connections of callers that it refuses.
    */
   recheck(): void {
-    for (const [service, way] of this.#ways) {
-      if (way.isAllowed && this.#allows(way.caller, way.own)) continue;
-      this.#ways.delete(service);
-      way.retire();
+    for (const [service, shortcut] of this.#byCaller) {
+      if (shortcut.isAllowed && this.#allows(shortcut.caller, shortcut.portIdentity)) continue;
+      this.#byCaller.delete(service);
+      shortcut.retire();
     }
 
     const { clock, limits, needsTls, revoked } = this.#context;
@@ -89,13 +102,13 @@ export class Shortcuts {
 
   /** Closes idle connections now, and the others after their requests. */
   retire(): void {
-    for (const way of this.#ways.values()) way.retire();
-    this.#ways.clear();
+    for (const shortcut of this.#byCaller.values()) shortcut.retire();
+    this.#byCaller.clear();
   }
 
   /** Lets open requests finish for up to drainMs, then resets them. */
   close(drainMs: number): Promise<void> {
-    return this.#open.drain(this.#context.clock, drainMs, () => this.retire());
+    return this.#appSockets.drain(this.#context.clock, drainMs, () => this.retire());
   }
 
   #reset(connection: Connection, reason: 'revoked' | 'policy'): void {
@@ -106,23 +119,28 @@ export class Shortcuts {
   }
 
   /** Checks whether a connection to the port would pass its handshake and reach the app. */
-  #allows(caller: LocalCaller, own: Identity | undefined): boolean {
+  #allows(caller: LocalCaller, portIdentity: Identity | undefined): boolean {
     const { needsTls, revoked } = this.#context;
-    const peer = peerOf(caller, own);
-    if (needsTls(caller.service) || authorize(this.#context, peer) || peer.deniedBy) return false;
+    const peer = peerOf(caller, portIdentity);
+    if (needsTls(caller.service)) return false;
+    // This also sets `peer.deniedBy`.
+    const refusal = authorize(this.#context, peer);
+    if (refusal || peer.deniedBy) return false;
+
+    // In plaintext, the port presents no certificate.
     if (peer.presented === undefined) return true;
-    // Each certificate was verified against its own roots when it was loaded.
-    return caller.identity?.pem.ca === own?.pem.ca && !revoked().has(peer.presented);
+    // Each certificate was verified against its own roots when it was loaded, so equal roots are enough.
+    return caller.identity?.pem.ca === portIdentity?.pem.ca && !revoked().has(peer.presented);
   }
 
   /** Connects a caller in this sidecar directly to the app. Throws if the caller is not admitted. */
-  async #connect(caller: LocalCaller, own: Identity | undefined): Promise<Socket> {
+  async #connect(caller: LocalCaller, portIdentity: Identity | undefined): Promise<Socket> {
     const { clock, instance, limits } = this.#context;
     const { app, id } = instance();
     this.#connecting++;
     const socket = await openTcp(clock, app, limits.appConnectMs, id).finally(() => this.#connecting--);
     try {
-      this.#admit(socket, caller, own);
+      this.#admit(socket, caller, portIdentity);
     } catch (thrown) {
       socket.destroy();
       throw thrown;
@@ -131,56 +149,69 @@ export class Shortcuts {
   }
 
   /** Counts a connection to the app as one to the port. Throws if the caller may no longer take the shortcut. */
-  #admit(socket: Socket, caller: LocalCaller, own: Identity | undefined): void {
+  #admit(socket: Socket, caller: LocalCaller, portIdentity: Identity | undefined): void {
     const { metrics, service } = this.#context;
-    if (!this.#allows(caller, own)) throw new Error('the policies changed while connecting');
+    if (!this.#allows(caller, portIdentity)) throw new Error('the policies changed while connecting');
 
     const connection = this.#connections.add(socket, { isShortcut: true });
-    this.#connections.admit(connection, peerOf(caller, own));
+    this.#connections.admit(connection, peerOf(caller, portIdentity));
     this.#drain.noteCall(connection);
     this.#callers.set(connection, caller.service);
-    this.#open.add(socket);
+    this.#appSockets.add(socket);
     metrics.inboundConnections.inc({ service, transport: 'local' });
   }
 }
 
 /** Returns what a handshake would say about the caller. */
-function peerOf({ identity, service, transport }: LocalCaller, own: Identity | undefined): Peer {
-  if (transport === 'plain' || !identity || !own) return { caller: { transport: 'plain' }, deniedBy: undefined };
-  const presented = own.fingerprintSha256;
+function peerOf({ identity, service, transport }: LocalCaller, portIdentity: Identity | undefined): Peer {
+  if (transport === 'plain' || !identity || !portIdentity)
+    return { caller: { transport: 'plain' }, deniedBy: undefined };
+  const presented = portIdentity.fingerprintSha256;
   if (transport === 'tls') return { caller: { transport }, presented, deniedBy: undefined };
   const { spiffeId, fingerprintSha256: fingerprint } = identity;
   return { caller: { transport, source: service }, spiffeId, fingerprint, presented, deniedBy: undefined };
 }
 
 /** The connections of one caller to the app. */
-class Way implements Shortcut {
+class CallerShortcut implements Shortcut {
   readonly caller: LocalCaller;
-  readonly own: Identity | undefined;
+  readonly portIdentity: Identity | undefined;
   isAllowed = false;
   readonly #context: PortContext;
   readonly #spiffeId: string | undefined;
   readonly #pool: Pool;
   readonly #sessions: Sessions;
 
-  constructor(context: PortContext, caller: LocalCaller, own: Identity | undefined, connect: () => Promise<Socket>) {
+  constructor(
+    context: PortContext,
+    caller: LocalCaller,
+    portIdentity: Identity | undefined,
+    connect: () => Promise<Socket>,
+  ) {
     this.caller = caller;
-    this.own = own;
+    this.portIdentity = portIdentity;
     this.#context = context;
-    this.#spiffeId = peerOf(caller, own).spiffeId;
+    this.#spiffeId = peerOf(caller, portIdentity).spiffeId;
     [this.#pool, this.#sessions] = connectionsToApp(context, connect);
   }
 
+  /** Forwards an HTTP/1 request to the app, with the caller's identity if the app needs it. */
   async exchange(options: LocalExchange): Promise<ExchangeResult> {
     const peer = this.#peerForApp();
+    // The field goes before the empty line that ends the head.
     const head = peer === undefined ? options.head : `${options.head.slice(0, -2)}${peerHeader}: ${peer}\r\n\r\n`;
-    return this.#counted(await exchangeWithApp({ ...options, head, pool: this.#pool, dropFromAnswer: ownInAnswers }));
+    return this.#recordResult(
+      await exchangeWithApp({ ...options, head, pool: this.#pool, dropFromAnswer: ownInAnswers }),
+    );
   }
 
+  /** Forwards an HTTP/2 request to the app, with the caller's identity if the app needs it. */
   async relay(options: LocalRelay): Promise<ExchangeResult> {
     const peer = this.#peerForApp();
     const head = peer === undefined ? options.head : [...options.head, knownField(peerHeader, peer)];
-    return this.#counted(await relay({ ...options, head, sessions: this.#sessions, dropFromAnswer: ownInAnswers }));
+    return this.#recordResult(
+      await relay({ ...options, head, sessions: this.#sessions, dropFromAnswer: ownInAnswers }),
+    );
   }
 
   retire(): void {
@@ -192,8 +223,11 @@ class Way implements Shortcut {
     return this.#context.sendsPeer() ? this.#spiffeId : undefined;
   }
 
-  /** Counts a result for the error rate of the instance, and returns it as the port would have reported it. */
-  #counted(result: ExchangeResult): ExchangeResult {
+  /**
+   * Counts a result for the error rate of the instance, and converts it to what the caller would have seen through the
+   * mesh port, so that retries behave the same with and without a shortcut.
+   */
+  #recordResult(result: ExchangeResult): ExchangeResult {
     const { calls, instance, log } = this.#context;
     calls.note(countsAsError(result));
     if (result.end === 'unanswered' && !result.timedOut) return { ...result, reused: false, hasAppFailed: true };

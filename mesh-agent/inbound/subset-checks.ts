@@ -27,56 +27,66 @@ const logEveryMs = 60_000;
 
 export class SubsetChecks {
   readonly #options: SubsetChecksOptions;
-  readonly #ended = new AbortController();
-  readonly #first = Promise.withResolvers<void>();
+  readonly #closed = new AbortController();
+  readonly #firstRound = Promise.withResolvers<void>();
   /** Resolves after the first round. */
-  readonly checked = this.#first.promise;
+  readonly checked = this.#firstRound.promise;
   #result = { membership: '', untilMs: 0 };
-  #logged: string | undefined;
+  #lastLogKey: string | undefined;
 
   constructor(options: SubsetChecksOptions) {
     this.#options = options;
-    keepRunning(options.clock, this.#ended.signal, what, () => this.#run());
+    keepRunning(options.clock, this.#closed.signal, what, () => this.#run());
   }
 
+  /**
+   * Returns the instance's subset by the last round of checks; '' (none) if that result has expired, or after `close`.
+   */
   get membership(): Membership {
-    return this.#options.clock.monotonic() < this.#result.untilMs && !this.#ended.signal.aborted
+    return this.#options.clock.monotonic() < this.#result.untilMs && !this.#closed.signal.aborted
       ? this.#result.membership
       : '';
   }
 
   close(): void {
-    this.#ended.abort();
+    this.#closed.abort();
     this.#options.onChecked();
   }
 
-  /** Checks at intervals which subset the instance belongs to, until it ends. */
+  /**
+   * Checks at intervals which subset the instance belongs to, until `close`. Logs each change, and once a minute while
+   * it is in none.
+   */
   async #run(): Promise<void> {
     const { clock, limits, log, onChecked } = this.#options;
     for (;;) {
-      const { membership, responses } = await this.#check().finally(this.#first.resolve);
+      const { membership, responses } = await this.#check().finally(this.#firstRound.resolve);
       this.#result = { membership, untilMs: clock.monotonic() + limits.subsetHoldsMs };
       onChecked();
-      const state = membership || String(Math.floor(clock.monotonic() / logEveryMs));
-      if (state !== this.#logged)
+      const logKey = membership || String(Math.floor(clock.monotonic() / logEveryMs));
+      if (logKey !== this.#lastLogKey)
         log.info({ responses }, membership ? `in the subset ${subsetIn(membership)}` : 'in no subset');
-      this.#logged = state;
-      await clock.sleep(limits.subsetPauseMs, this.#ended.signal);
+      this.#lastLogKey = logKey;
+      await clock.sleep(limits.subsetPauseMs, this.#closed.signal);
     }
   }
 
-  /** Returns the result of one round, with the beginning of each response that did not pass. */
+  /**
+   * Runs the checks of the instance's subsets in order, within one shared deadline, and returns the first subset that
+   * passes; '' if none does. The first subset in the list gets the `firstSubset` mark. `responses` has the beginning of
+   * each failed response, for the log.
+   */
   async #check(): Promise<{ membership: Membership; responses: string[] }> {
     const { clock, limits, ports } = this.#options;
     const untilMs = clock.monotonic() + limits.subsetCheckMs;
     const responses: string[] = [];
-    for (const [at, subset] of (ports()[0]?.subsets ?? []).entries()) {
+    for (const [index, subset] of (ports()[0]?.subsets ?? []).entries()) {
       const app = (ports().find(({ port }) => port === subset.port) ?? ports()[0])?.app;
       if (!app || clock.monotonic() >= untilMs) break;
-      const response = await ask(clock, app, subset, untilMs).catch((error: Error) => error);
+      const response = await probe(clock, app, subset, untilMs).catch((error: Error) => error);
       const isValid = typeof response === 'string' && clock.monotonic() < untilMs;
       if (isValid && passes(subset, response))
-        return { membership: `${at === 0 ? firstSubset : ''}${subset.name}`, responses };
+        return { membership: `${index === 0 ? firstSubset : ''}${subset.name}`, responses };
       const text = typeof response === 'string' ? response : response.message;
       responses.push(`${subset.name}: ${text.slice(0, 200).replaceAll(/\s+/g, ' ') || 'no response'}`);
     }
@@ -84,27 +94,35 @@ export class SubsetChecks {
   }
 }
 
+/** Checks whether a response contains the expected text or, if the subset expects none, has HTTP status 200. */
 function passes({ expect }: Subset, response: string): boolean {
   return expect === undefined ? /^HTTP\/1\.\d 200\s/.test(response) : response.includes(expect);
 }
 
 /**
- * Returns as much of the response as decides the check. Reads on until its end: apps log a connection that is reset.
+ * Sends a subset's check to the app: its `send` text, or else an HTTP GET. Resolves with the response as soon as that
+ * decides the check (the first line for HTTP), or with what has arrived when the connection closes, at the latest at
+ * `untilMs` (monotonic). It keeps reading afterwards, because apps log a connection that is reset.
  */
-async function ask(clock: Clock, app: Address, subset: Subset, untilMs: number): Promise<string> {
+async function probe(clock: Clock, app: Address, subset: Subset, untilMs: number): Promise<string> {
   const socket = await openTcp(clock, app, untilMs - clock.monotonic());
   const { promise, resolve } = Promise.withResolvers<string>();
-  const cancel = clock.deadline(untilMs - clock.monotonic(), () => socket.destroy());
+  const cancelTimeout = clock.deadline(untilMs - clock.monotonic(), () => socket.destroy());
   let response = '';
-  const take = (text: string): void => {
+  const onData = (text: string): void => {
     response += text;
-    if (subset.send === undefined ? response.includes('\n') : passes(subset, response)) resolve(response);
+    const isDecided = subset.send === undefined ? response.includes('\n') : passes(subset, response);
+    if (isDecided) resolve(response);
     if (response.length > maxResponseLength) socket.destroy();
   };
-  socket.setEncoding('utf8').on('data', contain(what, socket, take));
+  socket.setEncoding('utf8').on('data', contain(what, socket, onData));
   socket.once('end', () => socket.destroy());
-  socket.once('close', () => (cancel(), resolve(response)));
-  // The end of the text makes the app close the connection. Some HTTP servers would cancel the request.
+  socket.once('close', () => {
+    cancelTimeout();
+    resolve(response);
+  });
+  // A half-close after the text makes the app close the connection. Not for HTTP: some servers would cancel the
+  // request.
   if (subset.send !== undefined) socket.end(subset.send);
   else
     socket.write(`GET ${subset.path} HTTP/1.0\r\nhost: ${formatAddress(app)}\r\nuser-agent: photoncloud-probe\r\n\r\n`);

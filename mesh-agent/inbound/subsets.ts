@@ -8,28 +8,33 @@ import type { Connection, Peer } from './connection.ts';
 import type { PortContext } from './options.ts';
 import type { Refusal } from './refusal.ts';
 
+/** Returns the instance's current subset, or '' if it is in none. One without subsets counts as in the first subset. */
 function membershipOf({ instance, membership }: PortContext): Membership {
   return instance().subsets ? (membership() ?? '') : firstSubset;
 }
 
+/** Checks whether the instance is in the subset that a connection names. A call to a slot is always served. */
 function isServed(context: PortContext, { serverName }: Connection): boolean {
   const part = partInServerName(serverName);
   return isSlot(part) || isInSubset(membershipOf(context), part);
 }
 
-/** Returns why a call may not reach the app of an instance with subsets; undefined if it may. */
+/**
+ * Returns why a call may not reach the app; undefined if it may. An extra port of an instance with subsets is only for
+ * the service itself, and a call to a subset needs the instance to be in it.
+ */
 export function subsetRefusal(context: PortContext, connection: Connection, { caller }: Peer): Refusal | undefined {
-  const { port, subsets } = context.instance();
-  if (subsets && port !== undefined && (caller.transport !== 'mtls' || caller.source !== context.service))
-    return { reason: 'peers_only', message: `only ${context.service} itself may call its port ${port}` };
+  const { port: extraPort, subsets } = context.instance();
+  if (subsets && extraPort !== undefined && (caller.transport !== 'mtls' || caller.source !== context.service))
+    return { reason: 'peers_only', message: `only ${context.service} itself may call its port ${extraPort}` };
   return isServed(context, connection)
     ? undefined
     : { reason: 'not_in_subset', message: 'the instance is not in the called subset' };
 }
 
 /**
- * Sends the subset to a caller that watches it. Closes the connection unless further checks follow for this port: the
- * caller asks again.
+ * Sends the instance's subset as one line to a caller that watches it. The connection stays open for updates only while
+ * the port listens and checks are running; otherwise it is closed, and the caller asks again.
  */
 export function sendSubset(context: PortContext, { stream }: Connection, isListening: boolean): void {
   if (!stream.writable) return;

@@ -23,21 +23,21 @@ interface ServerSide {
 export function acceptTls(tcp: Socket, secureContext: SecureContext): Promise<{ tls: TLSSocket; facts: TlsFacts }> {
   return new Promise((resolve, reject) => {
     const tls = new TLSSocket(tcp, { isServer: true, secureContext, requestCert: true, rejectUnauthorized: false });
-    const own = tls as unknown as ServerSide;
+    const internals = tls as unknown as ServerSide;
     // Stays for the life of the connection: the reader notices later resets.
     tls.on('error', reject);
     tls.once('close', () => reject(new Error('the connection closed during the handshake')));
-    const shaken = (): void => {
+    const onSecure = (): void => {
       // Already reset: node's own write after the handshake would fail silently, and later writes would never end.
       if (tls.remoteAddress === undefined) {
         reject(Object.assign(new Error('the caller disconnected'), { code: 'ECONNRESET' }));
         return void tls.destroy();
       }
-      own.secureConnecting = false;
-      own['_releaseControl']();
-      const problem = own['_handle']?.verifyError();
+      internals.secureConnecting = false;
+      internals['_releaseControl']();
+      const problem = internals['_handle']?.verifyError();
       resolve({ tls, facts: { authorized: problem === null, error: problem?.code } });
     };
-    tls.once('secure', contain('handshake', { destroy: reject }, shaken));
+    tls.once('secure', contain('handshake', { destroy: reject }, onSecure));
   });
 }

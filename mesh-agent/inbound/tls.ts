@@ -28,18 +28,23 @@ export class InboundTls {
   }
 
   /**
-   * Refuses the connection, or calls `serve` in the same step as the checks, so that no revocation comes between them.
+   * Performs the TLS handshake and authorizes the caller, then either refuses the connection or calls `serve`. Nothing
+   * is awaited between the last check and `serve`, so that no revocation comes between them.
    */
   async handshake(connection: Connection, serve: (peer: Peer) => Promise<void>): Promise<void> {
     const context = this.#context;
     const { identity } = this;
     if (!identity)
       return refuse(context, connection, { reason: 'no_identity', message: 'this service has no valid certificate' });
+
     const { clock, limits } = context;
     const { tcp } = connection;
-    const late = (): void =>
+    const onTimeout = (): void =>
       refuse(context, connection, { reason: 'handshake_timeout', message: 'the handshake timed out' });
-    const giveUp = clock.deadline(limits.handshakeMs, contain('connection', { destroy: () => tcp.destroy() }, late));
+    const cancelTimeout = clock.deadline(
+      limits.handshakeMs,
+      contain('connection', { destroy: () => tcp.destroy() }, onTimeout),
+    );
     let result: Peer | Refusal;
     try {
       const { tls, facts } = await acceptTls(tcp, identity.ownContext);
@@ -54,11 +59,13 @@ export class InboundTls {
         refuse(context, connection, { reason: 'handshake_failed', message: asPhotonError(thrown).message });
       return;
     } finally {
-      giveUp();
+      cancelTimeout();
     }
+
     this.#count('reason' in result ? 'refused' : 'ok');
     if ('reason' in result) return refuse(context, connection, result);
     if (result.deniedBy && !connection.isLeaving) {
+      // The denial may be due to a record that has not reached this sidecar yet.
       await context.awaitRecords(result.caller);
       if (tcp.destroyed) return;
       const refusal = authorize(context, result);
@@ -92,7 +99,11 @@ export class InboundTls {
     resetStream(stream);
   }
 
-  /** Identifies the caller of a TLS connection by its certificate, or returns why it is refused. */
+  /**
+   * Identifies the caller of a TLS connection by its certificate and authorizes it, or returns why it is refused. A
+   * caller without a certificate is anonymous (transport `tls`). `presented`: the fingerprint of this port's
+   * certificate.
+   */
   #check(connection: Connection, tls: TLSSocket, facts: TlsFacts, presented: string): Peer | Refusal {
     if (tls.isSessionReused()) return { reason: 'session_resumed', message: 'a resumed session skips the checks' };
     const chain = presentedLeaf(tls);
@@ -114,6 +125,7 @@ export class InboundTls {
     return this.#identify(connection, { caller, spiffeId, fingerprint, presented, deniedBy: undefined });
   }
 
+  /** Records the caller on the connection, and returns the caller if it is authorized, or else the refusal. */
   #identify(connection: Connection, peer: Peer): Peer | Refusal {
     connection.identify(peer);
     return authorize(this.#context, peer) ?? peer;

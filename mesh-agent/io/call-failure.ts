@@ -38,7 +38,10 @@ export function thrownFailure(thrown: unknown): CallFailure {
   return asCallFailure(thrown);
 }
 
-/** Returns the complete HTTP/1 response for a failure. Announces it if the connection closes afterwards. */
+/**
+ * Returns the complete HTTP/1 response for a failure, as Latin-1 text whose body has the bytes of UTF-8. Without
+ * `keep`, it announces that the connection closes. `bodiless` leaves the body out, as for a HEAD request.
+ */
 export function failureAnswer(failure: CallFailure, { keep, bodiless }: { keep: boolean; bodiless: boolean }): string {
   const body = `${failure.message}\n`;
   return (

@@ -14,8 +14,8 @@ const mark = Buffer.from('\xf7mesh', 'latin1');
 export const preambleBytes = mark.length + 3;
 
 /**
- * Returns the preamble that names a port. Without one, the call is for the port of the app that the mesh port belongs
- * to.
+ * Returns the bytes that start a plaintext connection between sidecars, and name a port of the app: a mark, a UDP flag
+ * and the port. The default, port 0, means the app's port that the mesh port belongs to.
  */
 export function preambleOf({ isUdp, port }: NamedPort = { port: 0, isUdp: false }): Buffer {
   return Buffer.concat([mark, Buffer.from([Number(isUdp), port >> 8, port & 0xff])]);
@@ -27,6 +27,7 @@ export function beginsPreamble(bytes: Uint8Array): boolean {
   return mark.subarray(0, length).equals(bytes.subarray(0, length));
 }
 
+/** Returns the port that a preamble names; undefined for port 0, which means the mesh port's own app port. */
 export function portInPreamble(preamble: Buffer): NamedPort | undefined {
   const port = preamble.readUInt16BE(mark.length + 1);
   return port === 0 ? undefined : { port, isUdp: preamble[mark.length] === 1 };

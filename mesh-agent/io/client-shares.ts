@@ -32,6 +32,7 @@ export class Client {
     return this.http2.backlog;
   }
 
+  /** Checks whether the client has no connection and no unread bytes, so that it can be forgotten. */
   get isGone(): boolean {
     return this.#connections.size === 0 && this.backlog.bytes === 0;
   }
@@ -81,7 +82,10 @@ export class Clients {
     this.#backlog = new Backlog(maxUnreadBytes, clock);
   }
 
-  /** Returns the client of a caller; with `calledStack`, the one for its calls to that stack. */
+  /**
+   * Returns the object that tracks a caller's usage against its limits, and creates it if needed. With `calledStack`,
+   * the caller's calls to that stack are tracked separately. At `maxRemembered` clients, unused ones are dropped first.
+   */
   of(caller: string, calledStack?: string): Client {
     const name = calledStack === undefined ? caller : `${caller} to ${calledStack}`;
     const found = this.#byName.get(name);

@@ -8,14 +8,14 @@ import { contain } from '#platform/exceptions.ts';
 import type { Address } from '#mesh-agent/config/config.ts';
 
 /** What may wait in a stream, as in the buffer of a socket. */
-const waitingBytes = 131_072;
+const maxWaitingBytes = 131_072;
 
 type Send = (datagram: Buffer, done: () => void) => void;
 
 export class DatagramStream extends Duplex {
   readonly #send: Send;
   #received = Buffer.alloc(0);
-  #hasLeft = false;
+  #hasEnded = false;
 
   /** `send` gets the datagrams that are written to the stream. */
   constructor(send: Send) {
@@ -27,18 +27,21 @@ export class DatagramStream extends Duplex {
 
   /** Checks whether `add` still passes datagrams on. */
   get isOpen(): boolean {
-    return !this.#hasLeft && !this.destroyed;
+    return !this.#hasEnded && !this.destroyed;
   }
 
+  /**
+   * Makes a datagram readable from the stream, after its two-byte length. Drops it if the stream is full or has ended.
+   */
   add(datagram: Buffer): void {
-    if (!this.isOpen || this.readableLength >= waitingBytes) return;
+    if (!this.isOpen || this.readableLength >= maxWaitingBytes) return;
     this.push(Buffer.concat([Buffer.from([datagram.length >> 8, datagram.length & 0xff]), datagram]));
   }
 
   /** Ends the stream after the datagrams that wait in it. */
   leave(): void {
     if (this.isOpen) this.push(null);
-    this.#hasLeft = true;
+    this.#hasEnded = true;
   }
 
   override _read(): void {
@@ -48,16 +51,20 @@ export class DatagramStream extends Duplex {
   /** Splits the stream into datagrams by their two-byte lengths, and sends the complete ones. */
   override _write(chunk: Buffer, _encoding: string, done: () => void): void {
     let rest = Buffer.concat([this.#received, chunk]);
-    let open = 1;
-    const sent = (): void => (--open === 0 ? done() : undefined);
+    // Starts at 1 for the call at the end, so that `done` runs once, even if no datagram is complete.
+    let pendingSends = 1;
+    const onSent = (): void => {
+      pendingSends--;
+      if (pendingSends === 0) done();
+    };
     while (rest.length >= 2 && rest.length >= 2 + rest.readUInt16BE(0)) {
       const end = 2 + rest.readUInt16BE(0);
-      open++;
-      this.#send(rest.subarray(2, end), sent);
+      pendingSends++;
+      this.#send(rest.subarray(2, end), onSent);
       rest = rest.subarray(end);
     }
     this.#received = rest;
-    sent();
+    onSent();
   }
 
   override _final(done: () => void): void {

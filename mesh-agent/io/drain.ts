@@ -22,19 +22,24 @@ export interface Moment {
 }
 
 /**
- * Returns the connections to close in this step. `carried`: the fraction of a connection that is left for the next
- * step.
+ * Selects the idle connections to close in one step of a drain, the longest idle first. Each step closes the share of
+ * them that matches its share of the remaining time, and the last step closes all. Without another instance, none
+ * closes before the last step. `carried` is the fraction of a connection that rounding leaves for the next step.
  */
 export function connectionsToClose<T extends Use>(
   open: readonly T[],
   { leftMs, stepMs, idleMs, answerMs, hasOther }: Moment,
   carried = 0,
 ): { ending: T[]; carried: number } {
-  // So short a drain says nothing about a pause. The app can still finish its responses after its stop signal.
+  // A drain within `spareMs` is too short to show which connections are idle. The app can still finish its responses
+  // after its stop signal.
   if (!hasOther && answerMs <= spareMs) return { ending: [], carried };
-  // After a blocked event loop, bytes may have arrived that are not read yet.
+
+  // `stepMs` is added because after a blocked event loop, bytes may have arrived that are not read yet.
   const idle = open.filter(({ quietMs, isAwaited }) => quietMs >= stepMs + (isAwaited ? answerMs : idleMs));
-  const share = leftMs <= stepMs ? 1 : hasOther ? stepMs / leftMs : 0;
+  const isLastStep = leftMs <= stepMs;
+  const gradualShare = hasOther ? stepMs / leftMs : 0;
+  const share = isLastStep ? 1 : gradualShare;
   const due = carried + share * idle.length;
   const count = Math.floor(due);
   return { ending: idle.sort(byUse).slice(0, count), carried: due - count };
@@ -83,31 +88,31 @@ export class Drain {
     // A drain lasts as long as the longest request: after that no response is expected.
     const answerMs = this.#options.leftMs() ?? 0;
     this.stop();
-    if (answerMs > 0) this.#continue({ at: this.#options.clock.monotonic(), answerMs, carried: 0 });
+    if (answerMs > 0) this.#scheduleStep({ at: this.#options.clock.monotonic(), answerMs, carried: 0 });
   }
 
   stop(): void {
     this.#cancel?.();
   }
 
-  #continue(last: Step): void {
-    const next = contain('drain', { destroy: () => this.stop() }, () => this.#continue(this.#step(last)));
+  #scheduleStep(last: Step): void {
+    const next = contain('drain', { destroy: () => this.stop() }, () => this.#scheduleStep(this.#step(last)));
     this.#cancel = this.#options.clock.deadline(stepMs, next);
   }
 
   /** Closes the connections that are due at this moment of a drain, and returns the state for the next step. */
-  #step({ at: lastAt, answerMs, carried: before }: Step): Step {
+  #step({ at: lastAt, answerMs, carried: carriedBefore }: Step): Step {
     const { open, hasOther, idleMs } = this.#options;
     const at = this.#options.clock.monotonic();
     const untilStopMs = Math.max(0, this.#options.leftMs() ?? Number.POSITIVE_INFINITY);
-    const now: Moment = {
+    const moment: Moment = {
       leftMs: untilStopMs - spareMs,
       stepMs: at - lastAt,
       idleMs: Math.min(idleMs, untilStopMs * pauseShare),
       answerMs,
       hasOther: hasOther(),
     };
-    const { ending, carried } = connectionsToClose(open(), now, before);
+    const { ending, carried } = connectionsToClose(open(), moment, carriedBefore);
     for (const connection of ending) connection.leave();
     return { at, answerMs, carried };
   }

@@ -20,7 +20,7 @@ export class Goaway {
   #headBytes = 0;
   #payloadLeft = 0;
   /** No other frame may interrupt a header block (RFC 9113 §4.3). */
-  #isInBlock = false;
+  #isInHeaderBlock = false;
   #server: 'unknown' | 'http2' | 'other' = 'unknown';
   #isDue = false;
   /** The client knows of the end, from this class or from the server itself. */
@@ -30,30 +30,36 @@ export class Goaway {
     return this.#server === 'http2';
   }
 
-  /** Returns the frame if it can be sent now. Otherwise `pass` adds it. */
+  /** Requests a GOAWAY, and returns the frame if it can be sent now. Otherwise `pass` inserts it later. */
   begin(): Buffer | undefined {
     this.#isDue = true;
-    return this.#take();
+    return this.#takeFrameIfDue();
   }
 
-  /** Returns the server's bytes, with the frame if it is due. */
+  /**
+   * Tracks the frame boundaries in the server's bytes, and returns the bytes for the client: unchanged, or with a
+   * requested GOAWAY frame inserted at the first boundary that allows it.
+   */
   pass(bytes: Buffer): Buffer {
     for (let at = 0; at < bytes.length && !this.#isSent && this.#server !== 'other'; ) {
       at += this.#read(bytes, at);
-      const added = this.#take();
-      if (added) return Buffer.concat([bytes.subarray(0, at), added, bytes.subarray(at)]);
+      const goaway = this.#takeFrameIfDue();
+      if (goaway) return Buffer.concat([bytes.subarray(0, at), goaway, bytes.subarray(at)]);
     }
     return bytes;
   }
 
-  #take(): Buffer | undefined {
-    const isBetweenFrames = this.isHttp2 && this.#headBytes + this.#payloadLeft === 0 && !this.#isInBlock;
+  /** Returns the GOAWAY frame, once, if it is requested and the server is between frames and outside a header block. */
+  #takeFrameIfDue(): Buffer | undefined {
+    const isBetweenFrames = this.isHttp2 && this.#headBytes + this.#payloadLeft === 0 && !this.#isInHeaderBlock;
     if (!this.#isDue || !isBetweenFrames || this.#isSent) return undefined;
     this.#isSent = true;
-    return goawayFrame(maxWindowBytes, errors.none, '');
+    // The highest possible stream id (2^31 - 1) excludes no request.
+    const lastStreamId = maxWindowBytes;
+    return goawayFrame(lastStreamId, errors.none, '');
   }
 
-  /** Reads a part of one frame, and returns its length. */
+  /** Consumes bytes of the current frame's head or payload, starting at `at`, and returns how many. */
   #read(bytes: Buffer, at: number): number {
     if (this.#payloadLeft > 0) {
       const length = Math.min(this.#payloadLeft, bytes.length - at);
@@ -62,15 +68,16 @@ export class Goaway {
     }
     const length = bytes.copy(this.#head, this.#headBytes, at);
     this.#headBytes += length;
-    if (this.#headBytes === headLength) this.#begun();
+    if (this.#headBytes === headLength) this.#parseFrameHead();
     return length;
   }
 
-  #begun(): void {
+  /** Evaluates a complete frame head. The first one shows whether the server speaks HTTP/2. */
+  #parseFrameHead(): void {
     if (this.#server === 'unknown') this.#server = beginsWithSettings(this.#head) ? 'http2' : 'other';
-    const [type = 0, flagged = 0] = this.#head.subarray(3);
+    const [type = 0, frameFlags = 0] = this.#head.subarray(3);
     if (type === frameTypes.goaway) this.#isSent = true;
-    if (withFields.includes(type)) this.#isInBlock = (flagged & flags.endHeaders) === 0;
+    if (withFields.includes(type)) this.#isInHeaderBlock = (frameFlags & flags.endHeaders) === 0;
     this.#headBytes = 0;
     this.#payloadLeft = this.#head.readUIntBE(0, 3);
   }

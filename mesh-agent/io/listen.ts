@@ -39,7 +39,10 @@ export function takeOverFrom(ask: AskPrevious): void {
   askPrevious = ask;
 }
 
-/** Returns the listening socket at an address, for this process's successor. */
+/**
+ * Returns what this process listens on at an address, for its successor: the TCP or UDP socket to share, `true` for a
+ * Unix socket, whose path the successor replaces, or undefined if it does not listen there.
+ */
 export function listeningAt(where: string): Listening {
   const datagrams = datagramSockets.get(where);
   if (datagrams) return ListeningSocket.ofDatagrams(datagrams);
@@ -80,7 +83,8 @@ export async function listenAt(
 }
 
 /**
- * Listens for UDP. Only the first of several processes receives: in the others, it closes the socket and returns false.
+ * Binds a UDP socket, to the previous process's socket if it has one, and returns true. Only the first worker process
+ * receives UDP: in the others, it closes the socket and returns false. Throws PhotonError `port_taken`.
  */
 export async function listenForDatagrams(socket: DatagramSocket, address: Address): Promise<boolean> {
   if (!isFirstWorker) {
@@ -123,14 +127,15 @@ interface OnPath {
 }
 
 const onPaths = new Map<string, OnPath>();
-let bound = 0;
+let bindCount = 0;
 
 /**
  * Listens on a Unix socket. Replaces the socket of a dead process, or of the process that this one replaces; throws
  * PhotonError `port_taken` if another one serves there.
  */
 export async function listenAtPath(server: Server, path: string, { mode, ...details }: SocketFile): Promise<void> {
-  if ((await askPrevious(details.where)) === undefined && (await answers(path)))
+  const isTakeover = (await askPrevious(details.where)) !== undefined;
+  if (!isTakeover && (await acceptsConnections(path)))
     throw new PhotonError('port_taken', 'another process serves on this socket', {
       ...details,
       next: 'Stop that process first, or choose another path',
@@ -144,26 +149,28 @@ export async function listenAtPath(server: Server, path: string, { mode, ...deta
 async function bindPath({ server, path, mode }: OnPath, details: ErrorDetails): Promise<void> {
   // Bind a temporary name and rename it: on close, node removes the name it was given, where another process may listen
   // by then.
-  const fresh = join(dirname(path), `.${process.pid}-${bound++}`);
-  await startListening(server, { path: fresh }, details);
-  await chmod(fresh, mode);
-  await rename(fresh, path);
+  const temporaryPath = join(dirname(path), `.${process.pid}-${bindCount++}`);
+  await startListening(server, { path: temporaryPath }, details);
+  await chmod(temporaryPath, mode);
+  await rename(temporaryPath, path);
   const { ino } = await stat(path);
   server.once('close', () => {
     if (statSync(path, { throwIfNoEntry: false })?.ino === ino) rmSync(path, { force: true });
   });
 }
 
-/** Listens again on paths that a failed successor had taken. */
+/**
+ * Binds this process's Unix sockets again if their paths lead nowhere, as after a successor replaced them and failed.
+ */
 export async function reclaimPaths(): Promise<void> {
-  for (const path of onPaths.values()) {
-    if (!path.server.listening || (await answers(path.path))) continue;
-    path.server.close();
-    await bindPath(path, { where: path.path });
+  for (const listener of onPaths.values()) {
+    if (!listener.server.listening || (await acceptsConnections(listener.path))) continue;
+    listener.server.close();
+    await bindPath(listener, { where: listener.path });
   }
 }
 
-function answers(path: string): Promise<boolean> {
+function acceptsConnections(path: string): Promise<boolean> {
   return new Promise((resolve) => {
     const probe = connect(path);
     probe.once('connect', () => {
@@ -185,7 +192,10 @@ export function closeServer(server: Server): Promise<void> {
 
 const sweepMs = 50;
 
-/** Waits for the last connection, closes idle ones as they appear, and aborts the rest after drainMs. */
+/**
+ * Waits until `closed` resolves, which must happen when the last connection has closed. Meanwhile it closes idle
+ * connections regularly, and aborts the rest after `drainMs`.
+ */
 export async function drained(
   clock: Clock,
   closed: Promise<void>,

@@ -25,11 +25,11 @@ interface Handle {
 export class ListeningSocket {
   readonly handle: Handle;
   /** This process only forwards the socket, and then closes it. */
-  readonly #isPassing: boolean;
+  readonly #closesAfterSend: boolean;
 
   constructor(handle: Handle, isPassing: boolean) {
     this.handle = handle;
-    this.#isPassing = isPassing;
+    this.#closesAfterSend = isPassing;
   }
 
   static of(server: Server): ListeningSocket {
@@ -40,8 +40,9 @@ export class ListeningSocket {
     return new ListeningSocket(handleOf(socket), false);
   }
 
+  /** Closes this process's copy of a socket that it only forwards. Call once it is sent, or can't be sent. */
   sent(): void {
-    if (this.#isPassing) this.handle.close();
+    if (this.#closesAfterSend) this.handle.close();
   }
 }
 
@@ -75,6 +76,7 @@ interface Answered {
 /** By question. An exception means no response. */
 export type Answers = Readonly<Record<string, (...args: never[]) => unknown>>;
 
+/** Opens a request/response channel to another process over Node's IPC. `answers` handles that process's requests. */
 export function openLine(end: End, answers: Answers): Line {
   return new Line(end, answers);
 }
@@ -85,7 +87,7 @@ class Line {
   readonly #end: End;
   readonly #answers: Answers;
   readonly #waiting = new Map<number, (resolve: Reply | undefined) => void>();
-  #asked = 0;
+  #nextRequestId = 0;
 
   constructor(end: End, answers: Answers) {
     this.#end = end;
@@ -94,8 +96,8 @@ class Line {
       'message',
       contain('worker', undefined, (message: object, socket: unknown) =>
         'question' in message
-          ? this.#answer(message as Asked)
-          : this.#answered(message as Answered, socket as Handle | undefined),
+          ? this.#handleRequest(message as Asked)
+          : this.#resolveRequest(message as Answered, socket as Handle | undefined),
       ),
     );
     end.on('disconnect', () => {
@@ -104,22 +106,29 @@ class Line {
     });
   }
 
-  /** Asks the other process; undefined if there is no response. */
+  /** Sends a request to the other process. Resolves to undefined if that disconnects, or if its handler throws. */
   ask(question: string, ...args: unknown[]): Promise<Reply | undefined> {
     if (!this.#end.connected) return Promise.resolve(undefined);
     return new Promise((resolve) => {
-      const id = this.#asked++;
+      const id = this.#nextRequestId++;
       this.#waiting.set(id, resolve);
-      this.#end.send?.({ id, question, args }, undefined, {}, (error) => (error ? this.#answered({ id }) : undefined));
+      this.#end.send?.({ id, question, args }, undefined, {}, (error) =>
+        error ? this.#resolveRequest({ id }) : undefined,
+      );
     });
   }
 
-  #answered({ id, reply }: Answered, socket?: Handle): void {
+  /** Resolves a pending request with its reply, or with the socket that arrived in place of one. */
+  #resolveRequest({ id, reply }: Answered, socket?: Handle): void {
     this.#waiting.get(id)?.(socket ? { answer: new ListeningSocket(socket, true) } : reply);
     this.#waiting.delete(id);
   }
 
-  async #answer({ id, question, args }: Asked): Promise<void> {
+  /**
+   * Runs the handler for a request of the other process, and sends the result. A listening socket is sent as an IPC
+   * handle. If the handler throws, the message has no `reply`.
+   */
+  async #handleRequest({ id, question, args }: Asked): Promise<void> {
     const reply = await Promise.resolve()
       .then(async () => ({ answer: await this.#answers[question]?.(...(args as never[])) }))
       .catch(() => undefined);

@@ -16,7 +16,8 @@ const preface = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n', 'latin1');
 const tlsHandshake = 0x16;
 
 /**
- * Returns the protocol, or undefined while it is still ambiguous. Letters of a token (RFC 9110 §5.6.2) may be a method.
+ * Returns the protocol that a connection's first bytes show, or undefined if more bytes are needed. A space within the
+ * first 32 bytes, after only letters, `-` and `_`, counts as the end of an HTTP/1 method (RFC 9110 §5.6.2).
  */
 export function classify(bytes: Uint8Array): Exclude<DetectedProtocol, 'silent' | 'closed'> | undefined {
   const [first] = bytes;
@@ -43,8 +44,13 @@ export function detect(clock: Clock, stream: Duplex, timeoutMs: number): Promise
 
 /** Detects the protocol on a mesh port, where the caller's sidecar may send a preamble. */
 export function detectInbound(clock: Clock, stream: Duplex, timeoutMs: number): Promise<DetectedProtocol | 'preamble'> {
-  const whole = (bytes: Uint8Array): 'preamble' | undefined => (bytes.length >= preambleBytes ? 'preamble' : undefined);
-  return detectBy((bytes) => (beginsPreamble(bytes) ? whole(bytes) : classify(bytes)), { clock, stream, timeoutMs });
+  const ifComplete = (bytes: Uint8Array): 'preamble' | undefined =>
+    bytes.length >= preambleBytes ? 'preamble' : undefined;
+  return detectBy((bytes) => (beginsPreamble(bytes) ? ifComplete(bytes) : classify(bytes)), {
+    clock,
+    stream,
+    timeoutMs,
+  });
 }
 
 /** Checks whether a stream begins with these bytes. Never rejects. Leaves the stream paused, with all its bytes. */
@@ -62,7 +68,11 @@ interface Source {
   timeoutMs: number;
 }
 
-/** Detects the protocol of a connection from its first bytes, and leaves these in the stream. */
+/**
+ * Calls `kindOf` with all bytes so far until it returns a result, and leaves the stream paused, with those bytes put
+ * back. Resolves to `closed` if the stream ends first. On timeout it resolves to `silent` if nothing has arrived, and
+ * otherwise to `opaque`.
+ */
 function detectBy<T extends string>(
   kindOf: (bytes: Uint8Array) => T | undefined,
   { clock, stream, timeoutMs }: Source,
@@ -70,35 +80,35 @@ function detectBy<T extends string>(
   // A stream that ended earlier does not emit its end again.
   if (stream.readableEnded || stream.destroyed) return Promise.resolve('closed');
   return new Promise((resolve) => {
-    let seen = 0;
-    const finish = (spoken: T | DetectedProtocol): void => {
-      giveUp();
+    let seenBytes = 0;
+    const finish = (protocol: T | DetectedProtocol): void => {
+      cancelTimeout();
       stream.removeListener('readable', onReadable);
-      stream.removeListener('end', onGone);
-      stream.removeListener('error', onGone);
-      stream.removeListener('close', onGone);
+      stream.removeListener('end', onClosed);
+      stream.removeListener('error', onClosed);
+      stream.removeListener('close', onClosed);
       stream.pause();
-      resolve(spoken);
+      resolve(protocol);
     };
     const owner = { destroy: () => finish('closed') };
     const onReadable = contain('connection', owner, (): void => {
       // Putting bytes back emits the event again: only more bytes matter.
-      if (seen > 0 && stream.readableLength <= seen) return;
+      if (seenBytes > 0 && stream.readableLength <= seenBytes) return;
       const bytes = stream.read() as Buffer | null;
       if (bytes === null) return;
       // Put back at once, as a stream with unread bytes cannot end.
       stream.unshift(bytes);
-      seen = bytes.length;
-      const spoken = kindOf(bytes);
-      if (spoken) finish(spoken);
+      seenBytes = bytes.length;
+      const protocol = kindOf(bytes);
+      if (protocol) finish(protocol);
     });
-    const onGone = contain('connection', owner, () => finish('closed'));
+    const onClosed = contain('connection', owner, () => finish('closed'));
     // On timeout, the bytes of an incomplete method pass unchanged.
-    const onLate = contain('connection', owner, () => finish(seen > 0 ? 'opaque' : 'silent'));
-    const giveUp = clock.deadline(timeoutMs, onLate);
+    const onTimeout = contain('connection', owner, () => finish(seenBytes > 0 ? 'opaque' : 'silent'));
+    const cancelTimeout = clock.deadline(timeoutMs, onTimeout);
     stream.on('readable', onReadable);
-    stream.once('end', onGone);
-    stream.once('error', onGone);
-    stream.once('close', onGone);
+    stream.once('end', onClosed);
+    stream.once('error', onClosed);
+    stream.once('close', onClosed);
   });
 }

@@ -14,7 +14,11 @@ export function freeable(bytes: Buffer): Buffer | undefined {
   return bytes.length >= minBytes && bytes.length === bytes.buffer.byteLength ? bytes : undefined;
 }
 
-/** Returns the callback for the last write of these reads. Only a socket is known to keep nothing after it. */
+/**
+ * Returns a write callback that frees the memory of these read buffers at once, by detaching them; pass it to the last
+ * write that uses them. Returns undefined if there are none, or if `to` is not a socket: only a socket is known to keep
+ * no reference after a write.
+ */
 export function freeAfterWrite(to: Duplex, reads: readonly Buffer[]): ((error?: Error | null) => void) | undefined {
   if (reads.length === 0 || !(to instanceof Socket)) return undefined;
   return contain('read_memory', undefined, (error?: Error | null) => {

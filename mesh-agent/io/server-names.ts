@@ -18,6 +18,7 @@ export type Membership = string;
 /** The subset to which the name of the service leads. */
 export const firstSubset = '*';
 
+/** Checks whether a membership is that of the named subset. `firstSubset` matches the first one, whatever its name. */
 export function isInSubset(membership: Membership, subset: string): boolean {
   return subset === firstSubset ? membership.startsWith(firstSubset) : subsetIn(membership) === subset;
 }

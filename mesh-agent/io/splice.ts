@@ -65,8 +65,9 @@ export function resetStream(stream: Duplex): void {
 }
 
 /**
- * Resets a connection, except while it sends the end: Node would fail with `reset EINVAL`, and never close the
- * descriptor.
+ * Resets a TCP connection, or only destroys it if it is closed, still connecting, or sending its FIN: then Node would
+ * fail with `reset EINVAL`, and never close the descriptor. The second argument is the stream that writes to it: the
+ * socket itself, or TLS on top of it.
  */
 function cutOff(connection: Socket, { writableEnded, writableFinished, writableLength }: Duplex): void {
   const isEnding = writableEnded && !writableFinished && writableLength === 0;
@@ -123,8 +124,8 @@ class Splice implements Joined {
   readonly #resolve: (spliced: Spliced) => void;
   readonly #unread: UnreadBytes;
   readonly #bytes = { forth: 0, back: 0 };
-  #movedAt: number;
-  #ended = new Set<Duplex>();
+  #lastActivityMs: number;
+  #endedStreams = new Set<Duplex>();
   #finished = false;
   #lingering = false;
   #timer: Timer | undefined;
@@ -136,25 +137,28 @@ class Splice implements Joined {
     this.#options = options;
     this.#clock = options.clock;
     this.#resolve = resolve;
-    this.#movedAt = options.clock.monotonic();
+    this.#lastActivityMs = options.clock.monotonic();
     this.#unread = new UnreadBytes(options.backlog, options.clock, this);
   }
 
   start(): void {
-    this.#join(this.#a, this.#b, 'forth');
-    this.#join(this.#b, this.#a, 'back');
-    this.#watch(this.#options.idleMs);
+    this.#pipe(this.#a, this.#b, 'forth');
+    this.#pipe(this.#b, this.#a, 'back');
+    this.#scheduleIdleCheck(this.#options.idleMs);
     if (this.#a.destroyed || this.#b.destroyed) this.#finish('reset');
   }
 
+  /** Returns the time without traffic, in ms; 0 while bytes wait to be sent, or once the connection is ending. */
   get quietMs(): number {
-    const isEnding = this.#finished || this.#lingering || this.#ended.size > 0;
-    return isEnding || this.#a.writableLength + this.#b.writableLength > 0
-      ? 0
-      : this.#clock.monotonic() - this.#movedAt;
+    const isEnding = this.#finished || this.#lingering || this.#endedStreams.size > 0;
+    if (isEnding || this.#a.writableLength + this.#b.writableLength > 0) return 0;
+    return this.#clock.monotonic() - this.#lastActivityMs;
   }
 
-  /** Ends the connection gracefully: with GOAWAY for HTTP/2, otherwise by ending both sides if it is quiet. */
+  /**
+   * Ends the connection gracefully: with GOAWAY for HTTP/2, otherwise by ending both sides. The latter is skipped
+   * while bytes wait to be sent or the connection is already ending (`quietMs` is 0).
+   */
   leave(): void {
     if (this.#options.goaway?.isHttp2) return this.sendGoaway();
     if (this.quietMs === 0) return;
@@ -178,50 +182,52 @@ class Splice implements Joined {
   }
 
   /** Forwards the bytes and the end of one direction of a connection, with backpressure. */
-  #join(from: Duplex, to: Duplex, direction: 'forth' | 'back'): void {
+  #pipe(from: Duplex, to: Duplex, direction: 'forth' | 'back'): void {
     const goaway = direction === 'back' ? this.#options.goaway : undefined;
-    const pass = (chunk: Buffer): void => {
+    const onData = (chunk: Buffer): void => {
       if (this.#finished) return;
-      this.#movedAt = this.#clock.monotonic();
+      this.#lastActivityMs = this.#clock.monotonic();
       this.isAwaited = direction === 'forth';
       // The receiver closed after it had received everything.
       if (!to.writable) return;
       this.#bytes[direction] += chunk.length;
-      const written = from instanceof Socket && freeable(chunk) ? freeAfterWrite(to, [chunk]) : undefined;
-      if (to.write(goaway ? goaway.pass(chunk) : chunk, written)) return;
+      const onWritten = from instanceof Socket && freeable(chunk) ? freeAfterWrite(to, [chunk]) : undefined;
+      const acceptsMore = to.write(goaway ? goaway.pass(chunk) : chunk, onWritten);
+      if (acceptsMore) return;
       from.pause();
       this.#unread.count(this.#a, this.#b);
     };
-    const goOn = (): void => {
-      this.#movedAt = this.#clock.monotonic();
+    const onDrain = (): void => {
+      this.#lastActivityMs = this.#clock.monotonic();
       from.resume();
       if (!this.#finished) this.#unread.count(this.#a, this.#b);
     };
-    const end = (): void => {
-      this.#movedAt = this.#clock.monotonic();
-      this.#ended.add(from);
+    const onEnd = (): void => {
+      this.#lastActivityMs = this.#clock.monotonic();
+      this.#endedStreams.add(from);
       // A disconnected peer may already have closed the other side.
-      if (to.writable) to.end(contain(what, this, () => this.#settle()));
-      else this.#settle();
+      if (to.writable) to.end(contain(what, this, () => this.#finishIfComplete()));
+      else this.#finishIfComplete();
     };
-    const gone = contain(what, this, () => this.#gone(from, to));
-    from.on('data', contain(what, this, pass));
-    to.on('drain', contain(what, this, goOn));
+    const onClose = contain(what, this, () => this.#handleClose(from, to));
+    from.on('data', contain(what, this, onData));
+    to.on('drain', contain(what, this, onDrain));
     // It may have ended while the other side was connecting.
-    if (from.readableEnded) end();
-    else from.on('end', contain(what, this, end));
-    from.on('error', gone);
-    from.on('close', gone);
+    if (from.readableEnded) onEnd();
+    else from.on('end', contain(what, this, onEnd));
+    from.on('error', onClose);
+    from.on('close', onClose);
     // Bytes that were read for detection and put back are waiting.
     from.resume();
   }
 
   /**
-   * Handles a closed stream. One that ended before it closed was not cut off: its last bytes are still on their way.
+   * Handles an error or the close of `from`. If it had ended cleanly before and `to` is still open, `to` gets time to
+   * send the last bytes. Otherwise the pair finishes now, with a reset unless both directions were complete.
    */
-  #gone(from: Duplex, to: Duplex): void {
+  #handleClose(from: Duplex, to: Duplex): void {
     if (this.#finished || this.#lingering) return;
-    if (!this.#ended.has(from) || to.destroyed) return this.#finish(this.#complete() ? 'done' : 'reset');
+    if (!this.#endedStreams.has(from) || to.destroyed) return this.#finish(this.#isComplete() ? 'done' : 'reset');
     this.#lingering = true;
     to.resume();
     to.once(
@@ -233,39 +239,43 @@ class Splice implements Joined {
   }
 
   /**
-   * Reads on until everything is sent, and a while longer: closing with unread bytes resets the connection and loses
-   * sent data.
+   * Delays the close until `to` has sent everything, has closed, or has been idle for `halfClosedIdleMs`, checking
+   * every `lingerMs`. Closing a socket with unread bytes would reset the connection and lose sent data.
    */
   #linger(to: Duplex): void {
-    const look = (): void => {
+    const check = (): void => {
       if (
         to.writableFinished ||
         to.destroyed ||
-        this.#clock.monotonic() - this.#movedAt > this.#options.halfClosedIdleMs
+        this.#clock.monotonic() - this.#lastActivityMs > this.#options.halfClosedIdleMs
       )
         this.#finish('done');
       else this.#linger(to);
     };
-    this.#timer = this.#clock.after(lingerMs, contain(what, this, look));
+    this.#timer = this.#clock.after(lingerMs, contain(what, this, check));
   }
 
   /** Checks whether both directions have ended, and everything is sent. */
-  #complete(): boolean {
-    return this.#ended.size === 2 && this.#a.writableFinished && this.#b.writableFinished;
+  #isComplete(): boolean {
+    return this.#endedStreams.size === 2 && this.#a.writableFinished && this.#b.writableFinished;
   }
 
-  #settle(): void {
-    if (this.#complete()) this.#finish('done');
+  #finishIfComplete(): void {
+    if (this.#isComplete()) this.#finish('done');
   }
 
-  #watch(delayMs: number): void {
-    const look = (): void => {
-      const limitMs = this.#ended.size > 0 ? this.#options.halfClosedIdleMs : this.#options.idleMs;
-      const leftMs = limitMs - (this.#clock.monotonic() - this.#movedAt);
+  /**
+   * Resets the pair once it has had no traffic for `idleMs`, or for `halfClosedIdleMs` after one side has ended. The
+   * timer never waits longer than the latter, as a side may end at any time.
+   */
+  #scheduleIdleCheck(delayMs: number): void {
+    const check = (): void => {
+      const limitMs = this.#endedStreams.size > 0 ? this.#options.halfClosedIdleMs : this.#options.idleMs;
+      const leftMs = limitMs - (this.#clock.monotonic() - this.#lastActivityMs);
       if (leftMs <= 0) this.#finish('idle');
-      else this.#watch(leftMs);
+      else this.#scheduleIdleCheck(leftMs);
     };
-    this.#timer = this.#clock.after(Math.min(delayMs, this.#options.halfClosedIdleMs), contain(what, this, look));
+    this.#timer = this.#clock.after(Math.min(delayMs, this.#options.halfClosedIdleMs), contain(what, this, check));
   }
 
   /** Closes both streams, with a reset unless they ended normally, and reports the bytes copied. */

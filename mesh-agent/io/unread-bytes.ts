@@ -19,8 +19,9 @@ export class UnreadBytes {
   }
 
   /**
-   * Counts the waiting bytes; without streams, none. Call last in an event, after a stream asked to wait and after it
-   * continued.
+   * Updates the client's backlog with the bytes that wait in the write buffers of these streams; without streams, this
+   * connection's count becomes 0. Call after backpressure begins or ends, and last in an event, as a full backlog may
+   * destroy the connection.
    */
   count(...streams: readonly Duplex[]): void {
     const bytes = streams.reduce((sum, { destroyed, writableLength }) => sum + (destroyed ? 0 : writableLength), 0);

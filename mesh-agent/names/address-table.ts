@@ -32,9 +32,9 @@ export class AddressTable {
   readonly clusterId: string;
   readonly #options: AddressTableOptions;
   readonly #records: Records;
-  readonly #waiting = new Set<() => void>();
-  #services = new Map<string, string>();
-  #addresses = new Map<string, string>();
+  readonly #listeners = new Set<() => void>();
+  #nameByAddress = new Map<string, string>();
+  #addressByName = new Map<string, string>();
   /** Of services, sorted by their name. */
   #inUse: readonly ServiceAddress[] = [];
   /** By service. */
@@ -46,7 +46,7 @@ export class AddressTable {
   constructor(options: AddressTableOptions) {
     this.clusterId = options.clusterId;
     this.#options = options;
-    this.#records = options.discovery.records('service-address', () => this.#changed());
+    this.#records = options.discovery.records('service-address', () => this.#rebuild());
   }
 
   /** Loads the saved addresses, and starts to follow the store. */
@@ -66,7 +66,7 @@ export class AddressTable {
 
   /** Returns the address of a service, or of one of its parts: `db.0`. */
   addressOf(service: string): string | undefined {
-    return this.#addresses.get(service);
+    return this.#addressByName.get(service);
   }
 
   /** Returns the names that only services of this stack know. */
@@ -84,25 +84,26 @@ export class AddressTable {
   }
 
   /**
-   * Returns the UDP ports that a service can call, by their address: those of its stack, then those of stacks on a
-   * common network.
+   * Returns the UDP ports that a service can call, each as its virtual address and its name: those of the service's
+   * stack, then those of stacks on a common network. At most `maxUdpPorts`.
    */
   udpPortsFor(service: string): [address: string, target: string][] {
     if (this.#udpPorts.size === 0) return [];
-    const known = new Set(this.namesIn(this.#inUse.find((address) => address.service === service)?.stack).values());
-    const found = [...known].flatMap((name) => this.#udpPorts.get(name) ?? []);
-    return found.slice(0, maxUdpPorts).map((address) => [address.address, calledName(address)]);
+    const stack = this.#inUse.find((record) => record.service === service)?.stack;
+    const reachableServices = new Set(this.namesIn(stack).values());
+    const portRecords = [...reachableServices].flatMap((name) => this.#udpPorts.get(name) ?? []);
+    return portRecords.slice(0, maxUdpPorts).map((record) => [record.address, calledName(record)]);
   }
 
   /** Returns the service, or its extra port, that has, or had, this address. */
   serviceAt(address: string): string | undefined {
-    return this.#services.get(address);
+    return this.#nameByAddress.get(address);
   }
 
   /** Calls `listener` after each change of the addresses. */
   onChange(listener: () => void): { cancel(): void } {
-    this.#waiting.add(listener);
-    return { cancel: () => void this.#waiting.delete(listener) };
+    this.#listeners.add(listener);
+    return { cancel: () => void this.#listeners.delete(listener) };
   }
 
   /** Resolves when the condition holds, or after `ms`. */
@@ -111,12 +112,12 @@ export class AddressTable {
     return new Promise((resolve) => {
       const finish = (): void => {
         timer.cancel();
-        this.#waiting.delete(check);
+        this.#listeners.delete(check);
         resolve();
       };
       const check = (): void => (condition() ? finish() : undefined);
       const timer = this.#options.clock.after(ms, contain('names', { destroy: finish }, finish));
-      this.#waiting.add(check);
+      this.#listeners.add(check);
     });
   }
 
@@ -124,10 +125,14 @@ export class AddressTable {
     return this.#records.close({ keep: true });
   }
 
-  /** Rebuilds the tables of names and virtual addresses from the records, and wakes the calls that wait for one. */
-  #changed(): void {
-    const services = new Map<string, string>();
-    const addresses = new Map<string, string>();
+  /**
+   * Rebuilds the tables of names and virtual addresses from the records, and notifies the listeners. A released address
+   * still leads to its previous service, but that name no longer resolves to it. An extra port has an address, but no
+   * name that resolves.
+   */
+  #rebuild(): void {
+    const nameByAddress = new Map<string, string>();
+    const addressByName = new Map<string, string>();
     const inUse: ServiceAddress[] = [];
     const udpPorts: ServiceAddress[] = [];
     for (const { kind, record } of this.#records.all()) {
@@ -141,27 +146,28 @@ export class AddressTable {
         continue;
       }
       const name = calledName(record as ServiceAddress);
-      services.set(address, name);
-      const other = addresses.get(name);
+      nameByAddress.set(address, name);
+      const other = addressByName.get(name);
       // Should a service have two, all sidecars choose the same one.
       if (port === undefined && released === undefined && (other === undefined || address < other))
-        addresses.set(name, address);
+        addressByName.set(name, address);
     }
-    this.#services = services;
-    this.#addresses = addresses;
+    this.#nameByAddress = nameByAddress;
+    this.#addressByName = addressByName;
     this.#inUse = inUse.sort((a, b) => (a.service < b.service ? -1 : 1));
     this.#udpPorts = Map.groupBy(udpPorts, ({ service }) => service);
     this.#stacks.clear();
     this.#composeNames = undefined;
     this.#options.discovery.takeNetworks(networksInAddresses(inUse));
-    for (const check of this.#waiting) check();
+    for (const listener of this.#listeners) listener();
   }
 }
 
 /**
- * Returns the names of a stack. A short name wins over an alias, and of equal aliases the first service's. The names of
- * other stacks on a common network come last: they hide no service of the cluster, no container of the stack, and no
- * name with a dot, for which a stack would need a grant.
+ * Maps the host names that a stack's containers may use to their services. A short name (without the stack's prefix)
+ * wins over an alias, and of equal aliases the first service's. The names of other stacks on a common network come
+ * last, and are left out if they would hide a service of the cluster or a container of this stack (`NAME-NUMBER`), or
+ * if they have a dot, for which a stack would need a grant.
  */
 function stackNames(stack: string, addresses: readonly ServiceAddress[]): StackNames {
   const names = new Map<string, string>();
@@ -169,12 +175,17 @@ function stackNames(stack: string, addresses: readonly ServiceAddress[]): StackN
     for (const [name, service] of shortNamesOf(services))
       if (!names.has(name) && isAllowed(name)) names.set(name, service);
   };
-  const own = addresses.filter((address) => address.stack === stack);
-  add(own, () => true);
-  const joined = new Set(own.flatMap(joinedNetworksOf));
-  const services = new Set(addresses.map(({ service }) => service));
-  const neighbours = addresses.filter((address) => joinedNetworksOf(address).some((network) => joined.has(network)));
-  const ownServices = new Set(own.map(({ service }) => service));
-  add(neighbours, (name) => !name.includes('.') && !services.has(name) && !ownServices.has(name.replace(/-\d+$/, '')));
+  const inStack = addresses.filter((address) => address.stack === stack);
+  add(inStack, () => true);
+  const joinedNetworks = new Set(inStack.flatMap(joinedNetworksOf));
+  const clusterServices = new Set(addresses.map(({ service }) => service));
+  const neighbours = addresses.filter((address) =>
+    joinedNetworksOf(address).some((network) => joinedNetworks.has(network)),
+  );
+  const stackServices = new Set(inStack.map(({ service }) => service));
+  add(
+    neighbours,
+    (name) => !name.includes('.') && !clusterServices.has(name) && !stackServices.has(name.replace(/-\d+$/, '')),
+  );
   return names;
 }

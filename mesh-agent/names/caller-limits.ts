@@ -31,15 +31,18 @@ export class Budget {
     this.#clock = clock;
   }
 
-  /** Forgets all callers but these, and those with something open. */
+  /** Forgets all callers except these, and those with an open connection or forwarded query. */
   keep(callers: ReadonlySet<string>): void {
     for (const [caller, { forwarded, dnsConnections }] of this.#usage)
       if (!callers.has(caller) && forwarded + dnsConnections === 0) this.#usage.delete(caller);
   }
 
-  /** Returns whether the caller may send another query now, and counts it if so. */
+  /**
+   * Returns whether the caller may send another query now, and counts it if so. The limit is a token bucket, which
+   * holds `burst` queries and refills at `perSecond`.
+   */
   takeQuery(caller: string): boolean {
-    const usage = this.#of(caller);
+    const usage = this.#usageOf(caller);
     const now = this.#clock.monotonic();
     const { perSecond, burst } = this.#allowance;
     usage.left = Math.min(burst, usage.left + ((now - usage.at) * perSecond) / 1000);
@@ -49,15 +52,18 @@ export class Budget {
     return true;
   }
 
-  /** Counts `run` as open until it settles. Undefined if the caller is at its limit. */
+  /**
+   * Calls `run`, and counts it against the caller's concurrency limit for this resource until it settles. At the limit,
+   * it returns undefined without calling `run`.
+   */
   during<T>(caller: string, resource: keyof Open, run: () => Promise<T>): Promise<T> | undefined {
-    const usage = this.#of(caller);
+    const usage = this.#usageOf(caller);
     if (usage[resource] >= this.#allowance[resource]) return undefined;
     usage[resource]++;
     return run().finally(() => usage[resource]--);
   }
 
-  #of(caller: string): Usage {
+  #usageOf(caller: string): Usage {
     const found = this.#usage.get(caller);
     if (found) return found;
     const fresh = { left: this.#allowance.burst, at: this.#clock.monotonic(), forwarded: 0, dnsConnections: 0 };

@@ -25,20 +25,22 @@ export interface Caller {
 
 export class Callers {
   /** By the table of their cluster, then by name. */
-  #named = new Map<AddressTable, Map<string, Caller>>();
+  #byTable = new Map<AddressTable, Map<string, Caller>>();
   /** By prefix length, the longest first; then by network. Undefined if two services have the same subnet. */
   #subnets: [size: number, networks: Map<number, Caller | undefined>][] = [];
 
   /** Replaces the known callers, and indexes them by name and by subnet. A subnet that two claim belongs to neither. */
   replace(all: readonly Caller[]): void {
-    const named = new Map<AddressTable, Map<string, Caller>>();
+    const byTable = new Map<AddressTable, Map<string, Caller>>();
     const bySize = new Map<number, Map<number, Caller | undefined>>();
     for (const caller of all) {
-      const neighbours = named.get(caller.addresses) ?? new Map<string, Caller>();
-      named.set(caller.addresses, neighbours.set(caller.service, caller));
+      const byService = byTable.get(caller.addresses) ?? new Map<string, Caller>();
+      byService.set(caller.service, caller);
+      byTable.set(caller.addresses, byService);
       for (const subnet of caller.subnets) {
         const [address = '', prefix] = subnet.split('/');
         if (!isIPv4(address)) continue;
+        // A subnet is keyed by its number of addresses, and by its index among all subnets of that size.
         const size = 2 ** (32 - Number(prefix));
         const networks = bySize.get(size) ?? new Map<number, Caller | undefined>();
         bySize.set(size, networks);
@@ -46,16 +48,19 @@ export class Callers {
         networks.set(network, networks.has(network) ? undefined : caller);
       }
     }
-    this.#named = named;
+    this.#byTable = byTable;
     this.#subnets = [...bySize].sort(([a], [b]) => a - b);
   }
 
   /** Returns the tables of all clusters that the callers belong to. */
   tables(): AddressTable[] {
-    return [...this.#named.keys()];
+    return [...this.#byTable.keys()];
   }
 
-  /** Returns the caller that has this IPv4 address: by its subnet, or else by its virtual address. */
+  /**
+   * Returns the caller that has this IPv4 address: by the smallest subnet that contains it, or else by its virtual
+   * address. Returns undefined if there is none, or if two callers claim that subnet.
+   */
   at(address: string): Caller | undefined {
     if (!isIPv4(address)) return undefined;
     const number = numberOfAddress(address);
@@ -63,8 +68,8 @@ export class Callers {
       const network = Math.floor(number / size);
       if (networks.has(network)) return networks.get(network);
     }
-    for (const [table, named] of this.#named) {
-      const caller = named.get(table.serviceAt(address) ?? '');
+    for (const [table, byService] of this.#byTable) {
+      const caller = byService.get(table.serviceAt(address) ?? '');
       if (caller) return caller;
     }
     return undefined;

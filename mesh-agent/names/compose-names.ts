@@ -14,7 +14,9 @@ export function normalizeHost(host: string): string {
   return host.toLowerCase().replaceAll('_', '-').replace(/\.$/, '');
 }
 
-/** Returns the short names of these services, then their aliases, each with its service. */
+/**
+ * Returns pairs of a name and its service: first the services' names without the prefix `STACK-`, then their aliases.
+ */
 export function shortNamesOf(services: readonly ServiceAddress[]): (readonly [name: string, service: string])[] {
   const short = services.map(({ service, stack }) => [service.slice(`${stack}-`.length), service] as const);
   return [
@@ -24,7 +26,8 @@ export function shortNamesOf(services: readonly ServiceAddress[]): (readonly [na
 }
 
 /**
- * Checks whether a name may exist in the public DNS. Its top-level domains have only letters, or are internationalized.
+ * Checks whether a name may exist in the public DNS: it has a dot, and its last label has only letters or is
+ * internationalized (`xn--`), like every top-level domain.
  */
 export function mayBePublic(host: string): boolean {
   return /\.([a-z]+|xn--[^.]*)\.?$/i.test(host);
@@ -41,29 +44,35 @@ export class ComposeNames {
     );
   }
 
-  /** Returns what a host name means to a calling service; undefined if it is not such a name. */
+  /**
+   * Resolves a host name of Docker Compose for a calling service: `NAME.NETWORK`, on a network that the caller has
+   * joined, or the name of a replica, such as `shop-api-2`. Returns undefined for any other name.
+   */
   find(host: string, caller: string): ComposeName | undefined {
     const name = normalizeHost(host);
-    const own = this.#services.get(caller) ?? { stack: undefined };
-    if (own.stack === undefined) return this.#container(name);
-    for (const network of joinedNetworksOf(own).filter((network) => name.endsWith(`.${normalizeHost(network)}`))) {
-      const first = name.slice(0, -normalizeHost(network).length - 1);
-      const names = this.#namesOn(network, own.stack);
-      const service = names.get(first);
-      const container = this.#container(first);
+    const callerRecord = this.#services.get(caller) ?? { stack: undefined };
+    if (callerRecord.stack === undefined) return this.#findReplica(name);
+
+    const networks = joinedNetworksOf(callerRecord).filter((network) => name.endsWith(`.${normalizeHost(network)}`));
+    for (const network of networks) {
+      const withoutNetwork = name.slice(0, -normalizeHost(network).length - 1);
+      const servicesOnNetwork = this.#namesOn(network, callerRecord.stack);
+      const service = servicesOnNetwork.get(withoutNetwork);
+      const replica = this.#findReplica(withoutNetwork);
       if (service !== undefined) return { service };
-      if (container && names.get(container.service) === container.service) return container;
+      if (replica && servicesOnNetwork.get(replica.service) === replica.service) return replica;
     }
-    return this.#container(name);
+    return this.#findReplica(name);
   }
 
   /**
-   * Returns the replica with the name `STACK-SERVICE-NUMBER`. The first one also has the number 0, in its host name.
+   * Returns the service and slot of a name `STACK-SERVICE-NUMBER`; undefined if there is no such service. Numbers count
+   * from 1 and slots from 0. The number 0, which the first replica has in its host name, also means slot 0.
    */
-  #container(name: string): ComposeName | undefined {
-    const [, first = '', number] = /^([^.]+)-(0|[1-9]\d{0,5})$/.exec(name) ?? [];
+  #findReplica(name: string): ComposeName | undefined {
+    const [, prefix = '', number] = /^([^.]+)-(0|[1-9]\d{0,5})$/.exec(name) ?? [];
     // The record of `immich-server` in the stack `immich` has the name of the stack only once.
-    const service = [first, first.replace(/^(.+-)\1/, '$1')].find((candidate) => this.#services.has(candidate));
+    const service = [prefix, prefix.replace(/^(.+-)\1/, '$1')].find((candidate) => this.#services.has(candidate));
     return service === undefined ? undefined : { service, slot: Math.max(0, Number(number) - 1) };
   }
 
@@ -77,12 +86,13 @@ export class ComposeNames {
     if (known) return known;
     const members = [...this.#services.values()].filter((service) => joinedNetworksOf(service).includes(network));
     const { own = [], others = [] } = Object.groupBy(members, (member) => (member.stack === stack ? 'own' : 'others'));
-    const all = [
+    const byPriority = [
       ...shortNamesOf(own),
       ...members.map(({ service }) => [service, service] as const),
       ...shortNamesOf(others),
     ];
-    const names = new Map(all.reverse());
+    // Reversed, because a Map keeps the last value of a key.
+    const names = new Map(byPriority.reverse());
     this.#networks.set(key, names);
     return names;
   }

@@ -28,7 +28,10 @@ const isResponse = (packet: Buffer): boolean => packet.readUInt16BE(2) >> 15 ===
 const opcodeOf = (packet: Buffer): number => (packet.readUInt16BE(2) >> 11) & 0xf;
 export const rcodeOf = (packet: Buffer): number => packet.readUInt16BE(2) & 0xf;
 
-/** Parses a query. Returns a code if it can't be answered, and undefined if it must be ignored. */
+/**
+ * Parses the question of a DNS query. Returns a DNS error code if the query is unsupported or malformed, and undefined
+ * for a packet that must get no response.
+ */
 export function parseQuery(packet: Buffer): Query | Rcode | undefined {
   // An answer to an answer could continue forever.
   if (packet.length < headerBytes || isResponse(packet)) return undefined;
@@ -39,9 +42,10 @@ export function parseQuery(packet: Buffer): Query | Rcode | undefined {
     return rcodes.malformed;
   try {
     // Some kinds of additional records take milliseconds to decode.
-    const asked = Buffer.from(packet.subarray(0, end));
-    asked.writeUInt16BE(0, 10);
-    const { questions: [question] = [] } = decode(asked);
+    const questionOnly = Buffer.from(packet.subarray(0, end));
+    const additionalCountAt = 10;
+    questionOnly.writeUInt16BE(0, additionalCountAt);
+    const { questions: [question] = [] } = decode(questionOnly);
     if (!question) return rcodes.malformed;
     const hasEdns = packet.subarray(end, end + ednsStart.length).equals(ednsStart);
     return { packet, question: packet.subarray(headerBytes, end), name: question.name, type: question.type, hasEdns };
@@ -50,40 +54,48 @@ export function parseQuery(packet: Buffer): Query | Rcode | undefined {
   }
 }
 
-/** Returns the offset after the question; undefined if the name is compressed, which no question needs. */
+/**
+ * Returns the offset after the question; undefined if its name is truncated, or compressed, which no question needs.
+ */
 function endOfQuestion(packet: Buffer): number | undefined {
   let at = headerBytes;
   for (let length = packet[at]; length !== 0; length = packet[at]) {
     if (length === undefined || length > 63) return undefined;
     at += length + 1;
   }
+  // The name's final zero, and two bytes each for type and class.
   return at + 5;
 }
 
-/** Returns an answer without content, also to a query that could not be read. */
+/** Returns an error response that consists of a header only, so that it also works for a query that can't be parsed. */
 export function refusal(packet: Buffer, rcode: Rcode): Buffer {
   const header = Buffer.alloc(headerBytes);
   packet.copy(header, 0, 0, 4);
+  // 0x8000 marks a response. 0x7900 keeps the query's opcode and its flag "recursion desired".
   header.writeUInt16BE(0x8000 | (packet.readUInt16BE(2) & 0x7900) | rcode, 2);
   return header;
 }
 
-/** Encodes an answer of our own. */
+/**
+ * Encodes this server's own response to a query, which is authoritative unless it is a SERVFAIL. The question is copied
+ * byte by byte, as clients compare it, including its case.
+ */
 export function answerTo(
   query: Query,
   rcode: Rcode,
   records: { answers?: Answer[]; authorities?: Answer[] } = {},
 ): Buffer {
-  const desired = query.packet.readUInt16BE(2) & RECURSION_DESIRED;
-  const isOwn = rcode !== rcodes.failed;
+  const recursionDesired = query.packet.readUInt16BE(2) & RECURSION_DESIRED;
+  const isAuthoritative = rcode !== rcodes.failed;
   const encoded = encode({
     type: 'response',
     id: query.packet.readUInt16BE(0),
-    flags: desired | RECURSION_AVAILABLE | (isOwn ? AUTHORITATIVE_ANSWER : 0) | rcode,
+    flags: recursionDesired | RECURSION_AVAILABLE | (isAuthoritative ? AUTHORITATIVE_ANSWER : 0) | rcode,
     ...records,
     additionals: query.hasEdns ? [edns] : [],
   });
-  encoded.writeUInt16BE(1, 4);
+  const questionCountAt = 4;
+  encoded.writeUInt16BE(1, questionCountAt);
   return Buffer.concat([encoded.subarray(0, headerBytes), query.question, encoded.subarray(headerBytes)]);
 }
 
@@ -98,11 +110,14 @@ const edns: Answer = {
   options: [],
 };
 
-/** Checks whether a message answers this query, which was sent with this id. */
+/**
+ * Checks whether a message is the response to a query: it has its id, and repeats its question in any case of letters.
+ */
 export function isAnswerTo(answer: Buffer, id: number, question: Buffer): boolean {
   if (answer.length < headerBytes || !isResponse(answer) || answer.readUInt16BE(0) !== id) return false;
   // A server that does not understand the query may leave out the question.
-  if (answer.readUInt16BE(4) === 0) return rcodeOf(answer) !== rcodes.noError;
+  const questionCount = answer.readUInt16BE(4);
+  if (questionCount === 0) return rcodeOf(answer) !== rcodes.noError;
   const repeated = answer.subarray(headerBytes, headerBytes + question.length);
   return (
     repeated.equals(question) || repeated.toString('latin1').toLowerCase() === question.toString('latin1').toLowerCase()
@@ -124,7 +139,7 @@ export function framed(message: Buffer): Buffer {
   return Buffer.concat([length, message]);
 }
 
-/** Returns the first message of bytes from TCP, once it is complete. */
+/** Returns the first DNS message in bytes from TCP, without its length prefix; undefined while it is incomplete. */
 export function firstMessage(received: Buffer): Buffer | undefined {
   const end = received.length < lengthBytes ? Number.POSITIVE_INFINITY : lengthBytes + received.readUInt16BE(0);
   return received.length < end ? undefined : received.subarray(lengthBytes, end);

@@ -85,27 +85,33 @@ export class DnsServer {
   /** Checks whether the caller may send another query now. Asked first, as this decides what a flood costs. */
   admits({ caller }: Client): boolean {
     const isWithin = this.#budget.takeQuery(caller);
-    if (!isWithin) this.#counted('over_budget', undefined);
+    if (!isWithin) this.#countResult('over_budget', undefined);
     return isWithin;
   }
 
-  /** Returns the answer, or undefined if there is none. */
-  async answer(packet: Buffer, client: Client, isLong: boolean): Promise<Buffer | undefined> {
+  /**
+   * Returns the response to a DNS query, and counts its result. Names of the cluster are answered here, and others by
+   * the machine's resolvers. Returns undefined for a packet that must be ignored.
+   */
+  async answer(packet: Buffer, client: Client, isTcp: boolean): Promise<Buffer | undefined> {
     const query = parseQuery(packet);
-    if (query === undefined) return this.#counted('malformed', undefined);
-    if (typeof query === 'number') return this.#counted('malformed', refusal(packet, query));
+    if (query === undefined) return this.#countResult('malformed', undefined);
+    if (typeof query === 'number') return this.#countResult('malformed', refusal(packet, query));
     const { result, answer } =
-      (await this.#answerLocally(query, client)) ?? (await this.#answerOther(query, client, isLong));
-    return this.#counted(result, answer);
+      (await this.#answerLocally(query, client)) ?? (await this.#answerOther(query, client, isTcp));
+    return this.#countResult(result, answer);
   }
 
-  /** Answers the queries of a connection, one after another, until the client ends it or is silent. */
+  /**
+   * Serves DNS on a TCP connection until the client ends it or is idle for `idleMs`, and then closes it. If the caller
+   * has too many connections, it closes this one at once.
+   */
   async serve(socket: Socket, client: Client): Promise<void> {
     const idle = new Alarm(this.#clock, 'dns', socket, () => socket.destroy());
     socket.once('close', () => idle.stop());
     idle.set(idleMs);
     try {
-      await this.#budget.during(client.caller, 'dnsConnections', () => this.#serve(socket, client, idle));
+      await this.#budget.during(client.caller, 'dnsConnections', () => this.#answerQueries(socket, client, idle));
     } catch (thrown) {
       // The client has disconnected, or was silent.
       if (!socket.destroyed) throw thrown;
@@ -113,8 +119,12 @@ export class DnsServer {
     socket.destroySoon();
   }
 
-  /** Answers the DNS queries of a TCP connection, one at a time. */
-  async #serve(socket: Socket, client: Client, idle: Alarm): Promise<void> {
+  /**
+   * Answers the DNS queries of a TCP connection, one at a time. Returns early if the caller exceeds its rate, if a
+   * message is too long or gets no response, or if a write fails.
+   */
+  async #answerQueries(socket: Socket, client: Client, idle: Alarm): Promise<void> {
+    const isTcp = true;
     let received = Buffer.alloc(0);
     // Reads on only after an answer was sent, so that nothing accumulates here.
     for await (const part of socket.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
@@ -122,14 +132,18 @@ export class DnsServer {
       received = Buffer.concat([received, part]);
       for (let message = firstMessage(received); message; message = firstMessage(received)) {
         received = received.subarray(message.length + 2);
-        const answer = this.admits(client) ? await this.answer(message, client, true) : undefined;
-        if (!answer || !(await written(socket, framed(answer)))) return;
+        const answer = this.admits(client) ? await this.answer(message, client, isTcp) : undefined;
+        if (!answer || !(await writeAndWait(socket, framed(answer)))) return;
         idle.set(idleMs);
       }
       if (received.length >= 2 && received.readUInt16BE(0) > maxQueryBytes) return;
     }
   }
 
+  /**
+   * Answers a name of the cluster; undefined for other names. If the addresses are not loaded yet, it waits for them
+   * for up to `loadedMs`, which counts against the caller's limit of forwarded queries.
+   */
   async #answerLocally(query: Query, client: Client): Promise<Local | undefined> {
     const { addresses, caller, names } = client;
     const asker = askerOf(client);
@@ -141,36 +155,47 @@ export class DnsServer {
   }
 
   /**
-   * Answers a name that no service has. A deployer can name a network `com`, so a name that may be public must not
-   * exist outside.
+   * Answers a name that no service has: as a name of Docker Compose, or by the machine's resolvers. A name that may be
+   * public goes to the resolvers first, and counts as a Compose name only after NXDOMAIN: a deployer can name a network
+   * `com`, and must not take over public names that way.
    */
-  async #answerOther(query: Query, client: Client, isLong: boolean): Promise<Answered> {
-    const outside = mayBePublic(query.name) ? await this.#forward(query, client, isLong) : undefined;
-    if (outside && rcodeOf(outside.answer) !== rcodes.noSuchName) return outside;
-    return (await this.#answerComposeName(query, client)) ?? outside ?? this.#forward(query, client, isLong);
+  async #answerOther(query: Query, client: Client, isTcp: boolean): Promise<Answered> {
+    const publicAnswer = mayBePublic(query.name) ? await this.#forward(query, client, isTcp) : undefined;
+    if (publicAnswer && rcodeOf(publicAnswer.answer) !== rcodes.noSuchName) return publicAnswer;
+    return (await this.#answerComposeName(query, client)) ?? publicAnswer ?? this.#forward(query, client, isTcp);
   }
 
+  /**
+   * Answers a name of Docker Compose, such as `shop-api-2`; undefined for any other name, and for the machine itself as
+   * the client. For the name of one replica, it first loads the service's instances.
+   */
   async #answerComposeName(query: Query, client: Client): Promise<Local | undefined> {
     const { addresses, caller, names } = client;
     const name = addresses.composeName(query.name, caller);
-    const load = names.target;
-    if (!name || !load) return undefined;
+    const loadInstances = names.target;
+    if (!name || !loadInstances) return undefined;
     const target =
       name.slot === undefined
         ? undefined
-        : await this.#budget.during(caller, 'forwarded', () => load(name.service, loadedMs));
+        : await this.#budget.during(caller, 'forwarded', () => loadInstances(name.service, loadedMs));
     return answerComposeName(query, name, { table: addresses, asker: askerOf(client), target });
   }
 
-  async #forward(query: Query, { caller, hasOwnServers }: Client, isLong: boolean): Promise<Answered> {
+  /**
+   * Forwards a query to the machine's resolvers. Responds with REFUSED if the caller must not use them, and with
+   * SERVFAIL if a UDP query is too long, if the caller is at its limit, or if no resolver responds.
+   */
+  async #forward(query: Query, { caller, hasOwnServers }: Client, isTcp: boolean): Promise<Answered> {
     if (hasOwnServers) return { result: 'refused', answer: answerTo(query, rcodes.refused) };
-    if (!isLong && query.packet.length > maxForwardedBytes)
+    if (!isTcp && query.packet.length > maxForwardedBytes)
       return { result: 'malformed', answer: answerTo(query, rcodes.failed) };
-    const answer = await this.#budget.during(caller, 'forwarded', () => this.#forwarder.forward({ ...query, isLong }));
+    const answer = await this.#budget.during(caller, 'forwarded', () =>
+      this.#forwarder.forward({ ...query, isLong: isTcp }),
+    );
     return answer ? { result: 'forwarded', answer } : { result: 'failed', answer: answerTo(query, rcodes.failed) };
   }
 
-  #counted(result: Result, answer: Buffer | undefined): Buffer | undefined {
+  #countResult(result: Result, answer: Buffer | undefined): Buffer | undefined {
     this.#metrics.dnsQueries.inc({ result });
     return answer;
   }
@@ -181,7 +206,7 @@ function askerOf({ caller, container }: Client): Asker | undefined {
 }
 
 /** Writes bytes to a socket. Resolves to false if the connection has closed. */
-function written(socket: Socket, bytes: Buffer): Promise<boolean> {
+function writeAndWait(socket: Socket, bytes: Buffer): Promise<boolean> {
   return new Promise((resolve) => {
     socket.write(
       bytes,

@@ -25,71 +25,77 @@ export interface ForwarderOptions {
 
 const what = 'dns';
 /** Asks the next server after this time, or the same one again; an answer of the previous one still counts. */
-const nextMs = 1200;
+const tryTimeoutMs = 1200;
 /** All together less than the 4 s after which Docker's own DNS server asks again. */
 const maxTries = 3;
-const silentMs = 30_000;
+const demotionMs = 30_000;
 /** SERVFAIL, NOTIMP and REFUSED: another server may know more. */
 const unhelpful = new Set([2, 4, 5]);
 
 export class Forwarder {
   readonly #options: ForwarderOptions;
   /** Until when a server is asked last; monotonic ms. */
-  readonly #silent = new Map<string, number>();
+  readonly #demotedUntilMs = new Map<string, number>();
 
   constructor(options: ForwarderOptions) {
     this.#options = options;
   }
 
-  /** Returns the answer, or undefined if no server has one. */
+  /**
+   * Forwards a query to the machine's resolvers, and returns the response; undefined if none responds. Servers that
+   * have recently timed out are asked last.
+   */
   async forward(question: Question): Promise<Buffer | undefined> {
     const servers = this.#options.resolvers.current();
-    for (const server of this.#silent.keys()) if (!servers.includes(server)) this.#silent.delete(server);
+    for (const server of this.#demotedUntilMs.keys())
+      if (!servers.includes(server)) this.#demotedUntilMs.delete(server);
     const now = this.#options.clock.monotonic();
-    const isSilent = (server: string): number => ((this.#silent.get(server) ?? 0) > now ? 1 : 0);
-    const order = servers.toSorted((server, other) => isSilent(server) - isSilent(other));
+    const penaltyOf = (server: string): number => ((this.#demotedUntilMs.get(server) ?? 0) > now ? 1 : 0);
+    const order = servers.toSorted((server, other) => penaltyOf(server) - penaltyOf(other));
     return order.length === 0 ? undefined : this.#askAll(order, question);
   }
 
   /**
-   * Asks the DNS servers in turn, the next one after a pause or an unhelpful response. Resolves with the best response,
-   * if any.
+   * Asks the DNS servers round-robin, up to `maxTries` times in all. The next try begins after a timeout, a network
+   * error or an unhelpful response (SERVFAIL, NOTIMP, REFUSED); a late response to an earlier try still counts.
+   * Resolves with the first helpful response, else the first unhelpful one, else undefined.
    */
   #askAll(servers: readonly string[], question: Question): Promise<Buffer | undefined> {
     const { clock, port } = this.#options;
     const { promise, resolve } = Promise.withResolvers<Buffer | undefined>();
-    const over = new AbortController();
+    const finished = new AbortController();
     let tries = 0;
     let timer: { cancel(): void } | undefined;
     let fallback: Buffer | undefined;
     const finish = (answer: Buffer | undefined): void => {
       timer?.cancel();
-      over.abort();
+      finished.abort();
       resolve(answer);
     };
-    const next = (): void => {
+    const tryNext = (): void => {
       timer?.cancel();
       if (tries === maxTries) return finish(fallback);
-      const server = servers[tries++ % servers.length] ?? '';
-      const mine = tries;
-      const answered = (answer: Buffer | undefined): void => {
-        if (over.signal.aborted) return;
-        if (answer) this.#silent.delete(server);
+      const server = servers[tries % servers.length] ?? '';
+      tries++;
+      const thisTry = tries;
+      const onAnswer = (answer: Buffer | undefined): void => {
+        if (finished.signal.aborted) return;
+        if (answer) this.#demotedUntilMs.delete(server);
         if (answer && !unhelpful.has(rcodeOf(answer))) return finish(answer);
         fallback ??= answer;
-        // A later try is already waiting for its own answer.
-        if (mine === tries) next();
+        // Otherwise a later try is already waiting for its own answer.
+        if (thisTry === tries) tryNext();
       };
-      const late = (): void => {
-        this.#silent.set(server, clock.monotonic() + silentMs);
-        next();
+      const onTimeout = (): void => {
+        this.#demotedUntilMs.set(server, clock.monotonic() + demotionMs);
+        tryNext();
       };
       const owner = { destroy: () => finish(undefined) };
-      timer = clock.after(nextMs, contain(what, owner, late));
+      timer = clock.after(tryTimeoutMs, contain(what, owner, onTimeout));
       const ask = question.isLong ? overTcp : overUdp;
-      ask({ server, port, question, signal: over.signal }, contain(what, owner, answered));
+      ask({ server, port, question, signal: finished.signal }, contain(what, owner, onAnswer));
     };
-    next();
+    tryNext();
     return promise;
   }
 }
@@ -104,9 +110,13 @@ interface Try {
 type Answered = (answer: Buffer | undefined) => void;
 
 /** Restores the id of the client's query. */
-const asAsked = (answer: Buffer, { packet }: Question): Buffer => withId(answer, packet.readUInt16BE(0));
+const withClientId = (answer: Buffer, { packet }: Question): Buffer => withId(answer, packet.readUInt16BE(0));
 
-/** Uses a new socket, hence a new random port, which receives from this server only. */
+/**
+ * Sends a DNS query over UDP, and calls `answered` once: with the response, or with undefined after an error or an
+ * abort. Against forged responses, it uses a random id and a new socket, hence a random port, which receives from this
+ * server only.
+ */
 function overUdp({ server, port, question, signal }: Try, answered: Answered): void {
   const id = randomInt(65_536);
   const socket = createSocket(isIPv6(server) ? 'udp6' : 'udp4');
@@ -121,7 +131,7 @@ function overUdp({ server, port, question, signal }: Try, answered: Answered): v
   const cancel = (): void => finish();
   const owner = { destroy: cancel };
   const onMessage = (answer: Buffer): void =>
-    isAnswerTo(answer, id, question.question) ? finish(asAsked(answer, question)) : undefined;
+    isAnswerTo(answer, id, question.question) ? finish(withClientId(answer, question)) : undefined;
   signal.addEventListener('abort', cancel);
   socket.on('error', cancel);
   socket.on('message', contain(what, owner, onMessage));
@@ -145,7 +155,7 @@ function overTcp({ server, port, question, signal }: Try, answered: Answered): v
     received = Buffer.concat([received, part]);
     const message = firstMessage(received);
     if (!message) return;
-    if (isAnswerTo(message, id, question.question)) answer = asAsked(message, question);
+    if (isAnswerTo(message, id, question.question)) answer = withClientId(message, question);
     socket.destroy();
   };
   socket.on('data', contain(what, socket, onData));

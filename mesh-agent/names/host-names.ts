@@ -12,12 +12,16 @@ export interface HostScope {
   own: StackNames;
 }
 
-/** Returns the service of a host name; undefined if it is not a name of this cluster. */
-export function serviceOfHost(host: string, { clusterId, own }: HostScope): string | undefined {
+/**
+ * Returns the service that a host name means: `NAME`, `NAME.mesh` or `NAME.CLUSTER.mesh`. A short name or alias of the
+ * caller's stack wins; otherwise a single DNS label is taken as the service, which may not exist. Returns undefined for
+ * any other name.
+ */
+export function serviceOfHost(host: string, { clusterId, own: stackNames }: HostScope): string | undefined {
   const name = normalizeHost(host);
   for (const suffix of [`.${clusterId}.mesh`, '.mesh', '']) {
     const service = name.endsWith(suffix) ? name.slice(0, name.length - suffix.length) : '';
-    const inStack = own.get(service);
+    const inStack = stackNames.get(service);
     if (inStack !== undefined) return inStack;
     if (label.test(service)) return service;
   }
@@ -28,7 +32,7 @@ export function serviceOfHost(host: string, { clusterId, own }: HostScope): stri
  * Returns the subset or slot of a host name such as `db.standby.mesh`, as `calledName` formats it; undefined for any
  * other form.
  */
-export function partOfHost(host: string, own: StackNames): string | undefined {
+export function partOfHost(host: string, stackNames: StackNames): string | undefined {
   const [, name = '', part] = /^([^.]+)\.([^.]+)\.mesh$/.exec(normalizeHost(host)) ?? [];
-  return part === undefined ? undefined : calledName({ service: own.get(name) ?? name, part });
+  return part === undefined ? undefined : calledName({ service: stackNames.get(name) ?? name, part });
 }

@@ -54,6 +54,9 @@ const maxSendBytes = 1024 * 1024;
 /** `forwarded`: all callers share the machine's resolver, and dnsmasq handles 150 queries at a time. */
 const dnsAllowance = { ...dnsQueryRate, forwarded: 64, dnsConnections: 64 };
 
+/** In place of the calling service, for a refusal of an unknown caller. */
+const unknownService = '';
+
 /** An open listener. */
 interface Listener {
   leave(): Promise<void>;
@@ -80,11 +83,11 @@ export class Names {
    * The sockets of single callers for DNS queries, and those of UDP ports, by protocol and address. Undefined: it could
    * not be opened.
    */
-  readonly #queues = new Map<string, Promise<Listener | undefined>>();
-  #followed: readonly Caller[] = [];
+  readonly #callerSockets = new Map<string, Promise<Listener | undefined>>();
+  #callerList: readonly Caller[] = [];
   #subscriptions: { cancel(): void }[] = [];
   /** Connections that no service has: to the DNS server, or refused. */
-  readonly #own = new Set<Socket>();
+  readonly #trackedSockets = new Set<Socket>();
   readonly #refusals: RefusalLog;
   #retry: { cancel(): void } | undefined;
   #isClosed = false;
@@ -115,45 +118,49 @@ export class Names {
   follow(callers: readonly Caller[]): void {
     this.#callers.replace(callers);
     this.#budget.keep(new Set(callers.map(({ service }) => service)));
-    this.#followed = callers;
+    this.#callerList = callers;
     for (const subscription of this.#subscriptions) subscription.cancel();
-    this.#subscriptions = this.#callers.tables().map((table) => table.onChange(() => this.#updateQueues()));
-    this.#updateQueues();
+    this.#subscriptions = this.#callers.tables().map((table) => table.onChange(() => this.#updateCallerSockets()));
+    this.#updateCallerSockets();
   }
 
   /**
-   * Opens each caller's sockets: the firewall sends queries of containers to their gateway, those of processes to a
-   * service address.
+   * Opens and closes sockets so that each caller has its own for DNS, and a flood overflows only its sender's queue.
+   * The firewall sends the queries of containers to their gateway, and those of processes to an address of their
+   * service. Each UDP port that a caller may call gets a socket too. Does nothing until the main DNS socket is open.
    */
-  #updateQueues(): void {
+  #updateCallerSockets(): void {
     const { port } = this.#config;
     if (this.#isClosed || !this.#listeners.has(`${this.#dnsAddress}:${port}`)) return;
-    const gateways = this.#followed
+    const gateways = this.#callerList
       .flatMap(({ subnets }) => subnets.flatMap((subnet) => parseSubnet(subnet) ?? []))
       .map(gatewayOf);
-    const virtual = this.#followed.flatMap(({ addresses, service }) => addresses.addressOf(service) ?? []);
+    const serviceAddresses = this.#callerList.flatMap(({ addresses, service }) => addresses.addressOf(service) ?? []);
+
     const desired = new Map<string, () => Promise<Listener | undefined>>();
-    for (const host of [...gateways, ...virtual]) desired.set(`udp ${host}`, () => this.#receive({ host, port }));
-    for (const host of [...gateways, ...virtual.map(dnsQueueOf)])
-      desired.set(`tcp ${host}`, () => this.#listen({ host, port }));
-    for (const [host, target] of this.#followed.flatMap(({ addresses, service }) => addresses.udpPortsFor(service)))
-      desired.set(`udp ${host}`, () => this.#relay({ host, port }, target));
-    for (const [where, queue] of this.#queues) {
+    for (const host of [...gateways, ...serviceAddresses])
+      desired.set(`udp ${host}`, () => this.#listenForDns({ host, port }));
+    for (const host of [...gateways, ...serviceAddresses.map(dnsQueueOf)])
+      desired.set(`tcp ${host}`, () => this.#listenTcp({ host, port }));
+    for (const [host, target] of this.#callerList.flatMap(({ addresses, service }) => addresses.udpPortsFor(service)))
+      desired.set(`udp ${host}`, () => this.#listenForUdpCalls({ host, port }, target));
+
+    for (const [where, listener] of this.#callerSockets) {
       if (desired.has(where)) continue;
-      this.#queues.delete(where);
-      contain(what, undefined, async () => (await queue)?.leave())();
+      this.#callerSockets.delete(where);
+      contain(what, undefined, async () => (await listener)?.leave())();
     }
     for (const [where, open] of desired)
-      if (!this.#queues.has(where)) this.#queues.set(where, this.#openQueue(where, open));
+      if (!this.#callerSockets.has(where)) this.#callerSockets.set(where, this.#openCallerSocket(where, open));
   }
 
   /**
-   * Opens a caller's socket. After a failure, the one for all addresses receives its queries, and the next update tries
-   * again.
+   * Opens a caller's socket. A failure is logged and gives undefined: the socket for all addresses then receives that
+   * caller's queries, and the next update tries again.
    */
-  #openQueue(where: string, open: () => Promise<Listener | undefined>): Promise<Listener | undefined> {
+  #openCallerSocket(where: string, open: () => Promise<Listener | undefined>): Promise<Listener | undefined> {
     return open().catch((err: unknown) => {
-      this.#queues.delete(where);
+      this.#callerSockets.delete(where);
       this.#ports.log.warn(
         { err, listener: where },
         'could not open a socket for a UDP port, or for the DNS queries of a service',
@@ -165,14 +172,14 @@ export class Names {
   /** Opens the sockets; those that fail are retried. */
   async start(): Promise<void> {
     const { port } = this.#config;
-    await this.#open(`0.0.0.0:${port}`, () => this.#listen({ host: '0.0.0.0', port }));
+    await this.#openListener(`0.0.0.0:${port}`, () => this.#listenTcp({ host: '0.0.0.0', port }));
     // Keeps other users from taking the port at the address of a future caller.
-    await this.#open(`udp 0.0.0.0:${port}`, () => this.#receive({ host: '0.0.0.0', port }));
-    await this.#open(`${this.#dnsAddress}:${port}`, () => this.#receive({ host: this.#dnsAddress, port }));
-    this.#updateQueues();
-    const again = (): Promise<void> => this.start();
+    await this.#openListener(`udp 0.0.0.0:${port}`, () => this.#listenForDns({ host: '0.0.0.0', port }));
+    await this.#openListener(`${this.#dnsAddress}:${port}`, () => this.#listenForDns({ host: this.#dnsAddress, port }));
+    this.#updateCallerSockets();
+    const retry = (): Promise<void> => this.start();
     if (this.#problems.size > 0 && !this.#isClosed)
-      this.#retry = this.#ports.clock.after(retryMs, contain(what, { destroy: again }, again));
+      this.#retry = this.#ports.clock.after(retryMs, contain(what, { destroy: retry }, retry));
   }
 
   problems(): string[] {
@@ -191,19 +198,21 @@ export class Names {
     this.#isClosed = true;
     this.#retry?.cancel();
     for (const subscription of this.#subscriptions) subscription.cancel();
-    const queues = [...this.#queues.values()];
-    this.#queues.clear();
-    await Promise.all([...this.#listeners.values(), ...queues].map(async (listener) => (await listener)?.leave()));
+    const callerSockets = [...this.#callerSockets.values()];
+    this.#callerSockets.clear();
+    await Promise.all(
+      [...this.#listeners.values(), ...callerSockets].map(async (listener) => (await listener)?.leave()),
+    );
     this.#listeners.clear();
   }
 
   async stop(): Promise<void> {
-    for (const socket of this.#own) socket.destroy();
+    for (const socket of this.#trackedSockets) socket.destroy();
     await this.leave();
   }
 
   /** Opens a listener, unless it is open already. A failure is noted, and logged once. */
-  async #open(where: string, open: () => Promise<Listener | undefined>): Promise<void> {
+  async #openListener(where: string, open: () => Promise<Listener | undefined>): Promise<void> {
     if (this.#listeners.has(where) || this.#isClosed) return;
     try {
       const listener = await open();
@@ -217,7 +226,7 @@ export class Names {
     }
   }
 
-  async #listen(address: { host: string; port: number }): Promise<Listener> {
+  async #listenTcp(address: { host: string; port: number }): Promise<Listener> {
     const server = createTcpServer((socket: Socket) => this.#accept(socket));
     // With `reusePort`, only this user can open the port again, for the address of one caller.
     await listenAt(
@@ -225,19 +234,28 @@ export class Names {
       { ...address, exclusive: true, reusePort: true },
       { where: `${address.host}:${address.port}` },
     );
-    return { leave: () => (closeServer(server), Promise.resolve()) };
+    return {
+      leave: () => {
+        // Does not wait for open connections.
+        void closeServer(server);
+        return Promise.resolve();
+      },
+    };
   }
 
-  /** Receives DNS queries over UDP; undefined if another process of this program answers them. */
-  async #receive(address: { host: string; port: number }): Promise<Listener | undefined> {
+  /**
+   * Listens for DNS queries over UDP and answers them; returns undefined if another worker process does that. The
+   * listener's `leave` stops receiving, and closes the socket once the pending queries are answered.
+   */
+  async #listenForDns(address: { host: string; port: number }): Promise<Listener | undefined> {
     const socket = createSocket({ type: 'udp4', reusePort: true });
-    const open = new Set<Promise<void>>();
+    const pending = new Set<Promise<void>>();
     const onMessage = (packet: Buffer, from: { address: string; port: number }): Promise<void> | undefined => {
       const client = this.#clientAt(from.address);
-      if (!client) this.#answerStranger(socket, packet, from);
+      if (!client) this.#answerUnknownSender(socket, packet, from);
       if (!client || !this.#dns.admits(client)) return undefined;
-      const answered = this.#answer(socket, { packet, client, from }).finally(() => open.delete(answered));
-      open.add(answered);
+      const answered = this.#answerOverUdp(socket, { packet, client, from }).finally(() => pending.delete(answered));
+      pending.add(answered);
       return answered;
     };
     socket.on('message', contain('dns', undefined, onMessage));
@@ -247,23 +265,24 @@ export class Names {
       leave: async () => {
         stopReceiving(socket);
         // Every query ends after a few seconds.
-        await Promise.allSettled(open);
+        await Promise.allSettled(pending);
         socket.close();
       },
     };
   }
 
   /**
-   * Receives datagrams at the virtual address of a UDP port. Only a socket of its own shows to which address one was
-   * sent.
+   * Listens at the virtual address of a service's UDP port, and relays the datagrams of known callers to `target`. Each
+   * such address needs its own socket, as nothing else shows where a datagram was sent. Returns undefined if another
+   * worker process receives UDP.
    */
-  async #relay(address: { host: string; port: number }, target: string): Promise<Listener | undefined> {
+  async #listenForUdpCalls(address: { host: string; port: number }, target: string): Promise<Listener | undefined> {
     const socket = createSocket({ type: 'udp4', reusePort: true });
     const flows = new UdpFlows(socket, target, this.#ports.clock);
     const onMessage = (datagram: Buffer, from: { address: string; port: number }): void => {
       const caller = this.#callers.at(from.address);
       if (caller) flows.pass(datagram, caller, from);
-      else this.#noteRefusal(from.address, '', this.#unknownCaller(from.address));
+      else this.#noteRefusal(from.address, unknownService, this.#unknownCaller(from.address));
     };
     socket.on('message', contain('connection', undefined, onMessage));
     if (!(await listenForDatagrams(socket, address))) return undefined;
@@ -276,21 +295,26 @@ export class Names {
     };
   }
 
-  async #answer(socket: DatagramSocket, { packet, client, from }: Asked): Promise<void> {
-    const answer = await this.#dns.answer(packet, client, false);
+  async #answerOverUdp(socket: DatagramSocket, { packet, client, from }: Asked): Promise<void> {
+    const isTcp = false;
+    const answer = await this.#dns.answer(packet, client, isTcp);
     // A client that does not read its answers must not fill the memory.
     if (answer && socket.getSendQueueSize() < maxSendBytes)
       socket.send(answer, from.port, from.address, () => undefined);
   }
 
-  #answerStranger(socket: DatagramSocket, packet: Buffer, { address, port }: Asked['from']): void {
+  /** Handles a DNS query from an address of no service: answers only the test query of `doctor`, and logs any other. */
+  #answerUnknownSender(socket: DatagramSocket, packet: Buffer, { address, port }: Asked['from']): void {
     const answer = answerTrial(packet, this.#dnsAddress);
-    if (!answer) this.#noteRefusal(address, '', this.#unknownCaller(address));
+    if (!answer) this.#noteRefusal(address, unknownService, this.#unknownCaller(address));
     else if (port !== 0 && socket.getSendQueueSize() < maxSendBytes)
       socket.send(answer, port, address, () => undefined);
   }
 
-  /** Returns the sender of a DNS query. The machine's own processes may ask too. */
+  /**
+   * Identifies the sender of a DNS query by its address: a service, or the machine itself, whose `caller` is ''.
+   * Returns undefined for any other address, and while no service runs here.
+   */
   #clientAt(address: string): Client | undefined {
     const caller = this.#callers.at(address);
     if (caller) {
@@ -313,15 +337,20 @@ export class Names {
     return isLoopback(address) || isInServiceRange(this.range, address);
   }
 
-  /** Handles a connection to a virtual address: as DNS, or as a call from the service that has the peer's address. */
+  /**
+   * Handles a TCP connection that the firewall has sent to this port. One to the DNS address, or to an address outside
+   * the service range, is DNS. Any other is a call: its source address identifies the calling service, and its
+   * destination, a virtual address, the called one. It is refused if either is unknown.
+   */
   async #accept(socket: Socket): Promise<void> {
     socket.on('error', () => undefined);
     const { remoteAddress: remote, localAddress: called } = socket;
     // The peer has already disconnected.
     if (remote === undefined || called === undefined) return void socket.destroy();
     if (called === this.#dnsAddress || !isInServiceRange(this.range, called)) return this.#serveDns(socket, remote);
+
     const caller = this.#callers.at(remote);
-    if (!caller) return this.#refuse(socket, '', this.#unknownCaller(remote));
+    if (!caller) return this.#refuse(socket, unknownService, this.#unknownCaller(remote));
     const { service: source, addresses } = caller;
     if (!caller.admits(socket)) {
       this.#refusals.note(remote, {
@@ -331,6 +360,8 @@ export class Names {
       });
       return resetStream(socket);
     }
+
+    // The record of a new address may not have reached this sidecar yet.
     await addresses.waitFor(() => addresses.serviceAt(called) !== undefined || socket.destroyed, recordMs);
     const target = addresses.serviceAt(called);
     if (target === undefined)
@@ -340,8 +371,8 @@ export class Names {
 
   async #serveDns(socket: Socket, remote: string): Promise<void> {
     const client = this.#clientAt(remote);
-    if (!client) return this.#refuse(socket, '', this.#unknownCaller(remote));
-    this.#keep(socket);
+    if (!client) return this.#refuse(socket, unknownService, this.#unknownCaller(remote));
+    this.#track(socket);
     await this.#dns.serve(socket, client);
   }
 
@@ -354,11 +385,14 @@ export class Names {
     );
   }
 
-  /** Answers HTTP/1 clients with the reason, and resets other connections. */
+  /**
+   * Logs a refusal, and responds to an HTTP/1 client with the reason. Other connections are reset, and so are all while
+   * `maxRefused` refused or DNS connections are open.
+   */
   async #refuse(socket: Socket, service: string, failure: CallFailure): Promise<void> {
     this.#noteRefusal(socket.remoteAddress ?? '', service, failure);
-    if (this.#own.size >= maxRefused) return resetStream(socket);
-    this.#keep(socket);
+    if (this.#trackedSockets.size >= maxRefused) return resetStream(socket);
+    this.#track(socket);
     if ((await detect(this.#ports.clock, socket, this.#ports.limits.detectMs)) !== 'http1') return resetStream(socket);
     socket.write(failureAnswer(failure, { keep: false, bodiless: false }), 'latin1');
     socket.destroySoon();
@@ -368,8 +402,8 @@ export class Names {
     this.#refusals.note(remote, { service, reason: code, message });
   }
 
-  #keep(socket: Socket): void {
-    this.#own.add(socket);
-    socket.once('close', () => this.#own.delete(socket));
+  #track(socket: Socket): void {
+    this.#trackedSockets.add(socket);
+    socket.once('close', () => this.#trackedSockets.delete(socket));
   }
 }

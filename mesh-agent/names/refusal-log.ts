@@ -21,7 +21,10 @@ export class RefusalLog {
     this.#ports = ports;
   }
 
-  /** Counts and perhaps logs a refusal. `service`: the caller, if it is known. */
+  /**
+   * Counts a refusal, and logs it once in each period for an address and reason, up to `maxLogged` lines in all.
+   * `service`: the caller, or '' if it is unknown.
+   */
   note(remote: string, { service, reason, message }: { service: string; reason: string; message: string }): void {
     const { clock, log, metrics } = this.#ports;
     metrics.refusals.inc({ service, reason });

@@ -27,7 +27,7 @@ export class UdpFlows {
   readonly #socket: Socket;
   readonly #target: string;
   readonly #clock: Clock;
-  readonly #most: typeof maxOfServices;
+  readonly #maxFlows: typeof maxOfServices;
   /** By caller, then by client; the least recently used first. */
   readonly #flows = new Map<string, Map<string, Flow>>();
   /** In the same order. */
@@ -38,7 +38,7 @@ export class UdpFlows {
     this.#socket = socket;
     this.#target = target;
     this.#clock = clock;
-    this.#most = maxFlows;
+    this.#maxFlows = maxFlows;
   }
 
   /**
@@ -49,22 +49,34 @@ export class UdpFlows {
     // No response can be sent to this port.
     if (from.port === 0) return;
     const known = this.#flows.get(caller.service)?.get(`${from.address}:${from.port}`);
+    // Removed and added again, so that it becomes the most recently used.
     if (known) this.#forget(known);
     const flow = known?.stream.isOpen ? known : this.#open(caller, from);
     if (!flow) return;
-    const own = this.#flows.get(flow.caller) ?? new Map<string, Flow>();
-    this.#flows.set(flow.caller, own.set(flow.client, flow));
+
+    const callerFlows = this.#flows.get(flow.caller) ?? new Map<string, Flow>();
+    callerFlows.set(flow.client, flow);
+    this.#flows.set(flow.caller, callerFlows);
     this.#all.add(flow);
     flow.idle.set(idleMs);
     flow.stream.add(datagram);
-    const [oldest] = own.size > this.#most.ofCaller ? own.values() : this.#all.size > this.#most.inAll ? this.#all : [];
+
+    let oldest: Flow | undefined;
+    if (callerFlows.size > this.#maxFlows.ofCaller) [oldest] = callerFlows.values();
+    else if (this.#all.size > this.#maxFlows.inAll) [oldest] = this.#all;
     oldest?.stream.leave();
     if (oldest) this.#forget(oldest);
   }
 
+  /** Removes a flow from the indexes, without ending it. */
   #forget(flow: Flow): void {
-    const own = this.#flows.get(flow.caller);
-    if (this.#all.delete(flow) && own?.delete(flow.client) && own.size === 0) this.#flows.delete(flow.caller);
+    const callerFlows = this.#flows.get(flow.caller);
+    // If it was removed before, a newer flow may have its client's key.
+    const wasListed = this.#all.delete(flow);
+    if (!wasListed || !callerFlows) return;
+
+    const wasRemoved = callerFlows.delete(flow.client);
+    if (wasRemoved && callerFlows.size === 0) this.#flows.delete(flow.caller);
   }
 
   /** Ends all connections. Call it before the socket closes. */
@@ -73,7 +85,10 @@ export class UdpFlows {
     this.#isClosed = true;
   }
 
-  /** Opens the flow of a UDP client; undefined if the caller has too many connections. */
+  /**
+   * Opens the flow of a UDP client: a stream that carries its datagrams to the target, and the responses back, until it
+   * is idle for `idleMs`. Returns undefined if the caller has too many connections.
+   */
   #open(caller: Sender, { address, port }: { address: string; port: number }): Flow | undefined {
     const stream = new DatagramStream((datagram, done) => {
       if (this.#isClosed) return done();

@@ -28,37 +28,44 @@ export interface Asker {
 }
 
 /**
- * Answers a name of the cluster; undefined for others. `own`: names of the caller's stack; undefined if they are not
- * loaded yet.
+ * Answers a query for a name of the cluster with the service's virtual address. Returns undefined if the name is for
+ * the machine's resolvers. An unknown name under `.mesh` gets NXDOMAIN, and a possible service gets SERVFAIL while the
+ * addresses are not loaded. `stackNames`: the short names of the caller's stack, `noStack` if it has no stack, or
+ * undefined if they are not loaded yet.
  */
 export function answerLocally(
   query: Query,
   table: Known,
-  own: StackNames | undefined,
+  stackNames: StackNames | undefined,
   asker?: Asker,
 ): Local | undefined {
   const isMesh = /\.mesh\.?$/i.test(query.name);
-  const scope = { clusterId: table.clusterId, own: own ?? noStack };
+  const scope = { clusterId: table.clusterId, own: stackNames ?? noStack };
+  // `db.NAME.mesh` can mean a subset or slot of `db`, or `db` in the cluster NAME. An existing subset or slot wins.
   const part = partOfHost(query.name, scope.own);
-  // A subset may have the name of the cluster.
-  const service =
-    part !== undefined && table.addressOf(part) !== undefined ? part : (serviceOfHost(query.name, scope) ?? part);
+  const partExists = part !== undefined && table.addressOf(part) !== undefined;
+  const service = partExists ? part : (serviceOfHost(query.name, scope) ?? part);
   if (service === undefined && !isMesh) return undefined;
+
   // As with Docker, a container of a stack can listen at its own name, and reach itself there before it is ready.
-  if (asker && service === asker.service && own && own !== noStack && !isMesh)
-    return { result: 'service', answer: found(query, asker.address) };
-  const address = service === undefined || !own ? undefined : table.addressOf(service);
-  if (address !== undefined) return { result: 'service', answer: found(query, address) };
-  if (service !== undefined && !(own && table.isKnown))
+  const isInStack = stackNames !== undefined && stackNames !== noStack;
+  if (asker && service === asker.service && isInStack && !isMesh)
+    return { result: 'service', answer: addressAnswer(query, asker.address) };
+
+  const address = service === undefined || !stackNames ? undefined : table.addressOf(service);
+  if (address !== undefined) return { result: 'service', answer: addressAnswer(query, address) };
+  if (service !== undefined && !(stackNames && table.isKnown))
     return { result: 'unknown', answer: answerTo(query, rcodes.failed) };
   return isMesh
-    ? { result: 'absent', answer: answerTo(query, rcodes.noSuchName, { authorities: [missing('mesh')] }) }
+    ? { result: 'absent', answer: answerTo(query, rcodes.noSuchName, { authorities: [negativeCacheRecord('mesh')] }) }
     : undefined;
 }
 
 /**
- * Answers a name of Docker Compose; undefined if no container has it. `target`: the service, for the name of a replica.
- * That of the only replica leads to the virtual address, which all machines reach, and which survives an update.
+ * Answers a name of Docker Compose; undefined if no container has it. A container that asks for its own service gets
+ * its own address. The name of a replica leads to its slot's virtual address if there is one, and else to its
+ * container, which `target` lists. That of the only replica leads to the service instead, whose virtual address all
+ * machines reach, and which survives an update.
  */
 export function answerComposeName(
   query: Query,
@@ -67,14 +74,14 @@ export function answerComposeName(
 ): Local | undefined {
   const serviceAddress = asker?.service === service ? asker.address : table.addressOf(service);
   const answer = (address: string | undefined): Local | undefined =>
-    address === undefined ? undefined : { result: 'service', answer: found(query, address) };
+    address === undefined ? undefined : { result: 'service', answer: addressAnswer(query, address) };
   if (slot === undefined) return answer(serviceAddress);
   const slotAddress = table.addressOf(calledName({ service, part: String(slot) }));
   if (slotAddress !== undefined) return answer(slotAddress);
   if (!target?.known) return { result: 'unknown', answer: answerTo(query, rcodes.failed) };
   const { containers } = target;
-  const isOnly = slot === 0 && containers.size === (containers.has(0) ? 1 : 0);
-  return answer(isOnly ? serviceAddress : containers.get(slot));
+  const isOnlyReplica = slot === 0 && containers.size === (containers.has(0) ? 1 : 0);
+  return answer(isOnlyReplica ? serviceAddress : containers.get(slot));
 }
 
 /**
@@ -82,17 +89,20 @@ export function answerComposeName(
  */
 export function answerTrial(packet: Buffer, dnsAddress: string): Buffer | undefined {
   const query = parseQuery(packet);
-  return typeof query === 'object' && query.name === trialHost ? found(query, dnsAddress) : undefined;
+  return typeof query === 'object' && query.name === trialHost ? addressAnswer(query, dnsAddress) : undefined;
 }
 
-function found(query: Query, address: string): Buffer {
+/**
+ * Returns the response for a name that has this IPv4 address. A query of another type, such as AAAA, gets no records.
+ */
+function addressAnswer(query: Query, address: string): Buffer {
   if (query.type !== 'A' && query.type !== 'ANY')
-    return answerTo(query, rcodes.noError, { authorities: [missing(query.name)] });
+    return answerTo(query, rcodes.noError, { authorities: [negativeCacheRecord(query.name)] });
   return answerTo(query, rcodes.noError, { answers: [{ type: 'A', name: query.name, ttl: ttlS, data: address }] });
 }
 
-/** Says how long the absence may be cached (RFC 2308). */
-function missing(zone: string): Answer {
+/** Returns the SOA record that says how long a missing name or record may be cached (RFC 2308). */
+function negativeCacheRecord(zone: string): Answer {
   const times = { serial: 1, refresh: missingTtlS, retry: missingTtlS, expire: missingTtlS, minimum: missingTtlS };
   return { type: 'SOA', name: zone, ttl: missingTtlS, data: { mname: 'mesh', rname: 'mesh', ...times } };
 }

@@ -178,13 +178,13 @@ function parseToml(content: string, file: string): Record<string, unknown> {
   }
 }
 
-/** Fills in defaults and checks a value in place, for a configuration merged with flags. */
+/** Validates a configuration, and fills in its defaults in place. Throws `invalid_config` with all problems. */
 export function checkConfig(value: unknown, file: string, validate: ConfigValidator): void {
   if (validate(value)) return;
   const errors = validate.errors ?? [];
-  // The expected value explains more than the errors of each alternative.
-  const choices = errors.filter(({ keyword }) => keyword === 'anyOf').map(({ schemaPath }) => `${schemaPath}/`);
-  const relevant = errors.filter(({ schemaPath }) => !choices.some((choice) => schemaPath.startsWith(choice)));
+  // For an `anyOf`, its own error, with the expected value, explains more than those of each alternative.
+  const anyOfPaths = errors.filter(({ keyword }) => keyword === 'anyOf').map(({ schemaPath }) => `${schemaPath}/`);
+  const relevant = errors.filter(({ schemaPath }) => !anyOfPaths.some((path) => schemaPath.startsWith(path)));
   const problems = [...new Set(relevant.map(describe))];
   throw new PhotonError('invalid_config', problems.join('\n  '), { where: file });
 }

@@ -42,8 +42,9 @@ export function exceptionCounts(): [what: string, count: number][] {
 }
 
 /**
- * Wraps the callback of an event or a timer, with up to four arguments and perhaps a promise as result. Without an
- * owner nothing is destroyed, for work that repeats anyway.
+ * Wraps the callback of an event or a timer, so that an exception or a rejected promise is logged and destroys only
+ * `owner`, such as one connection. Without an owner nothing is destroyed, for work that repeats anyway. `what` names
+ * the kind of work in the log and the counts. The callback gets at most four arguments.
  */
 export function contain<A extends unknown[]>(
   what: string,
@@ -71,7 +72,10 @@ export function containEach<O extends { destroy(): unknown }, A extends unknown[
   return (owner, ...rest) => contain(what, { destroy: () => owner.destroy() }, callback)(owner, ...rest);
 }
 
-/** Runs work that must not be skipped, such as decreasing a count: again if it throws. The work must allow that. */
+/**
+ * Runs work that must not be skipped, such as decreasing a count. If it throws, the exception is logged, and the work
+ * runs once more, so it must be safe to repeat. A second exception reaches the caller.
+ */
 export function retryOnce(what: string, work: () => void): void {
   try {
     work();
@@ -91,7 +95,10 @@ export function endOwner(what: string, owner: Owner | undefined, thrown: unknown
   }
 }
 
-/** Counts and logs an exception. */
+/**
+ * Counts an exception under `what`, and logs at most `maxLogged` of that kind in a period. Unless
+ * `continueAfterExceptions` was called, as in a one-shot command or a test, it is thrown again as an uncaught one.
+ */
 export function noteException(what: string, thrown: unknown): void {
   const now = performance.now();
   const tally = tallies.get(what) ?? { count: 0, logged: 0, periodFrom: now };
@@ -107,7 +114,8 @@ export function noteException(what: string, thrown: unknown): void {
 }
 
 /**
- * Logs an uncaught exception, and returns whether the program continues. It does not after too many, or without memory.
+ * Logs an uncaught exception, and returns whether the program may continue. It may not after more than `maxUncaught`
+ * within `uncaughtWithinMs`, without memory, or if `continueAfterExceptions` was never called.
  */
 export function continuesAfter(thrown: unknown): boolean {
   if (!servingLog) return false;

@@ -10,15 +10,17 @@ export class KeyedMutex {
     return this.#last.has(key);
   }
 
+  /** Calls `run` after all earlier calls with this key have settled, and returns its result. */
   async take<T>(key: string, run: () => Promise<T>): Promise<T> {
-    const before = this.#last.get(key);
-    const result = (before ?? Promise.resolve()).then(run);
-    const done = succeeds(result);
-    this.#last.set(key, done);
+    const previous = this.#last.get(key);
+    const result = (previous ?? Promise.resolve()).then(run);
+    const settled = succeeds(result);
+    this.#last.set(key, settled);
     try {
       return await result;
     } finally {
-      if (this.#last.get(key) === done) this.#last.delete(key);
+      // Otherwise a later call waits, and still needs the key.
+      if (this.#last.get(key) === settled) this.#last.delete(key);
     }
   }
 }

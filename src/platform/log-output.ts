@@ -29,7 +29,7 @@ export class LogOutput {
   #waiting: string[] = [];
   #waitingBytes = 0;
   #writingSinceMs: number | undefined;
-  #unreported = 0;
+  #unreportedDrops = 0;
 
   /** `onDropped` is called when the output works again. */
   constructor(descriptor: number, onDropped: (lines: number) => void) {
@@ -39,6 +39,7 @@ export class LogOutput {
     outputs.add(this);
   }
 
+  /** Queues a line without waiting for the output. Drops it if too many bytes are queued. */
   write(line: string): void {
     if (this.#waitingBytes >= maxWaitingBytes) return this.#drop(1);
     this.#waiting.push(line);
@@ -46,6 +47,7 @@ export class LogOutput {
     if (this.#writingSinceMs === undefined) this.#writeWaiting();
   }
 
+  /** Writes the queued lines synchronously, unless a running write seems to hang. Errors are ignored. */
   flush(): void {
     const hangs = this.#writingSinceMs !== undefined && performance.now() - this.#writingSinceMs > hangsAfterMs;
     if (!hangs && this.#waiting.length > 0) unlessThrown(() => writeSync(this.#descriptor, this.#take().join('')));
@@ -56,6 +58,7 @@ export class LogOutput {
     return this.#waiting.splice(0);
   }
 
+  /** Starts to write all queued lines, or marks the output as idle if there are none. */
   #writeWaiting(): void {
     const lines = this.#take();
     this.#writingSinceMs = lines.length > 0 ? performance.now() : undefined;
@@ -72,18 +75,18 @@ export class LogOutput {
       if (!error && written < bytes.length) return this.#send(bytes.subarray(written), lines);
       if (error) this.#drop(lines);
       this.#writeWaiting();
-      if (!error) this.#report();
+      if (!error) this.#reportDrops();
     });
   }
 
   #drop(lines: number): void {
-    this.#unreported += lines;
+    this.#unreportedDrops += lines;
     allDropped += lines;
   }
 
-  #report(): void {
-    const lines = this.#unreported;
-    this.#unreported = 0;
+  #reportDrops(): void {
+    const lines = this.#unreportedDrops;
+    this.#unreportedDrops = 0;
     if (lines > 0) this.#onDropped(lines);
   }
 }

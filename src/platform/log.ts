@@ -31,6 +31,10 @@ export interface LogOptions {
 const secretFields = ['password', 'token', 'authorization', 'secret', 'key_pem', 'keyPem', 'env'];
 const redact = { paths: secretFields.flatMap((name) => [name, `*.${name}`]), censor: '[hidden]' };
 
+/**
+ * Returns what the log shows of an error: code, explanation and cause of a PhotonError, or message and stack of
+ * another.
+ */
 function errorFields(thrown: unknown): unknown {
   if (thrown instanceof PhotonError) {
     return {
@@ -57,21 +61,21 @@ function prettified(destination: DestinationStream): DestinationStream {
   return { write: (line) => destination.write(prettify(line)) };
 }
 
-/** Creates the real `Log`, and the file `copy` with mode 0600. */
+/** Creates a pino logger that masks secret fields. With `copy`, it also appends JSON lines to that file (mode 0600). */
 export function createLog(options: LogOptions): Log {
   const outputTo = (descriptor: number, output: string): LogOutput =>
     new LogOutput(descriptor, (lines) =>
       logger.warn({ lines, output }, 'dropped log lines, because the log could not be written'),
     );
-  const plain = options.destination ?? outputTo(2, 'stderr');
-  const shown = options.format === 'pretty' ? prettified(plain) : plain;
+  const rawOutput = options.destination ?? outputTo(2, 'stderr');
+  const mainOutput = options.format === 'pretty' ? prettified(rawOutput) : rawOutput;
   const { copy, level } = options;
-  const both = (file: string): DestinationStream =>
+  const withCopyTo = (file: string): DestinationStream =>
     pino.multistream([
-      { level, stream: shown },
+      { level, stream: mainOutput },
       { level, stream: outputTo(openSync(file, 'a', 0o600), file) },
     ]);
-  const destination = copy === undefined ? shown : both(copy);
+  const destination = copy === undefined ? mainOutput : withCopyTo(copy);
   const logger: Logger = pino(
     {
       name: options.name,

@@ -20,16 +20,19 @@ const builtPosition = /(?<=[ (])(?:file:\/\/)?(\/[^\s()]*\/photoncloud-[a-z-]+(?
 /** By the position in the built program. An error that recurs reads no file again. */
 const translated = new Map<string, string>();
 
-/** Returns the stack trace of an error, with the positions in our sources. */
+/**
+ * Returns the stack trace of an error, with each position in a built program replaced by its `FILE:LINE` in our
+ * sources. Translations are cached. A position stays as it is if the program has no source map.
+ */
 export function sourceStack({ message, stack = '' }: Error): string {
   // The message may quote a caller, who must not choose the files to read.
   const framesAt = Math.max(0, stack.indexOf(message)) + message.length;
   const frames = stack.slice(framesAt);
 
-  const unknown = [...frames.matchAll(builtPosition)]
+  const untranslated = [...frames.matchAll(builtPosition)]
     .map(([text, program = '', line, column]) => ({ text, program, line: Number(line), column: Number(column) }))
     .filter(({ text }) => !translated.has(text));
-  for (const [program, positions] of Map.groupBy(unknown, ({ program }) => program)) {
+  for (const [program, positions] of Map.groupBy(untranslated, ({ program }) => program)) {
     const lines = positions.map(({ line }) => line);
     const segments = unlessThrown(() => readSegments(`${program}.map`, lines));
     for (const { text, line, column } of positions)
@@ -89,7 +92,10 @@ class MappingsReader {
     return this.#digit() >= 0;
   }
 
-  /** Returns 0 at the end of a segment. A digit has five bits, and a sixth if more follow. The lowest bit is the sign. */
+  /**
+   * Reads one base64 VLQ number; 0 at the end of a segment. Each digit has five bits, and a sixth if more follow. The
+   * lowest bit of the result is its sign.
+   */
   readNumber(): number {
     let value = 0;
     for (let shift = 0; this.hasNumber(); shift += 5) {

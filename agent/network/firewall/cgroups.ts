@@ -16,6 +16,10 @@ const mounts = '/sys/fs/cgroup';
 const unsupported = (why: string): PhotonError =>
   new PhotonError('filter_failed', `could not tell apps on the host network from its own programs: ${why}`);
 
+/**
+ * Returns the directory of the cgroup v2 hierarchy, relative to `mounts`: '' for `mounts` itself, undefined if there is
+ * none.
+ */
 const findHierarchy = (): string | undefined =>
   ['', 'unified'].find((directory) => existsSync(join(mounts, directory, 'cgroup.controllers')));
 
@@ -28,6 +32,7 @@ export function cgroupPathOf(name: string): string | undefined {
   return hierarchy !== undefined && existsSync(join(mounts, hierarchy, name)) ? join(hierarchy, name) : undefined;
 }
 
+/** Returns a cgroup with its id, which is the inode number of its directory. `path` is relative to `mounts`. */
 async function cgroupAt(path: string): Promise<Cgroup> {
   return { path, id: String((await stat(join(mounts, path), { bigint: true })).ino) };
 }
@@ -42,7 +47,10 @@ export class FirewallCgroups {
     this.#prefix = cgroupPrefixOf(table);
   }
 
-  /** Creates these cgroups, and returns all of this table by name. Rejects if the firewall can't use them. */
+  /**
+   * Creates these cgroups, and returns all cgroups of this nftables table by name, including those created earlier.
+   * Rejects if the firewall can't match cgroups on this machine.
+   */
   async ensure(names: readonly string[]): Promise<Map<string, Cgroup>> {
     const hierarchy = this.#hierarchy;
     if (hierarchy === undefined) {
@@ -50,8 +58,10 @@ export class FirewallCgroups {
       throw unsupported(`no cgroups of version 2 are mounted at ${mounts}`);
     }
     for (const name of names) await mkdir(join(mounts, hierarchy, name), { recursive: true });
+
+    const entries = await readdir(join(mounts, hierarchy));
     const found = new Map<string, Cgroup>();
-    for (const name of (await readdir(join(mounts, hierarchy))).filter((entry) => entry.startsWith(this.#prefix))) {
+    for (const name of entries.filter((entry) => entry.startsWith(this.#prefix))) {
       const path = join(hierarchy, name);
       await this.#checkSupport(path);
       found.set(name, await cgroupAt(path));

@@ -7,14 +7,15 @@ import { isInServiceRange, parseServiceRange, type ServiceRange } from '#model/n
 import { hostSubnets } from '#platform/net/host-subnets.ts';
 
 /**
- * Finds a conflict with the range: a network of this machine, a DNS server, or the peer of an open connection, as to
- * the store.
+ * Returns a subnet or address that this machine already uses inside the range of virtual addresses (a CIDR): one of its
+ * networks, a DNS server, or the peer of an open connection, such as the store. Returns undefined if there is none, or
+ * if the range is invalid.
  */
-export async function conflictWith(text: string): Promise<string | undefined> {
-  const range = parseServiceRange(text);
+export async function conflictWith(cidr: string): Promise<string | undefined> {
+  const range = parseServiceRange(cidr);
   if (!range) return undefined;
   const network = (await hostSubnets()).find((subnet) => isWithin(range, subnet));
-  return network ? `${addressOfNumber(network.base)}/${network.prefix}` : peerIn(range);
+  return network ? `${addressOfNumber(network.base)}/${network.prefix}` : findRemoteAddressIn(range);
 }
 
 /**
@@ -24,26 +25,29 @@ function isWithin({ first, size }: ServiceRange, { base, prefix }: { base: numbe
   return 2 ** (32 - prefix) <= size && base >= first && base < first + size;
 }
 
-async function peerIn(range: ServiceRange): Promise<string | undefined> {
+/** Returns the address of a DNS server or of a connected TCP peer that is inside the range, if there is one. */
+async function findRemoteAddressIn(range: ServiceRange): Promise<string | undefined> {
   const files = ['/etc/resolv.conf', '/proc/net/tcp', '/proc/net/tcp6'].map((path) =>
     readFile(path, 'utf8').catch(() => ''),
   );
-  const [resolvers = '', ...tables] = await Promise.all(files);
-  const servers = [...resolvers.matchAll(/^[ \t]*nameserver[ \t]+(\S+)/gm)].map(([, server = '']) => server);
-  return [...servers, ...tables.flatMap((table) => peersIn(table, range))].find((address) =>
-    isInServiceRange(range, address),
-  );
+  const [resolvConf = '', ...socketTables] = await Promise.all(files);
+  const nameservers = [...resolvConf.matchAll(/^[ \t]*nameserver[ \t]+(\S+)/gm)].map(([, server = '']) => server);
+  const peers = socketTables.flatMap((socketTable) => connectedPeers(socketTable, range));
+  return [...nameservers, ...peers].find((address) => isInServiceRange(range, address));
 }
 
+/**
+ * Matches an established connection (state 01), and captures its local and remote IPv4 address in little-endian hex.
+ */
 const established = /: (?:0{16}FFFF0000)?([0-9A-F]{8}):[0-9A-F]{4} (?:0{16}FFFF0000)?([0-9A-F]{8}):[0-9A-F]{4} 01 /g;
 
 /**
- * Lists the peers of open connections, except those from a virtual address, which another agent on this machine may
- * serve.
+ * Lists the IPv4 peers of the established connections in the text of /proc/net/tcp or tcp6. Skips connections whose
+ * local address is in the range of virtual addresses, which another agent on this machine may serve.
  */
-function peersIn(table: string, range: ServiceRange): string[] {
+function connectedPeers(socketTable: string, range: ServiceRange): string[] {
   const addressOf = (hex: string): string => addressOfNumber(Buffer.from(hex, 'hex').readUInt32LE());
-  return [...table.matchAll(established)].flatMap(([, own = '', peer = '']) =>
-    isInServiceRange(range, addressOf(own)) ? [] : [addressOf(peer)],
+  return [...socketTable.matchAll(established)].flatMap(([, local = '', peer = '']) =>
+    isInServiceRange(range, addressOf(local)) ? [] : [addressOf(peer)],
   );
 }

@@ -10,14 +10,17 @@ export class LastKnown<Item> {
   #items: readonly Item[] | undefined;
   #saved: { items: readonly Item[]; text: string } | undefined;
 
-  /** `required`: the texts that each item has. */
+  /** `required`: the fields that must be strings in each item of the saved file. */
   constructor(files: Pick<StateFiles, 'readAs' | 'write'>, path: string, required: readonly (keyof Item & string)[]) {
     this.#files = files;
     this.#path = path;
     this.#required = required;
   }
 
-  /** Saves and returns `current`, or returns the last list if it is undefined; undefined if there never was one. */
+  /**
+   * Returns the latest known list. If `current` is given, that is the result, and it is saved to disk; a failed write
+   * is ignored. Otherwise the result is the previous list, from memory or disk, or undefined if there never was one.
+   */
   async after(current: readonly Item[] | undefined): Promise<readonly Item[] | undefined> {
     this.#items = current ?? this.#items ?? (await this.#files.readAs(this.#path, (text) => this.#parse(text)));
     if (current && current !== this.#saved?.items) await this.#save(current).catch(() => undefined);

@@ -31,8 +31,8 @@ export class LocalCalls implements Part {
   readonly #options: LocalCallsOptions;
   /** Undefined if this machine forwards no calls. */
   #observed: FirewallSnapshot | undefined;
-  /** As when the table was written: a container of a call that the kernel has noted may be gone. */
-  #earlier: FirewallSnapshot | undefined;
+  /** The snapshot from when the table was written: the container of a recorded call may have been removed since. */
+  #observedAtLastWrite: FirewallSnapshot | undefined;
   #refused: (AddressPair & { atMs: number })[] = [];
   #seen: CallView[] = [];
   #rules: FirewallRules | undefined;
@@ -41,35 +41,42 @@ export class LocalCalls implements Part {
     this.#options = options;
   }
 
-  /** Notes the state of the firewall. Call before the actions of a pass. */
+  /**
+   * Remembers the state of the firewall if this machine forwards calls in the kernel. Call before the actions of a
+   * pass.
+   */
   note(observed: FirewallSnapshot): void {
     this.#observed = observed.view.known && observed.view.value.forwarding !== undefined ? observed : undefined;
   }
 
   /**
-   * Counts the connections of draining instances, with at most one look at the kernel. The count is undefined if that
-   * fails.
+   * Returns a function that counts the connections to a draining instance that bypass the sidecars. The kernel's
+   * connections are listed at most once, for all instances. A count is undefined if that listing fails.
    */
   counter(snapshot: NodeSnapshot): (work: LocalInstance) => Promise<number | undefined> {
-    let listed: Promise<LocalConnection[] | undefined> | undefined;
+    let listing: Promise<LocalConnection[] | undefined> | undefined;
     return async (work) => {
       if (!mayHaveLocalCalls(snapshot, work)) return 0;
-      const connections = await (listed ??= this.#connections().catch(() => undefined));
+      listing ??= this.#connections().catch(() => undefined);
+      const connections = await listing;
       return connections && localInbound(snapshot, work, connections, this.#options.clock.monotonic());
     };
   }
 
-  /** Saves the calls that the kernel has noted: a new table has none. */
+  /**
+   * Copies the passed and refused calls that the nftables table has recorded into memory, because rewriting the table
+   * erases them. Keeps only the latest refusal of each caller and target, for `refusedMs`.
+   */
   async collect(): Promise<void> {
     const { clock, firewall } = this.#options;
-    const noted = this.#observed?.lastNetworks?.length
-      ? await firewall?.notedCalls().catch(() => undefined)
-      : undefined;
-    this.#remember(noted?.passed ?? []);
+    const hasNetworks = Boolean(this.#observed?.lastNetworks?.length);
+    const recorded = hasNetworks ? await firewall?.notedCalls().catch(() => undefined) : undefined;
+    this.#remember(recorded?.passed ?? []);
+
     const atMs = clock.monotonic();
-    const all = [...this.#refused, ...(noted?.refused ?? []).map((call) => ({ ...call, atMs }))];
-    const latest = new Map(all.map((call) => [`${call.caller} ${call.target}`, call]));
-    this.#refused = [...latest.values()].filter((call) => atMs - call.atMs < refusedMs).slice(-maxCalls);
+    const refusals = [...this.#refused, ...(recorded?.refused ?? []).map((call) => ({ ...call, atMs }))];
+    const latestByPair = new Map(refusals.map((call) => [`${call.caller} ${call.target}`, call]));
+    this.#refused = [...latestByPair.values()].filter((call) => atMs - call.atMs < refusedMs).slice(-maxCalls);
   }
 
   /**
@@ -89,24 +96,29 @@ export class LocalCalls implements Part {
     return { seen: this.#seen, refused: stillRefused(this.#rules, this.#observed?.lastNetworks ?? [], this.#refused) };
   }
 
+  /**
+   * Reacts to newly written firewall rules after a pass: resets, in the background, the open connections that they
+   * refuse. Skips that if the new rules allow every call that the previous ones did.
+   */
   follow({ work }: PassResult): void {
     const previous = this.#rules;
     const rules = writtenRulesOf({ firewall: this.#observed });
     if (rules === undefined || rules === previous) return;
     this.#rules = rules;
-    this.#earlier = this.#observed;
+    this.#observedAtLastWrite = this.#observed;
     if (previous && !endsCalls(previous, rules)) return;
-    this.#reset(rules, work).catch((err: unknown) =>
+    this.#resetRefusedConnections(rules, work).catch((err: unknown) =>
       this.#options.log.warn({ err }, 'could not reset refused connections; the rules pass none of their data'),
     );
   }
 
-  async #reset(rules: FirewallRules, work: readonly LocalInstance[]): Promise<void> {
+  /** Resets the open TCP connections to these instances that the rules refuse, so that neither end keeps waiting. */
+  async #resetRefusedConnections(rules: FirewallRules, work: readonly LocalInstance[]): Promise<void> {
     const connections = await this.#connections();
     // Newer rules may allow a connection that has begun meanwhile.
     const facts = { networks: this.#observed?.lastNetworks ?? [], rules: this.#rules ?? rules, work };
-    const refused = [...refusedConnections(facts, connections)];
-    await Promise.all(refused.map(async ([pid, peers]) => this.#options.firewall?.resetConnections(pid, peers)));
+    const peersByPid = [...refusedConnections(facts, connections)];
+    await Promise.all(peersByPid.map(async ([pid, peers]) => this.#options.firewall?.resetConnections(pid, peers)));
   }
 
   async #connections(): Promise<LocalConnection[]> {
@@ -116,17 +128,16 @@ export class LocalCalls implements Part {
   /** Notes the calls between services that these pairs of addresses show, and forgets those older than a day. */
   #remember(pairs: readonly AddressPair[]): void {
     const now = this.#options.clock.now();
-    const views = [this.#earlier, this.#observed];
+    const views = [this.#observedAtLastWrite, this.#observed];
     const networks = views.flatMap((view) => view?.lastNetworks ?? []);
     const services = views.flatMap((view) => [...(view?.local?.services ?? [])]);
-    const elsewhere = new Map(
+    const remoteServiceByAddress = new Map(
       services.flatMap(([service, { instances }]) => instances.map(({ address }) => [address, service])),
     );
     const calls = pairs.flatMap((pair) => {
-      // As with sidecars, the node of the target reports a call.
-      const [source = elsewhere.get(pair.caller), target] = [pair.caller, pair.target].map(
-        (address) => networkAt(networks, address)?.service,
-      );
+      // Only the caller may be remote: as with sidecars, the node of the target reports a call.
+      const source = networkAt(networks, pair.caller)?.service ?? remoteServiceByAddress.get(pair.caller);
+      const target = networkAt(networks, pair.target)?.service;
       return source === undefined || target === undefined ? [] : [{ source, target, last_seen: now }];
     });
     this.#seen = latestCalls([...this.#seen, ...calls]).filter((call) => now - call.last_seen < dayMs);

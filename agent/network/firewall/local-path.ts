@@ -29,7 +29,10 @@ interface Path {
   timer?: Timer;
 }
 
-const newPath = (isBlocked: boolean): Path => ({ state: { isBlocked, doubts: 0, failures: 0 }, dueMs: -Infinity });
+const newPath = ({ isBlocked }: { isBlocked: boolean }): Path => ({
+  state: { isBlocked, doubts: 0, failures: 0 },
+  dueMs: -Infinity,
+});
 
 export class LocalPath implements Part {
   readonly #options: LocalPathOptions;
@@ -41,24 +44,32 @@ export class LocalPath implements Part {
     this.#options = options;
   }
 
-  /** Returns the nodes to which test packets do not get through, in order. */
+  /**
+   * Returns the sorted ids of the nodes whose containers the test packets do not reach. The first call loads that list
+   * from disk; later calls save it if it has changed.
+   */
   async observe(): Promise<string[]> {
     const { saved } = this.#options;
-    if (!this.#blocked)
-      for (const { node } of (await saved.after(undefined)) ?? []) this.#paths.set(node, newPath(true));
+    if (!this.#blocked) {
+      const savedNodes = (await saved.after(undefined)) ?? [];
+      for (const { node } of savedNodes) this.#paths.set(node, newPath({ isBlocked: true }));
+    }
+
     const blocked = [...this.#paths].flatMap(([node, { state }]) => (state.isBlocked ? [node] : [])).sort();
     if (this.#blocked && this.#blocked.join() !== blocked.join()) await saved.after(blocked.map((node) => ({ node })));
-    return (this.#blocked = blocked);
+    this.#blocked = blocked;
+    return blocked;
   }
 
   /** Sends the test packets to other nodes that are due after a pass, and forgets the nodes that need none. */
   follow({ snapshot, work }: PassResult): void {
     const probes = localProbesOf(snapshot, work, (node) => this.#paths.get(node)?.state.failures ?? 0);
-    // Without test packets, the last result may be outdated. Without Docker, no container is known.
+    // The result for a node that gets no more test packets would become outdated. It stays while the table or
+    // Docker's networks are unknown, because a missing probe means nothing then.
     for (const node of this.#paths.keys())
       if (probes?.has(node) === false && snapshot.networks.known) this.#forget(node);
     for (const [node, probe] of probes ?? []) {
-      const path = this.#paths.get(node) ?? newPath(false);
+      const path = this.#paths.get(node) ?? newPath({ isBlocked: false });
       this.#paths.set(node, path);
       if (this.#options.clock.monotonic() >= path.dueMs) void this.#send(node, path, probe);
     }
@@ -76,22 +87,30 @@ export class LocalPath implements Part {
     if (state?.isBlocked) this.#options.onChange();
   }
 
-  /** Sends one test packet to a node's container, and records whether the path is blocked. Logs each change. */
+  /**
+   * Sends one test packet to a container of a node, updates whether the kernel path to it is blocked, and sets when the
+   * next packet is due. Logs and reports a change between blocked and open. An error counts as a lost packet.
+   */
   async #send(node: string, path: Path, probe: LocalProbe): Promise<void> {
     const { clock, log, onChange, firewall } = this.#options;
     path.dueMs = Infinity;
     let err: unknown;
+    // Undefined if the table was rewritten meanwhile: the test is then repeated at once.
     const hasPassed = await firewall?.probeLocalCall(probe.pid, probe.address).catch((thrown: unknown) => {
       err = thrown;
       return false;
     });
-    if (this.#paths.get(node) !== path) return;
-    const { isBlocked } = path.state;
+    const isForgotten = this.#paths.get(node) !== path;
+    if (isForgotten) return;
+
+    const wasBlocked = path.state.isBlocked;
     if (hasPassed !== undefined) path.state = pathAfter(path.state, hasPassed);
     const pauseMs = hasPassed === undefined ? 0 : probePauseMs(path.state);
     path.dueMs = clock.monotonic() + pauseMs;
+    // A result that contradicts the state (a doubt) needs confirmation before the next regular pass.
     if (hasPassed === undefined || path.state.doubts > 0) path.timer = clock.after(pauseMs, onChange);
-    if (path.state.isBlocked === isBlocked) return;
+    if (path.state.isBlocked === wasBlocked) return;
+
     const fields = { source: probe.source, target: probe.target, target_node: node };
     if (hasPassed)
       log.info(fields, 'test packets get through again: calls to the containers of this node stay in the kernel');

@@ -38,7 +38,7 @@ interface Watch {
 }
 
 /** The key of the watch for all services. */
-const all = '';
+const allServices = '';
 
 export class LocalTargets implements Part {
   readonly #options: LocalTargetsOptions;
@@ -54,8 +54,9 @@ export class LocalTargets implements Part {
   }
 
   /**
-   * Returns which services may call which without sidecars, and their instances. It adapts its watches of the store to
-   * that.
+   * Returns which services may call which without sidecars, and their instances, and adapts the watches of the store to
+   * that. While the policies are unknown or this machine does not forward such calls, it returns the previous result,
+   * which is undefined at first.
    */
   async observe(
     { callRules: rules, desired }: StoreReading,
@@ -64,30 +65,32 @@ export class LocalTargets implements Part {
     if (rules && view.known && view.value.forwarding !== undefined) {
       const here = bridgedServices([...desired.assignments, ...desired.leaving]);
       // Without WireGuard, the callers decide what to watch. With it, the instances decide who may call.
-      if (!ranges?.hasWireguard) this.#decide(rules, here);
-      this.#watch(
-        ranges?.hasWireguard
-          ? [all]
-          : here.filter((service) => this.#callers.get(service)?.some((caller) => caller !== service)),
-      );
+      if (!ranges?.hasWireguard) this.#updateCallers(rules, here);
+      const hasOtherCallers = (service: string) => this.#callers.get(service)?.some((caller) => caller !== service);
+      this.#setWatches(ranges?.hasWireguard ? [allServices] : here.filter(hasOtherCallers));
       if (!this.#hasListed) await this.#awaitLists();
+
       const watches = [...this.#watches.values()];
       const listed = watches.flatMap(({ services }) => [...services]);
       // An emptied store has no instances before it is found to be untrusted.
-      const kept = [...this.#services].filter(([service]) => listed.length === 0 || here.includes(service));
-      this.#services = new Map([...kept, ...listed]);
+      const retained = [...this.#services].filter(([service]) => listed.length === 0 || here.includes(service));
+      this.#services = new Map([...retained, ...listed]);
       this.#hasListed ||= watches.every(({ mirror }) => mirror.state() !== 'listing');
-      this.#decide(rules, here);
+      this.#updateCallers(rules, here);
     }
     return this.#decided && { callers: this.#callers, services: this.#services, isListed: this.#hasListed };
   }
 
   close(): void {
-    this.#watch([]);
+    this.#setWatches([]);
   }
 
-  #decide(rules: CallRules, here: string[]): void {
-    const remote = this.#watches.has(all)
+  /**
+   * Computes the allowed callers of each service, unless the rules and the services are the same as last time. `here`:
+   * the services on this node. Services of other nodes count only while all services are watched (with WireGuard).
+   */
+  #updateCallers(rules: CallRules, here: string[]): void {
+    const remote = this.#watches.has(allServices)
       ? [...this.#services].filter(([, { instances }]) => instances.some(({ address }) => address))
       : [];
     const services = { here, elsewhere: remote.map(([service]) => service).sort() };
@@ -96,20 +99,22 @@ export class LocalTargets implements Part {
     this.#decided = { rules, services };
   }
 
-  #watch(services: readonly string[]): void {
+  /** Opens a watch for each of these services that lacks one, and closes all other watches. */
+  #setWatches(services: readonly string[]): void {
     for (const [service, { mirror }] of this.#watches) {
       if (services.includes(service)) continue;
       mirror.close();
       this.#watches.delete(service);
     }
-    for (const service of services) if (!this.#watches.has(service)) this.#watches.set(service, this.#open(service));
+    for (const service of services)
+      if (!this.#watches.has(service)) this.#watches.set(service, this.#openWatch(service));
   }
 
   /** Starts to watch the instances of a service, or of all services, and reports when their targets change. */
-  #open(service: string): Watch {
+  #openWatch(service: string): Watch {
     const { clusterId, onChange, store } = this.#options;
     const prefixes =
-      service === all
+      service === allServices
         ? [prefixOf(clusterId, 'instance'), prefixOf(clusterId, 'call-target')]
         : [prefixOf(clusterId, 'instance', service)];
     const watch: Watch = {
@@ -119,15 +124,20 @@ export class LocalTargets implements Part {
     };
     watch.mirror.onChange(({ changes, relisted }) =>
       retryOnce('record', () => {
-        const touched = new Set(changes.flatMap((change) => this.#note(watch, change) ?? []));
-        if ([...touched].filter((name) => this.#derive(watch, name)).length > 0 || relisted) onChange();
+        const touched = new Set(changes.flatMap((change) => this.#applyChange(watch, change) ?? []));
+        let hasChanged = false;
+        for (const name of touched) if (this.#updateService(watch, name)) hasChanged = true;
+        if (hasChanged || relisted) onChange();
       }),
     );
     return watch;
   }
 
-  /** Notes a changed record, and returns its service. */
-  #note({ records }: Watch, { after, before, key }: Change): string | undefined {
+  /**
+   * Applies a change of an instance or call-target key to the watch's records, and returns the affected service. An
+   * unreadable instance is stored as undefined. Returns undefined for a key that is not a record.
+   */
+  #applyChange({ records }: Watch, { after, before, key }: Change): string | undefined {
     const kv = after ?? before;
     const parsed = kv && parseEntry(this.#options.clusterId, kv);
     if (!parsed) return undefined;
@@ -135,18 +145,20 @@ export class LocalTargets implements Part {
       kind,
       ids: { service = '' },
     } = parsed.ok ? { kind: parsed.kind, ids: parsed.entry.record as { service?: string } } : parsed.invalid;
-    const own: Records = records.get(service) ?? { instances: new Map() };
+
+    const serviceRecords: Records = records.get(service) ?? { instances: new Map() };
     if (kind === 'call-target')
-      own.target = after && parsed.ok && parsed.kind === kind ? parsed.entry.record : undefined;
-    else if (!after) own.instances.delete(key);
-    else own.instances.set(key, parsed.ok && parsed.kind === 'instance' ? parsed.entry.record : undefined);
-    if (own.target || own.instances.size > 0) records.set(service, own);
+      serviceRecords.target = after && parsed.ok && parsed.kind === kind ? parsed.entry.record : undefined;
+    else if (!after) serviceRecords.instances.delete(key);
+    else serviceRecords.instances.set(key, parsed.ok && parsed.kind === 'instance' ? parsed.entry.record : undefined);
+
+    if (serviceRecords.target || serviceRecords.instances.size > 0) records.set(service, serviceRecords);
     else records.delete(service);
     return service;
   }
 
   /** Updates what the firewall needs of a service, and returns whether that has changed. */
-  #derive({ records, services }: Watch, service: string): boolean {
+  #updateService({ records, services }: Watch, service: string): boolean {
     const { instances, target } = records.get(service) ?? {};
     const previous = services.get(service);
     const next = calledServiceOf(this.#options.nodeId, [...(instances?.values() ?? [])], target);
@@ -155,11 +167,12 @@ export class LocalTargets implements Part {
     return !sameJson(previous, next);
   }
 
+  /** Waits until each watch has its initial list of records, or for `firstListMs` at most. */
   async #awaitLists(): Promise<void> {
-    const late = Promise.withResolvers<void>();
-    const timer = this.#options.clock.after(firstListMs, late.resolve);
+    const timeout = Promise.withResolvers<void>();
+    const timer = this.#options.clock.after(firstListMs, timeout.resolve);
     await Promise.race([
-      late.promise,
+      timeout.promise,
       Promise.allSettled([...this.#watches.values()].map(({ mirror }) => mirror.ready)),
     ]);
     timer.cancel();

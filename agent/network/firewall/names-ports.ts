@@ -39,27 +39,35 @@ export class NamesPorts {
   }
 
   /**
-   * Chooses the port at which each sidecar answers calls by name, and saves them. A sidecar keeps its port unless that
-   * is in use.
+   * Chooses the port at which each sidecar process accepts connections to virtual addresses, and returns the ports by
+   * process name. A sidecar keeps its port unless another process uses it. Releases the locks of ports that are no
+   * longer chosen, and saves the choice; a failed write is retried at the next call.
    */
   async choose(sidecars: readonly SidecarState[], machine: MachinePorts): Promise<ReadonlyMap<string, number>> {
-    const before = (this.#ports ??= await this.#load());
+    this.#ports ??= await this.#load();
+    const previousPorts = this.#ports;
     const ports = new Map<string, number>();
-    for (const { process, running, isTaken, isActive } of sidecars) {
-      const known = before.get(process);
-      const own = isTaken ? (known === running ? undefined : known) : (running ?? known);
-      const used = new Set([
+    for (const { process, running: runningPort, isTaken, isActive } of sidecars) {
+      const previousPort = previousPorts.get(process);
+      // If the two differ, an earlier call has already replaced the port that is in use.
+      const replacement = previousPort === runningPort ? undefined : previousPort;
+      const preferred = isTaken ? replacement : (runningPort ?? previousPort);
+      const portsOfOthers = new Set([
         ...ports.values(),
-        ...[...before].filter(([name]) => name !== process).map(([, port]) => port),
+        ...[...previousPorts].filter(([name]) => name !== process).map(([, port]) => port),
       ]);
-      ports.set(process, isActive && own !== undefined ? own : await this.#freePort(own, used, machine));
+      // An active sidecar may listen on its port itself, so that the port would not test as free.
+      if (isActive && preferred !== undefined) ports.set(process, preferred);
+      else ports.set(process, await this.#freePort(preferred, portsOfOthers, machine));
     }
+
     const chosen = new Set(ports.values());
     for (const [port, lock] of this.#locks) {
       if (chosen.has(port)) continue;
       lock.cancel();
       this.#locks.delete(port);
     }
+
     this.#ports = ports;
     const text = `${JSON.stringify(Object.fromEntries(ports))}\n`;
     if (text !== this.#saved)
@@ -75,7 +83,11 @@ export class NamesPorts {
     return new Map(Object.entries(value).filter((entry): entry is [string, number] => Number.isInteger(entry[1])));
   }
 
-  /** Begins at a random port, to avoid those that stopped agents have in their rules. */
+  /**
+   * Finds a free port and locks it against the other agents of this machine: `preferred` if possible, else one that is
+   * not in `used`. The search begins at a random port, to avoid those that stopped agents have in their rules. If no
+   * port can be locked, it returns a free one without a lock, or else the first of the range.
+   */
   async #freePort(preferred: number | undefined, used: ReadonlySet<number>, machine: MachinePorts): Promise<number> {
     let unlocked = preferred !== undefined && (await machine.isFree(preferred)) ? preferred : undefined;
     if (unlocked !== undefined && (await this.#lock(unlocked, machine))) return unlocked;
@@ -86,10 +98,11 @@ export class NamesPorts {
       if (await this.#lock(port, machine)) return port;
       unlocked ??= port;
     }
-    // Any user can take all locks.
+    // Any local user could take all locks, and must not be able to stop the sidecars that way.
     return unlocked ?? namesPortRange.first;
   }
 
+  /** Locks a port among the agents of this machine, and returns whether this agent has the lock now. */
   async #lock(port: number, machine: MachinePorts): Promise<boolean> {
     const lock = this.#locks.get(port) ?? (await machine.lockPort(port));
     if (lock) this.#locks.set(port, lock);

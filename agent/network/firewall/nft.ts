@@ -85,25 +85,29 @@ class NftTable implements Firewall {
   }
 
   /**
-   * Observes the agent's table of nftables, Docker's chains, and whether the service range is routed to this machine.
+   * Observes the agent's nftables table, Docker's chains, and whether the service range is routed to this machine. The
+   * table is `changed` if it differs from what this agent last wrote. Also notes if another program has flushed the
+   * container engine's rules.
    */
   async view(range: string): Promise<FirewallView> {
     // A lost report must not hide a later removal by another program for longer.
     if (systemClock.monotonic() - this.#writtenAtMs > reportedWithinMs) this.#unreportedWrites = 0;
-    const own = await this.#listing?.();
-    const [listing, isLocal] = await Promise.all([listTable(this.#table), isLocalRange(range)]);
+    const expected = await this.#listing?.();
+    const [actual, isLocal] = await Promise.all([listTable(this.#table), isLocalRange(range)]);
     const chain = await readDockerChain(this.#dockerChain);
     this.#dockerChain = chain ?? this.#dockerChain;
-    if (this.#isPodman && this.#hasTable && listing === undefined) {
+    if (this.#isPodman && this.#hasTable && actual === undefined) {
       this.#hasTable = false;
       this.#isPodmanFlushed = true;
     }
+
     // Without a chain for the agent's rule, only test packets decide.
     const forwarding = chain ?? (this.#isPodman || (await hasDockerRules()) ? 'open' : undefined);
     const conflict = isLocal ? undefined : await conflictWith(range);
     const uplinks = await uplinkBridges();
+    const stateIfPresent = actual?.digest === expected?.digest ? 'current' : 'changed';
     return {
-      table: listing === undefined ? 'absent' : listing.digest === own?.digest ? 'current' : 'changed',
+      table: actual === undefined ? 'absent' : stateIfPresent,
       ...(this.#written && { written: this.#written }),
       isLocal,
       ...(conflict !== undefined && { conflict }),
@@ -118,13 +122,15 @@ class NftTable implements Firewall {
    * Replaces the agent's table of nftables, and routes the service range to this machine instead of the previous one.
    */
   async write(rules: FirewallRules, range: string | undefined): Promise<void> {
-    const previous = this.#written?.range;
+    const previousRange = this.#written?.range;
     const script = tableScript(this.#table, rules);
-    // At the first write, the watch may not have begun.
+    // `subscribe` must not take this write for a removal by another program. At the first write, its watch may not
+    // have begun.
     if (this.#written) this.#unreportedWrites++;
     this.#writtenAtMs = systemClock.monotonic();
     try {
-      await (this.#applying = this.#apply(script));
+      this.#applying = this.#apply(script);
+      await this.#applying;
     } catch (thrown) {
       this.#unreportedWrites = 0;
       throw thrown;
@@ -132,17 +138,21 @@ class NftTable implements Firewall {
     this.#hasTable = true;
     this.#script = script;
     if (range !== undefined && !(await isLocalRange(range))) await addLocalRange(range);
+
+    // With a network namespace, the expected table can be listed later, on demand. Without one, only now.
     let listing = this.#canUnshare ? undefined : this.#listWritten(script);
     this.#listing = () => (listing ??= this.#listWritten(script));
     this.#written = { rules, ...(range !== undefined && { range }) };
-    if (previous !== undefined && previous !== range) await removeLocalRange(previous, this.#table);
+    if (previousRange !== undefined && previousRange !== range) await removeLocalRange(previousRange, this.#table);
   }
 
   /**
-   * Lists the table that a script creates. The machine's own table may already have another program's change. It serves
-   * only if the agent may not create a namespace, and only just after the write.
+   * Returns the table as a script creates it, by running the script in an empty network namespace; undefined if that is
+   * unknown. If the agent may not create a namespace, it lists the machine's real table instead, but only just after
+   * the write, because another program may change that table later.
    */
   async #listWritten(script: string): Promise<ListedTable | undefined> {
+    // `write` calls this at once only if the last attempt to create a namespace has failed.
     const isJustWritten = !this.#canUnshare;
     const expected = await expectedTable(this.#table, script).catch(() => undefined);
     this.#canUnshare = expected !== undefined;
@@ -157,6 +167,10 @@ class NftTable implements Firewall {
     if (!(await replaceTable(this.#table, script))) this.#isPodmanFlushed = true;
   }
 
+  /**
+   * Removes the agent's table and the route of the service range. The last agent of a machine also removes the shared
+   * rule in Docker's chain.
+   */
   async remove(range: string): Promise<void> {
     this.#hasTable = false;
     await removeTable(this.#table);
@@ -164,6 +178,7 @@ class NftTable implements Firewall {
     if (!(await hasOtherTables(this.#table))) await removeDockerRule();
   }
 
+  /** Restores the container engine's rules after a flush. If that fails, `view` keeps reporting the flush. */
   async restoreDockerChains(): Promise<void> {
     this.#isHalfRestored = true;
     this.#isPodmanFlushed = false;
@@ -176,17 +191,28 @@ class NftTable implements Firewall {
   readonly localConnections = listLocalConnections;
   readonly resetConnections = resetConnections;
 
+  /**
+   * Sends a test packet from the network of process `pid` to a container, and returns whether its response passed the
+   * firewall. Returns undefined instead of false if the table was rewritten meanwhile, which erases the evidence.
+   */
   async probeLocalCall(pid: number, address: string): Promise<boolean | undefined> {
     const applying = this.#applying;
     await applying?.catch(() => undefined);
     const isAnswered = await isProbeAnswered(this.#table, await sendProbe(pid, address));
-    return isAnswered || (applying === this.#applying ? false : undefined);
+    if (isAnswered) return true;
+
+    const wasRewritten = applying !== this.#applying;
+    return wasRewritten ? undefined : false;
   }
 
   notedCalls(): ReturnType<Firewall['notedCalls']> {
     return listNotedCalls(this.#table);
   }
 
+  /**
+   * Watches for another program removing or replacing the table; then restores a missing table and calls `onRemoval`.
+   * The kernel reports the agent's own writes as removals too, so those are subtracted.
+   */
   subscribe(onRemoval: () => void): { cancel(): void } {
     return watchTable(systemClock, this.#table, (count) => {
       const isForeign = count > this.#unreportedWrites;
@@ -223,6 +249,7 @@ class NftTable implements Firewall {
     return diskFiles.read(path).catch(() => undefined);
   }
 
+  /** Writes a resolv.conf for apps. An existing file is overwritten in place, because it may be bind-mounted. */
   async writeResolvConf(path: string, text: string): Promise<void> {
     if ((await this.readResolvConf(path)) !== undefined) return overwrite(path, text);
     // A directory may be in its place.
@@ -249,8 +276,9 @@ class NftTable implements Firewall {
 }
 
 /**
- * Keeps the file itself, because it may be a mount or have labels. On a full disk it keeps its content too: a copy is
- * written first, and the file is never empty. Readers never see a rest of the previous text.
+ * Replaces the content of a file in place, without a rename, because the file may be a mount or have labels. A
+ * temporary copy is written first, so that a full disk fails before the file is touched. The file is never empty, and
+ * shorter text is padded with newlines until the truncation, so that readers never see a rest of the previous text.
  */
 export async function overwrite(path: string, text: string): Promise<void> {
   const copy = `${path}.photoncloud`;
@@ -270,7 +298,7 @@ export async function overwrite(path: string, text: string): Promise<void> {
   }
 }
 
-/** Checks whether the machine itself has the first and the last address. */
+/** Checks whether a CIDR range is routed to this machine itself, by testing its first and last host address. */
 async function isLocalRange(range: string): Promise<boolean> {
   const parsed = parseServiceRange(range);
   if (!parsed) return false;

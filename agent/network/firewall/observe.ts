@@ -18,8 +18,8 @@ import type { Part } from '#agent/core/part.ts';
 import type { FirewallRules } from '#plan/core/node/firewall-rules.ts';
 
 /**
- * Each look starts processes, and many changes in a row start many passes. Less than the time between two passes of an
- * idle agent.
+ * Each refresh starts processes, and many changes in a row start many passes. Less than the time between two passes of
+ * an idle agent.
  */
 const freshMs = 20_000;
 
@@ -55,15 +55,15 @@ export class FirewallObserver implements Part {
   readonly #networks: LastKnown<UnitNetwork>;
   readonly #lastAddresses: LastKnown<ServiceAddress>;
   readonly #onChange: () => void;
-  /** Counts changes with an unknown result, so that a look from before one does not count as fresh. */
-  #changes = 0;
-  /** What the agent has changed since the last look began. */
+  /** Counts changes with an unknown result, so that a view from before one does not count as fresh. */
+  #invalidations = 0;
+  /** What the agent has changed since the last refresh began. */
   #ownChanges: Partial<FirewallView> = {};
-  #wasEngineSilent = false;
+  #wasEngineUnreachable = false;
   #subscription: { cancel(): void } | undefined;
   #view: FirewallSnapshot['view'] = { known: false, reason: '' };
-  #seen: { atMs: number; range: string; changes: number } | undefined;
-  #open: Promise<void> | undefined;
+  #lastRefresh: { atMs: number; range: string; changes: number } | undefined;
+  #pendingRefresh: Promise<void> | undefined;
 
   constructor({ config, interfaces, onChange, paths }: FirewallObserverOptions) {
     this.#interfaces = interfaces;
@@ -79,7 +79,7 @@ export class FirewallObserver implements Part {
     const { firewall } = this.#interfaces;
     if (!firewall) return;
     this.#subscription = firewall.subscribe(() => {
-      this.#changes++;
+      this.#invalidations++;
       this.#onChange();
     });
   }
@@ -88,21 +88,25 @@ export class FirewallObserver implements Part {
     this.#subscription?.cancel();
   }
 
-  /** Returns the snapshot of the firewall; undefined if the agent must leave it alone. */
+  /**
+   * Gathers the facts from which the firewall's rules are planned. Networks and addresses that are unknown at the
+   * moment are replaced by the last known ones. Also creates the requested cgroups and chooses the sidecars' ports.
+   * Returns undefined if the agent is configured not to manage the firewall.
+   */
   async observe(question: FirewallQuestion): Promise<FirewallSnapshot | undefined> {
     const { cgroups, hasNftablesBackend, isNodeDeleted, networks, range, sidecars, users } = question;
     const { firewall, sidecarUser, uid } = this.#interfaces;
     if (!firewall) return undefined;
     // Docker writes its rules again when it starts.
-    if (networks && this.#wasEngineSilent) this.#changes++;
-    this.#wasEngineSilent = !networks;
-    await this.#look(firewall, range);
+    if (networks && this.#wasEngineUnreachable) this.#invalidations++;
+    this.#wasEngineUnreachable = !networks;
+    await this.#refreshIfStale(firewall, range);
     const { admin, mode } = this.#config.caddy;
     const caddyUid = await this.#interfaces.findCaddyUid?.();
     // A table that this agent creates while the engine does not respond has no bridges.
-    const isBlank = this.#view.known && this.#view.value.table === 'absent';
+    const isTableAbsent = this.#view.known && this.#view.value.table === 'absent';
     const lastNetworks =
-      (await this.#networks.after(networks)) ?? (isBlank ? await this.#networks.after([]) : undefined);
+      (await this.#networks.after(networks)) ?? (isTableAbsent ? await this.#networks.after([]) : undefined);
     const addresses = (await this.#lastAddresses.after(question.addresses)) ?? [];
     return {
       view:
@@ -132,39 +136,43 @@ export class FirewallObserver implements Part {
     };
   }
 
+  /** Writes the table, routes the service range (if given) to this machine, and updates the cached view. */
   write(rules: FirewallRules, range: string | undefined): Promise<void> {
     const written = { rules, ...(range !== undefined && { range }) };
     const after = { table: 'current', written, ...(range !== undefined && { isLocal: true }) } as const;
-    return this.#change((filter) => filter.write(rules, range), after);
+    return this.#change((firewall) => firewall.write(rules, range), after);
   }
 
   allowLocalCalls(): Promise<void> {
-    return this.#changeDocker((filter) => filter.allowLocalCalls(), { forwarding: 'open' });
+    return this.#changeDocker((firewall) => firewall.allowLocalCalls(), { forwarding: 'open' });
   }
 
   restoreDockerChains(): Promise<void> {
-    return this.#changeDocker((filter) => filter.restoreDockerChains(), { isDockerFlushed: false });
+    return this.#changeDocker((firewall) => firewall.restoreDockerChains(), { isDockerFlushed: false });
   }
 
   /**
-   * Looks again afterwards: a restart of nftables.service flushes twice, and the second flush may come during this
-   * change.
+   * Changes Docker's chains, and marks the cached view as stale: a restart of nftables.service flushes twice, and the
+   * second flush may come during this change.
    */
-  async #changeDocker(change: (filter: Firewall) => Promise<void>, after: Partial<FirewallView>): Promise<void> {
+  async #changeDocker(change: (firewall: Firewall) => Promise<void>, after: Partial<FirewallView>): Promise<void> {
     await this.#change(change, after);
-    this.#changes++;
+    this.#invalidations++;
   }
 
   remove(range: string): Promise<void> {
-    return this.#change((filter) => filter.remove(range), { table: 'absent', isLocal: false });
+    return this.#change((firewall) => firewall.remove(range), { table: 'absent', isLocal: false });
   }
 
-  /** Changes the firewall. `after`: what is known after the change, without another look. */
-  async #change(change: (filter: Firewall) => Promise<void>, after: Partial<FirewallView>): Promise<void> {
+  /**
+   * Runs a change of the firewall, and merges its known effect, `after`, into the cached view. If the change fails, the
+   * view is marked as stale.
+   */
+  async #change(change: (firewall: Firewall) => Promise<void>, after: Partial<FirewallView>): Promise<void> {
     try {
-      await change(this.#filter());
+      await change(this.#requireFirewall());
     } catch (thrown) {
-      this.#changes++;
+      this.#invalidations++;
       throw thrown;
     }
     if (this.#view.known) this.#view = { known: true, value: { ...this.#view.value, ...after } };
@@ -172,38 +180,44 @@ export class FirewallObserver implements Part {
   }
 
   writeHosts(text: string): Promise<void> {
-    return this.#filter().writeHosts(text);
+    return this.#requireFirewall().writeHosts(text);
   }
 
   writeResolvConf(text: string): Promise<void> {
-    return this.#filter().writeResolvConf(this.#resolvConf, text);
+    return this.#requireFirewall().writeResolvConf(this.#resolvConf, text);
   }
 
-  /** Refreshes the view of the firewall unless it is fresh. It waits for the result only the first time for a range. */
-  async #look(firewall: Firewall, range: string): Promise<void> {
-    const { atMs = 0, changes, range: previous } = this.#seen ?? {};
+  /**
+   * Refreshes the cached view of the firewall unless it is fresh. It waits for the result only if there is no view for
+   * this service range yet; otherwise the refresh runs in the background.
+   */
+  async #refreshIfStale(firewall: Firewall, range: string): Promise<void> {
+    const { atMs = 0, changes: invalidations, range: previousRange } = this.#lastRefresh ?? {};
     const isFresh = this.#interfaces.clock.monotonic() - atMs < freshMs;
-    if (previous === range && changes === this.#changes && isFresh) return;
+    if (previousRange === range && invalidations === this.#invalidations && isFresh) return;
 
-    const isFirst = !this.#view.known || previous !== range;
-    // A look that has begun may be for the previous range.
-    if (isFirst) await this.#open;
-    this.#open ??= this.#ask(firewall, range).finally(() => (this.#open = undefined));
-    if (isFirst) await this.#open;
+    const isFirst = !this.#view.known || previousRange !== range;
+    // A refresh that has begun may be for the previous range.
+    if (isFirst) await this.#pendingRefresh;
+    this.#pendingRefresh ??= this.#refresh(firewall, range).finally(() => (this.#pendingRefresh = undefined));
+    if (isFirst) await this.#pendingRefresh;
   }
 
-  /** Reads the firewall's state, and reports if it has changed. An answer that a change has overtaken is dropped. */
-  async #ask(firewall: Firewall, range: string): Promise<void> {
-    const seen = { atMs: this.#interfaces.clock.monotonic(), range, changes: this.#changes };
+  /**
+   * Reads the firewall's state into the cached view, and calls `onChange` if it differs. If the view was invalidated
+   * during the read, the result is dropped, and `onChange` is called too. After an error, a known view stays.
+   */
+  async #refresh(firewall: Firewall, range: string): Promise<void> {
+    const started = { atMs: this.#interfaces.clock.monotonic(), range, changes: this.#invalidations };
     const before = this.#view;
     this.#ownChanges = {};
-    // After a change, the answer may be older than the change.
-    const isCurrent = (): boolean => seen.changes === this.#changes;
+    const isCurrent = (): boolean => started.changes === this.#invalidations;
     try {
+      // The agent's own changes during the read win, as the result may be older than they are.
       const value = { ...(await firewall.view(range)), ...this.#ownChanges };
       if (isCurrent()) {
         this.#view = { known: true, value };
-        this.#seen = seen;
+        this.#lastRefresh = started;
       }
     } catch (thrown) {
       if (!this.#view.known) this.#view = { known: false, reason: asPhotonError(thrown).describe() };
@@ -211,7 +225,7 @@ export class FirewallObserver implements Part {
     if (!isCurrent() || (before.known && !sameJson(before, this.#view))) this.#onChange();
   }
 
-  #filter(): Firewall {
+  #requireFirewall(): Firewall {
     const { firewall } = this.#interfaces;
     if (firewall) return firewall;
     throw new PhotonError('filter_failed', 'mesh.packet_filter is false on this node');
@@ -219,7 +233,8 @@ export class FirewallObserver implements Part {
 }
 
 /**
- * Returns the address of each service and extra port (`back:9443`). If one has two, all programs choose the same one.
+ * Returns the virtual address of each service and extra port (`back:9443`), ignoring released ones. If a name has two,
+ * the first in string order wins, so that all programs choose the same one.
  */
 function addressesByName(records: readonly ServiceAddress[]): ReadonlyMap<string, string> {
   const found = new Map<string, string>();
@@ -232,17 +247,19 @@ function addressesByName(records: readonly ServiceAddress[]): ReadonlyMap<string
   return found;
 }
 
+/** Creates these cgroups, and returns all that the firewall's table has. A failure is returned as `known: false`. */
 async function cgroupsOf(
-  filter: Firewall,
+  firewall: Firewall,
   names: readonly string[],
 ): Promise<NonNullable<FirewallSnapshot['cgroups']>> {
   try {
-    return { known: true, value: await filter.ensureCgroups(names) };
+    return { known: true, value: await firewall.ensureCgroups(names) };
   } catch (thrown) {
     return { known: false, reason: asPhotonError(thrown).describe() };
   }
 }
 
+/** Resolves users to their uids, and leaves out those that can't be resolved. */
 async function uidsOf(users: readonly string[]): Promise<Map<string, number>> {
   const uids = new Map<string, number>();
   for (const user of new Set(users)) {

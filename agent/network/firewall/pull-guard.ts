@@ -15,9 +15,9 @@ import { repeat } from '#platform/time/periodic.ts';
 import { cgroupPathOf } from './cgroups.ts';
 import PQueue from 'p-queue';
 
-const lookEveryMs = 2000;
+const checkEveryMs = 2000;
 /** Docker pauses for up to 20 seconds before it retries a layer. */
-const quietLooks = 12;
+const requiredIdleChecks = 12;
 const defaultPorts: Readonly<Record<string, number>> = { 'http:': 80, 'https:': 443 };
 const socksPort = 1080;
 
@@ -27,14 +27,14 @@ export class PullGuard {
   readonly #clock: Clock;
   readonly #log: Log;
   readonly #engine: { unit: string; program: string };
-  readonly #changes = new PQueue({ concurrency: 1 });
+  readonly #queue = new PQueue({ concurrency: 1 });
   /** The ports that each running pull opens. */
   readonly #pulls = new Set<readonly LocalPort[]>();
   /** Those of Docker's mirrors and proxies. */
-  #helpers: readonly LocalPort[] = [];
-  /** Looks without a connection of Docker that are still needed before the rules may go. */
-  #looksLeft = 0;
-  #isLooking = false;
+  #helperPorts: readonly LocalPort[] = [];
+  /** How many more checks in a row must find Docker without a connection before the rules may be removed. */
+  #idleChecksLeft = 0;
+  #isCheckScheduled = false;
   #isSupported = false;
   /** While the rules are needed. */
   #watches: Timer[] | undefined;
@@ -49,25 +49,27 @@ export class PullGuard {
 
   /** Takes over the rules of a previous agent. */
   start(): void {
-    void this.#changes.add(async () => {
-      if ((await listTable(this.#table).catch(() => undefined)) !== undefined) this.#awaitQuiet();
+    void this.#queue.add(async () => {
+      if ((await listTable(this.#table).catch(() => undefined)) !== undefined) this.#keepRulesUntilIdle();
     });
   }
 
   /**
-   * Runs a pull from a registry. `helpers`: the URLs of Docker's mirrors and proxies. Rejects with `filter_failed`
-   * instead of pulling.
+   * Runs `pull` while firewall rules keep Docker from loopback and link-local addresses, except the ports of the
+   * registry and of `helpers`, the URLs of Docker's mirrors and proxies. After a failed pull the rules stay until
+   * Docker is idle, because it continues its requests. On a machine that can't have such rules, the pull runs without
+   * them. Rejects with `filter_failed`, without pulling, if they can't be written.
    */
   async during<T>(registry: string, helpers: readonly string[], pull: () => Promise<T>): Promise<T> {
-    if (!(await this.#applies())) return pull();
-    this.#helpers = (await Promise.all(helpers.map(localPortsAt))).flat();
+    if (!(await this.#canGuard())) return pull();
+    this.#helperPorts = (await Promise.all(helpers.map(localPortsAt))).flat();
     const ports = localPortsOf(registry);
     this.#pulls.add(ports);
     try {
-      await this.#changes.add(() => this.#write());
+      await this.#queue.add(() => this.#write());
       return await pull();
     } catch (thrown) {
-      this.#awaitQuiet();
+      this.#keepRulesUntilIdle();
       throw thrown;
     } finally {
       this.#pulls.delete(ports);
@@ -80,7 +82,7 @@ export class PullGuard {
   }
 
   /** Checks whether the rules for pulls can be used: the engine's cgroup is known, and the kernel supports them. */
-  async #applies(): Promise<boolean> {
+  async #canGuard(): Promise<boolean> {
     const cgroup = this.#cgroup();
     if (cgroup === undefined) return false;
     if (this.#isSupported) return true;
@@ -101,20 +103,20 @@ export class PullGuard {
   /** Writes the rules that restrict image pulls and watches their table, or removes the table if no pull needs it. */
   async #write(): Promise<void> {
     const cgroup = this.#cgroup();
-    const isNeeded = cgroup !== undefined && (this.#pulls.size > 0 || this.#looksLeft > 0);
+    const isNeeded = cgroup !== undefined && (this.#pulls.size > 0 || this.#idleChecksLeft > 0);
     const restore = (): void => void this.#restore();
     // `nft monitor` does not say when it has begun to listen, and misses a flush before that.
     if (isNeeded)
       this.#watches ??= [
         watchTable(this.#clock, this.#table, restore),
-        repeat(this.#clock, lookEveryMs, 'pulls', restore),
+        repeat(this.#clock, checkEveryMs, 'pulls', restore),
       ];
     else {
       for (const watch of this.#watches ?? []) watch.cancel();
       this.#watches = undefined;
     }
     await (isNeeded
-      ? applyRules(pullRules(this.#table, cgroup, [...this.#helpers, ...[...this.#pulls].flat()]))
+      ? applyRules(pullRules(this.#table, cgroup, [...this.#helperPorts, ...[...this.#pulls].flat()]))
       : removeTable(this.#table));
   }
 
@@ -123,37 +125,46 @@ export class PullGuard {
     if ((await listTable(this.#table).catch(() => undefined)) === undefined) await this.#update();
   }
 
+  /** Queues a write of the rules and waits for it. A failure is logged, and retried after the idle checks. */
   async #update(): Promise<void> {
     try {
-      await this.#changes.add(() => this.#write());
+      await this.#queue.add(() => this.#write());
     } catch (error) {
       this.#log.warn({ err: error }, 'could not update the rules for pulls; the agent retries it');
-      this.#awaitQuiet();
+      this.#keepRulesUntilIdle();
     }
   }
 
-  #awaitQuiet(): void {
-    this.#looksLeft = quietLooks;
-    this.#lookLater();
+  /** Restarts the countdown of idle checks, at whose end the rules are removed unless a pull needs them. */
+  #keepRulesUntilIdle(): void {
+    this.#idleChecksLeft = requiredIdleChecks;
+    this.#scheduleIdleCheck();
   }
 
-  #lookLater(): void {
-    if (this.#isLooking) return;
-    this.#isLooking = true;
-    this.#clock.after(lookEveryMs, () => void this.#look());
+  #scheduleIdleCheck(): void {
+    if (this.#isCheckScheduled) return;
+    this.#isCheckScheduled = true;
+    this.#clock.after(checkEveryMs, () => void this.#checkIdle());
   }
 
-  async #look(): Promise<void> {
+  /**
+   * Checks by its sockets whether Docker may still be pulling. If so, or if `ss` fails, the countdown restarts. When
+   * the countdown reaches zero, the rules are updated, which removes them unless a pull is running.
+   */
+  async #checkIdle(): Promise<void> {
     const sockets = await runTool('ss', ['-Htunp']).catch(() => undefined);
-    const isQuiet = sockets?.status === 0 && !mayStillPull(sockets.out, this.#engine.program);
-    this.#looksLeft = isQuiet ? this.#looksLeft - 1 : quietLooks;
-    this.#isLooking = false;
-    if (this.#looksLeft > 0) this.#lookLater();
+    const isIdle = sockets?.status === 0 && !mayStillPull(sockets.out, this.#engine.program);
+    this.#idleChecksLeft = isIdle ? this.#idleChecksLeft - 1 : requiredIdleChecks;
+    this.#isCheckScheduled = false;
+    if (this.#idleChecksLeft > 0) this.#scheduleIdleCheck();
     else await this.#update();
   }
 }
 
-/** Returns the local ports of a mirror or a proxy, whose URL may lack the scheme. */
+/**
+ * Resolves the URL of a mirror or proxy, which may lack the scheme, and returns its port with each restricted address
+ * that it has, such as a loopback or link-local one. An unspecified address (0.0.0.0) gives the port alone.
+ */
 async function localPortsAt(helper: string): Promise<LocalPort[]> {
   const url = URL.parse(helper.includes('://') ? helper : `http://${helper}`);
   if (!url) return [];

@@ -47,10 +47,14 @@ export class Ufw implements Part {
   }
 
   start(): void {
-    this.#timer = repeat(this.#options.clock, everyMs, 'ufw', () => this.#turn());
-    void this.#turn();
+    this.#timer = repeat(this.#options.clock, everyMs, 'ufw', () => this.#triggerUpdate());
+    void this.#triggerUpdate();
   }
 
+  /**
+   * Takes the facts for ufw from a pass, and starts an update if this node's container range or VRRP peers have
+   * changed.
+   */
   follow({ reading, snapshot }: PassResult): void {
     const { docker, node } = this.#options.config;
     this.#isTrusted = reading.trustLevel === 'trusted';
@@ -59,7 +63,7 @@ export class Ufw implements Part {
     const before = [this.#range, this.#vrrpPeers];
     this.#vrrpPeers = reading.desired.table?.floating?.peers;
     this.#range = ownRangeOf(reading.desired.ranges, node.node_id, docker.network_pool);
-    if (!sameJson([this.#range, this.#vrrpPeers], before)) void this.#turn();
+    if (!sameJson([this.#range, this.#vrrpPeers], before)) void this.#triggerUpdate();
   }
 
   conditions(): ConditionView[] {
@@ -75,8 +79,11 @@ export class Ufw implements Part {
     this.#mirror?.close();
   }
 
-  /** Updates the rules, unless an update is running. Never rejects. */
-  #turn(): Promise<void> {
+  /**
+   * Starts an update of the rules, or returns the one that is running. Never rejects: a failure is kept for
+   * `conditions`, and logged unless it repeats the previous one.
+   */
+  #triggerUpdate(): Promise<void> {
     return (this.#running ??= this.#update()
       .catch((err: unknown) => {
         const problem = asPhotonError(err).describe();
@@ -86,7 +93,10 @@ export class Ufw implements Part {
       .finally(() => (this.#running = undefined)));
   }
 
-  /** Brings the rules of ufw up to date, if ufw is enabled and the facts or its files have changed. */
+  /**
+   * Brings the rules of ufw up to date, if ufw is enabled and the facts or its files have changed. With unchanged
+   * input, a failed update is retried after `retryMs`, and a successful one is not repeated.
+   */
   async #update(): Promise<void> {
     const { clock } = this.#options;
     if (
@@ -110,8 +120,8 @@ export class Ufw implements Part {
   }
 
   /**
-   * Runs all calls, then throws the first error: a rule that ufw refuses, such as one for IPv6, must not keep other
-   * nodes out.
+   * Runs `ufw` with each list of arguments, and only then throws the first error: a rule that ufw refuses, such as one
+   * for IPv6, must not keep other nodes out.
    */
   async #apply(calls: readonly string[][]): Promise<void> {
     const failures: unknown[] = [];
@@ -126,8 +136,9 @@ export class Ufw implements Part {
   }
 
   /**
-   * Reads the facts from a mirror; undefined while one is unknown. In a restored cluster, which nodes must reach, a
-   * pass has none.
+   * Returns the facts for planning ufw's rules; undefined until the cluster's and this node's records are readable. It
+   * reads them from its own mirror of the store, opened at the first call: in a restored cluster a pass has no records,
+   * but other nodes must still reach this one.
    */
   #readFacts(): UfwFacts | undefined {
     const { apiPort, config, store } = this.#options;
@@ -136,7 +147,7 @@ export class Ufw implements Part {
     const prefix = prefixOf(clusterId, 'controller');
     if (!this.#mirror) {
       this.#mirror = openMirror(store, [...keys, prefix], this.#options);
-      this.#mirror.onChange(() => void this.#turn());
+      this.#mirror.onChange(() => void this.#triggerUpdate());
     }
     const mirror = this.#mirror;
     if (mirror.state() !== 'live') return undefined;

@@ -18,6 +18,10 @@ export async function uplinkBridges(): Promise<string[]> {
   return found;
 }
 
+/**
+ * Checks whether an interface is a bridge that leads to other machines: it has ports, and either a default route or a
+ * network card among them. An interface named `br-…` without a list of ports (`brif` in sysfs) counts too.
+ */
 async function isUplinkBridge(name: string): Promise<boolean> {
   // The kernel lists no ports for a bridge of Open vSwitch, or for a VLAN of a bridge, so any could be a card.
   const files = await entriesOf(name);
@@ -28,6 +32,7 @@ async function isUplinkBridge(name: string): Promise<boolean> {
   return (await hasDefaultRoute(name)) || (await Promise.all(ports.map(isCard))).includes(true);
 }
 
+/** Checks whether an IPv4 or IPv6 default route uses this interface. */
 export async function hasDefaultRoute(name: string): Promise<boolean> {
   for (const [file, pattern] of Object.entries(defaultRoutes)) {
     const routes = await readFile(`/proc/net/${file}`, 'utf8').catch(() => '');

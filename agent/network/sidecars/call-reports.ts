@@ -41,10 +41,10 @@ export class CallReports implements Part {
 
   /** Adds the calls that the sidecars and the kernel have seen to the node's record, if every sidecar has responded. */
   async #report(): Promise<void> {
-    const { clock, nodeId, sidecars, localCalls, guard } = this.#options;
-    // Also without the store, as the kernel notes a call only for minutes.
+    const { clock, nodeId, sidecars, localCalls, guard: currentSession } = this.#options;
+    // This comes before the check of the session, as it saves calls that the kernel remembers only for minutes.
     const local = await localCalls();
-    if (!guard()) return;
+    if (!currentSession()) return;
     const answers = await Promise.all((await sidecars()).map((sidecar) => sidecar.seenCalls()));
     const seen = answers.filter((answer) => answer !== undefined);
     if (seen.length < answers.length) return;

@@ -8,7 +8,7 @@ import { type Refusal, Refusals } from '#plan/network/policies/refusal-counts.ts
 import type { Part } from '#agent/core/part.ts';
 
 const everyMs = 180_000;
-const maxMs = 86_400_000;
+const maxPauseMs = 86_400_000;
 /** Maximum number of refusals that a controller accepts per request. */
 const maxAtOnce = 40;
 
@@ -50,16 +50,16 @@ export class RefusalReports implements Part {
    */
   async #report(): Promise<void> {
     const { clock, signer, sidecars } = this.#options;
-    for (const sidecar of await sidecars()) this.#note(await sidecar.takeRefusals());
+    for (const sidecar of await sidecars()) this.#addUnreported(await sidecar.takeRefusals());
     const now = clock.monotonic();
     // After this long without one, a refusal counts as new.
-    for (const [key, { atMs }] of this.#reported) if (now - atMs > 2 * maxMs) this.#reported.delete(key);
+    for (const [key, { atMs }] of this.#reported) if (now - atMs > 2 * maxPauseMs) this.#reported.delete(key);
     const isDue = (row: Refusal): boolean => {
       const last = this.#reported.get(keyOf(row));
       return !last || now - last.atMs >= last.pauseMs;
     };
     const { due = [], early = [] } = Object.groupBy(this.#unreported.take(), (row) => (isDue(row) ? 'due' : 'early'));
-    this.#note(early);
+    this.#addUnreported(early);
     try {
       while (due.length > 0) {
         const rows = due.slice(0, maxAtOnce);
@@ -68,16 +68,21 @@ export class RefusalReports implements Part {
         due.splice(0, maxAtOnce);
       }
     } finally {
-      this.#note(due);
+      // After a failure, the unsent rows wait for the next report.
+      this.#addUnreported(due);
     }
   }
 
+  /**
+   * Returns the backoff, in ms, before this kind of refusal may be reported again: 0 after its first report, then
+   * `everyMs`, doubling up to `maxPauseMs`.
+   */
   #pauseAfter(row: Refusal): number {
     const last = this.#reported.get(keyOf(row));
-    return last ? Math.min(maxMs, Math.max(everyMs, 2 * last.pauseMs)) : 0;
+    return last ? Math.min(maxPauseMs, Math.max(everyMs, 2 * last.pauseMs)) : 0;
   }
 
-  #note(rows: readonly Refusal[]): void {
+  #addUnreported(rows: readonly Refusal[]): void {
     for (const { service, peer, reason, count } of rows) this.#unreported.note(service, peer, reason, count);
   }
 }

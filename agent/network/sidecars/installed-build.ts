@@ -4,8 +4,8 @@ import { isAbsolute } from 'node:path';
 import { findProgram } from '#platform/system/exec.ts';
 
 /**
- * Returns a different text after the program, or a script among its arguments, was replaced. Scripts need an absolute
- * path.
+ * Returns a fingerprint of a command line's files, which changes when an upgrade replaces one. It covers the program
+ * and each argument that is an absolute path, such as a script, by inode, size and modification time.
  */
 export async function installedProgram([program = '', ...args]: readonly string[]): Promise<string> {
   const files = [isAbsolute(program) ? program : await findProgram(program), ...args.filter((arg) => isAbsolute(arg))];

@@ -55,7 +55,10 @@ export class MeshStore {
     this.#options = options;
   }
 
-  /** Returns the files on disk. Reads them again if `fresh`. */
+  /**
+   * Returns the sidecars' configuration files and certificates by service. The result comes from a cache, unless
+   * `fresh` is set or the cache is invalid.
+   */
   async view(fresh: boolean): Promise<MeshFiles> {
     if (fresh || !this.#isScanned) await this.#scan();
     const view: MeshFiles = {
@@ -91,8 +94,8 @@ export class MeshStore {
   }
 
   /**
-   * Saves the configuration, then renders it: after a crash between the two, the file counts as changed, and is written
-   * again.
+   * Writes a service's sidecar configuration twice: first as JSON with a digest, for the agent, then as TOML, for the
+   * sidecar. After a crash between the two, the TOML file does not match the digest, and is written again.
    */
   async writeConfig(service: string, config: SidecarConfig): Promise<void> {
     const { files, stateFiles } = this.#options;
@@ -103,17 +106,20 @@ export class MeshStore {
     this.#configs.set(service, { digest, config, isIntact: true });
   }
 
-  /** Removes a service's configuration, then its certificates. `keeps`: the current certificate stays. */
-  async removeService(service: string, keeps: boolean): Promise<void> {
+  /**
+   * Removes a service's configuration, then its certificates. With `keepsCertificate`, the current certificate stays
+   * for a job's next run, and a marker file records that.
+   */
+  async removeService(service: string, keepsCertificate: boolean): Promise<void> {
     const { files, stateFiles } = this.#options;
-    if (keeps) {
+    if (keepsCertificate) {
       await files.write(`${this.#directory(service)}/${keptMark}`, '', 0o600);
       this.#kept.add(service);
     }
     await stateFiles.remove(this.#savedFile(service));
     await files.remove(this.#configFile(service));
     this.#configs.delete(service);
-    if (keeps) return this.prune(service, this.#certificatesOf(service).previous());
+    if (keepsCertificate) return this.prune(service, this.#certificatesOf(service).previous());
     await files.remove(this.#directory(service));
     this.#certificates.delete(service);
     this.#kept.delete(service);
@@ -145,9 +151,9 @@ export class MeshStore {
     if (known) return known;
     const { files, bundle, clock, clusterId } = this.#options;
     const identity = { clusterId, kind: 'service', name: service } as const;
-    const made = new Certificates({ files, clock, directory: this.#directory(service), bundle, identity });
-    this.#certificates.set(service, made);
-    return made;
+    const created = new Certificates({ files, clock, directory: this.#directory(service), bundle, identity });
+    this.#certificates.set(service, created);
+    return created;
   }
 
   /** Reads the sidecars' configurations and certificates from disk. */
@@ -158,7 +164,7 @@ export class MeshStore {
       if (!name.endsWith(suffix)) continue;
       const service = name.slice(0, -suffix.length);
       const text = await files.read(`${paths.meshConfig}/${name}`);
-      if (text !== undefined) configs.set(service, await this.#fileWith(service, sha256Hex(text)));
+      if (text !== undefined) configs.set(service, await this.#describeConfigFile(service, sha256Hex(text)));
     }
     // A service whose first certificate is being requested has no directory yet.
     const services = new Set([...this.#certificates.keys(), ...(await files.list(paths.certificates))]);
@@ -170,8 +176,11 @@ export class MeshStore {
     this.#isScanned = true;
   }
 
-  /** Returns what the agent knows of a file with this digest. */
-  async #fileWith(service: string, digest: string): Promise<SidecarFile> {
+  /**
+   * Returns the configuration that the agent last wrote for a service, and whether the file on disk, whose digest is
+   * given, still matches it (`isIntact`).
+   */
+  async #describeConfigFile(service: string, digest: string): Promise<SidecarFile> {
     const known = this.#configs.get(service);
     if (known?.isIntact && known.digest === digest) return known;
     const saved = await this.#options.stateFiles.readAs(this.#savedFile(service), parseSavedConfig);
@@ -195,7 +204,7 @@ export type SidecarNames = ReadonlyMap<string, { port: number; range: string }>;
 const portFlag = '--names-port';
 const rangeFlag = '--service-range';
 
-/** Returns where a process accepts calls to virtual addresses, by its arguments. */
+/** Returns the port and range for virtual addresses from a sidecar's arguments; undefined if either flag is missing. */
 export function namesFlagsOf({ args }: Pick<ProcessSpec, 'args'>): { port: number; range: string } | undefined {
   const [port, range] = [portFlag, rangeFlag].map((flag) =>
     args.includes(flag) ? args[args.indexOf(flag) + 1] : undefined,
@@ -203,7 +212,11 @@ export function namesFlagsOf({ args }: Pick<ProcessSpec, 'args'>): { port: numbe
   return port === undefined || range === undefined ? undefined : { port: Number(port), range };
 }
 
-/** Returns the sidecar process for the whole directory, or for one service's file. */
+/**
+ * Returns the specification of a sidecar process. With `isolation: service` and a `service`, the process serves only
+ * that service's configuration file; otherwise one process serves the whole directory. `names` has the port and range
+ * for virtual addresses, by process name.
+ */
 export function sidecarProcess(
   config: AgentConfig,
   paths: AgentPaths,
@@ -216,18 +229,18 @@ export function sidecarProcess(
   names: SidecarNames = new Map(),
 ): ProcessSpec {
   const { access_log, command, default_mode, health_listen, isolation, workers } = config.mesh;
-  const [program = '', ...first] = command;
-  const alone = isolation === 'service' && service !== undefined;
-  const host = health_listen.slice(0, health_listen.lastIndexOf(':'));
+  const [program = '', ...commandArgs] = command;
+  const isPerService = isolation === 'service' && service !== undefined;
+  const healthHost = health_listen.slice(0, health_listen.lastIndexOf(':'));
   const name = meshProcessOf(isolation, service ?? '');
-  const named = names.get(name);
+  const namesFlags = names.get(name);
   return {
     name,
     command: program,
     args: [
-      ...first,
+      ...commandArgs,
       '--config',
-      alone ? `${paths.meshConfig}/${service}${suffix}` : paths.meshConfig,
+      isPerService ? `${paths.meshConfig}/${service}${suffix}` : paths.meshConfig,
       '--default-mode',
       default_mode,
       ...(config.policy.local_calls === false ? [] : ['--local-calls']),
@@ -236,15 +249,15 @@ export function sidecarProcess(
       '--workers',
       String(workers),
       '--state-dir',
-      alone ? `${paths.mesh}/state/${service}` : `${paths.mesh}/state`,
+      isPerService ? `${paths.mesh}/state/${service}` : `${paths.mesh}/state`,
       // The agent's own directory: for both programs, an operator deletes only one file.
       '--pin-dir',
       config.data_dir,
       '--admin',
       `unix:${adminSocket(config, paths, service ?? '')}`,
       '--health-listen',
-      alone ? `${host}:0` : health_listen,
-      ...(named ? [portFlag, String(named.port), rangeFlag, named.range] : []),
+      isPerService ? `${healthHost}:0` : health_listen,
+      ...(namesFlags ? [portFlag, String(namesFlags.port), rangeFlag, namesFlags.range] : []),
     ],
     env,
     cwd: paths.meshConfig,
@@ -261,7 +274,10 @@ const maxAnswerBytes = 16 * 1024 * 1024;
 /** The sidecar answers when its replacement serves, or has failed. */
 const handOverTimeoutMs = 90_000;
 
-/** Sends a request to the admin socket of a sidecar, and returns the parsed response. */
+/**
+ * Sends a request to the admin socket of a sidecar, and returns the parsed JSON response, or undefined for an empty
+ * one. Throws for any status but 200 and 204.
+ */
 async function ask(
   socketPath: string,
   method: 'GET' | 'POST',
@@ -358,14 +374,15 @@ const checkedCall = ({ source, target, last_seen, denied }: CallView): CallView 
 
 const checkedRecord = (record: RecordText): RecordText => ({ key: text(record.key), text: text(record.text) });
 
-/** Creates a client of a sidecar's admin API, over its Unix socket. */
+/**
+ * Creates a client of a sidecar's admin API, over its Unix socket. Only `handOver` and `reload` reject: for a missing
+ * or malformed response, the queries return undefined or an empty list.
+ */
 export function createSidecarAdmin(socketPath: string): SidecarAdmin {
   const countsOf = async (service: string, instance: string): Promise<Record<string, unknown>> => {
     const query = new URLSearchParams({ service, instance });
-    return ((await ask(socketPath, 'GET', `/connections?${query.toString()}`).catch(() => undefined)) ?? {}) as Record<
-      string,
-      unknown
-    >;
+    const counts = await ask(socketPath, 'GET', `/connections?${query.toString()}`).catch(() => undefined);
+    return (counts ?? {}) as Record<string, unknown>;
   };
   /** Returns the checked rows of an answer; undefined if there is none, or `check` throws. */
   const listOf = <R>(method: 'GET' | 'POST', path: string, check: (row: never) => R): Promise<R[] | undefined> =>
@@ -376,6 +393,7 @@ export function createSidecarAdmin(socketPath: string): SidecarAdmin {
     async inboundConnections(service, instanceId) {
       const { accepting, inbound } = await countsOf(service, instanceId);
       if (typeof inbound !== 'number') return undefined;
+      // An instance that still accepts connections must not look drained.
       return accepting === true ? Math.max(1, inbound) : inbound;
     },
     countedCalls: async (service, instanceId) => parseCallCount(await countsOf(service, instanceId)),

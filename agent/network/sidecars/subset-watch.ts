@@ -6,10 +6,10 @@ import type { Part, PassResult } from '#agent/core/part.ts';
 const everyMs = 1000;
 
 /**
- * Returns a part that calls `ask` regularly while this node runs services with subsets. `ask` must start a pass if
- * their response has changed.
+ * Returns a part of the agent that calls `pollSidecars` every second with this node's services that have subsets, and
+ * stops while there are none. `pollSidecars` must start a pass if the sidecars' response has changed.
  */
-export function watchSubsets(clock: Clock, ask: (services: readonly string[]) => Promise<unknown>): Part {
+export function watchSubsets(clock: Clock, pollSidecars: (services: readonly string[]) => Promise<unknown>): Part {
   let timer: Timer | undefined;
   let services: string[] = [];
   const close = (): void => {
@@ -19,7 +19,7 @@ export function watchSubsets(clock: Clock, ask: (services: readonly string[]) =>
   const follow = ({ work }: PassResult): void => {
     services = work.flatMap(({ assignment }) => (assignment.subsets ? assignment.service : []));
     if (services.length === 0) close();
-    else timer ??= repeat(clock, everyMs, 'probe', () => ask(services));
+    else timer ??= repeat(clock, everyMs, 'probe', () => pollSidecars(services));
   };
   return { follow, close };
 }

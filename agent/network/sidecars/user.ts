@@ -15,11 +15,12 @@ import { asUser, letOthersEnter, resolveUser, runChecked, type UserIds } from '#
 import type { SidecarUser } from '#agent/core/interfaces.ts';
 import { sidecarLabels } from './sidecar.ts';
 
-const check = embed(import.meta, './check-user.sh');
+const checkScript = embed(import.meta, './check-user.sh');
 
 /**
- * Returns the user for sidecars; undefined if they run as the agent's user. `processes`: those that the previous agent
- * has left.
+ * Returns the unprivileged user for sidecars, after checking that it can run the program and giving it access to their
+ * files. Both steps are skipped if a sidecar already runs as that user among `processes`, which the previous agent has
+ * left. Returns undefined if the sidecars must run as root: by configuration, or after a failure, which is logged.
  */
 export async function findSidecarUser(
   config: AgentConfig,
@@ -32,20 +33,20 @@ export async function findSidecarUser(
     const user = await resolveUser(mesh.user);
     if (user.uid === 0) return undefined;
     await letOthersEnter(dataDir);
-    const isProven = processes.some(
+    const isRunningAsUser = processes.some(
       ({ spec, state }) =>
         state === 'running' && spec.uid === user.uid && spec.labels?.['role'] === sidecarLabels['role'],
     );
-    const files = [ca_file, cert_file, key_file, password_file].filter((file) => file !== undefined);
-    if (!isProven) {
+    const credentialFiles = [ca_file, cert_file, key_file, password_file].filter((file) => file !== undefined);
+    if (!isRunningAsUser) {
       await runChecked('setpriv', [
         ...asUser(user),
         '/bin/sh',
         '-c',
-        check,
+        checkScript,
         'sh',
         dataDir,
-        ...files,
+        ...credentialFiles,
         '--',
         ...mesh.command,
       ]);
@@ -61,6 +62,7 @@ export async function findSidecarUser(
   }
 }
 
+/** Wraps `files` so that each written file belongs to this group, and is readable by it. */
 function sharedWith(files: Files, gid: number): Files {
   return {
     read: (path) => files.read(path),
@@ -95,6 +97,7 @@ async function prepare({ cluster, data_dir: dataDir, mesh, node }: AgentConfig, 
   if (mesh.packet_filter) await trustUser(tableOf(cluster.cluster_id, node.node_id), uid);
 }
 
+/** Makes a directory and everything below it readable by a group. */
 async function shareAll(directory: string, gid: number): Promise<void> {
   await share(directory, gid, modes.directory);
   for (const entry of await readdir(directory, { recursive: true, withFileTypes: true }))

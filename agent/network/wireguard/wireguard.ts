@@ -77,7 +77,8 @@ async function readSaved(paths: AgentPaths): Promise<Saved | undefined> {
 /** Restores the mesh at a boot, before the store listens there (`photoncloud-agent wireguard`). */
 export async function restoreWireguard(dataDir: string, nowMs: number): Promise<void> {
   const saved = await readSaved(pathsOf(dataDir));
-  await saved?.link.apply(saved.state, nowMs, false);
+  const isFullUpdate = false;
+  await saved?.link.apply(saved.state, nowMs, isFullUpdate);
 }
 
 type Options = Pick<AgentInterfaces, 'clock' | 'log' | 'random' | 'store'> & {
@@ -92,16 +93,17 @@ export class Wireguard implements WireguardPart {
   readonly #timers: { cancel(): void }[] = [];
   #saved: Saved | undefined;
   /** The text of the file when this agent last read or wrote it. */
-  #text: string | undefined;
+  #fileText: string | undefined;
   #mirror: Mirror | undefined;
   /** Of the mirror, until it changes. */
   #peers: Peers | undefined;
   #pass: PassResult | undefined;
-  #fullAtMs = 0;
+  /** Monotonic; 0 makes the next update a full one, which also checks rules and addresses. */
+  #nextFullUpdateAtMs = 0;
   #problem: string | undefined;
   #running: Promise<void> | undefined;
   /** The public key that this node offers to a mesh for containers. */
-  #offered: string | undefined;
+  #offeredKey: string | undefined;
   /** Ids of the nodes with a current handshake. */
   #connected: string[] = [];
   #listener: (() => void) | undefined;
@@ -111,11 +113,14 @@ export class Wireguard implements WireguardPart {
     this.#paths = pathsOf(options.config.data_dir);
   }
 
-  /** Waits for the first update, so that the first pass knows the connections. */
+  /**
+   * Starts to maintain the mesh if this machine has a saved one. Waits for the first update, so that the first pass
+   * knows the connections.
+   */
   async start(): Promise<void> {
     if ((await diskFiles.read(this.#paths.wireguard)) === undefined) return;
     this.#open();
-    await this.#turn();
+    await this.#triggerUpdate();
   }
 
   /** Starts to follow the peers in the store, and to keep the interface and its rules up to date. */
@@ -125,31 +130,37 @@ export class Wireguard implements WireguardPart {
     this.#mirror = mirror;
     mirror.onChange(() => (this.#peers = undefined));
     this.#timers.push(
-      repeat(clock, everyMs, 'wireguard', () => this.#turn()),
-      repeat(clock, fullEveryMs, 'wireguard path', () => this.#explainSilence()),
+      repeat(clock, everyMs, 'wireguard', () => this.#triggerUpdate()),
+      repeat(clock, fullEveryMs, 'wireguard path', () => this.#logIfCutOff()),
       watchTable(clock, wireguardTable, () => {
-        this.#fullAtMs = 0;
-        void this.#turn();
+        this.#nextFullUpdateAtMs = 0;
+        void this.#triggerUpdate();
       }),
     );
   }
 
+  /** Remembers the latest pass, and starts to maintain the mesh once the cluster has one for containers. */
   follow(pass: PassResult): void {
     this.#pass = pass;
     if (!this.#mirror && containerMeshOf(pass.reading.meta?.record) !== undefined) this.#open();
   }
 
+  /**
+   * Returns the routed container ranges of the nodes that have a current WireGuard handshake with this one; undefined
+   * if the mesh routes no ranges.
+   */
   directRanges(): NodeRange[] | undefined {
     const routed = this.#saved && routedRanges(this.#saved.state);
     return routed?.flatMap(({ node, range }) => (this.#connected.includes(node) ? [{ node, range }] : []));
   }
 
+  /** Returns the saved peers, which are none without a mesh; undefined if the last update has failed. */
   peers(): readonly Peer[] | undefined {
     return this.#problem === undefined ? (this.#saved?.state.peers ?? []) : undefined;
   }
 
   report(): NodeReport['wireguard'] {
-    const key = this.#offered ?? this.#saved?.publicKey;
+    const key = this.#offeredKey ?? this.#saved?.publicKey;
     return key === undefined ? undefined : { public_key: key, connected: this.#connected.slice(0, maxConnected) };
   }
 
@@ -170,15 +181,18 @@ export class Wireguard implements WireguardPart {
   }
 
   /** Logs if the mesh cuts this node off the store: the errors of the store's client do not show that. */
-  async #explainSilence(): Promise<void> {
+  async #logIfCutOff(): Promise<void> {
     const cut = this.#mirror?.state() === 'live' ? undefined : await findCutOff(this.#saved?.state);
     if (cut) this.#options.log.error({ next: cut.advice }, cut.message);
   }
 
-  /** Updates the interface, unless an update is running. Never rejects. */
-  #turn(): Promise<void> {
-    const results = (): unknown => [this.directRanges() ?? false, this.report() ?? false, this.#problem ?? false];
-    const before = results();
+  /**
+   * Starts an update of the interface, or returns the one that is running, and calls the listener if the update changes
+   * what this class reports. Never rejects: a failure is kept for `conditions`, and logged unless it repeats.
+   */
+  #triggerUpdate(): Promise<void> {
+    const reportedState = (): unknown => [this.directRanges() ?? false, this.report() ?? false, this.#problem ?? false];
+    const before = reportedState();
     return (this.#running ??= this.#update()
       .then(() => void (this.#problem = undefined))
       .catch((err: unknown) => {
@@ -187,11 +201,11 @@ export class Wireguard implements WireguardPart {
           this.#options.log.error({ err }, 'could not update the WireGuard interface; retrying');
         this.#problem = problem;
         // The tunnel may still work, so the last known connections stay.
-        this.#fullAtMs = 0;
+        this.#nextFullUpdateAtMs = 0;
       })
       .finally(() => {
         this.#running = undefined;
-        if (!sameJson(before, results())) this.#listener?.();
+        if (!sameJson(before, reportedState())) this.#listener?.();
       }));
   }
 
@@ -204,26 +218,31 @@ export class Wireguard implements WireguardPart {
     await this.#followContainerMesh();
     // `join` and `machine reconnect` write the file while the agent runs.
     const text = await diskFiles.read(this.#paths.wireguard);
-    if (text !== undefined && text !== this.#text) this.#saved = await readSaved(this.#paths);
-    this.#text = text;
+    if (text !== undefined && text !== this.#fileText) this.#saved = await readSaved(this.#paths);
+    this.#fileText = text;
     if (!this.#saved) return;
-    const { link, state: before } = this.#saved;
-    const full = clock.monotonic() >= this.#fullAtMs;
-    if (full) this.#fullAtMs = clock.monotonic() + fullEveryMs;
-    const desired = this.#desired(this.#saved);
-    const found = await link.apply(desired, clock.now(), full);
-    const state = { ...desired, seen: seenEndpoints(desired, found, clock.now()) };
-    this.#connected = connectedNodes(state, found, clock.now());
-    if ((text !== undefined && sameJson(state, before)) || (await diskFiles.read(this.#paths.wireguard)) !== text)
-      return;
+
+    const { link, state: savedState } = this.#saved;
+    const isFullUpdate = clock.monotonic() >= this.#nextFullUpdateAtMs;
+    if (isFullUpdate) this.#nextFullUpdateAtMs = clock.monotonic() + fullEveryMs;
+    const desired = this.#desiredState(this.#saved);
+    const actual = await link.apply(desired, clock.now(), isFullUpdate);
+    const state = { ...desired, seen: seenEndpoints(desired, actual, clock.now()) };
+    this.#connected = connectedNodes(state, actual, clock.now());
+
+    const isAlreadySaved = text !== undefined && sameJson(state, savedState);
+    if (isAlreadySaved) return;
+    const hasFileChanged = (await diskFiles.read(this.#paths.wireguard)) !== text;
+    if (hasFileChanged) return;
     await writeWireguardState(diskFiles, this.#paths, state);
     this.#saved = { ...this.#saved, state };
-    this.#text = await diskFiles.read(this.#paths.wireguard);
+    this.#fileText = await diskFiles.read(this.#paths.wireguard);
   }
 
   /**
-   * Creates the key for a mesh that is turned on later, and its file once the controller has accepted the key. Leaves
-   * one that is off.
+   * Joins or leaves the mesh for containers, which an operator can turn on and off in a running cluster. To join, the
+   * node offers a public key in its report, and writes the state file once the controller has accepted that key. Does
+   * nothing unless the store is trusted.
    */
   async #followContainerMesh(): Promise<void> {
     const meta = this.#pass?.reading.meta?.record;
@@ -231,23 +250,28 @@ export class Wireguard implements WireguardPart {
     if (!meta || !peers) return;
     const range = containerMeshOf(meta);
     if (range === undefined) return this.#leaveContainerMesh();
-    if (this.#offered === undefined && !this.#saved) await this.#checkMachine(range);
+
+    if (this.#offeredKey === undefined && !this.#saved) await this.#checkMachine(range);
     const key = (await readOwnKey(diskFiles, this.#paths)) ?? (await this.#createKey());
-    this.#offered = publicKeyOf(key);
+    this.#offeredKey = publicKeyOf(key);
     const records = peers.valid.map(({ record }) => record);
-    const first = stateInContainerMesh(range, records, this.#options.config.node.node_id, this.#offered);
-    if (first === 'taken') this.#offered = publicKeyOf(await this.#createKey());
-    if (!first || first === 'taken') return;
+    const initialState = stateInContainerMesh(range, records, this.#options.config.node.node_id, this.#offeredKey);
+    if (initialState === 'taken') this.#offeredKey = publicKeyOf(await this.#createKey());
+    if (!initialState || initialState === 'taken') return;
+
     const { publicKey, state } = this.#saved ?? {};
-    if (publicKey === this.#offered && state?.address === first.address && state.range === range) return;
+    const hasJoined =
+      publicKey === this.#offeredKey && state?.address === initialState.address && state.range === range;
+    if (hasJoined) return;
     await this.#checkMachine(range);
-    await writeWireguardState(diskFiles, this.#paths, first);
-    // The text may be the same with a new key.
-    this.#text = undefined;
+    await writeWireguardState(diskFiles, this.#paths, initialState);
+    // Forces `#update` to load the file, whose text may be the same with a new key.
+    this.#fileText = undefined;
   }
 
+  /** Withdraws the offered key. Removes the interface and the state file too if the mesh is only for containers. */
   async #leaveContainerMesh(): Promise<void> {
-    this.#offered = undefined;
+    this.#offeredKey = undefined;
     if (!this.#saved?.state.isForContainers) return;
     await removeWireguard();
     await diskFiles.remove(this.#paths.wireguard);
@@ -260,8 +284,8 @@ export class Wireguard implements WireguardPart {
     const found = await readWireguardFacts();
     // As for a machine without the interface: the range may have changed since its creation.
     const facts = { ...found, hasInterface: false, isPortInUse: found.isPortInUse && !found.hasInterface };
-    const [trouble] = wireguardTroubles(facts, await hostSubnets(wireguardInterface), range);
-    if (trouble) throw new PhotonError('unsupported', `${trouble.message}; ${trouble.advice}`);
+    const [problem] = wireguardTroubles(facts, await hostSubnets(wireguardInterface), range);
+    if (problem) throw new PhotonError('unsupported', `${problem.message}; ${problem.advice}`);
   }
 
   async #createKey(): Promise<string> {
@@ -283,7 +307,7 @@ export class Wireguard implements WireguardPart {
    * Returns the desired state of WireGuard, with its peers and open ports. Until the peers are known, it is the saved
    * state.
    */
-  #desired({ publicKey, state: saved }: Saved): WireguardState {
+  #desiredState({ publicKey, state: saved }: Saved): WireguardState {
     const { controllers, storeEndpoints } = this.#options;
     const known = this.#trustedPeers();
     if (!known || !this.#pass) return saved;
@@ -299,11 +323,11 @@ export class Wireguard implements WireguardPart {
       streams: listeningStreams(snapshot, (route) => state.open[route.protocol].includes(route.listen)),
       apis: controllers?.apis() ?? [],
     };
-    const own = {
+    const withLocalSettings = {
       ...state,
       relays: hostsOfUrls(storeEndpoints()),
       open: openPorts({ ...served, address: state.address }),
     };
-    return withPeers(own, peers, known.unreadable, publicKey);
+    return withPeers(withLocalSettings, peers, known.unreadable, publicKey);
   }
 }

@@ -43,29 +43,34 @@ const toneOf = { covers: 'good', outdated: 'warn', unused: 'dim', invalid: 'bad'
 async function list(context: Context): Promise<void> {
   printText(context, await context.ops.listGrants(), (grants) => {
     const records = grants.map((record) => ({ id: record.service, valid: true, record }));
-    const { header, rows } = recordTable('grant', records, viewOf(context.clock.now()), false);
-    const longer = grants.map(({ instances, lacks, state }, at) => [
-      ...(rows[at] ?? []),
+    const isWide = false;
+    const { header, rows } = recordTable('grant', records, viewOf(context.clock.now()), isWide);
+    const extendedRows = grants.map(({ instances, lacks, state }, index) => [
+      ...(rows[index] ?? []),
       String(instances.length),
       { text: lacks === undefined ? state : `${state}: other ${lacks}`, tone: toneOf[state] },
     ]);
-    return renderTable([...header, 'INSTANCES', 'STATE'], longer, context.terminal.colour);
+    return renderTable([...header, 'INSTANCES', 'STATE'], extendedRows, context.terminal.colour);
   });
 }
 
+/** Grants services the access to the machine that they ask for, with the user's consent, and returns the exit code. */
 async function add(context: Context, names: string[], flags: GrantFlags): Promise<number> {
   const services = names.map((name) => idOf('service', name));
   const written = await withConsent(context, { ...flags, isUnreviewed: true }, (consent) =>
     context.ops.addGrant({ services, ...consent }),
   );
-  const shown = written.filter(({ action }) => action !== 'unchanged');
-  if (shown.length === 0)
+  const changed = written.filter(({ action }) => action !== 'unchanged');
+  if (changed.length === 0)
     for (const service of services) context.terminal.err(`service/${service} asks for no access that is not granted\n`);
-  printWritten(context, shown);
+  printWritten(context, changed);
   return exitCodeOf(written);
 }
 
-/** Shows what a service would lose, asks for confirmation, revokes its grant, and waits for the effect. */
+/**
+ * Shows what a service would lose, asks for confirmation unless `isConfirmed`, and revokes its grant. If that succeeds,
+ * waits for the effect. Returns the exit code.
+ */
 async function revoke(context: Context, service: string, isConfirmed: boolean, timeoutMs: number): Promise<number> {
   const { terminal } = context;
   const { access, instances } = await context.ops.readForRevocation({ service });

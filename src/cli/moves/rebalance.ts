@@ -41,8 +41,8 @@ function printSteps(
   const rows = steps.map((step) => [slotsOfStep(step).join(', '), step.from, step.to, step.data_of ? 'moves' : '']);
   if (rows.length > 0) terminal.out(renderTable(['SLOT', 'FROM', 'TO', 'DATA'], rows, terminal.colour));
   for (const { problem, service } of stays) terminal.out(`${service} stays: ${visible(problem)}\n`);
-  const all = count(steps.length, 'step');
-  if (isUnderWay) terminal.out(`a rebalance is under way already, with ${all} left\n`);
+  const stepCount = count(steps.length, 'step');
+  if (isUnderWay) terminal.out(`a rebalance is under way already, with ${stepCount} left\n`);
   else if (steps.length === 0) terminal.out('nothing to move\n');
-  else terminal.out(isDryRun ? `${all}; nothing was changed\n` : `rebalancing in ${all}\n`);
+  else terminal.out(isDryRun ? `${stepCount}; nothing was changed\n` : `rebalancing in ${stepCount}\n`);
 }

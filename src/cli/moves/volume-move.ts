@@ -32,7 +32,7 @@ export function deleteAfterFlag() {
     '--delete-after <time>',
     'delete the outdated copy this long after the move; by default it stays',
   ).argParser((text) => {
-    // It would mean seconds, where users mean days.
+    // A number without a unit would mean seconds, but users mean days.
     if (Number(text) > 0) throw new InvalidArgumentError('Expected a time with its unit, such as 7d.');
     return parseDuration(text, '--delete-after');
   });
@@ -89,10 +89,10 @@ function addCopyCommands(volume: Command): void {
   volume
     .command('copy <name> <new-name>')
     .requiredOption('--node <node>', 'the node with that copy')
-    .run(async (context, name, as, { node }) => {
-      const started = await context.ops.copyVolume({ name, as, node });
-      const mount = `to mount ${as}, name it in a service, then run: ${commandLine('bindVolume', { slot: 'SERVICE/0', node })}`;
-      printText(context, started, () => `${mount}\n${readingAdvice}`);
+    .run(async (context, name, newName, { node }) => {
+      const started = await context.ops.copyVolume({ name, as: newName, node });
+      const mountAdvice = `to mount ${newName}, name it in a service, then run: ${commandLine('bindVolume', { slot: 'SERVICE/0', node })}`;
+      printText(context, started, () => `${mountAdvice}\n${readingAdvice}`);
       return showActivity(context, { kind: 'move', name: started.id });
     });
 }

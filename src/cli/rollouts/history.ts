@@ -9,7 +9,7 @@ import { printTable } from '#cli/output/result.ts';
 const currentNote = ({ requested_again_at: at }: ServiceRevision, nowMs: number): string =>
   at === undefined ? 'current' : `current, rolled back to ${ageOf(at, nowMs)} ago`;
 
-/** Prints a table with the revisions of a service. */
+/** Prints a table with the revisions of a service. One that follows a tag shows the beginning of its image's digest. */
 export async function printRevisions(context: Context, service: string): Promise<void> {
   const wide = context.output === 'wide';
   const header = ['NUMBER', 'REVISION', 'RUNS', 'RESTART', 'AGE', ...(wide ? ['DIGEST'] : []), 'NOTE'];

@@ -82,7 +82,10 @@ export function addRolloutCommands(program: Command): void {
     });
 }
 
-/** Returns the result of `act` for a service. For a stack, returns a list: one for each service that has rollouts. */
+/**
+ * Calls `act` for a service, and returns its result. For a stack, calls it in order for each service that has rollouts,
+ * which excludes jobs and services without `run`, and returns a list.
+ */
 async function forEachService<R>(
   { ops, terminal }: Context,
   { service, stack }: ServiceOrStack,
@@ -95,6 +98,9 @@ async function forEachService<R>(
   return results;
 }
 
+/**
+ * Reports each result with the text for a change or for none, waits if `waitMs` is given, and returns the exit code.
+ */
 function finish(
   context: Context,
   result: Changed | Changed[],
@@ -138,7 +144,10 @@ async function findUnsettledDeployment(
   }
 }
 
-/** Waits for the rollouts of a service or a stack, and returns the exit code. */
+/**
+ * Waits for the rollouts of a service or a stack, and returns the exit code. If a stack's latest deployment is under
+ * way or has failed, it waits for that instead.
+ */
 async function waitForRollouts(context: Context, subject: ServiceOrStack, timeoutMs: number): Promise<number> {
   const readAll = () => forEachService(context, subject, (service) => context.ops.rolloutStatus({ service }));
   const deployment = await findUnsettledDeployment(context, subject);
@@ -151,7 +160,7 @@ async function waitForRollouts(context: Context, subject: ServiceOrStack, timeou
     code = await waitForServices(context, targets, timeoutMs);
   }
 
-  // Users have already seen the last state.
+  // Only machine-readable output needs the final state: the wait has shown it as text.
   if (printsData(context)) printResult(context, await readAll(), () => undefined);
   return code;
 }
@@ -162,7 +171,10 @@ function waitForDeployment(context: Context, stack: string, number: number, time
   return showWaitWithOutput(context, context.ops.waitDeployed({ deployed, timeoutMs }), timeoutMs);
 }
 
-/** Prints the rollouts of a service or a stack, and returns the exit code. */
+/**
+ * Prints the rollouts of a service or a stack, with the calls of their canaries. Returns a failing exit code if a
+ * rollout or the stack's latest deployment has failed or was rolled back.
+ */
 async function showStatus(context: Context, subject: ServiceOrStack): Promise<number> {
   const deployment = await findUnsettledDeployment(context, subject);
   if (deployment) context.terminal.err(`deployment ${deployment.number}: ${visible(deployment.summary)}\n`);

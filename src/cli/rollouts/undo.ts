@@ -62,7 +62,10 @@ export async function undoRevision(context: Context, service: string, flags: Und
   return finishChanges(context, result, describeUndone, wait);
 }
 
-/** Returns the text after the name of the service. */
+/**
+ * Describes the rollback of a service, as the text that follows its name: the target revision, and on further lines the
+ * differences, the versions of secrets, notes, and any change of its grant.
+ */
 function describeUndone({
   changed,
   differences,
@@ -73,12 +76,12 @@ function describeUndone({
   secrets,
   target,
 }: Undone & { notes: string[] }): string {
-  const about = `revision ${target.number ?? ''} (${target.revision}), ${programOf(target.spec.run)}`;
+  const revisionText = `revision ${target.number ?? ''} (${target.revision}), ${programOf(target.spec.run)}`;
   const noteLines = notes.map((note) => `    ${visible(note)}`);
-  if (!changed) return [`is at ${about} already`, ...noteLines].join('\n');
-  const failed = target.failed ? '; its last rollout failed, and is tried again' : '';
+  if (!changed) return [`is at ${revisionText} already`, ...noteLines].join('\n');
+  const failureNote = target.failed ? '; its last rollout failed, and is tried again' : '';
   return [
-    `rolls back to ${about}${failed}${resumed ? '; the paused rollout continues' : ''}`,
+    `rolls back to ${revisionText}${failureNote}${resumed ? '; the paused rollout continues' : ''}`,
     ...differenceLines(differences).map((line) => `    ${visible(line)}`),
     // The differences name the environment variables of a stack's service.
     ...secrets

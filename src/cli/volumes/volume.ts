@@ -111,10 +111,10 @@ function tableOf(rows: readonly VolumeRow[], { clock, terminal: { colour } }: Co
   return renderTable(header, cells, colour);
 }
 
-/** Formats the facts of a volume as one line each. */
+/** Formats the facts of a volume for `volume show`, one on each line. Facts that are undefined are left out. */
 function textOf({ data_of: dataOf, in_use: isUsed, is_own: isOwn, ...row }: VolumeRow, nowMs: number): string {
-  const creator =
-    isOwn === undefined ? 'unknown' : isOwn ? 'PhotonCloud' : 'another program: PhotonCloud never deletes it';
+  const knownCreator = isOwn ? 'PhotonCloud' : 'another program: PhotonCloud never deletes it';
+  const creator = isOwn === undefined ? 'unknown' : knownCreator;
   const size =
     row.size_bytes === undefined
       ? 'unknown'
@@ -139,7 +139,10 @@ function textOf({ data_of: dataOf, in_use: isUsed, is_own: isOwn, ...row }: Volu
     .join('');
 }
 
-/** Prints the rows, and after them why sizes are absent. */
+/**
+ * Reads the rows of volumes and prints them, then the warnings from reading, which say why sizes are absent. Returns a
+ * failing exit code if a node did not respond.
+ */
 async function print(
   context: Context,
   reading: AsyncGenerator<VolumeEvent, VolumeRow[]>,

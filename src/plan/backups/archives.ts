@@ -22,6 +22,7 @@ export const archiveSuffix = '-wal';
 /** A restart of the server, or of a controller, takes less. */
 const stalledMs = 300_000;
 
+/** Parses a timestamp to milliseconds since 1970. Returns 0 if it is absent or invalid. */
 export const msOf = (time: string | undefined): number => parseTimestamp(time ?? '') ?? 0;
 
 /** Returns the archives of a service, by slot, without those that another stack has left under its name. */
@@ -35,14 +36,17 @@ export function archivesOf(
     .sort((a, b) => Number(a.slot) - Number(b.slot));
 }
 
-/** Returns the slot under which an archive answers requests for a verification, if it has anything to verify. */
+/**
+ * Returns the slot name, such as `0-wal`, under which an archive reports the results of requested verifications.
+ * Returns undefined if there is nothing to verify: archiving is off, or no base backup has WAL.
+ */
 export function verifiedSlotOf({
-  active_since: since,
+  active_since: activeSince,
   bases,
   service,
   slot,
 }: Archive): Pick<Archive, 'service' | 'slot'> | undefined {
-  return since !== undefined && bases.some(({ wal }) => wal.length > 0)
+  return activeSince !== undefined && bases.some(({ wal }) => wal.length > 0)
     ? { service, slot: slot + archiveSuffix }
     : undefined;
 }
@@ -61,17 +65,21 @@ export interface RestoreWindow {
   until: string;
 }
 
-/** Returns the windows of a server, the oldest first. Each gap begins another one. */
+/**
+ * Returns the time ranges to which a server can be restored, oldest first. Each base backup covers the time from its
+ * creation to its newest WAL, and overlapping ranges are merged. A base backup whose last replay has failed counts only
+ * as far as it was verified, and one at a deleted target does not count.
+ */
 export function windowsOf(archives: readonly Archive[], { backupTargets }: Targets): RestoreWindow[] {
   const windows: RestoreWindow[] = [];
-  for (const { at, has_failed: hasFailed, target, verified_until: verified, wal } of archives
-    .flatMap(intactBasesOf)
-    .sort((a, b) => msOf(a.at) - msOf(b.at))) {
-    const last = windows.at(-1);
-    const until = hasFailed ? verified : wal[0]?.until;
+  const oldestFirst = archives.flatMap(intactBasesOf).sort((a, b) => msOf(a.at) - msOf(b.at));
+  for (const { at, has_failed: hasFailed, target, verified_until: verifiedUntil, wal } of oldestFirst) {
+    const until = hasFailed ? verifiedUntil : wal[0]?.until;
     if (until === undefined || !backupTargets.has(target)) continue;
-    if (!last || msOf(at) > msOf(last.until)) windows.push({ from: at, until });
-    else if (msOf(until) > msOf(last.until)) last.until = until;
+
+    const lastWindow = windows.at(-1);
+    if (!lastWindow || msOf(at) > msOf(lastWindow.until)) windows.push({ from: at, until });
+    else if (msOf(until) > msOf(lastWindow.until)) lastWindow.until = until;
   }
   return windows;
 }
@@ -90,8 +98,9 @@ export interface Point {
 export const outsideWindow = 'the archive does not have that time';
 
 /**
- * Returns the backups for a time, if possible with a base backup that has not failed its replay. The WAL is the
- * earliest that reaches the time, so that a later intruder on the node has not written it.
+ * Returns the base backup and the WAL snapshot that restore a server to the time `at`, or undefined if no archive
+ * covers it. Prefers a base backup whose replay has not failed. Of its WAL snapshots (listed newest first), it takes
+ * the oldest that reaches the time, so that a later intruder on the node has not written it.
  */
 export function pointOf(archives: readonly Archive[], { backupTargets }: Targets, at: string): Point | undefined {
   const points = archives.flatMap((archive) =>
@@ -104,13 +113,16 @@ export function pointOf(archives: readonly Archive[], { backupTargets }: Targets
   return points.find(({ base }) => !base.has_failed) ?? points[0];
 }
 
-/** Returns the last point of a server's archives, if it is later than the newest dump of its slot 0. */
+/**
+ * Returns the latest point in time that a server's WAL archives can restore, if it is newer than the newest dump of the
+ * server's slot 0. Otherwise returns undefined.
+ */
 export function pointAfterDump(tables: ClusterTables, service: string): Point | undefined {
   const archives = archivesOf(tables, service);
   const until = windowsOf(archives, tables).at(-1)?.until;
-  const { saved_at: begunAt, snapshots: [dump] = [] } = tables.backups.get(service)?.get('0')?.record ?? {};
+  const { saved_at: dumpStartedAt, snapshots: [dump] = [] } = tables.backups.get(service)?.get('0')?.record ?? {};
   // A dump has the data of its beginning, however long it has taken.
-  const dumpedMs = Math.min(msOf(dump?.at), msOf(begunAt ?? dump?.at));
+  const dumpedMs = Math.min(msOf(dump?.at), msOf(dumpStartedAt ?? dump?.at));
   return until !== undefined && msOf(until) > dumpedMs ? pointOf(archives, tables, until) : undefined;
 }
 
@@ -126,49 +138,73 @@ export function searchingMoves(tables: ClusterTables): Entry<Move>[] {
   );
 }
 
-/** Checks whether the search of an archive has failed since a restore was requested. */
+/**
+ * Checks whether the search of an archive's repository has failed since a restore was requested. A failed search is
+ * recorded in `base`, like a failed base backup.
+ */
 export function hasFailedFor({ base }: Archive, { created_at: requestedAt }: Move): boolean {
   return base?.problem !== undefined && msOf(base.at) >= msOf(requestedAt);
 }
 
-/** Returns the fields of an order that replays to a point. */
+/**
+ * Returns the fields of an agent's order that restores a base backup and replays its WAL to a point in time. `work`:
+ * the other fields of the order's `archive`.
+ */
 export function replayOf<W extends object>({ archive, at, base, target, wal }: Point, work: W) {
   return { repository: repositoryOf(placeOf(archive, base), target), snapshot: base.id, at, archive: { ...work, wal } };
 }
 
-/** Returns since when an archive should have got WAL, if that is too long ago. The first base backup may take hours. */
-function stalledSince({ active_since: since, base, bases, obstacle }: Archive, nowMs: number): string | undefined {
-  if (since === undefined || (!base && bases.length === 0 && obstacle === undefined)) return undefined;
-  const until = bases.flatMap(({ wal }) => wal)[0]?.until ?? bases[0]?.at;
-  const last = msOf(until) > msOf(since) ? until : since;
-  return nowMs - msOf(last) > stalledMs ? last : undefined;
+/**
+ * Returns the time since which an archive has received no WAL, if that is more than five minutes ago. Returns undefined
+ * otherwise, if archiving is off, or during the first base backup, which may take hours.
+ */
+function stalledSince(
+  { active_since: activeSince, base: lastBaseAttempt, bases, obstacle }: Archive,
+  nowMs: number,
+): string | undefined {
+  const awaitsFirstBase = !lastBaseAttempt && bases.length === 0 && obstacle === undefined;
+  if (activeSince === undefined || awaitsFirstBase) return undefined;
+
+  const archivedUntil = bases.flatMap(({ wal }) => wal)[0]?.until ?? bases[0]?.at;
+  const idleSince = msOf(archivedUntil) > msOf(activeSince) ? archivedUntil : activeSince;
+  return nowMs - msOf(idleSince) > stalledMs ? idleSince : undefined;
 }
 
 const failedWork = { base: 'save a base backup', verify: 'replay the WAL', prune: 'delete the old WAL' };
 
 /**
- * Returns the problems of an archive. A slot whose instance is down has none while another one of `all` archives its
- * server.
+ * Returns the problems of one slot's WAL archive: failed work, damage, a second writer, a gap in the last day, and a
+ * stall. If archiving is off, only damage counts.
+ *
+ * While an archive of the same server in `all` is up to date, a stall is reported only if the upload of WAL itself
+ * fails, not if the slot's instance is down.
  */
 export function archiveFindings(archive: Archive, all: readonly Archive[], nowMs: number): ExplainedReason[] {
   const { active_since: activeSince, bases, gap, obstacle, pruning_since: pruningSince, service, wal } = archive;
   if (activeSince === undefined) return damageFindings(archive);
   const slot = `${service}/${archive.slot}`;
-  const found = (['base', 'verify', 'prune'] as const).flatMap((task): ExplainedReason[] => {
+
+  const findings = (['base', 'verify', 'prune'] as const).flatMap((task): ExplainedReason[] => {
     const { at, problem } = archive[task] ?? {};
     return problem === undefined
       ? []
       : [{ ...explain('archive_failed', { slot, work: failedWork[task], problem }), since: at }];
   });
-  found.push(...damageFindings(archive), ...secondWriterFindings(archive, nowMs));
+  findings.push(...damageFindings(archive), ...secondWriterFindings(archive, nowMs));
   if (gap?.problem !== undefined && nowMs - msOf(gap.at) < dayMs)
-    found.push({ ...explain('archive_gap', { slot, problem: gap.problem }), since: gap.at });
+    findings.push({ ...explain('archive_gap', { slot, problem: gap.problem }), since: gap.at });
+
   const since = stalledSince(archive, nowMs);
-  const isCovered = all.some(
-    (archive) => archive.service === service && verifiedSlotOf(archive) && stalledSince(archive, nowMs) === undefined,
+  if (since === undefined) return findings;
+
+  const isServerArchived = all.some(
+    (other) => other.service === service && verifiedSlotOf(other) && stalledSince(other, nowMs) === undefined,
   );
-  const own = bases.some(({ segment }) => segment !== undefined) ? wal?.problem : 'it waits for a base backup';
-  if (since === undefined || (isCovered && (obstacle !== undefined || wal?.problem === undefined))) return found;
-  const problem = obstacle ?? (pruningSince === undefined ? own : 'old WAL is being deleted');
-  return [...found, { ...explain('archive_stalled', { slot, since, problem }), since }];
+  const isUploadFailing = obstacle === undefined && wal?.problem !== undefined;
+  if (isServerArchived && !isUploadFailing) return findings;
+
+  const hasOpenBase = bases.some(({ segment }) => segment !== undefined);
+  const walProblem = hasOpenBase ? wal?.problem : 'it waits for a base backup';
+  const problem = obstacle ?? (pruningSince === undefined ? walProblem : 'old WAL is being deleted');
+  return [...findings, { ...explain('archive_stalled', { slot, since, problem }), since }];
 }

@@ -33,8 +33,11 @@ interface Attempt {
 }
 
 /**
- * Takes the next step of a running backup or verification, by the status of its order. Ends it after a failure or a
- * timeout.
+ * Takes the next step of a running backup or verification, by the status that the agent reports for its order. Fails it
+ * after an error, a timeout or the loss of its node. Cancels it if the data or the cluster has changed under it.
+ *
+ * A backup that stops its app has three steps: `prepare` while the app runs, `final` while it is stopped (since
+ * `held_at`), and `delete` for old backups.
  */
 export function advanceAttempt(context: PlanContext, entry: Entry<Backup>, running: Attempt['running']): void {
   const { nowMs, tables } = context.snapshot;
@@ -43,47 +46,49 @@ export function advanceAttempt(context: PlanContext, entry: Entry<Backup>, runni
   const attempt = { context, entry, running, order };
   const status = order && statusOfStep(order.record);
   const step = order?.record.step;
+
   if (isInherited(tables.meta?.record, record.repository))
     return cancel(attempt, 'it is from before the restore of the cluster');
   if (status?.state === 'failed') return fail(attempt, status.problem ?? 'the agent reported no reason');
-  if (
-    running.task === 'backup' &&
-    running.revision === undefined &&
-    !running.held_at &&
-    !running.snapshot &&
-    assignmentOf(context, record)
-  )
+
+  const readsFilesWithoutInstance =
+    running.task === 'backup' && running.revision === undefined && !running.held_at && !running.snapshot;
+  if (readsFilesWithoutInstance && assignmentOf(context, record))
     return cancel(attempt, 'an instance has started, and changes the files');
   if (order && status?.state === 'done' && step !== 'prepare') return succeed(attempt, order, status);
-  if (
-    isMoving(context, record) ||
-    tables.volumes.get(record.service)?.get(record.slot)?.record.node_id !== running.node_id
-  )
+
+  const dataNode = tables.volumes.get(record.service)?.get(record.slot)?.record.node_id;
+  if (isMoving(context, record) || dataNode !== running.node_id)
     return cancel(attempt, 'the data is moved, restored or released');
-  const isOver = (since: string | undefined, limitMs: number): boolean =>
+
+  const hasTimedOut = (since: string | undefined, limitMs: number): boolean =>
     nowMs - (parseTimestamp(since ?? '') ?? nowMs) > limitMs;
   if (['lost', 'failed'].includes(context.nodes.get(running.node_id).health))
     return fail(attempt, `the node ${running.node_id} is lost`);
-  if (isOver(running.held_at, timeLimits.holdMs)) return fail(attempt, 'timed out after a stop of 1 hour');
-  if (isOver(running.started_at, timeLimits.attemptMs)) return fail(attempt, 'timed out after 24 hours');
+  if (hasTimedOut(running.held_at, timeLimits.holdMs)) return fail(attempt, 'timed out after a stop of 1 hour');
+  if (hasTimedOut(running.started_at, timeLimits.attemptMs)) return fail(attempt, 'timed out after 24 hours');
   if (!order) return fail(attempt, 'its order is deleted or invalid');
-  if (status?.state === 'done') stopUsers(attempt, order);
+
+  // The step that is done here is `prepare`.
+  if (status?.state === 'done') stopConsumers(attempt, order);
 }
 
+/** Plans one transaction: the attempt's backup record, unless `record` is undefined, and `otherWrites`. */
 function write(
   { context, entry }: Attempt,
   reason: string,
   record: Backup | undefined,
-  more: RecordWrite[] = [],
+  otherWrites: RecordWrite[] = [],
 ): void {
-  planAction(context, 'backup_advance', entry.key, reason, [...(record ? [replace(entry, record)] : []), ...more]);
+  const recordWrites = record ? [replace(entry, record)] : [];
+  planAction(context, 'backup_advance', entry.key, reason, [...recordWrites, ...otherWrites]);
 }
 
 /**
- * Stops the consumers of the data, then orders the last pass. Job tasks are never stopped, so services run until those
- * have ended.
+ * Stops the instances that use the backup's volumes, by setting `held_at`. On a later call, once they have stopped, it
+ * orders the last pass. Job tasks are never stopped, so the services keep running until no task uses the volumes.
  */
-function stopUsers(attempt: Attempt, order: Entry<VolumeOrder>): void {
+function stopConsumers(attempt: Attempt, order: Entry<VolumeOrder>): void {
   const { context, entry, running } = attempt;
   const { nowMs, tables } = context.snapshot;
   const hold = holdOfBackup(entry.record);
@@ -91,7 +96,8 @@ function stopUsers(attempt: Attempt, order: Entry<VolumeOrder>): void {
     const tasks = [...tables.assignments.values()].flatMap((row) =>
       [...row.values()].filter(({ record }) => record.job),
     );
-    if (!tasks.some(({ record }) => holdOn({ holds: [hold] }, record)))
+    const isUsedByTask = tasks.some(({ record }) => holdOn({ holds: [hold] }, record));
+    if (!isUsedByTask)
       write(attempt, 'the first pass is done: stop the users of the data', {
         ...entry.record,
         running: { ...running, held_at: timestamp(nowMs) },
@@ -102,74 +108,99 @@ function stopUsers(attempt: Attempt, order: Entry<VolumeOrder>): void {
     ]);
 }
 
-/** Records a successful backup or verification. If the backup has stopped its consumers, it lets them start again. */
+/**
+ * Records a backup or verification that the agent reports as done. It still fails if the agent has reported no new
+ * backup, or an incomplete one.
+ *
+ * After the step `final` of a backup that has stopped its consumers, the attempt continues: they start again, and the
+ * agent gets the step `delete`. This function then runs a second time, with `running.snapshot` set.
+ */
 function succeed(attempt: Attempt, order: Entry<VolumeOrder>, status: OrderStatus): void {
   const { context, entry, running } = attempt;
-  const now = timestamp(context.snapshot.nowMs);
-  if (running.task === 'verify')
-    return end(
-      attempt,
-      withCheck(entry.record, order.record.snapshot, { readable_at: now, ...(status.opened && { verified_at: now }) }),
-      {
-        snapshot: order.record.snapshot,
-        warning: status.opened ? undefined : (status.problem ?? 'it has files that no database has checked'),
-      },
-    );
-  const snapshot = running.snapshot ?? status.snapshot?.id;
-  if (snapshot === undefined) return fail(attempt, 'the agent reported no backup');
+  const { nowMs, tables } = context.snapshot;
+  const now = timestamp(nowMs);
+  if (running.task === 'verify') {
+    const verifiedId = order.record.snapshot;
+    const check = { readable_at: now, ...(status.opened && { verified_at: now }) };
+    const warning = status.opened ? undefined : (status.problem ?? 'it has files that no database has checked');
+    return end(attempt, withCheck(entry.record, verifiedId, check), { snapshot: verifiedId, warning });
+  }
+
+  const savedId = running.snapshot ?? status.snapshot?.id;
+  if (savedId === undefined) return fail(attempt, 'the agent reported no backup');
   const { repository } = order.record;
-  const forget = forgottenBy(entry.record, order.record, status);
-  const isKnown = entry.record.snapshots.some(
-    (candidate) => candidate.id === snapshot && candidate.target === repository?.target,
+  const idsToDelete = backupsToDelete(entry.record, order.record, status);
+  const isAlreadyRecorded = entry.record.snapshots.some(
+    (snapshot) => snapshot.id === savedId && snapshot.target === repository?.target,
   );
-  if (isKnown && running.snapshot === undefined)
+  if (isAlreadyRecorded && running.snapshot === undefined)
     return fail(attempt, 'the agent reported an earlier backup as the new one');
-  const saved = { saved_at: running.started_at, saved_sources: order.record.volumes.map(({ source }) => source) };
-  const { nowMs } = context.snapshot;
+
   const target = repository?.target ?? '';
-  const listed = { ...entry.record, ...saved, snapshots: snapshotsAfter(attempt, order.record, status) };
-  const record = withRecheck(
-    withInheritedListed(context.snapshot.tables.meta?.record, listed, target, nowMs),
-    target,
-    nowMs,
-  );
-  // A backup with a stop lists the repository in two steps.
-  const isShared =
+  const withNewBackup = {
+    ...entry.record,
+    saved_at: running.started_at,
+    saved_sources: order.record.volumes.map(({ source }) => source),
+    snapshots: snapshotsAfter(attempt, order.record, status),
+  };
+  const record = withRecheck(withInheritedListed(tables.meta?.record, withNewBackup, target, nowMs), target, nowMs);
+
+  // If another cluster writes to the repository, nothing is deleted. A backup with a stop lists the repository in two
+  // steps, so the earlier step may have seen that writer.
+  const hasSecondWriter =
     (entry.record.second_writer_at ?? '') > running.started_at ||
-    (!hasMoved(entry.record, order.record) && hasForeignBackup(entry.record, status, snapshot));
-  if (isShared) record.second_writer_at = now;
+    (!hasMoved(entry.record, order.record) && hasForeignBackup(entry.record, status, savedId));
+  if (hasSecondWriter) record.second_writer_at = now;
   delete record.was_cancelled;
   if (repository && isRemote(repository))
-    record.prune = { target: repository.target, saved: snapshot, forget: isShared ? [] : forget, since: now };
+    record.prune = {
+      target: repository.target,
+      saved: savedId,
+      forget: hasSecondWriter ? [] : idsToDelete,
+      since: now,
+    };
   if (record.verify) {
     // The check of a new backup does not wait for the pause after an earlier failure.
     const { failures: _failures, ...verify } = record.verify;
     record.verify = verify;
   }
+
   const missing = entry.record.snapshots.filter((snapshot) => isMissing(snapshot, order.record, status));
   const problem = joinWarnings(
-    hasMoved(entry.record, order.record) ? undefined : lossWarning(missing, forget),
+    hasMoved(entry.record, order.record) ? undefined : lossWarning(missing, idsToDelete),
     status.problem,
   );
   if (status.snapshot?.lacks !== undefined)
-    return end(attempt, record, { problem: `the backup ${snapshot} is incomplete: ${problem?.slice(0, 900)}` });
+    return end(attempt, record, { problem: `the backup ${savedId} is incomplete: ${problem?.slice(0, 900)}` });
   const warning = problem ?? (status.snapshot?.content === 'files' ? changingFilesAdvice : undefined);
-  if (order.record.step !== 'final') return end(attempt, record, { snapshot, warning }, problem);
-  const { held_at: _held, ...rest } = running;
-  write(attempt, 'the backup is saved: start the users again', { ...record, running: { ...rest, snapshot } }, [
-    replace(order, { ...order.record, step: 'delete', ...(isShared && { forget: [] }) }),
+  if (order.record.step !== 'final') return end(attempt, record, { snapshot: savedId, warning }, problem);
+
+  const { held_at: _heldAt, ...withoutHold } = running;
+  const resumed = { ...record, running: { ...withoutHold, snapshot: savedId } };
+  write(attempt, 'the backup is saved: start the users again', resumed, [
+    replace(order, { ...order.record, step: 'delete', ...(hasSecondWriter && { forget: [] }) }),
   ]);
 }
 
-/** Returns the ids of the backups that are deleted after the one in `status`. */
-function forgottenBy({ snapshots }: Backup, { forget = [], repository }: VolumeOrder, status: OrderStatus): string[] {
+/**
+ * Returns the ids of the old backups to delete after the new one in `status`: the order's `forget` list, without those
+ * that are the last backup with some database.
+ */
+function backupsToDelete(
+  { snapshots }: Backup,
+  { forget = [], repository }: VolumeOrder,
+  status: OrderStatus,
+): string[] {
   const recorded = snapshots.filter(
     (snapshot) => isOwnAt(snapshot, repository?.target) && snapshot.found_at === undefined,
   );
   return status.snapshot ? sparingLastDumps(forget, [status.snapshot, ...recorded]) : forget;
 }
 
-/** Returns whether the agent has listed the whole repository of a backup, without finding it. */
+/**
+ * Checks whether a recorded backup is missing from the order's repository. Returns false if the agent's list of that
+ * repository is absent, or so long that it may be truncated.
+ */
 function isMissing(snapshot: Snapshot, { repository }: VolumeOrder, { snapshots: listed }: OrderStatus): boolean {
   return (
     isOwnAt(snapshot, repository?.target) &&
@@ -179,65 +210,85 @@ function isMissing(snapshot: Snapshot, { repository }: VolumeOrder, { snapshots:
   );
 }
 
-/** Returns whether the earlier backups may be in the directory of the slot's previous node. */
+/**
+ * Checks whether the slot has changed its node since its last backup to a directory target, so that the earlier backups
+ * may be on the previous node. The scheduler marks that with an empty `saved_sources`.
+ */
 function hasMoved({ saved_sources: saved }: Backup, { repository }: VolumeOrder): boolean {
   return saved?.length === 0 && !!repository && !isRemote(repository);
 }
 
 /**
- * Returns the snapshots to record after an attempt. The record may be from a restored store, so the agent lists the
- * repository. At a remote target that list removes nothing, and what it adds is only found: a node can forge snapshots
- * and their times. A backup that it lacks loses its check.
+ * Returns the backups to record after an attempt, newest first: the recorded ones, the new one, and others that the
+ * agent has listed in the repository (a restored store may lack those).
+ *
+ * The agent's list is trusted only for a directory target, where deleted and missing backups leave the record. At a
+ * remote target, a node could forge snapshots and their times: a missing backup only loses its verification results,
+ * and an unknown one is marked with `found_at`.
  */
 function snapshotsAfter({ context, entry, running }: Attempt, order: VolumeOrder, status: OrderStatus): Snapshot[] {
   const target = order.repository?.target ?? '';
   const { nowMs } = context.snapshot;
-  const { snapshot: saved, snapshots: listed, total_bytes: bytes } = status;
-  const isTrusted = !order.repository || !isRemote(order.repository);
-  const forget = forgottenBy(entry.record, order, status);
-  const isForgotten = (id: string): boolean =>
-    order.step !== 'final' && status.problem === undefined && forget.includes(id);
+  const { snapshot: newBackup, snapshots: listed, total_bytes: bytes } = status;
+  const isListTrusted = !order.repository || !isRemote(order.repository);
+
+  const idsToDelete = backupsToDelete(entry.record, order, status);
+  const wasDeleted = (id: string): boolean =>
+    order.step !== 'final' && status.problem === undefined && idsToDelete.includes(id);
   // The step after `final` reports the loss, so it must still find these backups in the record.
-  const dropsMissing = isTrusted && (order.step !== 'final' || hasMoved(entry.record, order));
-  const known = withLastOf(entry.record, order.volumes).flatMap((snapshot): Snapshot[] => {
-    if (isTrusted && snapshot.target === target && isForgotten(snapshot.id)) return [];
+  const dropsMissing = isListTrusted && (order.step !== 'final' || hasMoved(entry.record, order));
+  const snapshots = withLastOf(entry.record, order.volumes).flatMap((snapshot): Snapshot[] => {
+    if (isListTrusted && snapshot.target === target && wasDeleted(snapshot.id)) return [];
     if (!isMissing(snapshot, order, status)) return [snapshot];
     return dropsMissing ? [] : [unchecked(snapshot)];
   });
+
   const startedMs = parseTimestamp(running.started_at) ?? nowMs;
-  if (saved && running.snapshot === undefined) {
-    const at = timestamp(Math.min(Math.max(parseTimestamp(saved.at) ?? 0, startedMs), nowMs));
-    known.unshift({
-      ...saved,
+  if (newBackup && running.snapshot === undefined) {
+    // The reported time is clamped to the duration of the attempt.
+    const at = timestamp(Math.min(Math.max(parseTimestamp(newBackup.at) ?? 0, startedMs), nowMs));
+    snapshots.unshift({
+      ...newBackup,
       target,
       at,
       ...(bytes !== undefined && { bytes }),
       ...(running.revision && { revision: running.revision }),
     });
   }
-  for (const other of listed ?? []) {
-    if (!hasRoomForFound(known) || known.some((snapshot) => snapshot.id === other.id && snapshot.target === target))
-      continue;
-    const at = timestamp(Math.min(parseTimestamp(other.at) ?? 0, startedMs));
-    known.push({ ...other, target, at, ...(!isTrusted && { found_at: timestamp(nowMs) }) });
+
+  for (const found of listed ?? []) {
+    const isRecorded = snapshots.some((snapshot) => snapshot.id === found.id && snapshot.target === target);
+    if (isRecorded || !hasRoomForFound(snapshots)) continue;
+    const at = timestamp(Math.min(parseTimestamp(found.at) ?? 0, startedMs));
+    snapshots.push({ ...found, target, at, ...(!isListTrusted && { found_at: timestamp(nowMs) }) });
   }
-  return known.sort((a, b) => (parseTimestamp(b.at) ?? 0) - (parseTimestamp(a.at) ?? 0)).slice(0, maxCounts.recorded);
+  return snapshots
+    .sort((a, b) => (parseTimestamp(b.at) ?? 0) - (parseTimestamp(a.at) ?? 0))
+    .slice(0, maxCounts.recorded);
 }
 
+/**
+ * Ends an attempt as failed. A verification that has found a fault also marks its backup as failed. If the new backup
+ * is already saved (`running.snapshot`), the attempt succeeds, and `problem` becomes a warning.
+ */
 function fail(attempt: Attempt, problem: string): void {
   const { context, entry, order, running } = attempt;
   if (running.snapshot !== undefined) return end(attempt, entry.record, { snapshot: running.snapshot }, problem);
   const check = { failed_at: timestamp(context.snapshot.nowMs) };
-  end(attempt, isRefuted(attempt) ? withCheck(entry.record, order?.record.snapshot, check) : entry.record, { problem });
+  const record = hasFoundFault(attempt) ? withCheck(entry.record, order?.record.snapshot, check) : entry.record;
+  end(attempt, record, { problem });
 }
 
 /** Checks whether a verification has found a fault of its backup. */
-function isRefuted({ order, running }: Attempt): boolean {
+function hasFoundFault({ order, running }: Attempt): boolean {
   const status = order?.record.status;
   return running.task === 'verify' && status?.state === 'failed' && !status.inconclusive;
 }
 
-/** Cancels an attempt without counting a failure: it stays due, and its requests stay open. */
+/**
+ * Cancels an attempt without counting a failure: it stays due, and its requests stay open. If the new backup is already
+ * saved (`running.snapshot`), the attempt ends as a success instead.
+ */
 function cancel(attempt: Attempt, reason: string): void {
   const { running, ...record } = attempt.entry.record;
   if (running?.snapshot !== undefined) return end(attempt, record, { snapshot: running.snapshot });
@@ -245,7 +296,12 @@ function cancel(attempt: Attempt, reason: string): void {
   write(attempt, reason, record, attempt.order ? [remove(attempt.order)] : []);
 }
 
-/** Ends an attempt: records its outcome, answers its requests, and deletes its order. */
+/**
+ * Ends an attempt in one transaction: records its outcome, adds `result` to its requests, and deletes its order. It has
+ * failed if `result` has a problem. `warning` is for the backup record, `result.warning` for the requests.
+ *
+ * Plans nothing if this plan already writes one of the requests; a later plan then ends the attempt.
+ */
 function end(
   attempt: Attempt,
   { running: _running, ...record }: Backup,
@@ -254,23 +310,22 @@ function end(
 ): void {
   const { context, order, running } = attempt;
   const { problem, snapshot } = result;
+
   // An interrupted retry does not undo a finding.
-  const wasRefuted = record.verify?.failures !== undefined && !record.verify.inconclusive;
+  const hadFoundFault = record.verify?.failures !== undefined && !record.verify.inconclusive;
+  const isInconclusive =
+    problem !== undefined && running.task === 'verify' && !hasFoundFault(attempt) && !hadFoundFault;
   const outcome = {
     ended_at: timestamp(context.snapshot.nowMs),
     ...(problem !== undefined && { problem, failures: (record[running.task]?.failures ?? 0) + 1 }),
-    ...(problem !== undefined &&
-      running.task === 'verify' &&
-      !isRefuted(attempt) &&
-      !wasRefuted && { inconclusive: true }),
+    ...(isInconclusive && { inconclusive: true }),
     ...(warning !== undefined && { warning }),
   };
-  const results = resultWrites(context, record, running.requests ?? [], result);
-  if (results)
-    write(
-      attempt,
-      problem ?? `${running.task === 'backup' ? 'saved' : 'checked'} ${snapshot ?? ''}`,
-      withReportedDamage({ ...record, [running.task]: outcome }, order?.record, context.snapshot.nowMs),
-      [...(order ? [remove(order)] : []), ...results],
-    );
+
+  const requestWrites = resultWrites(context, record, running.requests ?? [], result);
+  if (!requestWrites) return;
+
+  const reason = problem ?? `${running.task === 'backup' ? 'saved' : 'checked'} ${snapshot ?? ''}`;
+  const next = withReportedDamage({ ...record, [running.task]: outcome }, order?.record, context.snapshot.nowMs);
+  write(attempt, reason, next, [...(order ? [remove(order)] : []), ...requestWrites]);
 }

@@ -20,6 +20,7 @@ const afterIntactMs = 3_600_000;
 const maxWork = 32;
 const maxNamed = 5;
 
+/** Checks whether two values name the same repository at the same backup target. */
 export const isAt = (place: Place, other: Place): boolean =>
   place.target === other.target && place.repository === other.repository;
 
@@ -30,12 +31,15 @@ export const distinctPlaces = (places: readonly Place[]): Place[] =>
 export const listedIn = (record: Catalog): (Archive['bases'] | Backup['snapshots'])[number][] =>
   'bases' in record ? record.bases : record.snapshots;
 
-/** Returns where a backup of this record is. */
+/** Returns the target and the repository path of a backup. One without a path is in its record's repository. */
 export function placeOf(record: Catalog, { repository, target }: Partial<Place> & Pick<Place, 'target'>): Place {
   return { target, repository: repository ?? record.repository };
 }
 
-/** Checks whether a repair has found a snapshot damaged. A node's findings in its directory count only for that. */
+/**
+ * Checks whether a repair has found a snapshot damaged. The target must match too, so that what a node reports about
+ * its own directory cannot mark a backup at another target.
+ */
 export const isDamaged = ({ damaged = [] }: Catalog, { id, target }: { id: string; target: string }): boolean =>
   damaged.some((snapshot) => snapshot.id === id && snapshot.target === target);
 
@@ -59,12 +63,15 @@ export function isDue(work: Work, nowMs: number): boolean {
   return dueMsOf(work) <= nowMs && !(isDeletion(work) && work.problem !== undefined);
 }
 
-/** Checks whether backups must leave the record's own repository alone. */
+/** Checks whether maintenance is due or running on the repository that a record writes to. Backups wait for it. */
 export function awaitsMaintenance({ maintenance = [], repository }: Catalog, nowMs: number): boolean {
   return maintenance.some((task) => task.repository === repository && isDue(task, nowMs));
 }
 
-/** Returns the record with this work. The same work stays as it is, unless it is a deletion. */
+/**
+ * Returns the record with a maintenance task of this kind for a repository, due at `dueMs`. If the record already has
+ * such a task, a deletion is replaced, and any other task stays as it is.
+ */
 export function withWork<R extends Catalog>(
   record: R,
   kind: Work['work'],
@@ -74,35 +81,47 @@ export function withWork<R extends Catalog>(
   const work: Work = { work: kind, target, repository, ...(node && { node_id: node }), due_at: timestamp(dueMs) };
   const { maintenance = [] } = record;
   const others = maintenance.filter((task) => task.work !== kind || !isAt(task, work));
-  if (others.length < maintenance.length && !isDeletion(work)) return record;
+  const isAlreadyPlanned = others.length < maintenance.length;
+  if (isAlreadyPlanned && !isDeletion(work)) return record;
   return { ...record, maintenance: [...others, work].slice(-maxWork) };
 }
 
-/** Returns the record with a repair. Without a failure, damage is no news where a repair has left damaged backups. */
+/**
+ * Returns the record with a repair scheduled for a repository: now, but no sooner than an hour after a repair that
+ * found no damage. If the repository is already known to have damaged backups, a repair is scheduled only with
+ * `hasFailed`, which says that an operation has failed because of the damage.
+ */
 export function withRepair<R extends Catalog>(record: R, place: Place, nowMs: number, { hasFailed = false } = {}): R {
   if (!hasFailed && damagedAt(record, place).length > 0) return record;
   const dueMs = Math.max(nowMs, (parseTimestamp(record.intact_at ?? '') ?? 0) + afterIntactMs);
   return withWork(record, 'repair', place, dueMs);
 }
 
-/** Returns the record after a backup, which may have made damaged ones whole. */
+/**
+ * Returns the record with a recheck scheduled, if its repository at `target` has damaged backups. It is for the time
+ * after a new backup, which may have stored their missing data again.
+ */
 export function withRecheck<R extends Catalog>(record: R, target: string, nowMs: number): R {
   const place = placeOf(record, { target });
   return damagedAt(record, place).length > 0 ? withWork(record, 'recheck', place, nowMs) : record;
 }
 
-/** Returns the record with a repair if the agent has met damage during this order. */
+/**
+ * Returns the record with a repair scheduled, if the agent has reported a damaged repository during this order. The
+ * failure to read a snapshot that is known to be damaged is expected, and causes no new repair.
+ */
 export function withReportedDamage<R extends Catalog>(record: R, order: VolumeOrder | undefined, nowMs: number): R {
   const status = order && statusOfStep(order);
   if (!status?.is_damaged || !order?.repository) return record;
   const place = { target: order.repository.target, repository: order.repository.path, node_id: order.node_id };
-  const id = status.snapshot?.id ?? order.snapshot ?? '';
-  const isExpected = !order.skips_damaged && damagedAt(record, place).includes(id);
-  return withRepair(record, place, nowMs, { hasFailed: status.state === 'failed' && !isExpected });
+  const snapshotId = status.snapshot?.id ?? order.snapshot ?? '';
+  const isFailureExpected = !order.skips_damaged && damagedAt(record, place).includes(snapshotId);
+  return withRepair(record, place, nowMs, { hasFailed: status.state === 'failed' && !isFailureExpected });
 }
 
 type Snapshot = Backup['snapshots'][number];
 
+/** Returns a backup without the results of its last verification. */
 export const unchecked = ({
   failed_at: _failed,
   readable_at: _read,
@@ -110,7 +129,7 @@ export const unchecked = ({
   ...snapshot
 }: Snapshot): Snapshot => snapshot;
 
-/** Returns the record in which this is the result of the last check of a backup. */
+/** Returns the record in which `check` replaces the verification results of the backup `id`. */
 export function withCheck(
   record: Backup,
   id: string | undefined,
@@ -124,7 +143,10 @@ export function withCheck(
   };
 }
 
-/** Returns the write that records what a failed restore has shown about its backup and its repository, if anything. */
+/**
+ * Returns the write that records what a failed restore has shown, or none. If the backup was the cause, it is marked as
+ * failed; if the agent has met damage, a repair is scheduled. For a WAL archive, only the repair applies.
+ */
 export function failedRestoreWrites({ nowMs, tables }: ClusterSnapshot, order: VolumeOrder): RecordWrite[] {
   const { inconclusive, is_damaged: hasMetDamage, snapshot } = statusOfStep(order) ?? {};
   const hasRepository = ({ record }: { record: Catalog }): boolean =>
@@ -136,7 +158,8 @@ export function failedRestoreWrites({ nowMs, tables }: ClusterSnapshot, order: V
   }
 
   const entry = entriesOf(tables.backups).find(hasRepository);
-  if (!entry || !(hasMetDamage || inconclusive === false)) return [];
+  const isBackupAtFault = hasMetDamage || inconclusive === false;
+  if (!entry || !isBackupAtFault) return [];
   const checked = withCheck(entry.record, snapshot?.id ?? order.snapshot, { failed_at: timestamp(nowMs) });
   return [replace(entry, withReportedDamage(checked, order, nowMs))];
 }

@@ -40,11 +40,18 @@ export function kindOfDirectory(names: readonly string[]): DatabaseKind | undefi
 export const isInUse = (names: readonly string[]): boolean =>
   names.includes('postmaster.pid') || names.includes('ibtmp1');
 
+/**
+ * Returns the value of an option in an app's command line, written as `NAME VALUE` or `NAME=VALUE`, or undefined.
+ * `names` and `value` are the patterns of both.
+ */
 function optionOf({ args = [], command = [] }: Run, names: RegExp, value: RegExp): string | undefined {
   return new RegExp(` (?:${names.source})[ =](${value.source})`).exec(` ${[...command, ...args].join(' ')}`)?.[1];
 }
 
-/** Returns the data directory in the container, for a kind that `kindOfDirectory` does not recognise. */
+/**
+ * Returns the data directory of MongoDB or Redis in the app's container, from its command line or the default. Returns
+ * undefined for other kinds, which `kindOfDirectory` recognises by their files.
+ */
 export function dataDirectoryOf(kind: DatabaseKind, run: Run): string | undefined {
   if (kind === 'mongo') return normalizePath(optionOf(run, /--dbpath/, /\/\S+/) ?? '/data/db');
   return kind === 'redis' ? normalizePath(optionOf(run, /--dir/, /\/\S+/) ?? '/data') : undefined;
@@ -66,7 +73,10 @@ export interface LoadRights {
   isScratch?: boolean;
 }
 
-/** Returns the input of the scripts, for a server that runs already, and in the same container. */
+/**
+ * Returns the shell variables of a dump or load script. The defaults are for a server that already runs in the script's
+ * own container. `dump`: the directory of the dump.
+ */
 function inputOf(kind: DatabaseKind, run: Run, dump: string, { isScratch, trusted = [] }: LoadRights = {}) {
   const { defaultPort, portOptions } = kindScripts[kind];
   return {
@@ -96,7 +106,7 @@ type ArchiveInput = Partial<
   Record<'after' | 'at' | 'database' | 'kept' | 'order' | 'segment' | 'trusted' | 'volume', string | undefined>
 >;
 
-/** Returns one of `archiveScripts` with its input. It logs in as a dump does. */
+/** Returns one of `archiveScripts` with its shell variables set. The script logs in to PostgreSQL as a dump does. */
 export function archiveScript(script: string, run: Run, input: ArchiveInput): Work {
   const variables = {
     ...inputOf('postgres', run, dumpMount.directory),
@@ -112,7 +122,10 @@ export function archiveScript(script: string, run: Run, input: ArchiveInput): Wo
 /** A command as a user wrote it, or a script of this module. */
 export type Work = { command: string[] } | { script: string };
 
-/** Returns the app's own dump, else that of its kind of database. */
+/**
+ * Returns the command or script that dumps an app's database: the user's `backup.dump`, or else the built-in script for
+ * `kind`. Returns undefined if there is neither. A replicated PostgreSQL is dumped from its primary.
+ */
 export function dumpOf({ backup, run, service }: OrderApp, kind: DatabaseKind | undefined): Work | undefined {
   if (backup?.dump?.length) return { command: backup.dump };
   if (!kind) return undefined;
@@ -124,16 +137,20 @@ export function dumpOf({ backup, run, service }: OrderApp, kind: DatabaseKind | 
 }
 
 /**
- * Returns how long the load of a backup with this size may take; undefined if its script limits an app's code. On a
- * scratch server, the code of a trusted database can stop that script, and the slot has no backup meanwhile.
+ * Returns the timeout for loading a backup of this size, or undefined if the load script's own timeout is enough. It is
+ * not enough on a scratch server with trusted databases: their code can stop that script, and the slot gets no backup
+ * while the load hangs.
  */
 export function loadLimitMs({ isScratch, trusted }: LoadRights, bytes: number): number | undefined {
   return isScratch && trusted ? (loadLimit.baseS + bytes / loadLimit.bytesPerS) * 1000 : undefined;
 }
 
 /**
- * Returns the load, which for a known kind runs beside a new server. An own dump has none by default, because its
- * format is unknown. `failuresIn` reads the output of a default load.
+ * Returns the command or script that loads a dump, or undefined if there is none. For a known `kind` of database, the
+ * script first starts a new server.
+ *
+ * `isOwnDump`: the user's `backup.dump` has written the dump. Its format is then unknown, so only the user's
+ * `backup.load` can load it.
  */
 export function loadOf(
   { backup = {}, run }: OrderApp,
@@ -141,15 +158,16 @@ export function loadOf(
   isOwnDump: boolean,
   rights?: LoadRights,
 ): Work | undefined {
-  const own = isOwnDump ? backup.load : undefined;
-  if (!kind || (isOwnDump && !own)) return own && { command: own };
+  const userCommand = isOwnDump ? backup.load : undefined;
+  if (isOwnDump && !userCommand) return undefined;
+  if (!kind) return userCommand && { command: userCommand };
 
   const { load, server } = kindScripts[kind];
   const input = { ...inputOf(kind, run, dumpMount.directory, rights), starts_server: true };
-  if (!own) return { script: withVariables(load, input) };
+  if (!userCommand) return { script: withVariables(load, input) };
 
-  const ownLoad = `${own.map(quoted).join(' ')} <"$dump/${dumpMount.file}"`;
-  return { script: withVariables([server, ownLoad, 'end_load'].join('\n'), input) };
+  const userLoad = `${userCommand.map(quoted).join(' ')} <"$dump/${dumpMount.file}"`;
+  return { script: withVariables([server, userLoad, 'end_load'].join('\n'), input) };
 }
 
 /** Quotes a word for a shell, which then does not take it for an assignment or a keyword. */
@@ -166,7 +184,10 @@ export interface LoadFailures {
 /** The caller of a load keeps only so much of its output. */
 export const maxLoadOutput = 65_536;
 
-/** Returns the failures that a default load has printed at its end. */
+/**
+ * Parses the output of a built-in load script, which prints `missing NAME` or `untrusted NAME` for each database that
+ * it could not load. `untrusted` is empty if the output has any other line, or may be truncated.
+ */
 export function failuresIn(output: string): LoadFailures {
   const lines = output.split('\n').map((line) => /^(missing|untrusted) (.+)$/s.exec(line) ?? []);
   const missing = lines.flatMap(([, , name]) => name ?? []);
@@ -176,7 +197,10 @@ export function failuresIn(output: string): LoadFailures {
 
 type AppFields = Pick<Assignment, 'image_digest' | 'resources' | 'revision' | 'run' | 'service' | 'slot' | 'stack'>;
 
-/** Returns the app of an order, from an assignment or a similar record. `backup`: the commands as a user wrote them. */
+/**
+ * Returns the description of an app for an agent's order, from an assignment or a similar record. Of `backup`, it
+ * copies only the user's commands. The JSON round trip drops undefined fields.
+ */
 export function orderAppOf(from: AppFields & Pick<OrderApp, 'backup'>): OrderApp {
   const { backup, image_digest, resources, revision, run = {}, service, slot = 0, stack } = from;
   const { after, before, dump, load } = backup ?? {};

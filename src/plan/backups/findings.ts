@@ -30,13 +30,13 @@ export interface BackupAges {
 
 /** Returns the times of the newest backup, of the newest readable one, and of the newest verified one. */
 export function agesOf(backups: readonly Backup[]): BackupAges {
-  const all = backups.flatMap(({ snapshots }) => snapshots).sort((a, b) => (a.at < b.at ? 1 : -1));
-  const last = all[0];
-  const readable = all.find((snapshot) => snapshot.readable_at !== undefined);
-  const verified = all.find((snapshot) => snapshot.verified_at !== undefined);
+  const newestFirst = backups.flatMap(({ snapshots }) => snapshots).sort((a, b) => (a.at < b.at ? 1 : -1));
+  const newest = newestFirst[0];
+  const readable = newestFirst.find((snapshot) => snapshot.readable_at !== undefined);
+  const verified = newestFirst.find((snapshot) => snapshot.verified_at !== undefined);
   return {
-    ...(last && { backup_at: last.at, backup_content: last.content ?? 'files' }),
-    ...((last?.failed_at ?? last?.lacks) && { has_backup_failed: true }),
+    ...(newest && { backup_at: newest.at, backup_content: newest.content ?? 'files' }),
+    ...((newest?.failed_at ?? newest?.lacks) && { has_backup_failed: true }),
     ...(readable && { readable_backup_at: readable.at }),
     ...(verified && { verified_backup_at: verified.at }),
   };
@@ -57,17 +57,23 @@ export function hasNoBackup(meta: ClusterMeta | undefined, all: readonly Backup[
   return records.every((record) => record.snapshots.length === 0 && !mayLackBackups(meta, record));
 }
 
+/**
+ * Returns the reason for a failed backup or verification. A backup that stops its app is not retried before its next
+ * scheduled time, so the reason then names that time.
+ */
 function explainFailure(record: Backup, task: 'backup' | 'verify', problem: string): Explained {
   const { backup, due_at: due = '', stops, verify } = record;
   const details = { slot: `${record.service}/${record.slot}`, problem };
   if (task === 'verify')
     return explain(verify?.inconclusive ? 'data_verify_inconclusive' : 'data_verify_failed', details);
-  return explain('data_backup_failed', { ...details, ...(stops && due > (backup?.ended_at ?? '') && { due }) });
+
+  const waitsForSchedule = stops && due > (backup?.ended_at ?? '');
+  return explain('data_backup_failed', { ...details, ...(waitsForSchedule && { due }) });
 }
 
 /**
- * Returns a warning about those of the backups that a target lacks which the controller has recorded, and was not about
- * to delete.
+ * Returns a warning if a target has lost backups, or undefined. `missing`: the backups that it lacks, newest first.
+ * Those that were to be deleted (`forget`), and those that only a node has reported (`found_at`), do not count.
  */
 export function lossWarning(missing: readonly Snapshot[], forget: readonly string[]): string | undefined {
   const lost = missing.filter(({ found_at: foundAt, id }) => foundAt === undefined && !forget.includes(id));
@@ -78,31 +84,36 @@ export function lossWarning(missing: readonly Snapshot[], forget: readonly strin
 }
 
 /**
- * Returns the reasons for a slot's failed or overdue backups. A failure counts as long as the controller plans another
- * attempt.
+ * Returns the problems of a slot's backups: missing databases, damage, a second writer, failed or overdue attempts, and
+ * the warning of the last backup. An attempt's failure or warning counts only while another attempt is scheduled.
  */
 export function backupFindings(record: Backup, nowMs: number): ExplainedReason[] {
   const slot = `${record.service}/${record.slot}`;
-  const attempts = (['backup', 'verify'] as const).flatMap((task): ExplainedReason[] => {
+  const attemptFindings = (['backup', 'verify'] as const).flatMap((task): ExplainedReason[] => {
     const due = task === 'backup' ? record.due_at : record.verify_due_at;
     const { ended_at: since, problem } = record[task] ?? {};
     if (due === undefined) return [];
     if (problem !== undefined) return [{ ...explainFailure(record, task, problem), since }];
-    if (record.running?.task === task || record.prune || nowMs - (parseTimestamp(due) ?? nowMs) <= graceMs) return [];
+
+    const isOverdue = nowMs - (parseTimestamp(due) ?? nowMs) > graceMs;
+    if (!isOverdue || record.running?.task === task || record.prune) return [];
     return [{ ...explain(`data_${task}_overdue`, { slot, due, problem: record.obstacle }), since: due }];
   });
-  const found = [
+  const findings = [
     ...missingFindings(record),
     ...damageFindings(record),
     ...secondWriterFindings(record, nowMs),
-    ...attempts,
+    ...attemptFindings,
   ];
-  const { ended_at: since, warning: problem } = (record.due_at !== undefined && record.backup) || {};
-  return problem === undefined ? found : [...found, { ...explain('data_backup_warning', { slot, problem }), since }];
+
+  if (record.due_at === undefined || record.backup?.warning === undefined) return findings;
+  const { ended_at: since, warning } = record.backup;
+  return [...findings, { ...explain('data_backup_warning', { slot, problem: warning }), since }];
 }
 
 /**
- * Returns the event for a backup attempt that the action ends. `tables`: the tables that the action was planned with.
+ * Returns the event for the backup or verification that an action ends; none if it ends no attempt. `tables`: the state
+ * before the action.
  */
 export function backupEvents({ action, tables }: { action: ClusterAction; tables: ClusterTables }): EventNote[] {
   const after = action.writes.find(({ key }) => parseKey(tables.clusterId, key)?.kind === 'backup')?.record as
@@ -115,10 +126,10 @@ export function backupEvents({ action, tables }: { action: ClusterAction; tables
   const problem = after[task]?.problem;
   const order = tables.orders.get(before.node_id)?.get(before.running?.order_id ?? '')?.record;
   const snapshot = before.running?.snapshot ?? order?.snapshot ?? order?.status?.snapshot?.id ?? '';
-  const checked = order?.status?.opened ? 'data_verified' : 'data_readable';
+  const verifyReason = order?.status?.opened ? 'data_verified' : 'data_readable';
   const explained =
     problem === undefined
-      ? explain(task === 'backup' ? 'data_backed_up' : checked, { slot, snapshot })
+      ? explain(task === 'backup' ? 'data_backed_up' : verifyReason, { slot, snapshot })
       : explainFailure(after, task, problem);
   return [{ kind: 'service', id: after.service, ...explained }];
 }

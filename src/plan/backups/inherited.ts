@@ -4,11 +4,17 @@ import type { Backup, ClusterMeta } from '#model/core/generated.ts';
 import { type Catalog, distinctPlaces, isAt, listedIn, type Place, placeOf, withWork } from './damage.ts';
 import { isInherited, previousPathsOf, repositoryPathOf } from './repository.ts';
 
-/** Checks whether a backup is in the repository that its record writes to, at this target. */
+/**
+ * Checks whether a backup is at this target, in the repository that its record writes to. Only a backup that is
+ * inherited from before a restore of the cluster names a `repository`.
+ */
 export const isOwnAt = (place: Partial<Place>, target: string | undefined): boolean =>
   place.target === target && place.repository === undefined;
 
-/** Returns the record of a slot in a restored cluster, with a repository of that cluster. */
+/**
+ * Returns a slot's backup record after a restore of the cluster. New backups go to a repository of the restored
+ * cluster, each existing backup notes its old repository, and a pending deletion of old backups is dropped.
+ */
 export function withOwnRepository(meta: ClusterMeta, { prune: _prune, ...record }: Backup): Backup {
   return {
     ...record,
@@ -19,8 +25,8 @@ export function withOwnRepository(meta: ClusterMeta, { prune: _prune, ...record 
 }
 
 /**
- * Returns the record after a backup to this target. The first one of a restored cluster completes its list: each
- * earlier cluster may have saved backups that no record has.
+ * Returns the record after a backup to `target`. After the first backup of a restored cluster (`previous_repository` is
+ * still set), it schedules a listing of each earlier repository, which may have backups that the record lacks.
  */
 export function withInheritedListed(
   meta: ClusterMeta | undefined,
@@ -43,7 +49,7 @@ export function inheritedPlacesOf(meta: ClusterMeta | undefined, record: Catalog
   return distinctPlaces(places);
 }
 
-/** Returns the record without anything that it has of a repository. */
+/** Returns the record without the backups, the damage reports and the maintenance tasks of one repository. */
 export function withoutPlace<R extends Catalog>(record: R, place: Place): R {
   const isElsewhere = (candidate: Partial<Place> & Pick<Place, 'target'>): boolean =>
     !isAt(placeOf(record, candidate), place);

@@ -22,7 +22,7 @@ type Success = Maintained & { snapshots?: SavedSnapshot[] };
 type Result = Success | { problem: string };
 
 /** One piece of work that is due. */
-interface Turn {
+interface DueWork {
   context: PlanContext;
   entry: Entry<Catalog>;
   work: Work;
@@ -36,10 +36,13 @@ const maxListed = 200;
 
 const byKey = (a: { key: string }, b: { key: string }): number => (a.key < b.key ? -1 : 1);
 
-/** Plans the maintenance of repositories that is due, and deletes obsolete work and ended orders. */
+/**
+ * Plans the maintenance of backup repositories (repairs, rechecks, listings and deletions): at most one due task for
+ * each record and each node. Also removes obsolete tasks, and the orders of tasks that no longer run.
+ */
 export function planMaintenance(context: PlanContext): void {
   const { nowMs, tables } = context.snapshot;
-  const turns: Turn[] = [];
+  const candidates: DueWork[] = [];
   const entries = [...entriesOf(tables.backups), ...entriesOf(tables.archives)];
   for (const entry of entries.filter(({ record }) => record.maintenance?.length).sort(byKey)) {
     const { maintenance = [] } = entry.record;
@@ -52,22 +55,26 @@ export function planMaintenance(context: PlanContext): void {
     for (const retryAt of maintenance.map(dueMsOf))
       if (retryAt > nowMs) context.blocked.push({ key: entry.key, ...explain('schedule'), retryAt });
     const work = maintenance.find((task) => isDue(task, nowMs) && !isInUse(context, entry.record, task));
-    if (work) turns.push({ context, entry, work, id: idOf(entry, work) });
+    if (work) candidates.push({ context, entry, work, id: idOf(entry, work) });
   }
 
-  // The work of one node runs in turn, so that its reports delay no other node. The oldest first: none is interrupted.
-  const oldestFirst = turns.sort((a, b) => dueMsOf(a.work) - dueMsOf(b.work));
-  const lanes = Map.groupBy(oldestFirst, ({ entry, work }) => nodesOf(tables, entry.record, work)[0]);
-  const running = [...lanes.values()].flatMap((lane) => lane.slice(0, 1));
-  for (const turn of running) planWork(turn);
+  // Each node has its own queue, so that its reports delay no other node. The oldest task runs, so a new one interrupts
+  // none.
+  const oldestFirst = candidates.sort((a, b) => dueMsOf(a.work) - dueMsOf(b.work));
+  const queuesByNode = Map.groupBy(oldestFirst, ({ entry, work }) => nodesOf(tables, entry.record, work)[0]);
+  const running = [...queuesByNode.values()].flatMap((queue) => queue.slice(0, 1));
+  for (const dueWork of running) planWork(dueWork);
 
-  const ended = entriesOf(tables.orders).filter(
+  const staleOrders = entriesOf(tables.orders).filter(
     ({ record }) => record.owner === owner && !running.some(({ id }) => id === record.order_id),
   );
-  for (const entry of ended.sort(byKey))
+  for (const entry of staleOrders.sort(byKey))
     planAction(context, 'backup_advance', entry.key, 'its maintenance has ended', [remove(entry)]);
 }
 
+/**
+ * Returns the id of a maintenance task, which is the same in each plan. A retry has a new due time, and so a new id.
+ */
 function idOf({ key }: Entry<Catalog>, { due_at: due, repository, target, work }: Work): string {
   return `maintain-${sha256Hex(`${key} ${work} ${target} ${repository} ${due}`).slice(0, 12)}`;
 }
@@ -76,20 +83,26 @@ function write(context: PlanContext, entry: Entry<Catalog>, reason: string, reco
   planAction(context, 'backup_advance', entry.key, reason, [replace(entry, record)]);
 }
 
-/** Checks whether work will never be done. It must leave the record, because backups and restores wait for it. */
+/**
+ * Checks whether a maintenance task will never run: the cluster is a read-only drill, the task is from before a restore
+ * of the cluster, or its target is deleted. It must then leave the record, because backups and restores wait for it.
+ */
 function isObsolete({ backupTargets, meta }: ClusterTables, work: Work): boolean {
   if (whyReadOnly(meta?.record)) return true;
   if (dueMsOf(work) < (parseTimestamp(meta?.record.restore?.restored_at ?? '') ?? 0)) return true;
-  // A user waits for the result of a deletion.
+  // A deletion stays and fails, because a user waits for its result.
   return !backupTargets.has(work.target) && !isDeletion(work);
 }
 
-/** Checks whether work must wait, or be interrupted. Nodes take no locks, and even a repair replaces packs. */
+/**
+ * Checks whether a maintenance task must wait or be interrupted, because a prune or another order uses its repository.
+ * A deletion also waits for a move of the slot. Nodes take no restic locks, and even a repair replaces pack files.
+ */
 function isInUse(context: PlanContext, record: Catalog, work: Work): boolean {
   if (isDeletion(work) && isMoving(context, record)) return true;
 
-  const isPruned = ('snapshots' in record ? record.prune : record.pruning_since) !== undefined;
-  if (isPruned && work.repository === record.repository) return true;
+  const isBeingPruned = ('snapshots' in record ? record.prune : record.pruning_since) !== undefined;
+  if (isBeingPruned && work.repository === record.repository) return true;
 
   return entriesOf(context.snapshot.tables.orders).some(({ record: order }) => {
     // A lost node keeps the last step of a restore, which reads no backup.
@@ -100,39 +113,53 @@ function isInUse(context: PlanContext, record: Catalog, work: Work): boolean {
 
 /** Returns the nodes whose directory may have the repository, the most likely one first. */
 function nodesOf({ volumes }: ClusterTables, record: Catalog, work: Work): string[] {
-  const home = volumes.get(record.service)?.get(record.slot)?.record.node_id;
-  return [work.node_id, home, 'node_id' in record ? record.node_id : undefined].filter((node) => node !== undefined);
+  const dataNode = volumes.get(record.service)?.get(record.slot)?.record.node_id;
+  return [work.node_id, dataNode, 'node_id' in record ? record.node_id : undefined].filter(
+    (node) => node !== undefined,
+  );
 }
 
-/** Records the result of a maintenance task once there is one. A task that is two days late has failed. */
-function planWork(turn: Turn): void {
-  const { context, entry, work } = turn;
+/**
+ * Starts or continues a maintenance task, and records its result once there is one. A task without a result two days
+ * after its due time has failed.
+ */
+function planWork(dueWork: DueWork): void {
+  const { context, entry, work } = dueWork;
   const { nowMs, tables } = context.snapshot;
   const target = tables.backupTargets.get(work.target)?.record;
-  const isLate = nowMs - dueMsOf(work) > 2 * dayMs;
-  const found = target ? resultOf(turn, target) : { problem: `there is no target ${work.target}` };
-  const result = found ?? (isLate ? { problem: 'timed out after 2 days' } : undefined);
+  const hasTimedOut = nowMs - dueMsOf(work) > 2 * dayMs;
+  const reported = target ? requestWork(dueWork, target) : { problem: `there is no target ${work.target}` };
+  const result = reported ?? (hasTimedOut ? { problem: 'timed out after 2 days' } : undefined);
   if (!result) return;
 
   const others = entry.record.maintenance?.filter((task) => task !== work) ?? [];
   if ('problem' in result) {
     const problem = result.problem.slice(0, 1000);
-    return write(context, entry, problem, { ...entry.record, maintenance: [...others, failed(work, problem, nowMs)] });
+    return write(context, entry, problem, {
+      ...entry.record,
+      maintenance: [...others, withFailure(work, problem, nowMs)],
+    });
   }
   const record = recordAfter({ ...entry.record, maintenance: others }, work, result, nowMs);
   write(context, entry, `its maintenance has ended: ${work.work}`, record);
 }
 
-/** Returns work after a failure. The pause doubles up to a day, because each repair downloads the whole repository. */
-function failed(work: Work, problem: string, nowMs: number): Work {
+/**
+ * Returns a maintenance task with one more failure, and the time of its retry. The pause doubles up to a day, because
+ * each repair downloads the whole repository. A deletion is not retried.
+ */
+function withFailure(work: Work, problem: string, nowMs: number): Work {
   const failures = (work.failures ?? 0) + 1;
   if (isDeletion(work)) return { ...work, problem, failures };
   return { ...work, problem, failures, due_at: timestamp(nowMs + pauseAfterMs(failures, dayMs)) };
 }
 
-/** Asks the controller or the node for the work, and returns its result once it has ended. */
-function resultOf(turn: Turn, target: BackupTarget): Result | undefined {
-  const { context, entry, id, work } = turn;
+/**
+ * Requests a maintenance task, and returns its result, or undefined while it runs. A node does listings, and all work
+ * in a directory target. The controller does the rest, outside the planner, and leaves its result in `memory`.
+ */
+function requestWork(dueWork: DueWork, target: BackupTarget): Result | undefined {
+  const { context, entry, id, work } = dueWork;
   const { memory, tables } = context.snapshot;
   const restoredAt = tables.meta?.record.restore?.restored_at;
   const maintenance: Maintenance = {
@@ -141,16 +168,16 @@ function resultOf(turn: Turn, target: BackupTarget): Result | undefined {
     ...(restoredAt !== undefined && { restored_at: restoredAt }),
   };
   const repository = repositoryOf(work, target);
-  // What a list finds is unconfirmed in any case.
-  if (!isRemote(target) || work.work === 'list') return resultOfNode(turn, { repository, maintenance });
+  // A node may list a remote target too, because the backups that a listing finds count as unconfirmed in any case.
+  if (!isRemote(target) || work.work === 'list') return requestFromNode(dueWork, { repository, maintenance });
 
   context.maintenance.set(id, { ...maintenance, repository });
   return memory.maintained?.get(id);
 }
 
 /** Has a live node do maintenance work: writes its order, and returns its result. Undefined while that is pending. */
-function resultOfNode(
-  { context, entry, id, work }: Turn,
+function requestFromNode(
+  { context, entry, id, work }: DueWork,
   fields: Pick<VolumeOrder, 'maintenance' | 'repository'>,
 ): Result | undefined {
   const { tables } = context.snapshot;
@@ -181,7 +208,9 @@ function resultOfNode(
 }
 
 /**
- * Returns the record of a backup or an archive after successful maintenance, with its damaged and deleted snapshots.
+ * Returns a backup or archive record after a successful maintenance task. A listing adds the backups that it has found,
+ * and `delete_inherited` removes those of its repository. Any other task replaces the list of that repository's damaged
+ * snapshots, and removes the deleted ones; only a snapshot that was known to be damaged counts as deleted.
  */
 function recordAfter(record: Catalog, work: Work, result: Success, nowMs: number): Catalog {
   if (work.work === 'delete_inherited') return withoutPlace(record, work);
@@ -189,11 +218,14 @@ function recordAfter(record: Catalog, work: Work, result: Success, nowMs: number
     return 'snapshots' in record ? withFound(record, work, result.snapshots ?? [], nowMs) : record;
 
   const { repository, target } = work;
-  const known = damagedAt(record, work);
-  const elsewhere = record.damaged?.filter((snapshot) => !isAt(snapshot, work)) ?? [];
-  const damaged = [...result.damaged.map((id) => ({ id, target, repository })), ...elsewhere].slice(0, maxDamaged);
+  const previouslyDamaged = damagedAt(record, work);
+  const damagedElsewhere = record.damaged?.filter((snapshot) => !isAt(snapshot, work)) ?? [];
+  const damaged = [...result.damaged.map((id) => ({ id, target, repository })), ...damagedElsewhere].slice(
+    0,
+    maxDamaged,
+  );
   const next = { ...record, damaged, ...(result.isIntact && { intact_at: timestamp(nowMs) }) };
-  const deleted = result.deleted?.filter((id) => known.includes(id)) ?? [];
+  const deleted = result.deleted?.filter((id) => previouslyDamaged.includes(id)) ?? [];
   if ('bases' in next) return archiveWithout(next, deleted);
 
   const snapshots = next.snapshots.flatMap((snapshot) => {
@@ -201,7 +233,8 @@ function recordAfter(record: Catalog, work: Work, result: Success, nowMs: number
     if (deleted.includes(snapshot.id)) return [];
     if (result.damaged.includes(snapshot.id))
       return { ...unchecked(snapshot), failed_at: snapshot.failed_at ?? timestamp(nowMs) };
-    return known.includes(snapshot.id) ? unchecked(snapshot) : snapshot;
+    // A backup that is no longer damaged loses its `failed_at`.
+    return previouslyDamaged.includes(snapshot.id) ? unchecked(snapshot) : snapshot;
   });
   return { ...next, snapshots };
 }

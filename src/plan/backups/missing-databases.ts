@@ -11,7 +11,10 @@ import type { ExplainedReason } from '#plan/core/explained-reason.ts';
 export const maxMissing = 100;
 const maxNamed = 5;
 
-/** Checks whether the data of this time is from before the slot's last loss, and so may have a missing database. */
+/**
+ * Checks whether a backup is from before the last restore that left the slot without some databases, and so may still
+ * have one of them. Returns false if no database is missing.
+ */
 export function precedesLoss({ missing }: Backup, { at }: Pick<SavedSnapshot, 'at'>): boolean {
   return missing !== undefined && (parseTimestamp(at) ?? 0) <= (parseTimestamp(missing.since) ?? 0);
 }
@@ -21,19 +24,25 @@ function precedesEachLoss({ first_at: firstAt, since }: NonNullable<Backup['miss
   return (parseTimestamp(at) ?? 0) <= (parseTimestamp(firstAt ?? since) ?? 0);
 }
 
-/** Returns the record after the slot's data is replaced by the result of a restore. */
+/**
+ * Returns a slot's backup record after a restore, with an updated list of missing databases. Those that the agent could
+ * not load are added. Earlier entries are cleared only if the restored backup is from before all of those losses.
+ */
 export function afterRestore(record: Backup, status: OrderStatus | undefined, nowMs: number): Backup {
-  const { missing, ...complete } = record;
-  const { missing_databases: lost = [], snapshot } = status ?? {};
-  const remaining = missing && !(snapshot && precedesEachLoss(missing, snapshot.at)) ? missing.databases : [];
-  if (lost.length === 0) return remaining.length > 0 ? record : complete;
+  const { missing, ...withoutMissing } = record;
+  const { missing_databases: newlyMissing = [], snapshot } = status ?? {};
+  const stillMissing = missing && !(snapshot && precedesEachLoss(missing, snapshot.at)) ? missing.databases : [];
+  if (newlyMissing.length === 0) return stillMissing.length > 0 ? record : withoutMissing;
 
-  const databases = [...new Set([...remaining, ...lost])].slice(0, maxMissing);
-  const earlier = missing && { first_at: missing.first_at ?? missing.since };
-  return { ...complete, missing: { databases, since: timestamp(nowMs), ...earlier } };
+  const databases = [...new Set([...stillMissing, ...newlyMissing])].slice(0, maxMissing);
+  const firstLoss = missing && { first_at: missing.first_at ?? missing.since };
+  return { ...withoutMissing, missing: { databases, since: timestamp(nowMs), ...firstLoss } };
 }
 
-/** Returns the record after one database is restored to a time. */
+/**
+ * Returns a slot's backup record after one database is restored to the time `at`. The database no longer counts as
+ * missing if that time is before each restore that has lost databases.
+ */
 export function afterRestoreOf(record: Backup, database: string, at: string): Backup {
   const { missing, ...complete } = record;
   if (!missing || !precedesEachLoss(missing, at)) return record;

@@ -6,8 +6,9 @@ import type { VolumeOrder } from '#model/core/generated.ts';
 export const addsBackups = (task: VolumeOrder['task']): boolean => task === 'backup' || task === 'archive';
 
 /**
- * Decides how a node's request to a repository is handled. `ignore`: it succeeds without an effect, because a node's
- * lock could block all later backups, and the planner already orders them.
+ * Decides how to handle a node's HTTP request to a restic repository, by the task of the node's order. Each task may
+ * read, and only a backup or an archive may add files. A write of a lock gets `ignore`: it succeeds without an effect,
+ * because a node's lock could block all later backups, and the planner already serializes them.
  */
 export function repositoryAccessOf(
   task: VolumeOrder['task'],

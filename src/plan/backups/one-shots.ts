@@ -21,7 +21,10 @@ export interface OneShotPlace {
   secretsDirectory: string;
 }
 
-/** Returns the spec of the app's container, without a network. */
+/**
+ * Returns the spec of a container like the app's own, as the basis for a dump, a load or a hook. It has no network, and
+ * only those of the app's capabilities that Docker grants by default.
+ */
 export function appSpecOf(app: OrderApp, { clusterId, nodeId, orderId, secretsDirectory }: OneShotPlace): UnitSpec {
   const { image_digest: digest, resources = {}, revision = '', service, slot } = app;
   const run = resolveRun(app.run);
@@ -75,6 +78,10 @@ export interface DatabaseFiles {
   below: string;
 }
 
+/**
+ * Returns the container spec with these volumes, and with `work` as its command. A user's command runs as it is. A
+ * script runs under `sh`, and gets the app's own command as its arguments.
+ */
 function withWork(spec: UnitSpec, work: Work, { command }: Described, volumes: UnitSpec['volumes']): UnitSpec {
   const { imageVolumes: _named, volumePaths: _paths, ...rest } = spec;
   if ('command' in work) return { ...rest, volumes, command: work.command, args: [] };
@@ -88,7 +95,10 @@ export function withDump(spec: UnitSpec, source: string, readOnly: boolean): Uni
   return { ...spec, volumes: [...spec.volumes, { source, target: dumpMount.directory, readOnly }] };
 }
 
-/** Returns the spec of a container that runs a dump or a hook. `unit`: the running app, whose network it joins. */
+/**
+ * Returns the spec of a container that runs a dump or a hook on the app's volumes. It joins the network of `unit`, the
+ * app's running container; without one, it has no network.
+ */
 export function specBesideApp(
   spec: UnitSpec,
   work: Work,
@@ -96,21 +106,24 @@ export function specBesideApp(
   described: Described,
   unit: Unit | undefined,
 ): UnitSpec {
-  const alone = withWork(spec, work, described, described.volumes);
-  if (!unit) return alone;
+  const isolated = withWork(spec, work, described, described.volumes);
+  if (!unit) return isolated;
+
   const join = { service: app.service, network: true };
   return {
-    ...alone,
+    ...isolated,
     joined: unit.id,
     ...joinedResolvConfOf({ ...app.run, join }, unit),
     ...(unit.hasHostNetwork && { cgroup: cgroupNameOf(tableOf(spec.labels.cluster, spec.labels.node), app.service) }),
-    container: { ...alone.container, join },
+    container: { ...isolated.container, join },
   };
 }
 
 /**
- * Returns the spec of a container that loads a dump. `scratch`: maps the source of a volume to the volume that replaces
- * it.
+ * Returns the spec of a container that loads a dump. `scratch` maps the source of a volume to the volume that replaces
+ * it. Of the app's other volumes, only the read-only ones are mounted.
+ *
+ * For a script, an empty tmpfs hides the image's directory of init scripts: the dump already has what they create.
  */
 export function specForLoad(
   spec: UnitSpec,
@@ -120,21 +133,23 @@ export function specForLoad(
 ): UnitSpec {
   const volumes = described.volumes.flatMap((volume) => {
     const { content: _content, isExternal: _external, ...plain } = volume;
-    const source = scratch.get(volume.source);
-    return source === undefined ? (volume.readOnly ? [volume] : []) : [{ ...plain, source }];
+    const scratchSource = scratch.get(volume.source);
+    if (scratchSource !== undefined) return [{ ...plain, source: scratchSource }];
+    return volume.readOnly ? [volume] : [];
   });
   const load = withWork(spec, work, described, volumes);
   if ('command' in work) return load;
-  const isKept = (path: string): boolean => !isWithin(normalizePath(path), initDirectory);
+
+  const isOutsideInit = (path: string): boolean => !isWithin(normalizePath(path), initDirectory);
   const { container: { files = [], tmpfs = [] } = {}, secrets } = load;
   return {
     ...load,
-    volumes: volumes.filter(({ target }) => isKept(target)),
-    ...(secrets && { secrets: { ...secrets, mounts: secrets.mounts.filter(({ target }) => isKept(target)) } }),
+    volumes: volumes.filter(({ target }) => isOutsideInit(target)),
+    ...(secrets && { secrets: { ...secrets, mounts: secrets.mounts.filter(({ target }) => isOutsideInit(target)) } }),
     container: {
       ...load.container,
-      files: files.filter(({ path }) => isKept(path)),
-      tmpfs: [...tmpfs.filter(({ path }) => isKept(path)), { path: initDirectory }],
+      files: files.filter(({ path }) => isOutsideInit(path)),
+      tmpfs: [...tmpfs.filter(({ path }) => isOutsideInit(path)), { path: initDirectory }],
     },
   };
 }
@@ -145,7 +160,10 @@ export function snapshotPathOf(source: string): string {
   return `/volumes/${name.length > 200 ? sha256Hex(source) : name}`;
 }
 
-/** Returns the data directory of a kind whose files do not tell it; undefined if no volume has it. */
+/**
+ * Locates the data directory of a database that is not recognised by its files (MongoDB, Redis): the innermost volume
+ * that contains it, and its path there. Returns undefined for other kinds, or if no volume contains it.
+ */
 export function configuredFilesOf(
   kind: DatabaseKind,
   app: OrderApp,
@@ -153,11 +171,11 @@ export function configuredFilesOf(
 ): DatabaseFiles | undefined {
   const directory = dataDirectoryOf(kind, app.run);
   if (directory === undefined) return undefined;
-  const [holder] = volumes
+  const [innermost] = volumes
     .map(({ source, target }) => ({ source, target: normalizePath(target) }))
     .filter(({ target }) => isWithin(directory, target))
     .sort((a, b) => b.target.length - a.target.length);
-  return holder && { kind, source: holder.source, below: directory.slice(holder.target.length) };
+  return innermost && { kind, source: innermost.source, below: directory.slice(innermost.target.length) };
 }
 
 /** Returns the patterns of restic for the files that a load creates again. */

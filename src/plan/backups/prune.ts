@@ -17,35 +17,41 @@ import { isMoving } from './slot-data.ts';
 
 export const maxPruneMs = 6 * 3_600_000;
 
-/** Asks for the pending prunes of repositories, one for each node at a time, and records their results. */
+/**
+ * Hands the pending prunes (deletions of old backups at a remote target) to the controller, one for each node at a
+ * time, and records the results that it leaves in `memory`. A prune that cannot run now is dropped; the next backup
+ * plans a new one.
+ */
 export function planPrunes(context: PlanContext, entries: readonly Entry<Backup>[]): void {
   const { memory, nowMs, tables } = context.snapshot;
-  const busy = new Set<string>();
+  const busyNodes = new Set<string>();
   // The oldest first, so that a new one interrupts none.
   for (const entry of entries.filter(({ record }) => record.prune).sort((a, b) => a.modRevision - b.modRevision)) {
     const { prune, ...record } = entry.record;
     if (!prune || record.running || isInherited(tables.meta?.record, record.repository)) continue;
+
     const id = `${entry.key} ${entry.modRevision}`;
-    const end = (reason: string, next: Backup): void =>
+    const endPrune = (reason: string, next: Backup): void =>
       planAction(context, 'backup_advance', entry.key, reason, [replace(entry, next)]);
     const target = tables.backupTargets.get(prune.target)?.record;
-    const isLate = nowMs - (parseTimestamp(prune.since) ?? 0) > maxPruneMs;
+    const hasTimedOut = nowMs - (parseTimestamp(prune.since) ?? 0) > maxPruneMs;
     const result: PruneResult | undefined =
-      memory.pruned?.get(id) ?? (isLate ? { problem: 'timed out after 6 hours' } : undefined);
-    if (prune.since < (tables.meta?.record.restore?.restored_at ?? ''))
-      end('the repository has changed since this record', record);
+      memory.pruned?.get(id) ?? (hasTimedOut ? { problem: 'timed out after 6 hours' } : undefined);
+    const precedesClusterRestore = prune.since < (tables.meta?.record.restore?.restored_at ?? '');
+
+    if (precedesClusterRestore) endPrune('the repository has changed since this record', record);
     else if (result) {
       const next = recordAfter(record, prune, result);
-      end(
+      endPrune(
         'the deletion of old backups has ended',
         result.isDamaged ? withRepair(next, placeOf(record, prune), nowMs) : next,
       );
     }
-    // A restore takes no lock, and may read an old backup.
+    // A restore, which is a move, takes no lock, and may read an old backup.
     else if (!target || !isRemote(target) || isMoving(context, record) || whyReadOnly(tables.meta?.record))
-      end('old backups stay until the next one', record);
-    else if (!busy.has(record.node_id)) {
-      busy.add(record.node_id);
+      endPrune('old backups stay until the next one', record);
+    else if (!busyNodes.has(record.node_id)) {
+      busyNodes.add(record.node_id);
       const recorded = record.snapshots.flatMap((snapshot) => (snapshot.found_at === undefined ? snapshot.id : []));
       context.prunes.set(id, { ...prune, ...sightingIn(record), recorded, repository: repositoryOf(record, target) });
     }
@@ -53,34 +59,36 @@ export function planPrunes(context: PlanContext, entries: readonly Entry<Backup>
 }
 
 /**
- * Returns the backup record after a prune: without the snapshots that are gone, and with a warning or a failure if
- * needed.
+ * Returns the backup record after a prune, without the backups that the target no longer has. A failed prune, or the
+ * loss of a backup that was to stay, adds a warning. If the target lacks the new backup itself, that backup has failed.
  */
 function recordAfter(
   record: Backup,
-  { forget, saved, since, target }: NonNullable<Backup['prune']>,
+  { forget, saved: newBackupId, since, target }: NonNullable<Backup['prune']>,
   result: PruneResult,
 ): Backup {
-  const warned = (text: string | undefined): Backup => {
-    const known = record.backup?.warning;
-    const warning = text && !known?.includes(text) && joinWarnings(text, known);
+  const withWarning = (text: string | undefined): Backup => {
+    const previous = record.backup?.warning;
+    const warning = text && !previous?.includes(text) && joinWarnings(text, previous);
     return warning ? { ...record, backup: { ended_at: since, ...record.backup, warning } } : record;
   };
-  if ('problem' in result) return warned(`old backups were not deleted: ${result.problem}`);
+  if ('problem' in result) return withWarning(`old backups were not deleted: ${result.problem}`);
+
   const missing = record.snapshots.filter(
     (snapshot) => isOwnAt(snapshot, target) && !result.staying.includes(snapshot.id),
   );
   const snapshots = record.snapshots.filter((snapshot) => !missing.includes(snapshot));
   // The node may have concealed the loss.
-  if (result.staying.includes(saved)) return { ...warned(lossWarning(missing, forget)), snapshots };
-  // The backup is due again.
+  if (result.staying.includes(newBackupId)) return { ...withWarning(lossWarning(missing, forget)), snapshots };
+
+  // Without `saved_at`, the backup is due again.
   const { saved_at: _saved, ...rest } = record;
   return {
     ...rest,
     snapshots,
     backup: {
       ended_at: since,
-      problem: `the target ${target} lacks ${saved}, which the node has reported`,
+      problem: `the target ${target} lacks ${newBackupId}, which the node has reported`,
       failures: 1,
     },
   };

@@ -21,7 +21,10 @@ export function previousPathsOf(meta: ClusterMeta | undefined, slot: Slot): stri
   return (meta?.restore?.previous_folders ?? []).map((folder) => pathIn(folder, slot));
 }
 
-/** Returns the name that keeps a cluster apart from others in a target, even from its restored copies. */
+/**
+ * Returns the cluster's top-level folder in a backup target. It differs from that of every other cluster, even of a
+ * restored copy of this one.
+ */
 export function folderOf({ cluster_id: cluster, restore, uid = '' }: ClusterMeta): string {
   return restore?.folder ?? `${cluster}-${uid.slice(0, 8)}`;
 }
@@ -29,7 +32,10 @@ export function folderOf({ cluster_id: cluster, restore, uid = '' }: ClusterMeta
 /** Returns the folder of the cluster that has created a repository. */
 export const folderIn = (path: string): string => path.split('/')[0] ?? path;
 
-/** Returns the folder of the cluster from which this one was first restored; for that cluster, its own. */
+/**
+ * Returns the folder of the original cluster, given that of a restored one, which is `ORIGINAL_NONCE`. The folder of a
+ * cluster that was never restored is returned as it is.
+ */
 export function originOf(folder: string): string {
   return folder.split('_')[0] ?? folder;
 }

@@ -18,11 +18,12 @@ export interface RequestResult {
   warning?: string | undefined;
 }
 
-const kept = { requests: 10, withoutServiceMs: 3_600_000 };
+/** How many ended requests of a service stay, and how long once the service is deleted. */
+const retention = { requests: 10, withoutServiceMs: 3_600_000 };
 
 /**
- * Returns the request with this id, or plans it if there is none. With `ended_at`, it has succeeded unless a result has
- * a problem.
+ * Returns the backup request with this id. If there is none, it plans its creation and returns undefined. A request
+ * with `ended_at` has succeeded unless one of its results has a problem.
  */
 export function requestBackup(
   context: PlanContext,
@@ -41,22 +42,30 @@ export function requestBackup(
   return found;
 }
 
-const isOlder = (a: BackupRequest, b: BackupRequest): number =>
+const byCreation = (a: BackupRequest, b: BackupRequest): number =>
   `${a.created_at} ${a.request_id}` < `${b.created_at} ${b.request_id}` ? -1 : 1;
 
-function lacksResult({ ended_at: endedAt, results = [], slot: only, task }: BackupRequest, slot: string): boolean {
+/**
+ * Checks whether a request is open, applies to this slot, and has no result for it yet. A request without a slot
+ * applies to all slots. The slot name of a WAL archive (`0-wal`) takes part only in verifications.
+ */
+function lacksResult(
+  { ended_at: endedAt, results = [], slot: requestedSlot, task }: BackupRequest,
+  slot: string,
+): boolean {
   if (slot.endsWith(archiveSuffix) && task !== 'verify') return false;
-  return endedAt === undefined && (only ?? slot) === slot && !results.some((result) => result.slot === slot);
+  return endedAt === undefined && (requestedSlot ?? slot) === slot && !results.some((result) => result.slot === slot);
 }
 
 /** Returns the requests that still lack this slot's result, oldest first. */
 export function openRequests({ backupRequests }: ClusterTables, { service, slot }: Slot): BackupRequest[] {
   const all = [...(backupRequests.get(service)?.values() ?? [])].map(({ record }) => record);
-  return all.filter((request) => lacksResult(request, slot)).sort(isOlder);
+  return all.filter((request) => lacksResult(request, slot)).sort(byCreation);
 }
 
 /**
- * Returns the writes that add a slot's result to requests; undefined if another slot writes one of them in this plan.
+ * Returns the writes that add a slot's result to the requests `ids`, except those that no longer need it. Returns
+ * undefined if this plan already writes one of them: the caller must then wait for a later plan.
  */
 export function resultWrites(
   context: PlanContext,
@@ -80,7 +89,10 @@ export function resultWrites(
   return writes.some(({ key }) => written.has(key)) ? undefined : writes;
 }
 
-/** Ends the requests that have all results, and deletes old ones. `slots`: all that have data. */
+/**
+ * Ends the backup requests that have a result for each of their slots, and deletes old ones. A request that applies to
+ * no slot ends with a problem. `slots`: all slots of the cluster that have data to back up or verify.
+ */
 export function endRequests(context: PlanContext, slots: readonly Slot[]): void {
   const { nowMs, tables } = context.snapshot;
   if (tables.backupRequests.size === 0) return;
@@ -88,18 +100,23 @@ export function endRequests(context: PlanContext, slots: readonly Slot[]): void 
   const slotsByService = Map.groupBy(slots, ({ service }) => service);
   for (const service of [...tables.backupRequests.keys()].sort()) {
     if (context.invalid.services.has(service)) continue;
-    const entries = [...(tables.backupRequests.get(service)?.values() ?? [])].sort((a, b) =>
-      isOlder(b.record, a.record),
+    const newestFirst = [...(tables.backupRequests.get(service)?.values() ?? [])].sort((a, b) =>
+      byCreation(b.record, a.record),
     );
-    let ended = 0;
-    for (const entry of entries) {
+    let endedCount = 0;
+    for (const entry of newestFirst) {
       const { key, record } = entry;
       if (record.ended_at !== undefined) {
+        endedCount += 1;
         const isStale =
-          !tables.services.has(service) && nowMs - (parseTimestamp(record.ended_at) ?? 0) > kept.withoutServiceMs;
-        if (++ended > kept.requests || isStale)
+          !tables.services.has(service) && nowMs - (parseTimestamp(record.ended_at) ?? 0) > retention.withoutServiceMs;
+        if (endedCount > retention.requests || isStale)
           planAction(context, 'backup_request', key, 'it is old', [remove(entry)]);
-      } else if (!slotsByService.get(service)?.some(({ slot }) => lacksResult(record, slot)) && !written.has(key)) {
+        continue;
+      }
+
+      const awaitsResult = slotsByService.get(service)?.some(({ slot }) => lacksResult(record, slot));
+      if (!awaitsResult && !written.has(key)) {
         const problem = `it has no data in a volume that is backed up. To add a bind mount: ${commandLine('includeInBackups', { name: 'PATH' })}`;
         const results = record.results ?? [{ problem }];
         planAction(context, 'backup_request', key, 'it has ended', [

@@ -25,83 +25,94 @@ const periodOf: Record<keyof Keep, (atMs: number, index: number) => number | str
 export const minRetentionDaysOf = ({ min_retention_days: days = 7 }: BackupTarget): number => days;
 
 /**
- * Returns the backups to delete after a new one. `snapshots`: of one target, newest first. `needed`: the time a restore
- * must reach.
+ * Returns the backups that the retention deletes once a new one is made. `snapshots`: those of one target, newest
+ * first. `neededAt`: a time that must stay restorable.
+ *
+ * A backup with `found_at` was only listed by a node; the others were recorded by a controller when they were made.
  */
 export function surplusSnapshots(
   snapshots: readonly Snapshot[],
   retention: Retention,
   nowMs: number,
-  needed?: string,
+  neededAt?: string,
 ): Snapshot[] {
   const recorded = snapshots.filter((snapshot) => snapshot.found_at === undefined);
-  const surplus = surplusByTime(recorded, retention, nowMs, needed);
+  const surplus = surplusByTime(recorded, retention, nowMs, neededAt);
   // The time of a found backup may be forged. So it displaces no recorded one, and stays until it is certainly older
   // than all of them.
-  const oldest = recorded.findLast((snapshot) => !surplus.includes(snapshot))?.at ?? '';
-  const found = surplusByTime(snapshots, retention, nowMs, needed).filter(
-    (snapshot) => snapshot.found_at !== undefined && snapshot.found_at < oldest,
+  const oldestKeptAt = recorded.findLast((snapshot) => !surplus.includes(snapshot))?.at ?? '';
+  const foundSurplus = surplusByTime(snapshots, retention, nowMs, neededAt).filter(
+    (snapshot) => snapshot.found_at !== undefined && snapshot.found_at < oldestKeptAt,
   );
-  return [...surplus, ...found];
+  return [...surplus, ...foundSurplus];
 }
 
 /**
- * Returns the snapshots that no rule of the retention keeps. The rules count as if a new backup were made now, at index
- * 0.
+ * Returns the snapshots (newest first) that no retention rule keeps. The rules keep the newest readable and the newest
+ * verified one, the first of each of the last `minDays` days, the newest one up to `neededAt`, and the newest of each
+ * period that `keep` counts. They count as if a new backup were made now.
  */
 function surplusByTime(
   snapshots: readonly Snapshot[],
   { keep, minDays }: Retention,
   nowMs: number,
-  needed?: string,
+  neededAt?: string,
 ): Snapshot[] {
+  // Indexes refer to `times`: 0 is the new backup, and 1 is `snapshots[0]`. A search without a match gives 0.
   const times = [nowMs, ...snapshots.map(({ at }) => parseTimestamp(at) ?? 0)];
-  const kept = new Set(
+  const keptIndexes = new Set(
     (['readable_at', 'verified_at'] as const).map(
       (check) => 1 + snapshots.findIndex((snapshot) => snapshot[check] !== undefined),
     ),
   );
+
   // The first one of each day, because an intruder can add later ones.
   const days = Map.groupBy(times.keys(), (index) => periodOf.daily(times[index] ?? 0, index));
-  for (const day of [...days.values()].slice(0, minDays)) kept.add(day.at(-1) ?? 0);
-  if (needed !== undefined)
-    kept.add(1 + snapshots.findIndex(({ at }) => (parseTimestamp(at) ?? 0) <= (parseTimestamp(needed) ?? 0)));
+  for (const day of [...days.values()].slice(0, minDays)) keptIndexes.add(day.at(-1) ?? 0);
+
+  if (neededAt !== undefined)
+    keptIndexes.add(1 + snapshots.findIndex(({ at }) => (parseTimestamp(at) ?? 0) <= (parseTimestamp(neededAt) ?? 0)));
+
   for (const [name, period] of Object.entries(periodOf)) {
     const periods = Map.groupBy(times.keys(), (index) => period(times[index] ?? 0, index));
-    for (const [newest = 0] of [...periods.values()].slice(0, keep[name as keyof Keep] ?? 0)) kept.add(newest);
+    for (const [newest = 0] of [...periods.values()].slice(0, keep[name as keyof Keep] ?? 0)) keptIndexes.add(newest);
   }
-  return snapshots.filter((_, index) => !kept.has(index + 1));
+  return snapshots.filter((_, index) => !keptIndexes.has(index + 1));
 }
 
-/** Checks whether a record takes a snapshot that an agent has found. Those must not push recorded backups out of it. */
+/**
+ * Checks whether a record has room for a snapshot that an agent has found in the repository. The limit is below that of
+ * the schema, so that found snapshots push no recorded backup out.
+ */
 export const hasRoomForFound = (recorded: readonly Snapshot[]): boolean => recorded.length < 200;
 
 /**
- * Returns those of the ids that are not the last backup with some database. Only the new backup shows which databases
- * are missing. `snapshots`: newest first, with the new one.
+ * Returns the ids to delete (`forget`), without the backups that are the last ones to contain some database.
+ * `snapshots`: newest first, with the new backup, as only that shows which databases are missing now. `lacks` is set on
+ * an incomplete backup.
  */
 export function sparingLastDumps(
   forget: readonly string[],
   snapshots: readonly Pick<Snapshot, 'id' | 'lacks'>[],
 ): string[] {
-  const complete = snapshots.findIndex(({ lacks }) => lacks === undefined);
-  const recent = complete === -1 ? snapshots : snapshots.slice(0, complete + 1);
+  const completeIndex = snapshots.findIndex(({ lacks }) => lacks === undefined);
+  const sinceComplete = completeIndex === -1 ? snapshots : snapshots.slice(0, completeIndex + 1);
   // The last backup with a database is the newest of those that lack the same others.
-  const kept = [...Map.groupBy(recent, ({ lacks }) => lacks).values()].map(([newest]) => newest?.id);
-  return forget.filter((id) => !kept.includes(id));
+  const keptIds = [...Map.groupBy(sinceComplete, ({ lacks }) => lacks).values()].map(([newest]) => newest?.id);
+  return forget.filter((id) => !keptIds.includes(id));
 }
 
 /**
- * Returns the backups of a slot, each with the volumes of which it is the last backup once a new one has saved
- * `volumes`.
+ * Returns a slot's backups with `last_of` updated for a new backup of `volumes`. `last_of` lists the volumes of a
+ * backup that no later backup contains.
  */
 export function withLastOf(
-  { saved_sources: saved = [], snapshots }: Backup,
+  { saved_sources: newestSources = [], snapshots }: Backup,
   volumes: readonly { source: string }[],
 ): Snapshot[] {
-  const newest = snapshots.findIndex((snapshot) => snapshot.found_at === undefined);
-  return snapshots.map(({ last_of: own = [], ...snapshot }, index) => {
-    const sources = (index === newest ? saved : own).filter(
+  const newestIndex = snapshots.findIndex((snapshot) => snapshot.found_at === undefined);
+  return snapshots.map(({ last_of: lastOf = [], ...snapshot }, index) => {
+    const sources = (index === newestIndex ? newestSources : lastOf).filter(
       (source) => !volumes.some((volume) => volume.source === source),
     );
     return { ...snapshot, ...(sources.length > 0 && { last_of: sources }) };

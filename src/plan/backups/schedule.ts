@@ -49,35 +49,39 @@ const byKey = (a: { key: string }, b: { key: string }): number => (a.key < b.key
 export function planBackups(context: PlanContext): void {
   const { tables } = context.snapshot;
   // An invalid target may be the default one.
-  const isKnown =
+  const canSchedule =
     tables.meta?.record.uid !== undefined && ![...tables.invalid.values()].some(({ kind }) => kind === 'backup-target');
   const subjects = slotsToBackUp(context);
-  const busy = new Set<string>();
+
+  const busyLanes = new Set<string>();
+  const isNoLongerBackedUp = ({ key, record }: Entry<Backup>): boolean =>
+    !subjects.has(key) &&
+    !context.invalid.services.has(record.service) &&
+    !tables.invalid.has(context.key('volume', record.service, record.slot));
   for (const entry of entriesOf(tables.backups).sort(byKey)) {
     const { record } = entry;
     if (record.running) {
-      busy.add(laneOf(record));
+      busyLanes.add(laneOf(record));
       advanceAttempt(context, entry, record.running);
     } else if (tables.meta && isInherited(tables.meta.record, record.repository))
       planRecord(context, entry.key, entry, withOwnRepository(tables.meta.record, record));
-    else if (
-      !record.prune &&
-      !subjects.has(entry.key) &&
-      !context.invalid.services.has(record.service) &&
-      !tables.invalid.has(context.key('volume', record.service, record.slot))
-    )
-      planRecord(context, entry.key, entry, withoutPlans(record));
+    else if (!record.prune && isNoLongerBackedUp(entry)) planRecord(context, entry.key, entry, withoutSchedule(record));
   }
+
   for (const [key, subject] of subjects)
-    if (isKnown && !tables.invalid.has(key) && !hasInvalidStack(context, subject.service))
-      planSlot(context, key, subject, busy);
+    if (canSchedule && !tables.invalid.has(key) && !hasInvalidStack(context, subject.service))
+      planSlot(context, key, subject, busyLanes);
+
   const archives = entriesOf(tables.archives).flatMap(({ record }) => verifiedSlotOf(record) ?? []);
   endRequests(context, [...[...subjects.values()].map(({ volume }) => volume), ...archives]);
   planPrunes(context, entriesOf(tables.backups).sort(byKey));
   deleteStrayOrders(context);
 }
 
-/** Returns the slots with data whose service has a schedule, backups or requests, by the key of their backups. */
+/**
+ * Returns the slots that have data to back up, by the store key of their backup record. Jobs are left out. If the
+ * cluster has no backup target, so is each service without backup settings, backups or requests.
+ */
 function slotsToBackUp(context: PlanContext): Map<string, Subject> {
   const { tables } = context.snapshot;
   const subjects = new Map<string, Subject>();
@@ -100,14 +104,15 @@ function slotsToBackUp(context: PlanContext): Map<string, Subject> {
 }
 
 /**
- * Returns the lane of a backup: its node and stack. Scheduled attempts of a lane run in turn, so a hung dump delays no
- * other stack.
+ * Returns the lane of a backup: its node and stack. A lane runs one scheduled attempt at a time. Each stack has its
+ * own, so that a hung dump delays no other stack.
  */
 function laneOf({ node_id: node, stack = '' }: Backup): string {
   return `${node} ${stack}`;
 }
 
-function withoutPlans({
+/** Returns a backup record without the fields that each plan computes from the schedule. */
+function withoutSchedule({
   due_at: _due,
   obstacle: _obstacle,
   stops: _stops,
@@ -117,6 +122,7 @@ function withoutPlans({
   return record;
 }
 
+/** Plans the write of a slot's backup record, unless it equals the stored one (`entry`). */
 function planRecord(context: PlanContext, key: string, entry: Entry<Backup> | undefined, record: Backup): void {
   if (entry && sameJson(entry.record, record)) return;
   const reason =
@@ -124,35 +130,48 @@ function planRecord(context: PlanContext, key: string, entry: Entry<Backup> | un
   planAction(context, 'backup_schedule', key, reason, [{ key, record, expect: entry?.modRevision ?? 0 }]);
 }
 
-/** Plans the backups of one slot: starts the work that is due or requested, or else records what prevents it. */
-function planSlot(context: PlanContext, key: string, subject: Subject, busy: Set<string>): void {
+/**
+ * Plans the backups of one slot: starts the oldest request, or else the backup or verification that is due. If none
+ * starts, it records the due times and the obstacle. A request that cannot start fails, except that it waits ten
+ * minutes for a temporary obstacle.
+ *
+ * `busyLanes`: the pairs of node and stack that have a running attempt. Only scheduled work waits for those.
+ */
+function planSlot(context: PlanContext, key: string, subject: Subject, busyLanes: Set<string>): void {
   const { nowMs, tables } = context.snapshot;
   const entry = tables.backups.get(subject.service.name)?.get(subject.volume.slot);
   const requests = openRequests(tables, subject.volume);
-  if (entry?.record.running || entry?.record.prune || (!entry && !subject.settings.schedule && requests.length === 0))
-    return;
+  if (entry?.record.running || entry?.record.prune) return;
+  if (!entry && !subject.settings.schedule && requests.length === 0) return;
   if (entry && isInherited(tables.meta?.record, entry.record.repository)) return;
+
   const record = plannedRecord(context, subject, entry?.record);
-  const times = (['backup', 'verify'] as const).flatMap((task) => {
+  const nextAttempts = (['backup', 'verify'] as const).flatMap((task) => {
     const atMs = nextAttemptMs(record, task);
     return atMs === undefined ? [] : [{ task, atMs }];
   });
-  for (const { atMs } of times) if (atMs > nowMs) context.blocked.push({ key, ...explain('schedule'), retryAt: atMs });
-  const due = times.filter(({ atMs }) => atMs <= nowMs).sort((a, b) => a.atMs - b.atMs);
-  const [request] = requests;
+  for (const { atMs } of nextAttempts)
+    if (atMs > nowMs) context.blocked.push({ key, ...explain('schedule'), retryAt: atMs });
+  const due = nextAttempts.filter(({ atMs }) => atMs <= nowMs).sort((a, b) => a.atMs - b.atMs);
+
+  const [oldestRequest] = requests;
+  const candidates = oldestRequest ? [oldestRequest] : due.map((dueTask) => ({ ...dueTask, snapshot: undefined }));
   let obstacle: string | undefined;
-  for (const { snapshot, task } of request ? [request] : due.map((dueTask) => ({ ...dueTask, snapshot: undefined }))) {
+  for (const { snapshot, task } of candidates) {
     const start = startOf(context, subject, record, { task, snapshot });
     const served = requests.filter((request) => request.task === task && request.snapshot === snapshot).slice(0, 32);
-    const ids = served.map(({ request_id: id }) => id);
+    const requestIds = served.map(({ request_id: id }) => id);
     if (!('problem' in start)) {
-      if (!request && busy.has(laneOf(record))) break;
-      busy.add(laneOf(record));
-      return planStart(context, { key, expect: entry?.modRevision ?? 0, record }, subject, start, ids);
+      if (!oldestRequest && busyLanes.has(laneOf(record))) break;
+      busyLanes.add(laneOf(record));
+      return planStart(context, { key, expect: entry?.modRevision ?? 0, record }, subject, start, requestIds);
     }
+
     obstacle ??= start.problem.slice(0, 1000);
-    if (request && !(start.isPassing && nowMs - (parseTimestamp(request.created_at) ?? 0) < requestPatienceMs)) {
-      const writes = resultWrites(context, record, ids, { problem: obstacle });
+    if (!oldestRequest) continue;
+    const mayWait = start.isPassing && nowMs - (parseTimestamp(oldestRequest.created_at) ?? 0) < requestPatienceMs;
+    if (!mayWait) {
+      const writes = resultWrites(context, record, requestIds, { problem: obstacle });
       if (writes) planAction(context, 'backup_request', writes[0]?.key ?? key, obstacle, writes);
       return;
     }
@@ -193,17 +212,21 @@ function recordOfSlot(
   });
 
   // Another stack may have had a service of this name. Its backups are not those of this service.
-  const base = before && before.stack === service.stack ? withoutPlans(before) : initial;
+  const base = before && before.stack === service.stack ? withoutSchedule(before) : initial;
   const record: Backup = { ...base, ...ids, node_id: volume.node_id, sources: sourcesOf(tables, { service, volume }) };
   if (settings.stops) record.stops = true;
 
-  // Backups in a directory of the previous node do not move with the data.
+  // Backups in a directory of the previous node do not move with the data. With an empty `saved_sources`, the next
+  // backup is due at once.
   const hasLeftBackups = before?.node_id !== volume.node_id && settings.target?.storage.type === 'directory';
   if (hasLeftBackups && record.saved_sources) record.saved_sources = [];
   return record;
 }
 
-/** Returns when the next backup of a slot is due, or undefined if it has no schedule. */
+/**
+ * Returns when the next backup of a slot is due, or undefined if it has no schedule. That is the first scheduled time
+ * after the last backup, or earlier for a new target, a new volume or a damaged backup. `before`: the stored record.
+ */
 function backupDueAt(
   context: PlanContext,
   { service, settings, volume }: Subject,
@@ -222,8 +245,11 @@ function backupDueAt(
 
   // A new target or a new volume gets its first backup now.
   const hasNewTarget = newest && target && record.snapshots.every((snapshot) => snapshot.target !== target.name);
-  if (!hasStartedEmpty && (hasNewTarget || hasUnsavedVolume(context, { service, volume }, record)))
-    return [scheduledAt, before?.due_at ?? scheduledAt, timestamp(context.snapshot.nowMs)].sort()[0];
+  if (!hasStartedEmpty && (hasNewTarget || hasUnsavedVolume(context, { service, volume }, record))) {
+    // The stored time wins if it is the earliest, so that the record does not change with each plan.
+    const [earliest] = [scheduledAt, before?.due_at ?? scheduledAt, timestamp(context.snapshot.nowMs)].sort();
+    return earliest;
+  }
 
   // A damaged backup is replaced early, unless a backup stops the app.
   if (newest && !settings.stops && isDamaged(record, newest)) {
@@ -271,8 +297,9 @@ function hasUnsavedVolume(
 const nextRuns = new WeakMap<Backup, Map<string, string>>();
 
 /**
- * Returns the first scheduled time after the last success. An invalid schedule, which only a handwritten record has,
- * counts as daily.
+ * Returns the first scheduled time after `last`, the time of the last success; undefined without that or without a
+ * record. `record` is only the key of the cache. An invalid schedule, which only a handwritten record has, counts as
+ * daily.
  */
 function nextRun(
   { snapshot }: PlanContext,
@@ -282,10 +309,11 @@ function nextRun(
 ): string | undefined {
   const lastMs = parseTimestamp(last ?? '');
   if (!record || lastMs === undefined) return undefined;
-  const known = nextRuns.get(record) ?? new Map<string, string>();
+
+  const cache = nextRuns.get(record) ?? new Map<string, string>();
   const key = `${schedule.cron} ${schedule.time_zone} ${last}`;
-  const next = known.get(key) ?? timestamp(snapshot.schedules.nextRun(schedule, lastMs) ?? lastMs + 86_400_000);
-  nextRuns.set(record, known.set(key, next));
+  const next = cache.get(key) ?? timestamp(snapshot.schedules.nextRun(schedule, lastMs) ?? lastMs + 86_400_000);
+  nextRuns.set(record, cache.set(key, next));
   return next;
 }
 
@@ -295,17 +323,23 @@ export const pauseAfterMs = (failures: number, maxMs = 3_600_000): number =>
 
 const maxIncompleteRetries = 4;
 
-/** Returns when the next attempt is due; undefined without a schedule. */
+/**
+ * Returns when the next backup or verification starts, in milliseconds since 1970; undefined if none is scheduled.
+ * After a failure, it waits for a growing pause. A failed backup is usually retried after that pause, even before it is
+ * due.
+ */
 export function nextAttemptMs(record: Backup, task: Task): number | undefined {
   const dueMs = parseTimestamp((task === 'backup' ? record.due_at : record.verify_due_at) ?? '');
   const { ended_at: endedAt = '', failures } = record[task] ?? {};
   if (dueMs === undefined || failures === undefined) return dueMs;
+
   const retryMs = (parseTimestamp(endedAt) ?? 0) + pauseAfterMs(failures);
-  // A backup that a user has requested is retried too, or its problem would stay until the next scheduled one.
-  // But only the schedule and a user choose when an app stops.
-  // Nor may a database that stays broken cause a backup of all others each hour.
+  // The early retry is for a backup that a user has requested: its problem would stay until the next scheduled one.
+  // There is none if a backup stops the app, as only the schedule and a user choose when that happens. Nor may a
+  // database that stays broken cause a backup of all others each hour.
   const staysIncomplete = record.snapshots[0]?.lacks !== undefined && failures > maxIncompleteRetries;
-  return task === 'backup' && !record.stops && !staysIncomplete ? retryMs : Math.max(dueMs, retryMs);
+  const retriesEarly = task === 'backup' && !record.stops && !staysIncomplete;
+  return retriesEarly ? retryMs : Math.max(dueMs, retryMs);
 }
 
 interface Start extends Approach {
@@ -314,7 +348,10 @@ interface Start extends Approach {
   snapshot: Snapshot | undefined;
 }
 
-/** Returns how a backup or a verification starts now, with its target, or what prevents that. */
+/**
+ * Returns what a backup or a verification needs to start now, or the obstacle; `isPassing` marks a temporary one. A
+ * verification that names no snapshot checks the newest backup.
+ */
 function startOf(
   context: PlanContext,
   subject: Subject,
@@ -326,9 +363,11 @@ function startOf(
   if (refusal) return { problem: refusal };
   if (awaitsMaintenance(record, context.snapshot.nowMs))
     return { problem: 'its repository is being checked or repaired', isPassing: true };
+
   const snapshot =
     asked.task === 'verify' ? record.snapshots.find(({ id }) => id === (asked.snapshot ?? id)) : undefined;
   if (asked.task === 'verify' && !snapshot) return { problem: `it has no backup ${asked.snapshot ?? 'yet'}` };
+
   const target = snapshot ? context.snapshot.tables.backupTargets.get(snapshot.target)?.record : settings.target;
   if (!target) {
     const name = snapshot?.target ?? settings.targetName;
@@ -336,6 +375,7 @@ function startOf(
       problem: `there is no backup target${name === undefined ? '' : ` ${name}`}; add it with ${commandName('addBackupTarget').text}`,
     };
   }
+
   const approach = approachOf(context, subject, asked.task);
   if ('problem' in approach) return approach;
   if (sourcesOf(context.snapshot.tables, subject, approach.app).length === 0)
@@ -344,7 +384,11 @@ function startOf(
   return problem === undefined ? { ...approach, target, snapshot } : { problem };
 }
 
-/** Plans the transaction that starts a backup or a verification: its order, and the record that notes it as running. */
+/**
+ * Plans the transaction that starts a backup, or the verification of `snapshot` if that is set: the agent's order, and
+ * the record that notes it as running. The order of a backup lists in `forget` the old backups to delete afterwards.
+ * `requests`: the ids of the requests that get its result.
+ */
 function planStart(
   context: PlanContext,
   { expect, key, record }: { key: string; expect: number; record: Backup },
@@ -356,18 +400,26 @@ function planStart(
   const { node_id: node, service, slot } = record;
   const task = snapshot ? 'verify' : 'backup';
   const id = `${task}-${sha256Hex(`${nonce} ${key} ${expect}`).slice(0, 12)}`;
-  const own = record.snapshots.filter((snapshot) => isOwnAt(snapshot, target.name));
+
+  const backupsAtTarget = record.snapshots.filter((backup) => isOwnAt(backup, target.name));
   const volumes = sourcesOf(tables, subject, app).map((source) => ({ source, service }));
-  const marked = withLastOf(record, volumes);
-  const isOnlyCopy = (candidate: Snapshot): boolean =>
-    marked.some(
-      (snapshot) =>
-        snapshot.id === candidate.id && snapshot.last_of?.some((source) => subject.volume.sources.includes(source)),
+  const backupsWithLastOf = withLastOf(record, volumes);
+  const isLastBackupOfVolume = ({ id: backupId }: Snapshot): boolean =>
+    backupsWithLastOf.some(
+      (backup) => backup.id === backupId && backup.last_of?.some((source) => subject.volume.sources.includes(source)),
     );
-  const stays = (candidate: Snapshot): boolean =>
-    isOnlyCopy(candidate) ||
-    precedesLoss(record, candidate) ||
-    isSpared(record, parseTimestamp(candidate.at) ?? 0, nowMs);
+  // Despite the retention, a backup stays if it may be the only one with a volume or a missing database, or if another
+  // cluster that writes to the repository may need it.
+  const mustStay = (backup: Snapshot): boolean =>
+    isLastBackupOfVolume(backup) ||
+    precedesLoss(record, backup) ||
+    isSpared(record, parseTimestamp(backup.at) ?? 0, nowMs);
+  const idsToDelete = (): string[] => {
+    const retention = { keep: subject.settings.keep, minDays: minRetentionDaysOf(target) };
+    const surplus = surplusSnapshots(backupsAtTarget, retention, nowMs, backupBeforeUpdate(tables, service));
+    return surplus.flatMap((backup) => (mustStay(backup) ? [] : backup.id));
+  };
+
   const order: VolumeOrder = {
     node_id: node,
     order_id: id,
@@ -376,18 +428,7 @@ function planStart(
     volumes: task === 'backup' ? expectedOn(tables, node, volumes) : volumes,
     repository: repositoryOf(snapshot ? placeOf(record, snapshot) : record, target),
     app,
-    ...(snapshot
-      ? { snapshot: snapshot.id }
-      : {
-          content,
-          forget: surplusSnapshots(
-            own,
-            { keep: subject.settings.keep, minDays: minRetentionDaysOf(target) },
-            nowMs,
-            backupBeforeUpdate(tables, service),
-          ).flatMap((snapshot) => (stays(snapshot) ? [] : snapshot.id)),
-          ...(stops && { step: 'prepare' }),
-        }),
+    ...(snapshot ? { snapshot: snapshot.id } : { content, forget: idsToDelete(), ...(stops && { step: 'prepare' }) }),
   };
   const running = {
     task,
@@ -397,12 +438,13 @@ function planStart(
     requests,
     ...(revision !== undefined && { revision }),
   } as const;
+
   const what = snapshot ? `verify ${snapshot.id}` : `back up to ${target.name}`;
   const writes = [
     { key, expect, record: { ...record, running } },
     { key: context.key('volume-order', node, id), record: order, expect: 0 },
   ];
-  // The order gives the node the password of the repository.
+  // The order gives the node the password of the repository, so the data must still be on that node.
   const guard = {
     key: context.key('volume', service, slot),
     modRevision: tables.volumes.get(service)?.get(slot)?.modRevision ?? 0,
@@ -412,7 +454,10 @@ function planStart(
   ]);
 }
 
-/** Deletes the orders of backup records that an operator has deleted. */
+/**
+ * Deletes the backup orders that no record lists as running, as after an operator has deleted the record. The order of
+ * an invalid record stays.
+ */
 function deleteStrayOrders(context: PlanContext): void {
   const { backups, invalid, orders } = context.snapshot.tables;
   for (const entry of entriesOf(orders).sort(byKey)) {

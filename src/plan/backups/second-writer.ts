@@ -20,15 +20,22 @@ type Sighting = Pick<Catalog, 'second_writer_at'>;
 
 const msOf = (time = ''): number => parseTimestamp(time) ?? 0;
 
+/** Returns an object with only the record's `second_writer_at`, or an empty one if that is absent. */
 export const sightingIn = ({ second_writer_at: at }: Sighting): Sighting =>
   at === undefined ? {} : { second_writer_at: at };
 
-/** Checks whether a second writer may need a snapshot of this time. Both clusters list those from before the copy. */
+/**
+ * Checks whether retention must keep a snapshot made at `atMs`, because a copy of this cluster writes to the same
+ * repository and may need it. That holds for snapshots up to the last sighting of that writer, for 90 days after it.
+ */
 export function isSpared({ second_writer_at: seenAt }: Sighting, atMs: number, nowMs: number): boolean {
   return seenAt !== undefined && atMs <= msOf(seenAt) && nowMs < msOf(seenAt) + secondWriterDays * dayMs;
 }
 
-/** Checks whether another cluster has saved one of the listed backups since the last one of this record. */
+/**
+ * Checks whether another cluster writes to a slot's repository: the agent has listed a recent snapshot that is neither
+ * recorded nor the new backup `savedId`. Returns false before the first backup, and after an interrupted attempt.
+ */
 export function hasForeignBackup(record: Backup, status: OrderStatus, savedId: string): boolean {
   // An attempt may have left a snapshot that it has not reported.
   const wasInterrupted = record.was_cancelled || record.backup?.failures !== undefined || status.was_repeated;
@@ -48,11 +55,12 @@ interface Linked {
 }
 
 /**
- * Returns the snapshots whose time is more than 90 days ahead, except the recorded ones. Each would pass for a second
- * writer once its time has come, long after the node that forged it has lost its access.
+ * Returns the ids of the unrecorded snapshots whose time is more than 90 days in the future. Each would pass for a
+ * second writer once its time has come, long after the node that forged it has lost its access.
  *
- * If this cluster is an old copy whose clock is behind, the original's newest backups look the same. Only the time of
- * the last backup of the cluster at this target shows that, so without one the result is empty.
+ * If this cluster is an old copy whose clock is behind, the original's newest backups look the same. So the 90 days
+ * count from the later of `since` (this cluster's time) and `clusterBackupMs` (the last backup of the cluster at this
+ * target). Without such a backup, the result is empty.
  */
 export function postdatedSnapshots(
   all: readonly Linked[],
@@ -73,8 +81,8 @@ function withAncestors(ids: readonly string[], all: readonly Linked[]): Set<stri
 }
 
 /**
- * Returns the snapshots of an archive to delete, and whether another cluster writes there. `keep`: the recorded ones,
- * as of the time `since`.
+ * Returns the ids of the snapshots to delete from a WAL archive, and whether another cluster writes there; in that case
+ * nothing is deleted. `all`: the snapshots in the repository. `keep`: the recorded ones, as of the time `since`.
  *
  * Each upload of WAL has the last recorded one as its parent. So an upload that is not recorded, as that of a failed
  * order or an idle standby, stays a dead end. Only another cluster continues from an unknown snapshot.
@@ -84,13 +92,14 @@ export function surplusOfArchive(
   work: Sighting & { keep: readonly string[]; since: string },
 ): { surplus: string[]; hasSecondWriter: boolean } {
   const sinceMs = msOf(work.since);
-  const kept = new Set(work.keep);
-  const own = withAncestors(work.keep, all);
-  const unknown = new Set(all.flatMap(({ id }) => (own.has(id) ? [] : id)));
+  const recorded = new Set(work.keep);
+  const ourLineage = withAncestors(work.keep, all);
+  const unknown = new Set(all.flatMap(({ id }) => (ourLineage.has(id) ? [] : id)));
+
   // Retention takes no WAL of the last day out of the record.
-  const unseenMs = Math.max(sinceMs - dayMs, msOf(work.second_writer_at));
+  const recentFromMs = Math.max(sinceMs - dayMs, msOf(work.second_writer_at));
   // A snapshot with a time far ahead would stop all retention until then.
-  const recent = all.filter(({ atMs }) => atMs > unseenMs && atMs < sinceMs + dayMs);
+  const recent = all.filter(({ atMs }) => atMs > recentFromMs && atMs < sinceMs + dayMs);
   if (recent.some(({ id, parent = '' }) => unknown.has(id) && unknown.has(parent)))
     return { surplus: [], hasSecondWriter: true };
 
@@ -100,7 +109,9 @@ export function surplusOfArchive(
     return parent === undefined ? maxUpload.baseMs : maxUpload.walMs;
   };
   const isSurplus = (snapshot: Linked): boolean =>
-    !kept.has(snapshot.id) && snapshot.atMs < sinceMs - graceMs(snapshot) && !isSpared(work, snapshot.atMs, sinceMs);
+    !recorded.has(snapshot.id) &&
+    snapshot.atMs < sinceMs - graceMs(snapshot) &&
+    !isSpared(work, snapshot.atMs, sinceMs);
   return { surplus: all.filter(isSurplus).map(({ id }) => id), hasSecondWriter: false };
 }
 

@@ -52,7 +52,7 @@ export function backupSettingsOf(
   tables: SettingsTables,
 ): EffectiveBackup {
   const clusterSettings = tables.meta?.record.backup;
-  const own = ownSettingsOf(service, tables);
+  const serviceSettings = ownSettingsOf(service, tables);
   const {
     enabled = true,
     dump = [],
@@ -60,24 +60,26 @@ export function backupSettingsOf(
     point_in_time: archives = true,
     schedule = '@daily',
     stop = false,
-    target,
+    target: targetName,
     time_zone = 'UTC',
     verify,
   } = {
     ...clusterSettings,
     // A service that asks for backups gets them, unless it says otherwise itself.
-    ...(own && { enabled: true, ...own }),
+    ...(serviceSettings && { enabled: true, ...serviceSettings }),
   };
+
   const targets = [...tables.backupTargets.values()].map(({ record }) => record);
-  // A directory is lost with its machine.
+  // The default target is the oldest remote one. Directories come last, because they are lost with their machine.
   const rankOf = (target: BackupTarget): string => `${isRemote(target) ? 0 : 1} ${target.created_at} ${target.name}`;
   targets.sort((a, b) => (rankOf(a) < rankOf(b) ? -1 : 1));
+
   return {
     isEnabled: enabled,
-    schedule: enabled && (target ?? targets[0]) ? { cron: schedule, time_zone } : undefined,
+    schedule: enabled && (targetName ?? targets[0]) ? { cron: schedule, time_zone } : undefined,
     verify: verify === undefined ? undefined : { cron: verify, time_zone },
-    targetName: target,
-    target: targets.find(({ name }) => name === (target ?? name)),
+    targetName,
+    target: targets.find(({ name }) => name === (targetName ?? name)),
     keep: keep ?? { last: 3, daily: 7, weekly: 4, monthly: 6 },
     stops: stop && dump.length === 0,
     archives,
@@ -95,9 +97,11 @@ export function settingsTablesOf(all: readonly ParsedEntry[]): SettingsTables {
 }
 
 /**
- * Returns whether the backups of a service contain one of its volumes. A bind mount may hold terabytes, so it is
- * `undecided` until a list names it. A directory of the stack counts as a volume. No backup can contain the bind mount
- * of a single file, or a network file system.
+ * Returns whether the backups of a service contain one of its volumes, by the `include` and `exclude` lists of the
+ * service and the cluster; `include` wins. Without an entry, a volume or a directory of the stack is included, and
+ * another bind mount is `undecided`, as it may hold terabytes.
+ *
+ * No backup can contain the bind mount of a single file, or a network file system. They are `undecided` until excluded.
  */
 export function coverageOf(
   source: string,
@@ -109,11 +113,14 @@ export function coverageOf(
   const backup = ownSettingsOf(service, tables);
   const name = source.replace(slotSuffix, '');
   const { origin } = dataVolumes(run).find((volume) => volume.source === name) ?? {};
-  const isFullName = (entry: string): boolean => entry === source || entry === name;
-  const isOwnName = (entry: string): boolean =>
-    isFullName(entry) || `${stack}_${entry}` === name || `${stack}:${entry}` === origin;
+
+  // The service's lists may also use the short name that the volume has in its stack.
+  const matchesFullName = (listed: string): boolean => listed === source || listed === name;
+  const matchesAnyName = (listed: string): boolean =>
+    matchesFullName(listed) || `${stack}_${listed}` === name || `${stack}:${listed}` === origin;
   const isIn = (list: 'include' | 'exclude') =>
-    backup?.[list]?.some(isOwnName) || meta?.record.backup?.[list]?.some(isFullName);
+    backup?.[list]?.some(matchesAnyName) || meta?.record.backup?.[list]?.some(matchesFullName);
+
   if (isSingleFile(source, run) || networkDataOf(run).includes(name)) return isIn('exclude') ? 'excluded' : 'undecided';
   if (isIn('include')) return 'included';
   if (isIn('exclude')) return 'excluded';

@@ -74,16 +74,20 @@ export function sourcesOf(
   );
 }
 
+/**
+ * Returns the assignment of a slot's instance on the node that has its data, or undefined. Of several, it returns the
+ * one with the lowest instance id. Job tasks and unmanaged assignments do not count.
+ */
 export function assignmentOf(
   { snapshot }: PlanContext,
   { node_id: node, service, slot }: Omit<Volume, 'created_at'>,
 ): Assignment | undefined {
   const all = [...(snapshot.tables.assignments.get(service)?.values() ?? [])].map(({ record }) => record);
-  const own = all.filter(
+  const matching = all.filter(
     (assignment) =>
       assignment.managed && !assignment.job && assignment.node_id === node && assignment.slot === Number(slot),
   );
-  return own.sort((a, b) => (a.instance_id < b.instance_id ? -1 : 1))[0];
+  return matching.sort((a, b) => (a.instance_id < b.instance_id ? -1 : 1))[0];
 }
 
 /**
@@ -99,8 +103,9 @@ export function isMoving({ snapshot }: PlanContext, { service, slot }: Pick<Volu
 }
 
 /**
- * Returns why a dump may not be loaded: a deployer must not use a confined revision to read what a revision with a
- * grant wrote.
+ * Returns why a backup may not be loaded with this revision of the app, or undefined if it may. If the service has a
+ * grant for host access, a revision without host access loads only its own backups: a deployer must not use it to read
+ * what a revision with the grant wrote.
  */
 export function whyNotLoaded(
   { snapshot: { tables } }: PlanContext,
@@ -112,8 +117,9 @@ export function whyNotLoaded(
 }
 
 /**
- * Returns how to back up or verify the data of a slot now, or what prevents that. With `ignoresMoves`, the work may run
- * while a move copies the data, as the app does.
+ * Returns how to back up or verify the data of a slot now: with which app, as a dump or as files, and whether the app
+ * stops. Otherwise returns the obstacle; `isPassing` marks a temporary one. With `ignoresMoves`, the work may run while
+ * a move copies the data, as the app does.
  */
 export function approachOf(
   context: PlanContext,
@@ -130,10 +136,13 @@ export function approachOf(
     return { problem: 'its data is being moved or restored', isPassing: true };
   const hold = holdOn(context, { service: service.name, slot, run: service.run, node_id: node });
   if (hold) return { problem: hold.reason.message, isPassing: true };
+
   const assignment = assignmentOf(context, volume);
   if (!assignment) return withoutInstance(context, subject, task);
   const wait = grantWait(context, service.name, workloadOfAssignment(assignment, context.reserved));
   if (wait) return { problem: wait.message };
+
+  // An empty `dump` command turns dumps off.
   const { after, before, dump } = assignment.backup ?? {};
   const isDump = dump ? dump.length > 0 : !settings.stops;
   const needsApp =
@@ -145,6 +154,7 @@ export function approachOf(
   const isUsable = needsApp ? state === 'ready' : state !== 'starting';
   if (task === 'backup' && (!isUsable || assignment.desired !== 'running'))
     return { problem: 'its instance is not ready', isPassing: true };
+
   return {
     app: orderAppOf(assignment),
     content: isDump ? 'dump' : 'files',
@@ -154,7 +164,9 @@ export function approachOf(
 }
 
 /**
- * Plans the backup of a slot without a running instance: its files are consistent, and need neither a dump nor hooks.
+ * Returns how to back up or verify a slot that has no instance, with the service's current revision, or the obstacle.
+ * Its files are consistent, and need neither a dump nor hooks. If the slot should be running, a backup waits for its
+ * instance.
  */
 export function withoutInstance(
   context: PlanContext,
@@ -164,13 +176,15 @@ export function withoutInstance(
   const { revisions, statuses } = context.snapshot.tables;
   const { name, stack } = service;
   const slot = Number(volume.slot);
-  const known = revisions.get(name)?.get(statuses.get(name)?.record.revision ?? '')?.record;
-  const isDesired = !service.stopped && !isGlobal(service) && slot < replicasOf(service);
-  if (!known || (isDesired && task === 'backup')) return { problem: 'it has no instance yet', isPassing: true };
-  const { revision, spec } = known;
-  const imageDigest = imageToRun(known);
+  const current = revisions.get(name)?.get(statuses.get(name)?.record.revision ?? '')?.record;
+  const shouldRun = !service.stopped && !isGlobal(service) && slot < replicasOf(service);
+  if (!current || (shouldRun && task === 'backup')) return { problem: 'it has no instance yet', isPassing: true };
+
+  const { revision, spec } = current;
+  const imageDigest = imageToRun(current);
   const wait = startWait(context, { service, revision, spec, imageDigest });
   if (wait) return { problem: wait.message, ...(wait.reason === 'image_building' && { isPassing: true }) };
+
   const app = orderAppOf({
     service: name,
     slot,
@@ -184,7 +198,10 @@ export function withoutInstance(
   return { app, content: 'files', stops: settings.stops };
 }
 
-/** Checks whether the settings of a service are unknown. Those of the cluster may keep fewer backups. */
+/**
+ * Checks whether the record of a service's stack is invalid. Its backup settings are then unknown, and a fallback to
+ * those of the cluster might delete backups that the stack keeps.
+ */
 export function hasInvalidStack(context: PlanContext, { stack }: Service): boolean {
   return stack !== undefined && context.snapshot.tables.invalid.has(context.key('stack', stack));
 }

@@ -38,13 +38,13 @@ export function locationOf(text: string): Pick<BackupStorage, 'type' | 'location
 }
 
 /**
- * Parses the location and options of a backup target. At the `previous` location, absent options stay. Throws
- * `invalid_argument`.
+ * Parses the location and options of a backup target. If the location is that of `previous`, the target that it
+ * replaces, absent options keep their values. Throws `invalid_argument`.
  */
 export function storageOf(storage: NewStorage, previous?: BackupStorage): BackupStorage {
   const { location, type } = locationOf(storage.location);
-  const kept = previous?.location === location ? previous : undefined;
-  const { hostKey = kept?.host_key, region = kept?.region } = storage;
+  const defaults = previous?.location === location ? previous : undefined;
+  const { hostKey = defaults?.host_key, region = defaults?.region } = storage;
   if ((region !== undefined && type !== 's3') || (hostKey !== undefined && type !== 'sftp'))
     throw invalid('--region is for S3, and --host-key for SFTP', 'Leave it out');
   const [pinned] = /(?<!\S)(?:ssh-(?:ed25519|rsa)|ecdsa-sha2-nistp\d+) AAAA\S+/.exec(hostKey ?? '') ?? [];

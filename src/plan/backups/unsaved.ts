@@ -11,7 +11,10 @@ import type { ExplainedReason } from '#plan/core/explained-reason.ts';
 import { backupSettingsOf, coverageOf, isSingleFile, networkDataOf, type SettingsTables } from './settings.ts';
 import { sourcesOf, usedSourcesOf } from './slot-data.ts';
 
-/** Returns, by the name of each service with such data, why it has no backups or cannot be recovered. */
+/**
+ * Returns, by service name, the reasons why data has no scheduled backups, or why `recover` would fail for it. Data
+ * that a user has excluded does not count, nor does a volume that the backups of another service contain.
+ */
 export function unsavedData(
   services: readonly Service[],
   volumes: readonly Volume[],
@@ -19,8 +22,10 @@ export function unsavedData(
 ): Map<string, ExplainedReason[]> {
   const records = Map.groupBy(volumes, ({ service }) => service);
   const writers = services.flatMap((service) => {
-    // No record shows where a job has written. Those of `run` and `db upgrade` use the volumes of a service.
+    // The jobs of `run` and `db upgrade` use the volumes of a service.
     if (isInternalJob(service)) return [];
+
+    // `place` identifies data: by node and source, or by source alone if no record names its node, as for a job.
     const jobSources = service.kind === 'job' ? dataVolumes(service.run).map(({ source }) => source) : [];
     const unplaced = [...jobSources, ...networkDataOf(service.run)].map((source) => ({ source, place: source }));
     const recorded = (records.get(service.name) ?? []).flatMap((volume) =>
@@ -31,29 +36,33 @@ export function unsavedData(
       .filter(({ coverage, source }) => coverage !== 'excluded' && !isMachineFile(source));
     return data.length === 0 ? [] : [{ service, data, ...backupSettingsOf(service, tables) }];
   });
-  const saved = new Set(
+
+  const savedPlaces = new Set(
     writers
       .filter(({ schedule, service }) => schedule && service.kind !== 'job')
       .flatMap(({ data }) =>
         data.flatMap(({ coverage, place, source }) => (coverage === 'included' ? [place, source] : [])),
       ),
   );
-  const found = new Map<string, ExplainedReason[]>();
+
+  const reasonsByService = new Map<string, ExplainedReason[]>();
   for (const { data, isEnabled, schedule, service } of writers) {
-    const sources = [...new Set(data.flatMap(({ place, source }) => (saved.has(place) ? [] : source)))];
+    const sources = [...new Set(data.flatMap(({ place, source }) => (savedPlaces.has(place) ? [] : source)))];
     if (!isEnabled || sources.length === 0) continue;
-    found.set(
+    reasonsByService.set(
       service.name,
       schedule
         ? sources.map((source) => explain(whyUnsaved(service, source), { source }))
         : [explain('no_backup_target', { services: service.name })],
     );
   }
+
   for (const service of services.filter(({ recover }) => recover)) {
-    const blocks = recoverBlocks(service, services, records, tables);
-    if (blocks.length > 0) found.set(service.name, [...(found.get(service.name) ?? []), ...blocks]);
+    const blockers = recoverBlockers(service, services, records, tables);
+    if (blockers.length > 0)
+      reasonsByService.set(service.name, [...(reasonsByService.get(service.name) ?? []), ...blockers]);
   }
-  return found;
+  return reasonsByService;
 }
 
 /**
@@ -69,6 +78,7 @@ export function whyNoBackups(
   if (services.length === 0) return 'no service uses it';
   if (services.every(({ kind }) => kind === 'job')) return 'only jobs use it';
   if (services.some(({ run }) => networkDataOf(run).includes(source))) return 'it is on a network file system';
+
   const writers = services.flatMap((service) =>
     [...(tables.volumes.get(service.name)?.values() ?? [])]
       .filter(({ record }) => record.node_id === node && usedSourcesOf(record, service).includes(source))
@@ -80,7 +90,7 @@ export function whyNoBackups(
       })),
   );
   if (writers.some((writer) => writer.schedule && sourcesOf(tables, writer).includes(source))) return undefined;
-  const writer = writers.find(({ coverage, isEnabled }) => isEnabled && coverage !== 'excluded');
+
   if (writers.length === 0) {
     const instances = services.flatMap(({ name }) => [...(tables.instances.get(name)?.values() ?? [])]);
     const isWritten = instances.some(
@@ -90,6 +100,8 @@ export function whyNoBackups(
     if (volumePrefixOf(source) !== undefined && !isWritten) return 'its node has found no data in it yet';
     return 'it is only read, or is not the current copy of any service';
   }
+
+  const writer = writers.find(({ coverage, isEnabled }) => isEnabled && coverage !== 'excluded');
   if (!writer) return 'it is excluded from backups';
   if (isMachineFile(source) || isSingleFile(source, writer.service.run)) return 'it is a single file';
   if (!writer.schedule) return 'the cluster has no backup target';
@@ -98,6 +110,7 @@ export function whyNoBackups(
     : 'slot 0 has the same data';
 }
 
+/** Returns the reason code for a volume that is not backed up, although its service has a backup schedule. */
 function whyUnsaved({ kind, run }: Service, source: string) {
   if (networkDataOf(run).includes(source)) return 'network_volume_no_backup';
   if (isSingleFile(source, run)) return 'file_no_backup';
@@ -105,9 +118,11 @@ function whyUnsaved({ kind, run }: Service, source: string) {
 }
 
 /**
- * Returns why a restore must not let a volume without backups start empty. An entry in the cluster's list may only
- * acknowledge a problem, so it counts only after a total loss, when no disk has the data. `records`: those of the
- * service.
+ * Returns why a restore must not let a volume without backups start empty, or undefined if it may. It may only if a
+ * user has excluded it from backups, it does not belong to the machine, and it never had a database.
+ *
+ * An entry in the cluster's `exclude` list may only acknowledge a problem, so it counts only after a `total` loss, when
+ * no disk has the data. `records`: the volume records of the service.
  */
 export function whyNotEmpty(
   tables: SettingsTables,
@@ -119,35 +134,39 @@ export function whyNotEmpty(
     return 'belongs to the machine';
   if (records.some((record) => copiesOf(record).get(source)?.endsWith(databaseSuffix)))
     return 'has held a database, or a file such as *.db';
-  const lists = loss === 'total' ? [tables] : [tables, { ...tables, meta: undefined }];
-  return lists.every((list) => coverageOf(source, service, list) === 'excluded')
+
+  const settingsToCheck = loss === 'total' ? [tables] : [tables, { ...tables, meta: undefined }];
+  return settingsToCheck.every((settings) => coverageOf(source, service, settings) === 'excluded')
     ? undefined
     : `is not in backup.exclude of ${service.name}`;
 }
 
 /**
- * Returns a reason for each volume for which `recover` would fail after the loss of its node. `records`: by service.
+ * Returns a reason for each volume of `recovered` that its automatic restore (`recover`) would fail on after the loss
+ * of its node. `services`: all services, as another one may back up a shared volume. `records`: the volume records by
+ * service.
  */
-function recoverBlocks(
-  own: Service,
+function recoverBlockers(
+  recovered: Service,
   services: readonly Service[],
   records: ReadonlyMap<string, readonly Volume[]>,
   tables: SettingsTables,
 ): ExplainedReason[] {
   const problems = new Map<string, string>();
-  for (const volume of records.get(own.name) ?? []) {
+  for (const volume of records.get(recovered.name) ?? []) {
     const writersOf = (source: string) =>
       services
         .map((service) => ({ service, records: records.get(service.name) ?? [] }))
         .filter((consumer) =>
           consumer.records.some(
-            (it) => it.node_id === volume.node_id && usedSourcesOf(it, consumer.service).includes(source),
+            (other) => other.node_id === volume.node_id && usedSourcesOf(other, consumer.service).includes(source),
           ),
         );
-    const sources = usedSourcesOf(volume, own).filter((source) => !isMachineFile(source));
+    const sources = usedSourcesOf(volume, recovered).filter((source) => !isMachineFile(source));
     const unsaved = sources.filter(
       (source) => !writersOf(source).some(({ service }) => coverageOf(source, service, tables) === 'included'),
     );
+
     for (const source of sources)
       if (source.startsWith('/')) problems.set(source, 'is a bind mount, which only an operator restores');
       else if (unsaved.includes(source)) {

@@ -32,16 +32,19 @@ export function isRotating(record: CertificateAuthorities): boolean {
 /** Limit of the schema. */
 const maxAuthorities = 16;
 
-/** Adds a generation to the record. If the record would become too long, drops the CAs that were retired first. */
+/**
+ * Returns the record with a new generation of CAs (a root and its issuing CA) appended. If the list would exceed the
+ * limit of the schema, drops retired CAs, the earliest retired first.
+ */
 export function withGeneration(
   record: CertificateAuthorities,
   added: readonly AuthorityRecord[],
 ): CertificateAuthorities {
-  const room = maxAuthorities - added.length;
+  const excess = Math.max(0, record.authorities.length + added.length - maxAuthorities);
   const retired = record.authorities
     .filter(({ state }) => state === 'retired')
     .sort((a, b) => (a.since < b.since ? -1 : 1));
-  const dropped = new Set(retired.slice(0, Math.max(0, record.authorities.length - room)));
+  const dropped = new Set(retired.slice(0, excess));
   return { ...record, authorities: [...record.authorities.filter((authority) => !dropped.has(authority)), ...added] };
 }
 
@@ -53,7 +56,10 @@ export interface CaAuditEntry {
   reason: string;
 }
 
-/** Returns the audit entries for a change of the record. */
+/**
+ * Returns one audit entry for each CA that is new in `after`, or whose state differs from that in `before`. `before` is
+ * undefined if the record has just been created.
+ */
 export function caAuditEntries(
   before: CertificateAuthorities | undefined,
   after: CertificateAuthorities,
@@ -68,10 +74,10 @@ export function caAuditEntries(
       const reason = issuing ? `the issuing CA ${id} no longer signs` : `the root ${id} is no longer trusted`;
       return [{ action: 'ca_retired', subject, reason }];
     }
-    if (!before)
-      return [
-        { action: 'ca_created', subject, reason: issuing ? `the issuing CA ${id} signs` : `the root ${id} is trusted` },
-      ];
+    if (!before) {
+      const reason = issuing ? `the issuing CA ${id} signs` : `the root ${id} is trusted`;
+      return [{ action: 'ca_created', subject, reason }];
+    }
     if (state === 'signing') return [{ action: 'ca_signing', subject, reason: `the issuing CA ${id} signs now` }];
     const reason = issuing
       ? `the issuing CA ${id} signs once every node trusts its root`

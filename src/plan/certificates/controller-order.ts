@@ -12,8 +12,9 @@ export interface KnownApis {
 }
 
 /**
- * Returns the controllers' addresses, each once. The one that responded last comes first, as an unreachable one can
- * cost a timeout.
+ * Returns the URLs of the controllers in the order in which to try them, each once and without a trailing slash. The
+ * one that responded last (`answered`) comes first if it is still listed, as an unreachable one can cost a timeout.
+ * Then come the configured ones, then those that the cluster has reported (`living`).
  */
 export function controllersToAsk({ configured, living, answered }: KnownApis): string[] {
   const known = new Set([...configured, ...living].map((api) => api.replace(/\/$/, '')));

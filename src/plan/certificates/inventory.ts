@@ -33,32 +33,36 @@ export interface InventoryEntry {
 }
 
 /**
- * Lists all certificates, sorted by holder and node, then current ones before replaced ones, then by expiry, latest
- * first.
+ * Lists the certificates of all nodes and services with their states, including revoked ones that only their revocation
+ * still records. Sorted by holder and node, then current ones before replaced ones, then by expiry, latest first.
  */
 export function certificateInventory(records: CertificateRecords, nowMs: number): InventoryEntry[] {
   const { nodes, issued, revoked, authorities } = records;
-  const revocations = new Map(revoked.map((record) => [record.fingerprint_sha256, record]));
-  const signing = authorities && signingCa(authorities)?.ca_id;
-  const found: InventoryEntry[] = [];
+  // `add` removes the revocation of each certificate that it lists.
+  const unmatchedRevocations = new Map(revoked.map((record) => [record.fingerprint_sha256, record]));
+  const signingCaId = authorities && signingCa(authorities)?.ca_id;
+  const inventory: InventoryEntry[] = [];
   const add = (entry: Omit<InventoryEntry, 'state' | 'revocation'>): void => {
-    const revocation = revocations.get(entry.fingerprint_sha256);
-    revocations.delete(entry.fingerprint_sha256);
-    found.push({
+    const revocation = unmatchedRevocations.get(entry.fingerprint_sha256);
+    unmatchedRevocations.delete(entry.fingerprint_sha256);
+    inventory.push({
       ...entry,
-      state: stateOf(entry, revocation, signing, nowMs),
-      ...(revocation && { revocation: shortOf(revocation) }),
+      state: stateOf(entry, revocation, signingCaId, nowMs),
+      ...(revocation && { revocation: revocationSummaryOf(revocation) }),
     });
   };
-  const addAll = (record: CertificateBinding | IssuedCertificate, node_id: string, issuedMs: number): void => {
+  const addWithPrevious = (record: CertificateBinding | IssuedCertificate, node_id: string, issuedMs: number): void => {
     const { ca_id, expires_at, fingerprint_sha256, previous = [] } = record;
     const holder = holderOf(record.subject);
     add({ holder, node_id, expires_at, issued_at: timestamp(issuedMs), ca_id, fingerprint_sha256, previous: false });
     for (const certificate of previous) add({ holder, node_id, ...certificate, previous: true });
   };
-  for (const record of nodes) addAll(record, nodeOfBinding(record), parseTimestamp(record.last_rotated_at) ?? 0);
-  for (const record of issued) addAll(record, record.node_id, (parseTimestamp(record.not_before) ?? 0) + backdateMs);
-  for (const { subject, node_id, until, fingerprint_sha256 } of revocations.values())
+
+  for (const record of nodes)
+    addWithPrevious(record, nodeOfBinding(record), parseTimestamp(record.last_rotated_at) ?? 0);
+  for (const record of issued)
+    addWithPrevious(record, record.node_id, (parseTimestamp(record.not_before) ?? 0) + backdateMs);
+  for (const { subject, node_id, until, fingerprint_sha256 } of unmatchedRevocations.values())
     add({
       holder: holderOf(subject),
       ...(node_id !== undefined && { node_id }),
@@ -66,7 +70,8 @@ export function certificateInventory(records: CertificateRecords, nowMs: number)
       fingerprint_sha256,
       previous: true,
     });
-  return found.sort((a, b) => {
+
+  return inventory.sort((a, b) => {
     const [left, right] = [a, b].map(({ holder, node_id = '' }) => `${holder} ${node_id}`) as [string, string];
     if (left !== right) return left < right ? -1 : 1;
     if (a.previous !== b.previous) return a.previous ? 1 : -1;
@@ -79,11 +84,15 @@ function holderOf(subject: string): string {
   return subject.split('/').slice(-2).join('/');
 }
 
-/** Returns whether a certificate is expired, revoked, due for renewal, or valid. */
+/**
+ * Returns whether a certificate is expired, revoked, due for renewal, or valid. A current certificate is `due` once its
+ * renewal time has come, if its revocation takes effect later, or if its CA no longer signs. A replaced one
+ * (`previous`) is never due.
+ */
 function stateOf(
   { expires_at, issued_at, ca_id, previous }: Omit<InventoryEntry, 'state' | 'revocation'>,
   revocation: RevokedCertificate | undefined,
-  signing: string | undefined,
+  signingCaId: string | undefined,
   nowMs: number,
 ): InventoryEntry['state'] {
   const notAfter = parseTimestamp(expires_at) ?? 0;
@@ -91,11 +100,14 @@ function stateOf(
   if (revocation && isRefused(revocation, nowMs)) return 'revoked';
   if (previous || issued_at === undefined) return 'valid';
   const issuedAt = parseTimestamp(issued_at) ?? 0;
-  const isOld = renewalAt({ notBefore: issuedAt, notAfter, issuedAt }, 0) <= nowMs;
-  return isOld || revocation || (signing !== undefined && ca_id !== signing) ? 'due' : 'valid';
+  const noJitter = 0;
+  const isRenewalTime = renewalAt({ notBefore: issuedAt, notAfter, issuedAt }, noJitter) <= nowMs;
+  const isFromOldCa = signingCaId !== undefined && ca_id !== signingCaId;
+  return isRenewalTime || revocation || isFromOldCa ? 'due' : 'valid';
 }
 
-function shortOf({
+/** Returns the fields of a revocation that the inventory shows. An absent `reissue` counts as true. */
+function revocationSummaryOf({
   reason,
   revoked_at,
   revoked_by,

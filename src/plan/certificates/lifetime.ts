@@ -32,13 +32,14 @@ export function validityOf(request: { now: number; lifetimeMs: number; issuer?: 
 }
 
 /**
- * Returns when to renew a certificate: two thirds of the lifetime after the issue, or up to a tenth of the lifetime
- * earlier, so that certificates that were issued together are not renewed together. `jitter` must be constant for a
- * certificate.
+ * Returns when to renew a certificate, in ms since 1970: after two thirds of its lifetime, or up to a tenth of the
+ * lifetime earlier, so that certificates that were issued together are not renewed together. `jitter`, in [0, 1),
+ * selects how much earlier, and must be constant for a certificate.
  */
 export function renewalAt(certificate: Validity & { issuedAt?: number }, jitter: number): number {
   const issuedAt = certificate.issuedAt ?? issuedAtOf(certificate);
   const lifetimeMs = certificate.notAfter - issuedAt;
+  // The fraction is 2/3 - jitter/10.
   return issuedAt + Math.floor((lifetimeMs * (20 - 3 * jitter)) / 30);
 }
 
@@ -63,16 +64,17 @@ export function jitterOf(fingerprint: string): number {
 const maxReplacementDelayMs = 3_600_000;
 
 /**
- * Returns the delay of a replacement if all certificates are replaced at once: up to a tenth of the lifetime, at most 1
- * h, never 0.
+ * Returns how long a holder waits before it replaces its certificate when all are replaced at once, so that the
+ * requests are spread. The longest delay is a tenth of the lifetime, at most one hour; `jitter`, in [0, 1), selects 10
+ * to 100 % of that.
  */
 export function replacementDelayMs({ notAfter }: Validity, issuedAt: number, jitter: number): number {
   return Math.min(maxReplacementDelayMs, (notAfter - issuedAt) / 10) * (0.1 + 0.9 * jitter);
 }
 
 /**
- * Estimates when a certificate was issued. It assumes our backdating, which would otherwise shorten the life of short
- * certificates.
+ * Estimates when a certificate was issued, assuming that `notBefore` was backdated by `backdateMs`. Counting from
+ * `notBefore` would renew short-lived certificates too early.
  */
 export function issuedAtOf({ notBefore, notAfter }: Validity): number {
   return Math.min(notBefore + backdateMs, notAfter);
@@ -97,8 +99,9 @@ export interface NamedCertificate {
 const maxValid = 16;
 
 /**
- * Splits a holder's earlier valid certificates, newest first, into those to keep and those beyond the limit. The
- * certificate in use (a fingerprint) is always kept, because the holder may never receive the new one.
+ * Decides which earlier certificates of a holder stay valid when it gets a new one. `before` is its record so far.
+ * Returns the unexpired ones, newest first: `previous` to keep, and `tooMany`, beyond the limit, to revoke. The
+ * certificate with the fingerprint `inUse` is always kept, because the holder may never receive the new one.
  */
 export function previousCertificates(
   before: (NamedCertificate & { previous?: readonly NamedCertificate[] }) | undefined,
@@ -110,7 +113,8 @@ export function previousCertificates(
   const valid = [{ fingerprint_sha256, expires_at, ca_id }, ...previous].filter(
     (certificate) => (parseTimestamp(certificate.expires_at) ?? 0) > nowMs,
   );
-  const kept = (certificate: NamedCertificate, at: number): boolean =>
-    at < maxValid - 1 || certificate.fingerprint_sha256 === inUse;
-  return { previous: valid.filter(kept), tooMany: valid.filter((certificate, at) => !kept(certificate, at)) };
+  // The new certificate takes one of the places.
+  const isKept = (certificate: NamedCertificate, index: number): boolean =>
+    index < maxValid - 1 || certificate.fingerprint_sha256 === inUse;
+  return { previous: valid.filter(isKept), tooMany: valid.filter((certificate, index) => !isKept(certificate, index)) };
 }

@@ -9,17 +9,17 @@ import type { CertificateView, IdentityView, NodeSnapshot } from '#plan/core/nod
 
 export const identityKey = 'identity';
 
-/** Renews the node's certificate if it is old, revoked or from a previous CA. An expired one needs a new join. */
+/**
+ * Plans to renew the node's own certificate if it is old, revoked or from a previous CA. Plans nothing while the agent
+ * has no state from the store yet, or if the certificate is missing, expired or revoked without reissue: the node must
+ * then join again.
+ */
 export function planIdentity({ identity, trustLevel, monotonicMs }: NodeSnapshot): Steps {
   const steps: Steps = { actions: [], blocked: [] };
   const certificate = identity?.certificate;
-  if (
-    trustLevel === 'waiting' ||
-    !certificate ||
-    certificate.state === 'expired' ||
-    certificate.revoked?.reissue === false
-  )
-    return steps;
+  if (trustLevel === 'waiting' || !certificate) return steps;
+  if (certificate.state === 'expired' || certificate.revoked?.reissue === false) return steps;
+
   if (isReplaceDue(certificate, monotonicMs))
     steps.actions.push({ kind: 'renew_identity', key: identityKey, reason: whyReplaced(certificate) });
   else if (certificate.state === 'renew')
@@ -32,16 +32,21 @@ export function identityProblem(
   nodeId: string,
   { certificate, joinLine }: IdentityView,
 ): { message: string; next: string } | undefined {
-  const barred = certificate?.revoked?.reissue === false ? certificate.revoked : undefined;
-  const distrusted = certificate?.superseded?.isTrusted === false;
-  if (certificate && certificate.state !== 'expired' && !barred && !distrusted) return undefined;
+  const finalRevocation = certificate?.revoked?.reissue === false ? certificate.revoked : undefined;
+  const isRootRetired = certificate?.superseded?.isTrusted === false;
+  if (certificate && certificate.state !== 'expired' && !finalRevocation && !isRootRetired) return undefined;
+
   const message = `${describeCertificateProblem(certificate)}${certificate ? '; running apps continue' : ''}`;
-  const otherwise =
-    barred?.reason === nodeDeleted ? 'Stop photoncloud-agent on this machine, or join it again: run' : 'Run';
-  const next = `${otherwise} ${commandLine('createToken', { node: nodeId, replace: true })}, then on this machine, with the printed token: ${joinLine}`;
+  const adviceStart =
+    finalRevocation?.reason === nodeDeleted ? 'Stop photoncloud-agent on this machine, or join it again: run' : 'Run';
+  const next = `${adviceStart} ${commandLine('createToken', { node: nodeId, replace: true })}, then on this machine, with the printed token: ${joinLine}`;
   return { message, next };
 }
 
+/**
+ * Returns why controllers refuse the node's certificate, as text. Call it only if they do: a retired CA is assumed if
+ * no other cause applies.
+ */
 function describeCertificateProblem(certificate: CertificateView | undefined): string {
   if (!certificate) return 'this node has no certificate: it has not joined the cluster';
   const { revoked } = certificate;

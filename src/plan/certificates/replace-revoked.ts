@@ -6,27 +6,31 @@ import { parseTimestamp } from '#model/core/time.ts';
 import type { CertificateView, IssuerView, RevokedView, SupersededView } from '#plan/core/node/snapshot.ts';
 
 /** Per revoked certificate. Controllers sign faster than this. */
-const spreadMs = 5;
-const maxMs = 60_000;
+const waitPerCertificateMs = 5;
+const maxWaitMs = 60_000;
 
 /**
- * Returns a revocation with the time at which the agent replaces the certificate. `seenMs`: when the agent learned of
- * it. `together`: how many were revoked at once. `chance`, in [0, 1), must stay the same for a certificate.
+ * Returns a revocation with the time at which the agent replaces the certificate, in monotonic ms. The more
+ * certificates were revoked at once (`together`), the longer the agent may wait, so that their owners do not all ask at
+ * the same time. `seenMs` is when the agent learned of the revocation. `chance` is a random number in [0, 1) that must
+ * stay the same for a certificate.
  */
 export function revokedView(
   { reason, reissue }: RevokedCertificate,
   { seenMs, together, chance }: { seenMs: number; together: number; chance: number },
 ): RevokedView {
-  const waitMs = chance * Math.min(maxMs, (together - 1) * spreadMs);
+  const waitMs = chance * Math.min(maxWaitMs, (together - 1) * waitPerCertificateMs);
   return { reason, reissue: reissue !== false, replaceAtMs: seenMs + waitMs };
 }
 
 /**
- * Returns when to replace a revoked or superseded certificate, in monotonic ms; undefined if it waits for its normal
- * renewal.
+ * Returns when to replace a certificate early, in monotonic ms: because it is revoked, or superseded (its CA no longer
+ * signs, or a restored store does not know it). A revocation takes precedence. Returns undefined if it is neither, or
+ * if it was revoked without reissue.
  */
 export function replaceAtMs({ revoked, superseded }: CertificateView): number | undefined {
-  return revoked ? (revoked.reissue ? revoked.replaceAtMs : undefined) : superseded?.replaceAtMs;
+  if (!revoked) return superseded?.replaceAtMs;
+  return revoked.reissue ? revoked.replaceAtMs : undefined;
 }
 
 /** Checks whether a revoked or superseded certificate must be replaced now. */
@@ -42,20 +46,22 @@ export function whyReplaced({ revoked, superseded }: CertificateView): string {
     : `the cluster has a new signing CA: ${superseded.by}`;
 }
 
-/** Between the clocks of controllers. */
+/** The largest difference between the clocks of controllers. */
 const skewMs = 60_000;
 
 /**
- * Marks a certificate that was issued after the backup: without a record, it could not be revoked, and would not
- * identify its agent.
+ * Marks a certificate for immediate replacement if it was issued between the backup and the restore of the store;
+ * otherwise returns undefined. The restored store has no record of such a certificate, so it could not be revoked, and
+ * would not identify its agent.
  */
 export function unrecordedView(
   restore: ClusterMeta['restore'],
   issuer: IssuerView | undefined,
 ): SupersededView | undefined {
-  if (!restore || !issuer || issuer.atMs < (parseTimestamp(restore.backup_at) ?? 0) - skewMs) return undefined;
+  if (!restore || !issuer) return undefined;
+
+  const isBeforeBackup = issuer.atMs < (parseTimestamp(restore.backup_at) ?? 0) - skewMs;
   // Certificates have whole seconds.
-  return issuer.atMs <= (parseTimestamp(restore.restored_at) ?? 0) - 1000
-    ? { replaceAtMs: 0, isTrusted: true }
-    : undefined;
+  const isBeforeRestore = issuer.atMs <= (parseTimestamp(restore.restored_at) ?? 0) - 1000;
+  return !isBeforeBackup && isBeforeRestore ? { replaceAtMs: 0, isTrusted: true } : undefined;
 }

@@ -29,7 +29,10 @@ export const nodeDeleted = 'node_deleted';
  */
 const clockSkewMs = 90_000;
 
-/** Returns the time at which peers begin to refuse a revoked certificate. */
+/**
+ * Returns when peers begin to refuse a revoked certificate, in ms since 1970: a little before `revoked_at`, to allow
+ * for slow clocks. An unreadable time counts as long past.
+ */
 export function refusedFrom({ revoked_at }: RevokedCertificate): number {
   return (parseTimestamp(revoked_at) ?? Number.NEGATIVE_INFINITY) - clockSkewMs;
 }
@@ -48,8 +51,10 @@ export function userFingerprint(user: string): string {
 }
 
 /**
- * Decides whether a new certificate may be issued although this one is revoked. `isShown`: the caller authenticates
- * with the revoked certificate. 'once': allowed one time. 'broken': the revocation record can't be read.
+ * Decides whether a holder may get a new certificate although one of its certificates is revoked. `record` is that
+ * revocation, or 'broken' if it can't be read. `isShown`: the caller authenticates with the revoked certificate.
+ * `ofService`: it requests a certificate for a service, not for its node. The result 'once' allows a single
+ * replacement.
  */
 export function checkReissue(
   record: RevokedCertificate | 'broken',
@@ -70,22 +75,22 @@ export function nodeOfBinding({ subject }: CertificateBinding): string {
 
 /**
  * Returns a revocation record for each certificate of these holders, previous ones included, that is still valid at
- * that time.
+ * `atMs`.
  */
 export function revocationsOf(
   { nodes, issued }: IssuanceRecords,
   { reason, by, atMs, reissue }: Revocation,
 ): RevokedCertificate[] {
   const owners = [
-    ...nodes.map((binding) => ({ held: binding, nodeId: nodeOfBinding(binding) })),
-    ...issued.map((record) => ({ held: record, nodeId: record.node_id })),
+    ...nodes.map((binding) => ({ certificate: binding, nodeId: nodeOfBinding(binding) })),
+    ...issued.map((record) => ({ certificate: record, nodeId: record.node_id })),
   ];
-  return owners.flatMap(({ held, nodeId }) =>
-    [held, ...(held.previous ?? [])]
+  return owners.flatMap(({ certificate, nodeId }) =>
+    [certificate, ...(certificate.previous ?? [])]
       .filter(({ expires_at }) => (parseTimestamp(expires_at) ?? Number.POSITIVE_INFINITY) > atMs)
       .map(({ fingerprint_sha256, expires_at }) => ({
         fingerprint_sha256,
-        subject: held.subject,
+        subject: certificate.subject,
         node_id: nodeId,
         reason,
         revoked_at: timestamp(atMs),

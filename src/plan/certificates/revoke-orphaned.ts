@@ -28,56 +28,68 @@ const maxAtOnce = 100;
 /** Since when the owner of a certificate is missing (monotonic ms), by the key of the certificate's record. */
 export type OwnerlessSince = ReadonlyMap<string, number>;
 
-interface Look {
+/** The inputs and the results so far of one call of `planCertificates`. */
+interface CleanupPass {
   snapshot: ClusterSnapshot;
   /** Records that expired before this time are deleted. */
-  overMs: number;
-  before: OwnerlessSince;
-  since: Map<string, number>;
-  revoked: ClusterAction[];
-  forgotten: ClusterAction[];
+  expiryCutoffMs: number;
+  previousOwnerlessSince: OwnerlessSince;
+  ownerlessSince: Map<string, number>;
+  revocations: ClusterAction[];
+  deletions: ClusterAction[];
 }
 
 /**
- * Plans the revocation of certificates without an owner, and the deletion of expired records. `before`: `since` of the
- * previous call.
+ * Plans to revoke certificates whose owner (a node, or a service on a node) has been missing for a while, and to delete
+ * the records of expired ones. Revocations come first, and the number of actions is limited. The result's `since`
+ * records since when each owner is missing; pass it to the next call as `previousOwnerlessSince`.
  */
 export function planCertificates(
   snapshot: ClusterSnapshot,
-  before: OwnerlessSince,
+  previousOwnerlessSince: OwnerlessSince,
 ): { actions: ClusterAction[]; since: OwnerlessSince } {
   const { tables } = snapshot;
-  const look: Look = {
+  const pass: CleanupPass = {
     snapshot,
-    overMs: confirmedNowMs(snapshot) - expiredMs,
-    before,
-    since: new Map(),
-    revoked: [],
-    forgotten: [],
+    expiryCutoffMs: confirmedNowMs(snapshot) - expiredMs,
+    previousOwnerlessSince,
+    ownerlessSince: new Map(),
+    revocations: [],
+    deletions: [],
   };
   const key = (kind: 'node' | 'service', id: string): string => keyOf(tables.clusterId, kind, id);
-  const isThere = (kind: 'node' | 'service', id: string): boolean =>
+  // An unreadable record counts as existing. The service of the ingress nodes never has a record.
+  const exists = (kind: 'node' | 'service', id: string): boolean =>
     tables[`${kind}s`].has(id) || tables.invalid.has(key(kind, id)) || (kind === 'service' && id === reservedService);
+  const deletedNode: Ownerless = { reason: nodeDeleted, afterMs: deletedMs };
+  const deletedService: Ownerless = { reason: 'service_removed', afterMs: deletedMs };
+  const movedService: Ownerless = { reason: 'service_removed', afterMs: movedMs };
+
   for (const [nodeId, entry] of tables.nodeBindings)
-    evaluate(look, entry, isThere('node', nodeId) ? undefined : { reason: nodeDeleted, afterMs: deletedMs });
-  for (const [service, row] of tables.issued) {
-    const nodes = assignedNodesOf(tables, service);
-    for (const [nodeId, entry] of row) {
-      if (!isThere('node', nodeId)) evaluate(look, entry, { reason: nodeDeleted, afterMs: deletedMs });
-      else if (nodes.has(nodeId)) evaluate(look, entry, undefined);
-      else if (!isThere('service', service)) evaluate(look, entry, { reason: 'service_removed', afterMs: deletedMs });
-      // The next run of the job may need it again.
-      else if (tables.services.get(service)?.record.kind === 'job') evaluate(look, entry, undefined);
-      else evaluate(look, entry, { reason: 'service_removed', afterMs: movedMs });
-    }
+    planCleanup(pass, entry, exists('node', nodeId) ? undefined : deletedNode);
+
+  for (const [service, issuedByNode] of tables.issued) {
+    const assignedNodes = assignedNodesOf(tables, service);
+    const whyOwnerless = (nodeId: string): Ownerless | undefined => {
+      if (!exists('node', nodeId)) return deletedNode;
+      if (assignedNodes.has(nodeId)) return undefined;
+      if (!exists('service', service)) return deletedService;
+      // The next run of a job may need the certificate again.
+      return tables.services.get(service)?.record.kind === 'job' ? undefined : movedService;
+    };
+    for (const [nodeId, entry] of issuedByNode) planCleanup(pass, entry, whyOwnerless(nodeId));
   }
+
   for (const [service, entry] of tables.bindings)
-    if (isPast(look, entry.record.expires_at)) forget(look, entry, 'it has expired');
-    else if (!isThere('service', service) && !tables.issued.has(service)) forget(look, entry, 'its service is deleted');
+    if (isBeforeCutoff(pass, entry.record.expires_at)) planDeletion(pass, entry, 'it has expired');
+    else if (!exists('service', service) && !tables.issued.has(service))
+      planDeletion(pass, entry, 'its service is deleted');
   for (const entry of tables.revoked.values())
-    if (isPast(look, entry.record.until)) forget(look, entry, 'it has expired');
-  const inOrder = (actions: ClusterAction[]): ClusterAction[] => actions.sort((a, b) => (a.key < b.key ? -1 : 1));
-  return { actions: [...inOrder(look.revoked), ...inOrder(look.forgotten)].slice(0, maxAtOnce), since: look.since };
+    if (isBeforeCutoff(pass, entry.record.until)) planDeletion(pass, entry, 'it has expired');
+
+  const sortByKey = (actions: ClusterAction[]): ClusterAction[] => actions.sort((a, b) => (a.key < b.key ? -1 : 1));
+  const actions = [...sortByKey(pass.revocations), ...sortByKey(pass.deletions)];
+  return { actions: actions.slice(0, maxAtOnce), since: pass.ownerlessSince };
 }
 
 /** Returns the nodes that a service is assigned to, including those of unreadable assignments. */
@@ -88,47 +100,55 @@ export function assignedNodesOf({ assignments, invalid }: ClusterTables, service
   return nodes;
 }
 
-/** Returns when the last certificate in the record expires. There are thousands of records, and few are due. */
-const endOf = oncePer(
+/** Returns when the last certificate in a record expires. Cached: there are thousands of records, and few are due. */
+const lastExpiryMsOf = oncePer(
   ({ record: { expires_at, previous = [] } }: Entry<CertificateBinding> | Entry<IssuedCertificate>) =>
     Math.max(
       ...[expires_at, ...previous.map((certificate) => certificate.expires_at)].map((at) => parseTimestamp(at) ?? 0),
     ),
 );
 
+/** Why a certificate has no owner, and how long that must last until it is revoked. */
 interface Ownerless {
   reason: typeof nodeDeleted | 'service_removed';
   afterMs: number;
 }
 
-/** Forgets an expired certificate, and revokes one that has had no owner for long enough. */
-function evaluate(
-  look: Look,
+/**
+ * Plans to delete a certificate record that has long expired, or to revoke its certificates once their owner has been
+ * missing for `ownerless.afterMs`. `ownerless` is undefined if the owner exists. Notes in `pass` since when the owner
+ * is missing.
+ */
+function planCleanup(
+  pass: CleanupPass,
   entry: Entry<CertificateBinding> | Entry<IssuedCertificate>,
   ownerless: Ownerless | undefined,
 ): void {
-  const { monotonicMs } = look.snapshot;
-  if (endOf(entry) < look.overMs) return forget(look, entry, 'it has expired');
+  const { monotonicMs } = pass.snapshot;
+  if (lastExpiryMsOf(entry) < pass.expiryCutoffMs) return planDeletion(pass, entry, 'it has expired');
   if (!ownerless) return;
-  const sinceMs = look.before.get(entry.key) ?? monotonicMs;
-  look.since.set(entry.key, sinceMs);
-  if (monotonicMs - sinceMs >= ownerless.afterMs) revoke(look, entry, ownerless.reason);
+
+  const sinceMs = pass.previousOwnerlessSince.get(entry.key) ?? monotonicMs;
+  pass.ownerlessSince.set(entry.key, sinceMs);
+  if (monotonicMs - sinceMs >= ownerless.afterMs) planRevocation(pass, entry, ownerless.reason);
 }
 
 /**
- * Plans to revoke the certificates of a deleted node, or of a service that has left a node, and to delete their record.
+ * Plans one transaction that revokes the certificates of a deleted node, or of a service that has left a node, and
+ * deletes their record. An existing revocation is only tightened: it takes effect now at the latest, and for a node it
+ * forbids a reissue. If no revocation needs a write, only the record is deleted.
  */
-function revoke(
-  look: Look,
+function planRevocation(
+  pass: CleanupPass,
   entry: Entry<CertificateBinding> | Entry<IssuedCertificate>,
   reason: Ownerless['reason'],
 ): void {
-  const { nowMs: atMs, tables } = look.snapshot;
-  const held =
+  const { nowMs: atMs, tables } = pass.snapshot;
+  const certificates =
     'node_id' in entry.record ? { nodes: [], issued: [entry.record] } : { nodes: [entry.record], issued: [] };
-  const isService = held.nodes.length === 0;
+  const isService = certificates.nodes.length === 0;
   // The service may be assigned to the node again, but a deleted node must join again.
-  const writes = revocationsOf(held, { reason, by: 'controller', atMs, reissue: isService }).flatMap(
+  const writes = revocationsOf(certificates, { reason, by: 'controller', atMs, reissue: isService }).flatMap(
     (record): RecordWrite[] => {
       const existing = tables.revoked.get(record.fingerprint_sha256);
       const key = keyOf(tables.clusterId, 'revoked-certificate', record.fingerprint_sha256);
@@ -138,9 +158,10 @@ function revoke(
       return sameJson(next, existing.record) ? [] : [replace(existing, next)];
     },
   );
-  if (writes.length === 0) return forget(look, entry, 'it is no longer used, and already revoked');
+  if (writes.length === 0) return planDeletion(pass, entry, 'it is no longer used, and already revoked');
+
   const { subject } = entry.record;
-  look.revoked.push({
+  pass.revocations.push({
     kind: 'certificate_revoke',
     key: entry.key,
     reason: reason === nodeDeleted ? 'its node is deleted' : 'its service is no longer assigned to the node',
@@ -150,10 +171,11 @@ function revoke(
   });
 }
 
-function isPast({ overMs }: Look, time: string): boolean {
-  return (parseTimestamp(time) ?? Number.POSITIVE_INFINITY) < overMs;
+/** Checks whether an expiry time is old enough for its record to be deleted. An unreadable time is not. */
+function isBeforeCutoff({ expiryCutoffMs }: CleanupPass, time: string): boolean {
+  return (parseTimestamp(time) ?? Number.POSITIVE_INFINITY) < expiryCutoffMs;
 }
 
-function forget(look: Look, entry: Entry<AnyRecord>, reason: string): void {
-  look.forgotten.push({ kind: 'certificate_delete', key: entry.key, reason, writes: [remove(entry)], guards: [] });
+function planDeletion(pass: CleanupPass, entry: Entry<AnyRecord>, reason: string): void {
+  pass.deletions.push({ kind: 'certificate_delete', key: entry.key, reason, writes: [remove(entry)], guards: [] });
 }

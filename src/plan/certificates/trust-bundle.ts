@@ -10,13 +10,16 @@ import type { IssuerView, NodeSnapshot, ServedView, SupersededView } from '#plan
 
 export const trustKey = 'trust';
 
-/** Adds published roots and removes retired ones. */
+/**
+ * Plans to rewrite the node's trust bundle if it differs from the roots that the store lists as trusted. Plans nothing
+ * while the agent does not trust the store, and never empties the bundle.
+ */
 export function planTrust({ trust, trustLevel }: NodeSnapshot): Steps {
   const steps: Steps = { actions: [], blocked: [] };
   const desired = (trust?.record ? trustedRoots(trust.record) : []).map(({ fingerprint_sha256 }) => fingerprint_sha256);
-  if (trustLevel !== 'trusted' || !trust || desired.length === 0 || isSame(desired, trust.bundle)) return steps;
-  const isNew = desired.some((fingerprint) => !trust.bundle.includes(fingerprint));
-  const reason = isNew ? 'another root is published' : 'a root is retired';
+  if (trustLevel !== 'trusted' || !trust || desired.length === 0 || isSameSet(desired, trust.bundle)) return steps;
+  const hasNewRoot = desired.some((fingerprint) => !trust.bundle.includes(fingerprint));
+  const reason = hasNewRoot ? 'another root is published' : 'a root is retired';
   steps.actions.push({ kind: 'trust_roots', key: trustKey, roots: desired, reason });
   return steps;
 }
@@ -24,36 +27,43 @@ export function planTrust({ trust, trustLevel }: NodeSnapshot): Steps {
 /** Checks whether a sidecar has loaded the current bundle. */
 export function hasBundle({ trusts }: ServedView, bundle: readonly string[]): boolean {
   // A sidecar without a certificate trusts no roots yet.
-  return trusts.length === 0 || isSame(trusts, bundle);
+  return trusts.length === 0 || isSameSet(trusts, bundle);
 }
 
 /**
- * Returns the ids of the roots that all programs here trust; empty if this node is not part of the mesh, undefined if
- * unknown.
+ * Returns the sorted ids of the cluster's roots that are in this node's trust bundle, and that each of its sidecars
+ * with a certificate has loaded. The list is empty if the node has no trust bundle to maintain. Returns undefined if
+ * the roots, the bundle or the state of a sidecar are unknown.
  */
 export function trustedHere({ mesh, trust }: NodeSnapshot): string[] | undefined {
   if (!trust) return [];
   if (!trust.record || trust.bundle.length === 0 || (mesh.enabled && !mesh.processes.known)) return undefined;
-  const running = mesh.processes.known && [...mesh.processes.value.values()].some(({ state }) => state === 'running');
+
+  const isSidecarRunning =
+    mesh.processes.known && [...mesh.processes.value.values()].some(({ state }) => state === 'running');
   // If a sidecar does not respond, its roots are unknown. A stopped sidecar reads the bundle when it starts.
-  if (running && [...mesh.files.keys()].some((service) => !mesh.asked.has(service))) return undefined;
-  const served = [...mesh.served.values()].filter(({ fingerprintSha256 }) => fingerprintSha256 !== '');
-  const bundles = [trust.bundle, ...served.map(({ trusts }) => trusts)];
+  const hasSilentSidecar = [...mesh.files.keys()].some((service) => !mesh.asked.has(service));
+  if (isSidecarRunning && hasSilentSidecar) return undefined;
+
+  const withCertificate = [...mesh.served.values()].filter(({ fingerprintSha256 }) => fingerprintSha256 !== '');
+  const bundles = [trust.bundle, ...withCertificate.map(({ trusts }) => trusts)];
   return trustedRoots(trust.record)
     .filter(({ fingerprint_sha256 }) => bundles.every((trusts) => trusts.includes(fingerprint_sha256)))
     .map(({ ca_id }) => ca_id)
     .sort();
 }
 
-function isSame(a: readonly string[], b: readonly string[]): boolean {
+function isSameSet(a: readonly string[], b: readonly string[]): boolean {
   return new Set(a).symmetricDifference(new Set(b)).size === 0;
 }
 
 // ---------------------------------------------------------------- certificates of a previous CA
 
 /**
- * Returns when to replace a certificate whose CA no longer signs; undefined if its issuer is the signing CA, or either
- * is unknown.
+ * For a certificate whose CA no longer signs, returns the CA that signs now, when to replace the certificate (monotonic
+ * ms), and whether its root is still trusted; an unknown root counts as trusted. Each node waits its own
+ * `issuer.turnMs` after the change of the CA. Returns undefined if the issuer is the signing CA, or if either is
+ * unknown.
  */
 export function supersededView(
   record: CertificateAuthorities | undefined,
@@ -62,8 +72,8 @@ export function supersededView(
 ): SupersededView | undefined {
   const signing = record && signingCa(record);
   if (!signing || !issuer || issuer.caId === signing.ca_id) return undefined;
-  const own = record.authorities.find((authority) => isIssuing(authority) && authority.ca_id === issuer.caId);
-  const rootId = own?.root_id;
+  const issuingCa = record.authorities.find((authority) => isIssuing(authority) && authority.ca_id === issuer.caId);
+  const rootId = issuingCa?.root_id;
   // A controller that did not know of the change yet may have issued the certificate later: its wait starts then.
   const sinceMs = Math.max(parseTimestamp(signing.since) ?? 0, issuer.atMs);
   return {

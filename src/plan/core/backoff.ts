@@ -1,6 +1,6 @@
 // Calculates growing pauses between attempts: exponential, limited, randomised, and reset after a stable time.
 // Guarantees: the same inputs give the same pause; a pause is at least half of its step and never above the limit.
-// The caller must: use its own source of randomness for `chance`, and always the same clock for `now`.
+// The caller must: use its own source of randomness for `jitter`, and always the same clock for `now`.
 
 import type { ErrorCode } from '#model/core/errors.ts';
 
@@ -35,8 +35,8 @@ export interface Backoff {
 }
 
 /**
- * Returns the pause after `failures` failures in a row. `jitter`, in [0, 1), selects a value in the upper half of the
- * step.
+ * Returns the pause after `failures` failures in a row: it grows exponentially, up to `rule.capMs`. `jitter`, in [0,
+ * 1), selects 50 to 100 % of that.
  */
 export function pauseMs(rule: BackoffRule, failures: number, jitter: number): number {
   if (failures <= 0) return 0;
@@ -44,7 +44,10 @@ export function pauseMs(rule: BackoffRule, failures: number, jitter: number): nu
   return Math.round(step * (0.5 + jitter / 2));
 }
 
-/** Returns the backoff state after one more failure. */
+/**
+ * Returns the backoff state after one more failure at `now`. The count starts again at 1 if the previous failure was at
+ * least `rule.forgetAfterMs` ago.
+ */
 export function afterFailure(rule: BackoffRule, before: Backoff | undefined, now: number, jitter: number): Backoff {
   const failures = before && now - before.failedAt < rule.forgetAfterMs ? before.failures + 1 : 1;
   return { failures, failedAt: now, retryAt: now + pauseMs(rule, failures, jitter) };
@@ -74,9 +77,11 @@ export function isTransientFailure(failure: { code: string; failures: number }):
 const lastingAfter: Readonly<Record<string, number>> = { files_missing: 7, image_missing: 4, process_failed: 7 };
 
 /**
- * Returns the attempts after which a failure counts as lasting, once it has had them. Later attempts change no report.
+ * Returns the number of attempts to report for a start that keeps failing: the threshold of its error code, once
+ * `failures` has reached it, so that further attempts do not change the report. Returns undefined below the threshold,
+ * or if the code has none.
  */
 export function lastingAttempts({ code, failures }: { code: string; failures: number }): number | undefined {
-  const least = lastingAfter[code];
-  return least !== undefined && failures >= least ? least : undefined;
+  const threshold = lastingAfter[code];
+  return threshold !== undefined && failures >= threshold ? threshold : undefined;
 }

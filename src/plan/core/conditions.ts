@@ -7,29 +7,41 @@ export type ConditionView = Omit<Condition, 'since'>;
 
 const maxConditions = 64;
 
-/** Replaces the conditions of one writer with `mine`. Only new conditions use the `since` of `mine`. */
+/**
+ * Replaces one writer's conditions in `existing` with those that it has `reported` now. `isWriterType` selects that
+ * writer's types; all other conditions stay. A condition that continues keeps its position and its `since`. New ones
+ * are appended in sorted order, as far as the limit allows.
+ */
 export function mergeConditions(
   existing: readonly Condition[],
-  mine: readonly Condition[],
-  isOwn: (type: string) => boolean,
+  reported: readonly Condition[],
+  isWriterType: (type: string) => boolean,
 ): Condition[] {
-  const unmatched = [...mine].sort((a, b) => (identityOf(a) < identityOf(b) ? -1 : 1));
-  const take = (test: (condition: Condition) => boolean): Condition | undefined => {
-    const at = unmatched.findIndex(test);
-    return at < 0 ? undefined : unmatched.splice(at, 1)[0];
+  const unmatched = [...reported].sort((a, b) => (identityOf(a) < identityOf(b) ? -1 : 1));
+  const takeUnmatched = (test: (condition: Condition) => boolean): Condition | undefined => {
+    const index = unmatched.findIndex(test);
+    return index < 0 ? undefined : unmatched.splice(index, 1)[0];
   };
-  const own = existing.filter(({ type }) => isOwn(type));
-  const successors = new Map(own.map((was) => [was, take((now) => isSame(now, was) && now.message === was.message)]));
-  for (const was of own)
-    if (!successors.get(was))
-      successors.set(
-        was,
-        take((now) => isSame(now, was)),
-      );
-  const merged = existing.flatMap((was) => {
-    if (!isOwn(was.type)) return [was];
-    const now = successors.get(was);
-    return now ? [{ ...now, since: was.since }] : [];
+
+  // Several conditions can have one identity, so those with an unchanged message are paired first.
+  const writerConditions = existing.filter(({ type }) => isWriterType(type));
+  const successors = new Map<Condition, Condition | undefined>();
+  for (const previous of writerConditions) {
+    const successor = takeUnmatched(
+      (current) => hasSameIdentity(current, previous) && current.message === previous.message,
+    );
+    successors.set(previous, successor);
+  }
+  for (const previous of writerConditions) {
+    if (successors.get(previous)) continue;
+    const successor = takeUnmatched((current) => hasSameIdentity(current, previous));
+    successors.set(previous, successor);
+  }
+
+  const merged = existing.flatMap((previous) => {
+    if (!isWriterType(previous.type)) return [previous];
+    const successor = successors.get(previous);
+    return successor ? [{ ...successor, since: previous.since }] : [];
   });
   return [...merged, ...unmatched.slice(0, Math.max(0, maxConditions - merged.length))];
 }
@@ -41,31 +53,35 @@ export interface Seen {
 }
 
 /**
- * Returns the conditions that have lasted for `afterMs`, and when each was seen, so that short problems are not
- * reported. A condition that returns within `afterMs` counts as continuous, however rarely this is called. Recorded
- * conditions stay as long as they hold.
+ * Debounces conditions, so that short problems are not reported. `steady` has those of `current` that have lasted for
+ * `afterMs`, or that the record has already (`recorded`). Pass the result's `seen` to the next call as
+ * `previouslySeen`. A condition that returns within `afterMs` of the call that first missed it counts as continuous.
  */
 export function steadyConditions<C extends ConditionIdentity>(
-  now: readonly C[],
+  current: readonly C[],
   recorded: readonly Condition[],
-  before: ReadonlyMap<string, Seen>,
+  previouslySeen: ReadonlyMap<string, Seen>,
   { nowMs, afterMs }: { nowMs: number; afterMs: number },
 ): { steady: C[]; seen: Map<string, Seen> } {
-  const known = new Set(recorded.map(identityOf));
-  const gone = [...before].map(([identity, { firstMs, goneMs = nowMs }]) => [identity, { firstMs, goneMs }] as const);
-  const seen = new Map<string, Seen>(gone.filter(([, { goneMs }]) => nowMs - goneMs < afterMs));
-  const steady = now.filter((condition) => {
+  // All count as gone at first; the second loop clears `goneMs` of those that still hold.
+  const seen = new Map<string, Seen>();
+  for (const [identity, { firstMs, goneMs = nowMs }] of previouslySeen)
+    if (nowMs - goneMs < afterMs) seen.set(identity, { firstMs, goneMs });
+
+  const recordedIdentities = new Set(recorded.map(identityOf));
+  const steady: C[] = [];
+  for (const condition of current) {
     const identity = identityOf(condition);
     const firstMs = seen.get(identity)?.firstMs ?? nowMs;
     seen.set(identity, { firstMs });
-    return known.has(identity) || nowMs - firstMs >= afterMs;
-  });
+    if (recordedIdentities.has(identity) || nowMs - firstMs >= afterMs) steady.push(condition);
+  }
   return { steady, seen };
 }
 
 type ConditionIdentity = Pick<Condition, 'type' | 'reason' | 'key' | 'path'>;
 
-function isSame(a: Condition, b: Condition): boolean {
+function hasSameIdentity(a: Condition, b: Condition): boolean {
   return identityOf(a) === identityOf(b);
 }
 

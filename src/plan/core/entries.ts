@@ -37,7 +37,7 @@ export function recordsIn<K extends Kind>(all: readonly ParsedEntry<K>[]): Recor
   return all.map(recordIn).filter((record) => record !== undefined);
 }
 
-/** Returns the records of a kind by id. An invalid record has an id but no value. */
+/** Returns the records of a kind by the ids in their key, joined by `/`. An invalid record maps to undefined. */
 export function byId<K extends Kind>(all: readonly ParsedEntry[], kind: K): Map<string, RecordByKind[K] | undefined> {
   const sameKind = all.filter((entry) => entryKindOf(entry) === kind);
   return new Map(

@@ -11,7 +11,8 @@ export type EventKind = Event['kind'];
 export type EventNote = Pick<Event, 'kind' | 'id' | 'service' | 'reason' | 'details' | 'message' | 'cause'>;
 
 /**
- * Returns the id for an event's subject: the last part of the subject's own id, which is unique except for job runs.
+ * Returns the id under which the events of a subject are stored, given the ids in the subject's key. The last id is
+ * unique, except for job runs, whose ids are joined.
  */
 export function eventId(kind: EventKind, ids: readonly string[]): string {
   return kind === 'job-run' ? ids.join('.') : (ids.at(-1) ?? '');
@@ -30,7 +31,7 @@ export interface BrokenFile {
   aside?: string;
 }
 
-/** Reports all files in one event, as a subject has only one event per code. */
+/** Returns one event that lists all unreadable state files, as a subject has only one event per code; or none. */
 export function brokenFileEvents(subject: Pick<EventNote, 'kind' | 'id'>, files: readonly BrokenFile[]): EventNote[] {
   if (files.length === 0) return [];
   const descriptions = files.map(
@@ -39,24 +40,28 @@ export function brokenFileEvents(subject: Pick<EventNote, 'kind' | 'id'>, files:
   return [{ ...subject, ...explain('file_broken', { files: descriptions }) }];
 }
 
-/** Returns events for the types of conditions that began or ended; one per type, even if several conditions have it. */
+/**
+ * Compares two lists of conditions, and returns one event for each type that has appeared, and one (`TYPE_over`) for
+ * each that has disappeared. Only types that `isReported` accepts get events. The first condition of a type supplies
+ * the text.
+ */
 export function conditionEvents(
   subject: Pick<EventNote, 'kind' | 'id' | 'service'>,
   before: readonly ReportedProblem[],
   after: readonly ReportedProblem[],
   isReported: (type: string) => boolean,
 ): EventNote[] {
-  const was = firstOfEachType(before);
-  const now = firstOfEachType(after);
-  const begun = [...now].filter(([type]) => !was.has(type) && isReported(type));
-  const ended = [...was].filter(([type]) => !now.has(type) && isReported(type));
+  const previous = firstOfEachType(before);
+  const current = firstOfEachType(after);
+  const appeared = [...current].filter(([type]) => !previous.has(type) && isReported(type));
+  const resolved = [...previous].filter(([type]) => !current.has(type) && isReported(type));
   return [
-    ...begun.map(([type, { reason, details, message }]) => {
+    ...appeared.map(([type, { reason, details, message }]) => {
       // A type can have several reasons; its event has the type as its code.
-      const known = type === reason ? details : { problem: message };
-      return { ...subject, reason: type, ...(known && { details: known }), message };
+      const eventDetails = type === reason ? details : { problem: message };
+      return { ...subject, reason: type, ...(eventDetails && { details: eventDetails }), message };
     }),
-    ...ended.map(([type, { message }]) => ({
+    ...resolved.map(([type, { message }]) => ({
       ...subject,
       reason: `${type}_over`.slice(0, 63),
       message: `resolved: ${message}`,
@@ -65,8 +70,8 @@ export function conditionEvents(
 }
 
 /** Returns the first condition of each type. */
-function firstOfEachType(said: readonly ReportedProblem[]): Map<string, ReportedProblem> {
+function firstOfEachType(problems: readonly ReportedProblem[]): Map<string, ReportedProblem> {
   const first = new Map<string, ReportedProblem>();
-  for (const problem of said) if (!first.has(problem.type)) first.set(problem.type, problem);
+  for (const problem of problems) if (!first.has(problem.type)) first.set(problem.type, problem);
   return first;
 }

@@ -13,8 +13,8 @@ export interface ExplainedReason {
 }
 
 /**
- * Returns the reason of an instance or task with its text. Without a code, as in a record written by hand, `state` is
- * the reason.
+ * Returns the reason of an instance or task with its message. For a code that this version does not know, the message
+ * is the text in the record. Without a code, as in a record written by hand, `state` is the reason.
  */
 export function reasonIn(fields: ReasonFields, state: string): ExplainedReason {
   const { reason_code: code, reason_details: details } = fields;

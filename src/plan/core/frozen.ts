@@ -6,7 +6,10 @@ import { byId, validRecordsOf } from './entries.ts';
 
 const rule = 'frozen';
 
-/** Returns the invalid record that replaces a frozen one. `why`: a predicate for the record. */
+/**
+ * Turns a valid record into an invalid one, because a daemon has frozen it, which means that it does not act on it.
+ * `why` becomes the message of its only problem: a phrase that has the record as its subject.
+ */
 export function frozenRecord({ entry, ids, kind }: ValidEntry, why: string, stack: string | undefined): ParsedEntry {
   const { createRevision, key, modRevision, record } = entry;
   const invalid: InvalidRecord = {
@@ -30,8 +33,9 @@ export function frozenReason({ key, problems: [problem] }: InvalidRecord): Reaso
 }
 
 /**
- * Replaces the records that the leading controller reports as frozen, so that they stop no other reader either. It
- * reports a service in its status, and any other record in its own.
+ * Turns the records that the leading controller has frozen (it does not act on them) into invalid ones, so that other
+ * readers skip them too. The controller reports a frozen service in that service's status, and any other record in its
+ * own controller record. A report applies only to the mod_revision that it names.
  */
 export function withFrozenRecords(all: readonly ParsedEntry[]): ParsedEntry[] {
   const statuses = byId(all, 'service-status');
@@ -39,14 +43,15 @@ export function withFrozenRecords(all: readonly ParsedEntry[]): ParsedEntry[] {
   const byKey = new Map(reported.map((frozen) => [frozen.key, frozen]));
   return all.map((parsed) => {
     if (!parsed.ok) return parsed;
-    if (parsed.kind === 'service') return unlessFrozen(parsed, statuses.get(parsed.entry.record.name));
+    if (parsed.kind === 'service') return invalidateIfFrozen(parsed, statuses.get(parsed.entry.record.name));
     const frozen = byKey.get(parsed.entry.key);
     if (frozen?.mod_revision !== parsed.entry.modRevision) return parsed;
     return frozenRecord(parsed, frozen.problem, frozen.stack);
   });
 }
 
-function unlessFrozen(service: ValidEntry<'service'>, status: ServiceStatus | undefined): ParsedEntry {
+/** Returns the service as an invalid record if its status reports this very revision as frozen; else unchanged. */
+function invalidateIfFrozen(service: ValidEntry<'service'>, status: ServiceStatus | undefined): ParsedEntry {
   const { key, modRevision, record } = service.entry;
   if (status?.observed_mod_revision !== modRevision) return service;
   const frozen = status.conditions.find((condition) => condition.reason === 'record_frozen' && condition.key === key);

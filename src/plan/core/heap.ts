@@ -20,11 +20,11 @@ export class Heap<T> {
     let at = items.length;
     items.push(item);
     while (at > 0) {
-      const above = (at - 1) >> 1;
-      const parent = items[above] as T;
+      const parentAt = (at - 1) >> 1;
+      const parent = items[parentAt] as T;
       if (this.#compare(item, parent) >= 0) break;
       items[at] = parent;
-      at = above;
+      at = parentAt;
     }
     items[at] = item;
   }
@@ -46,13 +46,13 @@ export class Heap<T> {
     const item = items[from] as T;
     let at = from;
     for (;;) {
-      let below = 2 * at + 1;
-      if (below >= items.length) break;
-      if (below + 1 < items.length && this.#compare(items[below + 1] as T, items[below] as T) < 0) below++;
-      const child = items[below] as T;
+      let childAt = 2 * at + 1;
+      if (childAt >= items.length) break;
+      if (childAt + 1 < items.length && this.#compare(items[childAt + 1] as T, items[childAt] as T) < 0) childAt++;
+      const child = items[childAt] as T;
       if (this.#compare(child, item) >= 0) break;
       items[at] = child;
-      at = below;
+      at = childAt;
     }
     items[at] = item;
   }

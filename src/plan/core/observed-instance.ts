@@ -16,12 +16,15 @@ export function isSlow({
   return state === 'unhealthy' && code === 'probe_failed' && details?.['timeout_ms'] !== undefined;
 }
 
-/** Checks whether an instance is unhealthy only because of its node, which is lost or reboots: its app may run. */
+/** Checks whether an instance's app may still respond: it is unhealthy only because its node is lost or reboots. */
 export function mayAnswer({ reason_code: code, state }: Pick<ObservedInstance, 'state' | 'reason_code'>): boolean {
   return state === 'unhealthy' && (code === 'node_lost' || code === 'rebooting');
 }
 
-/** Returns the subset of an instance; undefined if it is in none, or if its last report may no longer hold. */
+/**
+ * Returns the subset of its service that an instance is in, such as the primary of a database. Returns undefined if it
+ * is in none, or if its last report may be outdated: it is gone, its node is lost or reboots, or its sidecar is down.
+ */
 export function subsetOf(instance: Pick<ObservedInstance, 'state' | 'reason_code' | 'subset'>): string | undefined {
   return instance.state === 'gone' || mayAnswer(instance) || instance.reason_code === 'sidecar_down'
     ? undefined

@@ -10,7 +10,10 @@ export interface FailingRoute {
 
 export const failingRouteText = ({ instance, route }: FailingRoute): string => `${route} ${instance}`;
 
-/** Checks whether a condition is that report. It is no fault of the node: users see it as `route_fails` of a service. */
+/**
+ * Checks whether a node's condition is the report of failing routes. It is no fault of the node: users see it as
+ * `route_fails` of a service.
+ */
 export const isRouteReport = ({ type }: Pick<Condition, 'type'>): boolean => type === 'route_errors';
 
 /** Returns the failing routes in the conditions of a node. */

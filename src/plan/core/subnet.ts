@@ -36,12 +36,12 @@ export function gatewayOf(subnet: Subnet): string {
 }
 
 /**
- * Checks whether a route keeps others from its addresses. A VPN routes everything with two of prefix 1, as a default
- * route does.
+ * Checks whether the addresses of a route count as in use. Those of a very wide route do not: it is a default route, or
+ * one of the two /1 routes with which a VPN replaces that.
  */
 export const reservesAddresses = ({ prefix }: Subnet): boolean => prefix >= 8;
 
-/** Returns the first network of the machine that shares addresses with a range. */
+/** Returns the first of the machine's `networks` that overlaps `range` (CIDR), ignoring default routes and the like. */
 export function networkIn(range: string, networks: readonly Subnet[]): Subnet | undefined {
   const subnet = parseSubnet(range);
   return subnet && networks.find((network) => reservesAddresses(network) && overlaps(network, subnet));

@@ -42,10 +42,12 @@ function advance(context: PlanContext, entry: Entry<DatabaseChange>): void {
   const { key, record: before } = entry;
   const { change, retryAt, writes = [] } = validStep(context, before, nextStep(context, before));
   context.blocked.push({ key, ...explainChange(before), ...(retryAt !== undefined && { retryAt }) });
+
   const next = { ...change };
   if (next.phase !== before.phase || next.outcome !== undefined) next.since = timestamp(context.snapshot.nowMs);
   for (const field of ['message', 'problem'] as const)
     if (next[field] !== undefined) next[field] = next[field].slice(0, maxTextLength);
+
   if (writes.length === 0 && sameJson(next, before)) return;
   planAction(context, 'database_advance', key, next.outcome ?? next.message ?? 'it continues', [
     replace(entry, next),
@@ -61,11 +63,13 @@ function nextStep(context: PlanContext, change: DatabaseChange): Step {
   const server = serverOf(entry?.record);
   if (!entry || !server || entry.record.stack !== stack)
     return ending(change, `${name} is no longer a database server of the same stack`);
-  const broken = [...invalid.services.keys(), ...invalid.partsOf.keys()].find(
+
+  const invalidName = [...invalid.services.keys(), ...invalid.partsOf.keys()].find(
     (candidate) => candidate === name || isJobOf(candidate, change),
   );
-  if (broken !== undefined)
-    return { change: { ...change, message: `a record of ${broken} is invalid: fix it to continue` } };
+  if (invalidName !== undefined)
+    return { change: { ...change, message: `a record of ${invalidName} is invalid: fix it to continue` } };
+
   if (upgrade) return nextOfUpgrade(context, { change, upgrade, entry, server });
   if (restore) return nextOfRestore(context, { change, restore, entry, server });
   return rotation ? nextOfRotation(context, change, rotation, server) : ending(change, 'its record names no work');

@@ -12,7 +12,9 @@ import { serverOf } from './records.ts';
 
 const notSearched = 'could not search its archive of WAL';
 
-/** Continues or fails each restore whose search has ended. */
+/**
+ * Continues or fails each restore that has waited for a node to search its server's WAL archives, once that has ended.
+ */
 export function endSearches(context: PlanContext): void {
   for (const entry of searchingMoves(context.snapshot.tables)) {
     const { key, record: move } = entry;
@@ -22,7 +24,11 @@ export function endSearches(context: PlanContext): void {
   }
 }
 
-/** Returns the move that takes the newest state, or has failed; undefined while the search continues. */
+/**
+ * Returns the next record of a restore that waits for the search of its server's WAL archives, or undefined while the
+ * search continues. The restore then replays the WAL if that is newer than the last dump, and otherwise keeps the dump.
+ * It fails if an archive cannot be searched, or if the newer WAL cannot be replayed.
+ */
 function afterSearch(context: PlanContext, searching: Move): Move | undefined {
   const { nowMs, tables } = context.snapshot;
   const { awaits_search: _awaited, ...restore } = searching.restore ?? { parts: [] };
@@ -33,6 +39,7 @@ function afterSearch(context: PlanContext, searching: Move): Move | undefined {
     problem: problem.slice(0, 1000),
     ended_at: timestamp(nowMs),
   });
+
   const server = serverOf(tables.services.get(move.service)?.record);
   const slot =
     server && archivedSlotOf(tables, server, tables.volumes.get(move.service)?.get(String(move.slot))?.record);
@@ -44,18 +51,18 @@ function afterSearch(context: PlanContext, searching: Move): Move | undefined {
     return obstacle === undefined ? undefined : failing(`${notSearched}: ${obstacle}`);
   }
   // A drill can't create a repository, so it fails to search that of a slot which has never archived.
-  const unknown = unsearched.find(({ bases }) => bases.length > 0 || !tables.meta?.record.restore?.is_drill);
-  if (unknown) return failing(`${notSearched}: ${unknown.base?.problem}`);
+  const failedArchive = unsearched.find(({ bases }) => bases.length > 0 || !tables.meta?.record.restore?.is_drill);
+  if (failedArchive) return failing(`${notSearched}: ${failedArchive.base?.problem}`);
 
   const point = pointAfterDump(tables, move.service);
   if (!point) return move;
-  const later = `its archived WAL is newer than its last dump, and ends at ${point.at}`;
-  if (!hasVersionOf(point.base, slot.server.image)) return failing(`${later}, but is from ${point.base.image}`);
+  const walIsNewer = `its archived WAL is newer than its last dump, and ends at ${point.at}`;
+  if (!hasVersionOf(point.base, slot.server.image)) return failing(`${walIsNewer}, but is from ${point.base.image}`);
   const replaying = fromArchive(tables, move);
-  return replaying.restore?.archive ? replaying : failing(`${later}, but lacks its other volumes`);
+  return replaying.restore?.archive ? replaying : failing(`${walIsNewer}, but lacks its other volumes`);
 }
 
-/** Returns why no node will search until an operator acts. */
+/** Returns why no node can search a slot's archive until an operator acts; undefined if waiting may be enough. */
 function whyNotSearched(context: PlanContext, slot: ArchivedSlot): string | undefined {
   if (hasInvalidTarget(context.snapshot.tables)) return 'the record of a backup target is invalid';
   if (hasInvalidStack(context, slot.service)) return 'the record of its stack is invalid';

@@ -47,8 +47,8 @@ export function startRun(context: PlanContext, job: string): RecordWrite {
 }
 
 /**
- * Returns the failure of a service or a job that waits for a grant or a login, which only a user can add, or whose
- * build or pull fails.
+ * Returns a failure if a service or a job cannot start without a user: it lacks a grant or a registry login, or the
+ * build or pull of its image fails. Returns undefined otherwise, or if its status is not about its current record.
  */
 export function obstacleOf({ services, statuses }: ClusterTables, name: string): Progress | undefined {
   const status = statuses.get(name)?.record;
@@ -59,7 +59,10 @@ export function obstacleOf({ services, statuses }: ClusterTables, name: string):
   return blocked && isCurrent ? { state: 'failed', text: `${blocked.reason}: ${blocked.message}` } : undefined;
 }
 
-/** Returns the state of a run of a job. `run`: undefined if its record is deleted. */
+/**
+ * Returns the progress of a job's run. A waiting run without a running task counts as failed if its job cannot start
+ * without a user. `run`: undefined if its record is deleted.
+ */
 export function progressOfRun(tables: ClusterTables, job: string, run: JobRun | undefined): Progress {
   const progress = runProgress(run);
   const isBlocked = progress.state === 'waiting' && !run?.tasks?.some(({ state }) => state === 'running');
@@ -67,8 +70,8 @@ export function progressOfRun(tables: ClusterTables, job: string, run: JobRun | 
 }
 
 /**
- * Returns whether a service runs its present record. It fails as `--wait` does, but waits for the promotion of
- * canaries.
+ * Returns the progress of a service's rollout to its current record: done, waiting or failed. Like `--wait`, it fails
+ * after a crash loop or a failed start. Unlike that, it waits until canaries are promoted.
  */
 export function progressOfService(
   { invalid, snapshot: { tables } }: PlanContext,
@@ -80,26 +83,25 @@ export function progressOfService(
   const replicas = requestedReplicas(record);
   const unreadable = invalid.partsOf.get(name)?.length ?? 0;
   const observed = { service: modRevision, ...(replicas !== undefined && { replicas }), status, instances, unreadable };
+
   const progress = obstacleOf(tables, name) ?? progressOf({ service: name, modRevision }, observed);
   if (progress.state === 'done' && status?.rollout?.canary) return { ...progress, state: 'waiting' };
   if (progress.state !== 'waiting' || !status || status.observed_mod_revision < modRevision) return progress;
+
   // The change has started the instances of this revision, so all their failures count.
-  const none = new Map(instances.map(({ instance_id: id }) => [id, 0]));
-  const { looping } = findCrashLoop({ service: record, status, instances }, [], {
-    past: none,
-    starting: '',
-    atChange: none,
-  });
+  const noRestarts = new Map(instances.map(({ instance_id: id }) => [id, 0]));
+  const crashMemory = { past: noRestarts, starting: '', atChange: noRestarts };
+  const { looping } = findCrashLoop({ service: record, status, instances }, [], crashMemory);
+  if (looping) return failedProgressOf(looping, 'crash loop');
+
   const unstarted = findFailedStarts(instances, new Set()).failed.find(({ revision }) => revision === status.revision);
-  return looping
-    ? failedProgressOf(looping, 'crash loop')
-    : unstarted
-      ? failedProgressOf(unstarted, 'not started')
-      : progress;
+  return unstarted ? failedProgressOf(unstarted, 'not started') : progress;
 }
 
+/** Describes the work of a database change, for messages. */
 export function workOf({ restore, upgrade }: DatabaseChange): string {
-  return upgrade ? `upgrade to ${upgrade.image}` : restore ? `restore to ${restore.at}` : 'rotation';
+  if (upgrade) return `upgrade to ${upgrade.image}`;
+  return restore ? `restore to ${restore.at}` : 'rotation';
 }
 
 /** Returns what a change does now, or how it has ended, as a reason. */

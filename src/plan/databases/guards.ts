@@ -28,26 +28,34 @@ export function scalesOut(before: Service | undefined, after: Service): boolean 
   return after.kind !== 'job' && maxInstances(after) > Math.max(1, maxInstances(before));
 }
 
-/** Checks whether the change adds instances to a server of `db create`. */
+/**
+ * Checks whether the change gives a server of `db create` several instances that do not replicate: it adds instances,
+ * or removes the replication from a server that keeps several.
+ */
 export function scalesServer(before: Service | undefined, after: Service): boolean {
   return (
-    isServer(after) && !replicatedVolumeOf(after.run) && (scalesOut(before, after) || isUndoneInPart(before, after))
+    isServer(after) &&
+    !replicatedVolumeOf(after.run) &&
+    (scalesOut(before, after) || hadReplicasAndKeepsInstances(before, after))
   );
 }
 
-const isUndoneInPart = (before: Service | undefined, after: Service): boolean =>
+const hadReplicasAndKeepsInstances = (before: Service | undefined, after: Service): boolean =>
   !!replicatedVolumeOf(before?.run) && maxInstances(after) > 1;
 
 /**
- * Returns the refusal of a change that would break the etcd of a server's members. `hasBegun`: one of them may have
- * started.
+ * Returns the refusal of a change that would break the etcd cluster of a replicated server's members, or undefined. The
+ * server must stay replicated, and keep its number of members or grow to a supported one. It may return to a single
+ * instance only while no member can have started (`hasBegun` is false).
  */
 export function membersRefusal(before: Service | undefined, after: Service, hasBegun: boolean): Objection | undefined {
-  if (!before || !isServer(before) || !replicatedVolumeOf(before.run) || (!hasBegun && maxInstances(after) === 1))
-    return undefined;
-  const had = maxInstances(before);
-  const has = maxInstances(after);
-  if (replicatedVolumeOf(after.run) && (has === had || (has > had && memberCounts.includes(has)))) return undefined;
+  if (!before || !isServer(before) || !replicatedVolumeOf(before.run)) return undefined;
+  const countBefore = maxInstances(before);
+  const countAfter = maxInstances(after);
+  if (!hasBegun && countAfter === 1) return undefined;
+
+  const isValidCount = countAfter === countBefore || (countAfter > countBefore && memberCounts.includes(countAfter));
+  if (replicatedVolumeOf(after.run) && isValidCount) return undefined;
   return {
     service: after.name,
     message: `could not change the database server: it has ${memberCounts.join(' or ')} members, and none can be removed`,
@@ -56,43 +64,44 @@ export function membersRefusal(before: Service | undefined, after: Service, hasB
 }
 
 /**
- * Returns the refusal of a new server that lacks members of a deleted one: they may have the newest data. `keptVolumes`: its
- * volume records.
+ * Returns a refusal if a new server would reuse the volumes of a deleted one with fewer members: the members that are
+ * left out may have the newest data. `keptVolumes`: the volume records that the deleted server has left.
  */
 export function returnRefusal(server: Service, keptVolumes: readonly Volume[]): Objection | undefined {
-  const own = dataVolumes(server.run).map(({ source }) => source);
+  const serverSources = dataVolumes(server.run).map(({ source }) => source);
   const slots = keptVolumes.flatMap(({ slot, sources }) =>
-    own.some((source) => sources.includes(volumeOfSlot(source, Number(slot)))) ? Number(slot) : [],
+    serverSources.some((source) => sources.includes(volumeOfSlot(source, Number(slot)))) ? Number(slot) : [],
   );
-  const last = Math.max(0, ...slots);
-  if (last === 0 || last < maxInstances(server)) return undefined;
+  const highestSlot = Math.max(0, ...slots);
+  if (highestSlot === 0 || highestSlot < maxInstances(server)) return undefined;
   return {
     service: server.name,
     message: 'could not create the database server: a deleted server of this name had more members',
-    next: advise`Choose another name, or continue with its data: ${commandName('createDatabaseServer')}, with --replicas ${memberCounts.find((count) => count > last)}`,
+    next: advise`Choose another name, or continue with its data: ${commandName('createDatabaseServer')}, with --replicas ${memberCounts.find((count) => count > highestSlot)}`,
   };
 }
 
+/** Returns the sorted names of the services that request a database on a server, or use the URL of one. */
 function consumersOf(server: Service, services: readonly Service[]): string[] {
   const asking = services.filter((service) => service.databases?.some((request) => request.server === server.name));
   const withUrl = databasesOn(server, services).flatMap((database) => consumersOfDatabase(database, services));
   return [...new Set([...asking, ...withUrl].map(({ name }) => name))].toSorted();
 }
 
-/** Returns the refusal of a change for which `scalesServer` holds. */
+/** Returns the refusal of a change that would give a database server further instances without replication. */
 export function scaleRefusal(server: Service, services: readonly Service[]): Objection {
   const consumers = consumersOf(server, services);
-  const reached = consumers.length > 0 ? ` (consumers: ${consumers.join(', ')})` : '';
+  const consumerNote = consumers.length > 0 ? ` (consumers: ${consumers.join(', ')})` : '';
   return {
     service: server.name,
-    message: `could not scale the database server: each further instance would be an empty database under the same name${reached}`,
+    message: `could not scale the database server: each further instance would be an empty database under the same name${consumerNote}`,
     next: advise`Keep one instance and raise its resources; or, for the failover of PostgreSQL: ${commandFor('createDatabaseServer', { image: server.run?.image ?? 'IMAGE', name: shortNameOf(server), stack: server.stack, replicas: 3 })}`,
   };
 }
 
 /**
- * Returns a refusal if a deleted server has consumers that stay. `readable`: set if `services` has only those of these
- * stacks.
+ * Returns a refusal if one of the `deleted` services is a database server that other services still use. `readable`:
+ * the user's stacks, if `services` has only those. A database of any other stack then counts as in use.
  */
 export function deletionRefusal(
   deleted: readonly string[],
@@ -119,7 +128,11 @@ export function deletionRefusal(
 
 const replicationOption = /--(replSet|replicaof|slaveof|sentinel|cluster-enabled|wsrep)/;
 
-/** Returns a warning if a service for which `scalesOut` holds has a database. `backups`: those of its slots. */
+/**
+ * Returns a warning for a service that gets further instances, if it has a database, to go by its image and command or
+ * by the content of its `backups`. Returns undefined if it seems to replicate itself: it has subsets, or a replication
+ * option.
+ */
 export function scaleWarning({ name, run, subsets }: Service, backups: readonly Backup[]): string | undefined {
   if (!run || subsets || replicationOption.test(commandOf(run))) return undefined;
   const isDumped = ({ snapshots, sources }: Backup): boolean =>
@@ -139,9 +152,9 @@ const unnamedOf = (app: Service): Database[] =>
   requestedDatabasesOf({ ...app, databases: (app.databases ?? []).filter(({ name }) => !name) });
 
 /**
- * Finds the services of a stack that get a new database without naming it, although they may be renamed. That is a
- * refusal if the same deployment leaves a database on that server, and a warning if one was unused before. `desired`:
- * all services of the compose files.
+ * Finds the services that would get a new, empty database, perhaps only because they were renamed: a database without
+ * an explicit name is named after its service. That is a refusal if the same deployment abandons a database of the
+ * stack on that server, and a warning if one was already unused. `desired`: all services of the compose files.
  */
 export function checkRenames(
   stored: readonly Service[],
@@ -153,13 +166,15 @@ export function checkRenames(
       const server = stored.find(({ name }) => name === request.server);
       const existing = (server ? databasesOn(server, stored) : []).filter(({ stack }) => stack === app.stack);
       if (existing.some(({ name }) => name === request.name)) continue;
-      const orphans = existing.filter((database) => isLeft(database, stored, desired));
+
+      const orphans = existing.filter((database) => isAbandoned(database, stored, desired));
       const unused = existing.filter(
         (database) =>
           consumersOfDatabase(database, stored).length === 0 && !desired.some((other) => asksFor(other, database)),
       );
       const previous = orphans.length > 0 ? orphans : unused;
       if (previous.length === 0) continue;
+
       const service = app.name;
       const instead = `a new, empty database on ${request.server}, while the data in ${previous.map(sqlNameOf).join(', ')} stays behind`;
       const keep = `To use that data, add ${previous.map(({ name }) => `"name: ${name}"`).join(' or ')} to its entry in x-photoncloud.databases`;
@@ -171,8 +186,11 @@ export function checkRenames(
   return found;
 }
 
-/** Checks whether a database loses its last consumer, or the service that it is named after, and gains none. */
-function isLeft(database: Database, stored: readonly Service[], desired: readonly Service[]): boolean {
+/**
+ * Checks whether a deployment abandons a database: it loses its last consumer, or it loses the service that it is named
+ * after and gains no new consumer.
+ */
+function isAbandoned(database: Database, stored: readonly Service[], desired: readonly Service[]): boolean {
   const consumers = (services: readonly Service[]): string[] =>
     services.filter((service) => asksFor(service, database)).map(({ name }) => name);
   const before = consumers(stored);

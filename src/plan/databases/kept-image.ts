@@ -6,7 +6,10 @@ import { isLoopbackRegistry, loopbackPortOf } from '#plan/images/registry-addres
 import { runsDatabase } from '#plan/volumes/database-detection.ts';
 import { isOfDatabase } from './records.ts';
 
-/** Returns the tag of a service; undefined if its image is a digest or an id, or one that only the machines have. */
+/**
+ * Returns a service's image if that is a tag in a registry. Returns undefined for a digest, an image id, an image that
+ * only the machines have, and the job of a managed database.
+ */
 export function registryTagOf(service: Service): string | undefined {
   const image = service.run?.image;
   // The jobs of a managed database follow its server, and other commands write them too.
@@ -34,7 +37,10 @@ export function requestedRecordOf(
   return revisions.find(({ revision }) => revision === requested);
 }
 
-/** Returns the service for a restart that changes no image. It may lack a pin, as after `rollout restart`. */
+/**
+ * Returns the service pinned to the image digest of its requested revision, so that a restart pulls no newer image for
+ * its tag. It may have had no pin, as after `rollout restart`. Without a tag or a known digest, it is unchanged.
+ */
 export function withKeptImage(service: Service, revisions: readonly ServiceRevision[]): Service {
   const digest = registryTagOf(service) && requestedRecordOf(service, revisions)?.image_digest;
   return digest === undefined ? service : withPin(service, digest);

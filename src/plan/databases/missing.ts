@@ -8,6 +8,7 @@ import type { ReportedCondition } from '#plan/core/cluster/status.ts';
 import { backupOf } from '#plan/moves/restore-request.ts';
 import { sqlNameOf } from './records.ts';
 
+/** Returns a condition for each database of an app that a restore of its server has left out. */
 export function missingDatabaseConditions(tables: ClusterTables, app: Service): ReportedCondition[] {
   return requestedDatabasesOf(app).flatMap((request) => {
     const { server } = request;

@@ -28,14 +28,16 @@ const steps: Readonly<Record<string, (service: string) => string>> = {
 };
 
 /**
- * Returns a text that changes with the value of an environment variable. With `NAME_FILE`, that is the secret file at
- * its path.
+ * Returns a text that changes whenever the password in the environment variable `name` does: its value, or the version
+ * of its secret. If `NAME_FILE` is set, it is the version of the secret file at that path. Returns undefined if neither
+ * is set.
  */
 function fingerprintOf({ env = {}, secrets = [] }: Run, name: string): string | undefined {
   const valueOf = (variable: string): string | undefined =>
     env[variable] ??
     secrets.flatMap((use) => (use.env === variable ? use.version : use.variables?.[variable]) ?? [])[0];
   if (valueOf(`${name}_FILE`) === undefined) return valueOf(name);
+
   const path = env[`${name}_FILE`];
   const files = secrets.filter((use) => secretPathOf(use) !== undefined);
   if (path !== undefined) return files.find((use) => secretPathOf(use) === normalizePath(path))?.version ?? '';
@@ -44,20 +46,26 @@ function fingerprintOf({ env = {}, secrets = [] }: Run, name: string): string | 
   return (likely.length > 0 ? likely : files).map(({ version }) => version).join();
 }
 
-/** Returns a warning for each password that the change gives a database server whose data keeps the old one. */
+/**
+ * Returns a warning for each password variable that a change sets or changes on a database container. Its image reads
+ * the variable only when it creates its data, so the old password stays valid. There is none for a server of `db
+ * create`, or if the service starts on other volumes.
+ */
 export function passwordWarnings(before: Service | undefined, after: Service): string[] {
-  const had = before?.run;
-  const has = after.run;
-  if (!had || !has || !holdsDatabase(after) || isOfDatabase(after)) return [];
-  const [previous, next] = [had, has].map((run) => dataVolumes(run).map(({ source }) => source)) as [
-    string[],
-    string[],
-  ];
-  if (next.length > 0 ? !next.some((source) => previous.includes(source)) : previous.length > 0) return [];
+  const oldRun = before?.run;
+  const newRun = after.run;
+  if (!oldRun || !newRun || !holdsDatabase(after) || isOfDatabase(after)) return [];
+
+  const oldSources = dataVolumes(oldRun).map(({ source }) => source);
+  const newSources = dataVolumes(newRun).map(({ source }) => source);
+  const keepsData =
+    newSources.length > 0 ? newSources.some((source) => oldSources.includes(source)) : oldSources.length === 0;
+  if (!keepsData) return [];
+
   return Object.entries(steps).flatMap(([name, step]) => {
-    const value = fingerprintOf(has, name);
-    if (value === undefined || value === fingerprintOf(had, name)) return [];
-    const command = /mariadb/.test(has.image ?? '')
+    const fingerprint = fingerprintOf(newRun, name);
+    if (fingerprint === undefined || fingerprint === fingerprintOf(oldRun, name)) return [];
+    const command = /mariadb/.test(newRun.image ?? '')
       ? step(after.name).replace(' mysql -u', ' mariadb -u')
       : step(after.name);
     return `a database with data ignores a new ${name}, so the old password stays valid. Unless you have done so, change it in the database too: ${command} (all steps: ${commandLine('explainTopic', { topic: 'database-password' })})`;

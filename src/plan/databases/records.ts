@@ -58,29 +58,33 @@ export function withAllowedStack(server: Service, stack: string, isAllowed: bool
   return { ...server, metadata: { ...others, ...(stacks.length > 0 && { [stacksField]: stacks.join(',') }) } };
 }
 
-/** Returns the databases of a server, from the jobs that create them. Jobs of other stacks do not count. */
+/**
+ * Returns the databases of a server. Each has a job that creates it, whose marker is `SERVER/SCOPE/NAME`. A job counts
+ * only if it is in the server's stack, and its name matches a well-formed marker.
+ */
 export function databasesOn(server: Service, services: Iterable<Service>): Database[] {
   return [...services].flatMap((job) => {
     const [serverName, scope = '', name = ''] = job.metadata?.[marker]?.split('/') ?? [];
     if (serverName !== server.name || job.stack !== server.stack) return [];
     const database = { server: serverName, ...(scope !== secretScopeOf(undefined) && { stack: scope }), name };
-    return job.name === jobNameOf(database) && /^[a-z0-9-]+$/.test(name) && /^(_|[a-z0-9-]+)$/.test(scope)
-      ? [database]
-      : [];
+    const isWellFormed =
+      job.name === jobNameOf(database) && /^[a-z0-9-]+$/.test(name) && /^(_|[a-z0-9-]+)$/.test(scope);
+    return isWellFormed ? [database] : [];
   });
 }
 
 const idOf = ({ name, server, stack }: Database): string => `${server}/${secretScopeOf(stack)}/${name}`;
 
 /**
- * Returns a database's name in its server. Stacks and names have no underscore, and the prefix avoids the server's own
- * names.
+ * Returns a database's name in its server: `app_STACK_NAME`, shortened with a hash if it is too long. It is unique, as
+ * stacks and names have no underscore, and the prefix avoids the server's own names.
  */
 export function sqlNameOf({ name, stack }: Database): string {
   const whole = ['app', ...(stack === undefined ? [] : [stack]), name].join('_');
   return whole.length <= 60 ? whole : `${whole.slice(0, 26)}__${sha256Hex(whole).slice(0, 32)}`;
 }
 
+/** Returns the name of the job that creates a database. A hash keeps it unique, although the rest may be shortened. */
 export function jobNameOf(database: Database): string {
   const start = `${database.server}-${shortened(database.name, 20)}`.slice(0, 50).replace(/(?<!-)-+$/, '');
   return `${start}-${sha256Hex(idOf(database)).slice(0, 12)}`;
@@ -109,10 +113,17 @@ export function consumersOfDatabase(database: Database, services: readonly Servi
   );
 }
 
-/** Returns a new line for `loginsFile`. `current`: the line that it replaces. */
+/**
+ * Returns a line `USER PASSWORD` for `loginsFile`. If the engine allows only one password for a user, the user
+ * alternates between `NAME.a` and `NAME.b`, so that both passwords work during a rotation. `current`: the line that it
+ * replaces.
+ */
 export function newLogin({ engine }: Server, database: Database | undefined, password: string, current = ''): string {
   const user = database && !engine.isSingle ? sqlNameOf(database) : 'app';
-  return `${user}${engine.hasTwoUsers ? (current.startsWith(`${user}.a `) ? '.b' : '.a') : ''} ${password}\n`;
+  if (!engine.hasTwoUsers) return `${user} ${password}\n`;
+
+  const suffix = current.startsWith(`${user}.a `) ? '.b' : '.a';
+  return `${user}${suffix} ${password}\n`;
 }
 
 /** Checks whether `newLogin` could have returned this line. Any other text could lead the URL to another host. */
@@ -123,6 +134,7 @@ export function isLogin(server: Server, database: Database, line: string): boole
   return line === first || line === newLogin(server, database, password, first);
 }
 
+/** Returns the connection string of a database. `login`: a line `USER PASSWORD`. */
 export function urlOf({ engine }: Server, database: Database, login: string): string {
   const path = engine.isSingle ? '0' : sqlNameOf(database);
   return `${engine.scheme}://${login.trim().replace(' ', ':')}@${database.server}:${engine.port}/${path}`;

@@ -46,13 +46,18 @@ export function whyNoReplicas({ engine, image, service, version: [major = 0] }: 
 }
 
 /**
- * Returns the record of a server with this many members. Slot 0 keeps the volume of a single server. Members only get
- * the current scripts.
+ * Returns the service of a PostgreSQL server with this many members. A single server is converted to run Patroni and
+ * etcd, and slot 0 keeps its volume. A server that is already replicated gets only the new count and the current
+ * scripts.
  */
 export function withReplicas({ engine, service, version: [major = 0] }: Server, replicas: number): Service {
-  const { env, files: own = [], stop_timeout_s: stopS = 0, volumes = [] } = service.run ?? {};
-  const files = [...own.filter(({ path }) => !memberScripts.some((script) => script.path === path)), ...memberScripts];
+  const { env, files: oldFiles = [], stop_timeout_s: stopS = 0, volumes = [] } = service.run ?? {};
+  const files = [
+    ...oldFiles.filter(({ path }) => !memberScripts.some((script) => script.path === path)),
+    ...memberScripts,
+  ];
   if (replicatedVolumeOf(service.run)) return { ...service, replicas, run: { ...service.run, files } };
+
   const target = engine.dataPath(major);
   const hosts = Array.from({ length: Math.max(...memberCounts) }, (_, slot) => partHost(service.name, slot));
   return {

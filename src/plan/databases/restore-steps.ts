@@ -66,8 +66,8 @@ export function restoringSlotsOf({ nodes, snapshot: { tables } }: PlanContext, n
 }
 
 /**
- * Returns the backups for a time, if possible of one of these slots: a directory may have only the archive of its own
- * node.
+ * Returns the base backup and the WAL that restore a server to the time `at`, or undefined. Prefers the archives of
+ * `slots`, because with a directory target a node may have only its own archive.
  */
 export function restorePointOf(
   tables: ClusterTables,
@@ -81,15 +81,17 @@ export function restorePointOf(
   return pointOf(archives, tables, at);
 }
 
-/** Returns the warnings before a restore to a point. */
+/** Returns a warning if the verification of a point's base backup has failed, and none has reached the point's time. */
 export function warningsOn({ at, base }: Point): string[] {
-  const isRefuted = base.has_failed && msOf(at) > msOf(base.verified_until);
-  return isRefuted ? ['a verification could not replay the archive of that time, so the restore may fail too'] : [];
+  const hasFailedReplay = base.has_failed && msOf(at) > msOf(base.verified_until);
+  return hasFailedReplay
+    ? ['a verification could not replay the archive of that time, so the restore may fail too']
+    : [];
 }
 
 /**
- * Returns the fields that a new server takes from its source: the copy goes to no node, caller or target from which
- * that is kept.
+ * Returns the fields that a server takes from the one whose data it is restored from: backup settings, mTLS and
+ * placement. So the copy reaches no backup target, caller or node that the original must not reach.
  */
 export function inheritedByCopy({ backup, mtls_required: needsTls, placement }: Service): Partial<Service> {
   return {
@@ -102,25 +104,35 @@ export function inheritedByCopy({ backup, mtls_required: needsTls, placement }: 
 const failure = ({ change, restore }: Restoring, why: string): Step =>
   ending(change, `could not restore ${restore.database ?? 'it'} to ${restore.at}: ${why.slice(0, 800)}`);
 
-export function nextOfRestore(context: PlanContext, at: Restoring): Step {
-  const { database, restored_at: restoredAt } = at.restore;
-  if (database !== undefined) return followOrder(context, at, database);
-  return restoredAt === undefined ? followMove(context, at) : setPasswords(context, at, restoredAt);
+/**
+ * Returns the next step of a restore to a point in time. An agent's order restores a single database. A move restores a
+ * whole server, whose passwords are then set again.
+ */
+export function nextOfRestore(context: PlanContext, restoring: Restoring): Step {
+  const { database, restored_at: restoredAt } = restoring.restore;
+  if (database !== undefined) return followOrder(context, restoring, database);
+  return restoredAt === undefined ? followMove(context, restoring) : setPasswords(context, restoring, restoredAt);
 }
 
-/** Follows the move that restores a whole server, and passes on a cancellation, a failure or its end. */
-function followMove(context: PlanContext, at: Restoring): Step {
-  const { change, entry, restore } = at;
+/**
+ * Returns the next step while a move restores a whole server: passes a cancellation on to the move, and fails with it.
+ * Once the move is done, it notes the store's revision as `restored_at`, and starts a server that was created for the
+ * restore (`restore.from`).
+ */
+function followMove(context: PlanContext, restoring: Restoring): Step {
+  const { change, entry, restore } = restoring;
   const { revision, tables } = context.snapshot;
-  const found = tables.moves.get(context.key('move', change.service, restore.move_id ?? '-'));
-  if (!found?.record.restore?.archive) return failure(at, 'its move is deleted or invalid');
-  const { record: move } = found;
-  const cancel = move.desired === 'cancelled' ? [] : [replace(found, { ...move, desired: 'cancelled' })];
+  const moveEntry = tables.moves.get(context.key('move', change.service, restore.move_id ?? '-'));
+  if (!moveEntry?.record.restore?.archive) return failure(restoring, 'its move is deleted or invalid');
+
+  const { record: move } = moveEntry;
+  const cancelWrites = move.desired === 'cancelled' ? [] : [replace(moveEntry, { ...move, desired: 'cancelled' })];
   const { message, problem = 'no reason is recorded' } = viewMove(tables, move);
   if (!hasEnded(move))
-    return { ...waiting(change, message), writes: change.cancelled && isBeforeSwitch(move) ? cancel : [] };
+    return { ...waiting(change, message), writes: change.cancelled && isBeforeSwitch(move) ? cancelWrites : [] };
   // The change reports the failure, so the move's own is dismissed.
-  if (move.phase !== 'done') return { ...failure(at, problem), writes: cancel };
+  if (move.phase !== 'done') return { ...failure(restoring, problem), writes: cancelWrites };
+
   const { stopped, ...running } = entry.record;
   return {
     ...waiting({ ...change, restore: { ...restore, restored_at: revision } }, 'waiting for the server'),
@@ -128,7 +140,11 @@ function followMove(context: PlanContext, at: Restoring): Step {
   };
 }
 
-/** Runs the job of each database: its password may have changed since the restored time. */
+/**
+ * Returns the next step after a server's data is restored. It runs the job of each database, which sets the current
+ * password: that may have changed since the restored time. The change ends once the server is ready and these runs have
+ * succeeded. `restoredAt`: the store revision after which a run counts.
+ */
 function setPasswords(context: PlanContext, { change, entry, restore }: Restoring, restoredAt: number): Step {
   const { tables } = context.snapshot;
   const jobs = databasesOn(entry.record, recordsIn(tables.services)).map(jobNameOf).sort();
@@ -136,22 +152,28 @@ function setPasswords(context: PlanContext, { change, entry, restore }: Restorin
     jobs.length > 0
       ? `. Its apps may be unable to log in until: ${commandLine('startDatabaseRotation', { server: change.service })}`
       : '';
+
   const runOf = (job: string) =>
     [...(tables.jobRuns.get(job)?.values() ?? [])].find(({ createRevision }) => createRevision > restoredAt);
   const due = jobs.filter((job) => !runOf(job));
   if (due.length > 0) return { change, writes: due.slice(0, runsAtOnce).map((job) => startRun(context, job)) };
+
+  // A replicated server is not waited for if its missing members only lack a node.
   const status = tables.statuses.get(change.service)?.record;
-  const isShort = replicatedVolumeOf(entry.record.run) && status && lacksOnlyNodes(status);
-  const all = [
-    ...(isShort ? [] : [{ name: 'the server', ...progressOfService(context, entry) }]),
+  const lacksNodes = replicatedVolumeOf(entry.record.run) && status && lacksOnlyNodes(status);
+  const awaited = [
+    ...(lacksNodes ? [] : [{ name: 'the server', ...progressOfService(context, entry) }]),
     ...jobs.map((job) => ({ name: job, ...progressOfRun(tables, job, runOf(job)?.record) })),
   ];
-  const open = all.find(({ state }) => state === 'failed') ?? all.find(({ state }) => state === 'waiting');
-  if (!open) return ending(change);
-  if (open.state === 'waiting' && !change.cancelled) return waiting(change, `waiting for ${open.name}: ${open.text}`);
+  const unfinished =
+    awaited.find(({ state }) => state === 'failed') ?? awaited.find(({ state }) => state === 'waiting');
+  if (!unfinished) return ending(change);
+
+  const { name, state, text } = unfinished;
+  if (state === 'waiting' && !change.cancelled) return waiting(change, `waiting for ${name}: ${text}`);
   return ending(
     change,
-    `its data is restored to ${restore.at}, but ${open.name} is not done: ${open.text.slice(0, 600)}${advice}`,
+    `its data is restored to ${restore.at}, but ${name} is not done: ${text.slice(0, 600)}${advice}`,
   );
 }
 
@@ -164,14 +186,19 @@ function primarySlotOf({ snapshot }: PlanContext, { service }: Server): string |
   return primary && String(primary.slot ?? 0);
 }
 
-/** Writes and follows the order that restores one database to a point in time. */
-function followOrder(context: PlanContext, at: Restoring, database: string): Step {
-  const { change, restore, server } = at;
+/**
+ * Returns the next step in restoring one database to a point in time. Without an order yet, it creates one for the node
+ * of the primary. Otherwise it waits for that order, and then ends the change and deletes the order. The server keeps
+ * the replaced database under another name.
+ */
+function followOrder(context: PlanContext, restoring: Restoring, database: string): Step {
+  const { change, restore, server } = restoring;
   const { tables } = context.snapshot;
   const owner = `database-change/${change.service}`;
   const id = `restore-${change.request_id}`;
-  const kept = keptNameOf(change.request_id, database);
+  const keptName = keptNameOf(change.request_id, database);
   const order = entriesOf(tables.orders).find(({ record }) => record.owner === owner && record.order_id === id);
+
   if (order) {
     const { node_id: node, status } = order.record;
     const problem = orderProblemOf(order.record);
@@ -182,25 +209,28 @@ function followOrder(context: PlanContext, at: Restoring, database: string): Ste
     if (status?.state === 'done') return { ...ending(change), writes };
     if (status?.state === 'failed')
       return {
-        ...failure(at, problem ?? ''),
+        ...failure(restoring, problem ?? ''),
         writes: [...writes, ...failedRestoreWrites(context.snapshot, order.record)],
       };
     if (!change.cancelled && !['lost', 'failed'].includes(context.nodes.get(node).health))
       return waiting(change, problem ?? `replaying the WAL and loading ${database} on ${node}`);
     const why = change.cancelled ? 'it was cancelled' : `the node ${node} is lost`;
-    return { ...failure(at, `${why}. It was replaced only if the server has the database ${kept}`), writes };
+    return { ...failure(restoring, `${why}. It was replaced only if the server has the database ${keptName}`), writes };
   }
-  if (change.cancelled) return failure(at, 'it was cancelled');
+
+  if (change.cancelled) return failure(restoring, 'it was cancelled');
   const primary = primarySlotOf(context, server);
   if (primary === undefined) return waiting(change, 'waiting for a primary');
   const slot = archivedSlotOf(tables, server, tables.volumes.get(change.service)?.get(primary)?.record);
   const approach = slot && approachOf(context, slot, 'backup');
   if (!approach || 'problem' in approach || approach.revision === undefined)
-    return failure(at, approach && 'problem' in approach ? approach.problem : 'the server does not run');
+    return failure(restoring, approach && 'problem' in approach ? approach.problem : 'the server does not run');
+
   const point = restorePointOf(tables, change.service, restore.at, [primary]);
   const refusal = point ? whyNotReplayed(context, approach, point.base) : outsideWindow;
-  if (!point || refusal !== undefined) return failure(at, refusal ?? '');
-  const work = { work: 'restore', database, kept_as: kept } as const;
+  if (!point || refusal !== undefined) return failure(restoring, refusal ?? '');
+
+  const work = { work: 'restore', database, kept_as: keptName } as const;
   const record = archiveOrderOf(context, slot, approach, {
     owner,
     order_id: id,

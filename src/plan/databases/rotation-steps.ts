@@ -41,7 +41,7 @@ export function restartsForPassword(service: Service): boolean {
 }
 
 /** One phase of one database. */
-interface Turn {
+interface Stage {
   context: PlanContext;
   change: DatabaseChange;
   rotation: Rotation;
@@ -53,7 +53,11 @@ interface Turn {
   consumers: Entry<Service>[];
 }
 
-/** Returns the next step in replacing the passwords of a server's databases, one database at a time. */
+/**
+ * Returns the next step in replacing the passwords of a server's databases, one database at a time. Each has three
+ * phases: the server accepts both passwords (`adding`), the apps get the new one (`switching`), and the server drops
+ * the old one (`removing`). A phase first writes a version of a secret, and then waits until that is in effect.
+ */
 export function nextOfRotation(context: PlanContext, change: DatabaseChange, rotation: Rotation, server: Server): Step {
   const { services } = context.snapshot.tables;
   const current = rotation.databases[rotation.done];
@@ -66,12 +70,13 @@ export function nextOfRotation(context: PlanContext, change: DatabaseChange, rot
   if (change.cancelled) return fail('it was cancelled');
   if (!databasesOn(server.service, recordsIn(services)).some((database) => jobNameOf(database) === job))
     return fail(`its job ${job} was deleted`);
+
   const phase = rotationPhases.find((phase) => phase === change.phase) ?? 'adding';
   const secret = secretOfPhase(server, database, phase);
   const consumers = [...services.values()]
     .filter(({ record }) => secretsOf(record).some((used) => secretKey(used) === secretKey(secret)))
     .sort((a, b) => (a.record.name < b.record.name ? -1 : 1));
-  const turn = {
+  const stage = {
     context,
     change: { ...change, phase },
     rotation,
@@ -82,44 +87,56 @@ export function nextOfRotation(context: PlanContext, change: DatabaseChange, rot
     consumers,
   };
   if (rotation.written_at === undefined) {
-    const step = writeVersion(turn);
-    return typeof step === 'string' ? fail(step) : step;
+    const stepOrProblem = writeVersion(stage);
+    return typeof stepOrProblem === 'string' ? fail(stepOrProblem) : stepOrProblem;
   }
-  const { state, text } = progressOfTurn(turn, rotation.written_at);
+
+  const { state, text } = progressOfStage(stage, rotation.written_at);
   if (state === 'failed') return fail(text);
-  if (state === 'waiting') return waiting(turn.change, `${title}: ${text}`);
-  const behind =
-    phase === 'switching' && consumers.find(({ record }) => !isOneOff(record) && !hasVersion(turn, record));
-  if (behind) return fail(`${behind.record.name} was written with another version of ${secretTitle(secret)} meanwhile`);
-  const next = rotationPhases[rotationPhases.indexOf(phase) + 1];
-  const done = rotation.done + (next ? 0 : 1);
-  return { change: { ...change, phase: next ?? 'adding', rotation: { databases: rotation.databases, done } } };
+  if (state === 'waiting') return waiting(stage.change, `${title}: ${text}`);
+  const outdated =
+    phase === 'switching' && consumers.find(({ record }) => !isOneOff(record) && !hasVersion(stage, record));
+  if (outdated)
+    return fail(`${outdated.record.name} was written with another version of ${secretTitle(secret)} meanwhile`);
+
+  const nextPhase = rotationPhases[rotationPhases.indexOf(phase) + 1];
+  const done = rotation.done + (nextPhase ? 0 : 1);
+  return { change: { ...change, phase: nextPhase ?? 'adding', rotation: { databases: rotation.databases, done } } };
 }
 
-function hasVersion({ secret, version }: Turn, service: Service): boolean {
+/** Checks whether each use of the rotated secret in a service names the new version. */
+function hasVersion({ secret, version }: Stage, service: Service): boolean {
   return secretsOf(service).every((used) => secretKey(used) !== secretKey(secret) || used.version === version);
 }
 
 /** A transaction is limited, and each service may have a grant. */
 const servicesAtOnce = 20;
 
-/** Returns the step that makes the version current and gives it to the next consumers, or why that is not possible. */
-function writeVersion(turn: Turn): Step | string {
-  const { change, consumers, context, job, phase, rotation, secret, version } = turn;
+/**
+ * Returns the step that makes the phase's version of the secret current, and writes it to the next 20 consumers in the
+ * order of their names; `written_to` is the last one so far. Once all have it, the step sets `written_at`, and starts
+ * the database's job if the phase changes the server's logins. A returned string is the reason why the rotation fails.
+ */
+function writeVersion(stage: Stage): Step | string {
+  const { change, consumers, context, job, phase, rotation, secret, version } = stage;
   const { revision, tables } = context.snapshot;
   const hasJob = phase !== 'switching';
   // An earlier run could set its passwords after this one.
   if (hasJob && !recordsIn(tables.jobRuns.get(job)).every(hasEnded))
     return waiting(change, `waiting for an earlier run of ${job}`);
   if (!hasJob && context.nodes.massLoss) return waiting(change, 'many nodes are lost');
+
   const stored = tables.secrets.get(secretKey(secret));
   const staged = stored?.record.versions.find((candidate) => candidate.version === version);
   if (!stored || !staged) return `${secretTitle(secret)} has no version ${version}`;
+
   const unwritten = consumers.filter(({ record }) => record.name > (rotation.written_to ?? '') && !isOneOff(record));
-  const planned = unwritten.map((entry) => writesOf(turn, entry, staged.by_deployer === true));
+  const planned = unwritten.map((entry) => writesOf(stage, entry, staged.by_deployer === true));
   const refusal = planned.find((result) => typeof result === 'string');
   if (refusal !== undefined) return refusal;
-  const versions = [staged, ...stored.record.versions.filter((version) => version !== staged)];
+
+  // The first version of a secret is its current one.
+  const versions = [staged, ...stored.record.versions.filter((other) => other !== staged)];
   const writes = [
     ...(stored.record.versions[0] === staged ? [] : [replace(stored, { ...stored.record, versions })]),
     ...planned.slice(0, servicesAtOnce).flatMap((result) => (typeof result === 'string' ? [] : result)),
@@ -130,6 +147,7 @@ function writeVersion(turn: Turn): Step | string {
       change: { ...change, rotation: { ...rotation, ...(last !== undefined && { written_to: last }) } },
       writes,
     };
+
   // In a pass of its own, so that every task with the previous version is older than `revision`.
   return {
     change: { ...change, rotation: { ...rotation, written_at: revision } },
@@ -137,9 +155,13 @@ function writeVersion(turn: Turn): Step | string {
   };
 }
 
-/** Returns the writes that give a service the version, or why it must not get it. */
-function writesOf(turn: Turn, entry: Entry<Service>, isByDeployer: boolean): RecordWrite[] | string {
-  const { context, phase, secret, version } = turn;
+/**
+ * Returns the writes that give a service the new version of the secret, or a string that says why it must not get it.
+ * In the phase `switching`, a running service also restarts. `isByDeployer`: a deployer has stored the version, so the
+ * service is marked `by_deployer`.
+ */
+function writesOf(stage: Stage, entry: Entry<Service>, isByDeployer: boolean): RecordWrite[] | string {
+  const { context, phase, secret, version } = stage;
   const { grants, nodes, revisions, volumes } = context.snapshot.tables;
   const { name } = entry.record;
 
@@ -149,21 +171,25 @@ function writesOf(turn: Turn, entry: Entry<Service>, isByDeployer: boolean): Rec
   const conflict = isNewlyMarked && findAuthorConflict(updated, recordsIn(nodes), recordsIn(volumes.get(name)));
   if (conflict) return `an operator must run the command for ${name}: ${conflict.problem}`;
 
-  const renewal = renewalOf(turn, entry.record, updated);
+  const renewal = renewalOf(stage, entry.record, updated);
   if (typeof renewal === 'string') return renewal;
   if (phase !== 'switching' || !restartsForPassword(updated))
     return sameJson(updated, entry.record) ? [] : [replace(entry, updated), ...renewal];
   if (updateSettingsOf(updated).paused) return `the rollout of ${name} is paused`;
+
+  // The restart must not pull a newer image for a database.
   const grant = grants.get(name)?.record;
   const needsPin = updated.stack !== undefined && holdsDatabase(updated) && (!grant || grant.later_revisions);
-  const kept = needsPin ? withKeptImage(updated, recordsIn(revisions.get(name))) : updated;
-  return [replace(entry, { ...kept, restart: (kept.restart ?? 0) + 1 }), ...renewal];
+  const pinned = needsPin ? withKeptImage(updated, recordsIn(revisions.get(name))) : updated;
+  return [replace(entry, { ...pinned, restart: (pinned.restart ?? 0) + 1 }), ...renewal];
 }
 
 /**
- * Returns the write that keeps a service within its grant, if it needs one, or why the controller must not write it.
+ * Returns the write that extends a service's grant for host access to the new secret version; none if the service needs
+ * no renewal. That is allowed only if an operator has listed the version in the grant's `next_versions`. Otherwise it
+ * returns the reason as a string.
  */
-function renewalOf({ context, version }: Turn, before: Service, after: Service): RecordWrite[] | string {
+function renewalOf({ context, version }: Stage, before: Service, after: Service): RecordWrite[] | string {
   const { invalid, reserved, snapshot } = context;
   const { assignments, grants, jobRuns, revisions, statuses } = snapshot.tables;
   const { name } = after;
@@ -179,6 +205,7 @@ function renewalOf({ context, version }: Turn, before: Service, after: Service):
     othersSecrets: [],
   };
   if (!gapAfter(change)) return [];
+
   const { granted_at: at, granted_by: by, next_versions: allowed = [] } = entry?.record ?? {};
   const renewed =
     allowed.includes(version) &&
@@ -191,13 +218,18 @@ function renewalOf({ context, version }: Turn, before: Service, after: Service):
     });
   if (!entry || !renewed)
     return `the grant of ${name} does not cover the new password, so an operator must run the command`;
+
   const others = allowed.filter((other) => other !== version);
   const author = { ...(by !== undefined && { granted_by: by }), ...(at !== undefined && { granted_at: at }) };
   return [replace(entry, { ...renewed, ...author, ...(others.length > 0 && { next_versions: others }) })];
 }
 
-/** Returns the state of what the phase waits for: the run of the job, or the apps. */
-function progressOfTurn({ consumers, context, job, phase }: Turn, writtenAt: number): Progress {
+/**
+ * Returns the progress of a rotation phase whose secret version was written at the store revision `writtenAt`. In
+ * `switching`, it waits until each consumer has restarted, or has no instance from before that. In the other phases, it
+ * waits for the first run of the database's job since then.
+ */
+function progressOfStage({ consumers, context, job, phase }: Stage, writtenAt: number): Progress {
   const { tables } = context.snapshot;
   const named = (name: string, { state, text }: Progress): Progress => ({
     state,
@@ -209,7 +241,8 @@ function progressOfTurn({ consumers, context, job, phase }: Turn, writtenAt: num
     );
     return named(job, progressOfRun(tables, job, runs.sort((a, b) => a.createRevision - b.createRevision)[0]?.record));
   }
-  const all = consumers.map((entry): Progress => {
+
+  const progresses = consumers.map((entry): Progress => {
     const { name } = entry.record;
     if (restartsForPassword(entry.record)) return named(name, progressOfService(context, entry));
     const outdatedCount = [...(tables.instances.get(name)?.values() ?? [])].filter(
@@ -221,7 +254,7 @@ function progressOfTurn({ consumers, context, job, phase }: Turn, writtenAt: num
     });
   });
   return (
-    all.find(({ state }) => state === 'failed') ??
-    all.find(({ state }) => state === 'waiting') ?? { state: 'done', text: '' }
+    progresses.find(({ state }) => state === 'failed') ??
+    progresses.find(({ state }) => state === 'waiting') ?? { state: 'done', text: '' }
   );
 }

@@ -22,26 +22,31 @@ function hasVariable(service: Service | undefined, name: string): boolean {
 
 /** Returns a sentence for each database that a service gets or loses. Without `before`, the service is new. */
 export function describeDatabases(before: Service | undefined, after: Service): string[] {
-  const had = before ? requestedDatabasesOf(before) : [];
-  const has = requestedDatabasesOf(after);
-  const missingIn = (others: typeof has, from: typeof has) =>
-    from.filter((database) => !others.some((other) => sameJson(database, other)));
+  const oldDatabases = before ? requestedDatabasesOf(before) : [];
+  const newDatabases = requestedDatabasesOf(after);
+  const removed = oldDatabases.filter((database) => !newDatabases.some((other) => sameJson(database, other)));
+  const added = newDatabases.filter((database) => !oldDatabases.some((other) => sameJson(database, other)));
+
   const restarts = before !== undefined && restartsForPassword(after) && !updateSettingsOf(after).paused;
-  const named = (database: (typeof has)[number]): string =>
+  const named = (database: (typeof newDatabases)[number]): string =>
     `the database ${sqlNameOf(database)} on the server ${database.server}`;
   return [
-    ...missingIn(has, had).map(
+    ...removed.map(
       (database) =>
         `it ${restarts ? 'restarts without' : 'loses'} ${database.env}; ${named(database)} stays, with its data`,
     ),
-    ...missingIn(had, has).map(
+    ...added.map(
       (database) =>
         `it ${restarts ? 'restarts with' : 'gets'} ${database.env}, the connection string of ${named(database)}${hasVariable(before, database.env) ? ', in place of its present value' : ''}`,
     ),
   ];
 }
 
-/** Returns a test for the JSON paths of those differences of a service that only follow from its `databases`. */
+/**
+ * Returns a predicate for a diff of two versions of a service: whether the difference at a JSON path only follows from
+ * its `databases`. Each database adds a secret with its URL to `run.secrets`, and its job to `after`. A difference in
+ * those lists follows from `databases` if the rest of the list is equal, or if it is at the index of such a secret.
+ */
 export function followsFromDatabases(before: Service | undefined, after: Service): (path: string) => boolean {
   const replaced = requestedDatabasesOf(after).flatMap(({ env }) => (hasVariable(before, env) ? env : []));
   /**
@@ -52,6 +57,7 @@ export function followsFromDatabases(before: Service | undefined, after: Service
     if (!use.variables || replaced.length === 0) return [use];
     return Object.entries(use.variables).filter(([name]) => !replaced.includes(name));
   };
+
   const sides = [before, after].map((service) => {
     const requests = service ? requestedDatabasesOf(service) : [];
     const uses = service?.run?.secrets ?? [];
@@ -61,15 +67,18 @@ export function followsFromDatabases(before: Service | undefined, after: Service
     const jobs = requests.map(jobNameOf);
     return {
       isUrl,
-      secrets: uses.flatMap((use, at) => (isUrl[at] ? [] : withoutReplaced(use))),
+      secrets: uses.flatMap((use, index) => (isUrl[index] ? [] : withoutReplaced(use))),
       after: service?.after?.filter((job) => !jobs.includes(job)) ?? [],
     };
   });
   const isOtherwiseSame = (field: 'after' | 'secrets'): boolean => sameJson(sides[0]?.[field], sides[1]?.[field]);
+
   return (path) => {
-    const [, field, at] = /^\$\.(after|databases|run\.secrets)(?:\[(\d+)\]|$)/.exec(path) ?? [];
+    const [, field, index] = /^\$\.(after|databases|run\.secrets)(?:\[(\d+)\]|$)/.exec(path) ?? [];
     if (field === undefined) return false;
     if (field !== 'run.secrets') return field === 'databases' || isOtherwiseSame('after');
-    return isOtherwiseSame('secrets') || (at !== undefined && sides.every(({ isUrl }) => isUrl[Number(at)] ?? true));
+    return (
+      isOtherwiseSame('secrets') || (index !== undefined && sides.every(({ isUrl }) => isUrl[Number(index)] ?? true))
+    );
   };
 }

@@ -33,17 +33,26 @@ interface Upgrading {
 const stopWithinMs = 180_000;
 const cancelled = 'it was cancelled';
 
-/** Returns the next step of a server's upgrade, by its phase. */
-export function nextOfUpgrade(context: PlanContext, at: Upgrading): Step {
-  const { change, entry } = at;
-  if (change.phase === 'settling') return settle(context, at);
+/**
+ * Returns the next step of a server's upgrade: stop the server, follow the jobs that dump and load, and wait until it
+ * is ready (`settling`). After a problem, the upgrade rolls back, unless clients may have written to the new version:
+ * then it is completed.
+ */
+export function nextOfUpgrade(context: PlanContext, upgrading: Upgrading): Step {
+  const { change, entry } = upgrading;
+  if (change.phase === 'settling') return settle(context, upgrading);
+
+  // The upgrade has begun once the server's record waits for the jobs.
   const begun = upgradeOf(entry.record, recordsIn(context.snapshot.tables.services));
-  if (begun && mayHaveTakenWrites(context, change, begun)) return finish(context, at, begun, false);
-  if (begun) return change.problem === undefined ? followJobs(context, at, begun) : stopAll(context, at, begun);
-  if (change.phase === undefined || change.phase === 'stopping') return stopServer(context, at);
+  if (begun && mayHaveTakenWrites(context, change, begun))
+    return finish(context, upgrading, begun, { hasFailed: false });
+  if (begun)
+    return change.problem === undefined ? followJobs(context, upgrading, begun) : stopAll(context, upgrading, begun);
+  if (change.phase === undefined || change.phase === 'stopping') return stopServer(context, upgrading);
+
   const why = `the server no longer waits for its jobs. See: ${commandLine('explainSubject', { subject: change.service })}`;
   // The runs of a deleted job are stopped, and the server waits for their instances.
-  return { ...ending(change, problemOf(at, why)), writes: jobsOfUpgrades(context, change).map(remove) };
+  return { ...ending(change, problemOf(upgrading, why)), writes: jobsOfUpgrades(context, change).map(remove) };
 }
 
 /** Checks whether a run spec mounts the volume that the upgrade fills. */
@@ -56,8 +65,8 @@ function newAssignments({ assignments }: ClusterTables, begun: Upgrade): Assignm
 }
 
 /**
- * Checks whether clients can reach an instance. They need no sidecar for a port of the machine, and in a stack no
- * passed health check.
+ * Checks whether clients may be able to reach an instance. With a port of the machine or the host network, they always
+ * can. In a stack they need no passed health check, so an instance that may respond or listens on a port counts too.
  */
 function isReachable({ run }: Assignment, instance: ServiceInstance | undefined): boolean {
   if (run?.publish || run?.host_port !== undefined || run?.network === 'host') return true;
@@ -68,25 +77,27 @@ function isReachable({ run }: Assignment, instance: ServiceInstance | undefined)
 }
 
 /**
- * Checks whether the new version is reachable, or may be so unseen: on a lost node, before this leader, or when a user
- * cancels.
+ * Checks whether clients may have written to the upgraded server, in which case a rollback would lose data. That holds
+ * if one of its instances is reachable, or on a node that is not alive. It also holds if the new version may have
+ * started unobserved: before this controller became the leader, or around a user's cancellation.
  */
 function mayHaveTakenWrites({ nodes, snapshot }: PlanContext, change: DatabaseChange, begun: Upgrade): boolean {
   const { memory, monotonicMs, nowMs, tables } = snapshot;
   const assigned = newAssignments(tables, begun);
   const instances = tables.instances.get(begun.server.name);
-  if (
-    assigned.some(
-      (assignment) =>
-        isReachable(assignment, instances?.get(assignment.instance_id)?.record) ||
-        nodes.get(assignment.node_id).health !== 'alive',
-    )
-  )
-    return true;
-  const loaded = recordsIn(tables.jobRuns.get(begun.load.name)).find(({ state }) => state === 'succeeded');
-  const wasWatched = monotonicMs - memory.leaderSinceMs >= nowMs - (parseTimestamp(loaded?.ended_at ?? '') ?? 0);
+  const mayBeReachable = assigned.some(
+    (assignment) =>
+      isReachable(assignment, instances?.get(assignment.instance_id)?.record) ||
+      nodes.get(assignment.node_id).health !== 'alive',
+  );
+  if (mayBeReachable) return true;
+
+  const loadRun = recordsIn(tables.jobRuns.get(begun.load.name)).find(({ state }) => state === 'succeeded');
+  const mayHaveStarted = loadRun !== undefined || assigned.length > 0;
+  const isLeaderSinceLoad =
+    monotonicMs - memory.leaderSinceMs >= nowMs - (parseTimestamp(loadRun?.ended_at ?? '') ?? 0);
   // A node that is cut off has its lease for a while, and may run the new version meanwhile.
-  return (!wasWatched || change.cancelled === true) && (loaded !== undefined || assigned.length > 0);
+  return mayHaveStarted && (!isLeaderSinceLoad || change.cancelled === true);
 }
 
 function problemOf({ upgrade }: Upgrading, why: string): string {
@@ -104,8 +115,9 @@ export function jobsOfUpgrades({ snapshot }: PlanContext, { service, stack }: Da
 }
 
 /**
- * Returns the records of the upgrade, if the stored jobs mount the same volumes: the requester's role has allowed only
- * these.
+ * Computes the records of an upgrade: its two jobs, and the server during it. Returns undefined if that is not
+ * possible, or if the jobs that the requester has stored differ, as in image, volumes or placement: the requester's
+ * role was checked only for those.
  */
 function plannedOf(
   { snapshot: { tables } }: PlanContext,
@@ -115,12 +127,14 @@ function plannedOf(
   const node = tables.volumes.get(change.service)?.get('0')?.record.node_id;
   const planned =
     to && node !== undefined ? planDatabaseUpgrade(server, to, { id: change.request_id, node }) : undefined;
-  const termsOf = ({ after, kind, metadata, placement, run, stack }: Partial<Service> = {}) => [
+
+  const comparedFieldsOf = ({ after, kind, metadata, placement, run, stack }: Partial<Service> = {}) => [
     { after, kind, metadata, placement, stack },
     run?.image,
     run?.volumes?.map(({ source }) => source),
   ];
-  const isStored = (job: Service): boolean => sameJson(termsOf(job), termsOf(tables.services.get(job.name)?.record));
+  const isStored = (job: Service): boolean =>
+    sameJson(comparedFieldsOf(job), comparedFieldsOf(tables.services.get(job.name)?.record));
   if (!planned || !isStored(planned.dump) || !isStored(planned.load)) return undefined;
 
   // The author of this job has chosen the image.
@@ -129,27 +143,30 @@ function plannedOf(
 }
 
 /**
- * Stops a server for its upgrade, and then starts the jobs that dump and load. It cancels if that is no longer
- * possible.
+ * Returns the next step at the start of an upgrade: it stops the server (phase `stopping`), waits up to three minutes
+ * for its instances to end, and then starts the jobs that dump and load. If the upgrade cannot continue, it fails,
+ * deletes the jobs, and starts a server that it has stopped.
  */
-function stopServer(context: PlanContext, at: Upgrading): Step {
-  const { change, entry } = at;
+function stopServer(context: PlanContext, upgrading: Upgrading): Step {
+  const { change, entry } = upgrading;
   const { nowMs, tables } = context.snapshot;
   const { stopped, ...running } = entry.record;
   const isStopping = change.phase === 'stopping';
-  const giveUp = (why: string): Step => ({
-    ...ending(change, problemOf(at, `${why}; its data is unchanged`)),
+  const abort = (why: string): Step => ({
+    ...ending(change, problemOf(upgrading, `${why}; its data is unchanged`)),
     writes: [
       ...(isStopping && stopped ? [replace(entry, running)] : []),
       ...jobsOfUpgrades(context, change).map(remove),
     ],
   });
-  const planned = plannedOf(context, at);
-  if (change.cancelled) return giveUp(cancelled);
-  if (!isStopping && stopped) return giveUp('the server is stopped');
-  const isShort = (tables.statuses.get(change.service)?.record.ready ?? 0) < replicasOf(running);
-  if (!isStopping && isShort && replicatedVolumeOf(running.run)) return giveUp('not all of its members are ready');
-  if (!planned || (isStopping && !stopped)) return giveUp('the server or a job was changed meanwhile');
+
+  const planned = plannedOf(context, upgrading);
+  if (change.cancelled) return abort(cancelled);
+  if (!isStopping && stopped) return abort('the server is stopped');
+  const lacksMembers = (tables.statuses.get(change.service)?.record.ready ?? 0) < replicasOf(running);
+  if (!isStopping && lacksMembers && replicatedVolumeOf(running.run)) return abort('not all of its members are ready');
+  if (!planned || (isStopping && !stopped)) return abort('the server or a job was changed meanwhile');
+
   if (!isStopping)
     return {
       ...waiting({ ...change, phase: 'stopping' }, 'stopping the server'),
@@ -157,39 +174,45 @@ function stopServer(context: PlanContext, at: Upgrading): Step {
     };
   if (tables.instances.has(change.service) || tables.assignments.has(change.service)) {
     const retryAt = (parseTimestamp(change.since) ?? 0) + stopWithinMs;
-    return nowMs < retryAt ? { change, retryAt } : giveUp('it did not stop');
+    return nowMs < retryAt ? { change, retryAt } : abort('it did not stop');
   }
+
   const runs = [planned.dump, planned.load].map(({ name }) => startRun(context, name));
-  const slots = [...(tables.volumes.get(change.service)?.values() ?? [])]
+  // The load creates a new database, on which the slots must be allowed to start.
+  const volumeWrites = [...(tables.volumes.get(change.service)?.values() ?? [])]
     .filter(({ record }) => !acceptsNextDatabase(record))
     .map((slot) => replace(slot, acceptingNextDatabase(slot.record)));
   return {
     ...waiting({ ...change, phase: 'loading' }, 'starting the dump'),
-    writes: [replace(entry, planned.server), ...runs, ...slots],
+    writes: [replace(entry, planned.server), ...runs, ...volumeWrites],
   };
 }
 
 /** Waits for the dump, the load and the new server. If one of them fails, it rolls back. */
-function followJobs(context: PlanContext, at: Upgrading, begun: Upgrade): Step {
-  const { change, entry, server, upgrade } = at;
+function followJobs(context: PlanContext, upgrading: Upgrading, begun: Upgrade): Step {
+  const { change, entry, server, upgrade } = upgrading;
   const { tables } = context.snapshot;
-  const goBack = (why: string, output: string[] = []): Step =>
+  const rollBack = (why: string, output: string[] = []): Step =>
     waiting(
-      { ...change, phase: 'returning', problem: problemOf(at, why), ...(output.length > 0 && { output }) },
+      { ...change, phase: 'returning', problem: problemOf(upgrading, why), ...(output.length > 0 && { output }) },
       'rolling back to the previous version',
     );
   if (server.image !== upgrade.image || !hasNewVolume(entry.record.run, begun))
-    return goBack('its image or its volume was changed meanwhile');
+    return rollBack('its image or its volume was changed meanwhile');
+
   for (const { name } of [begun.dump, begun.load]) {
     const run = lastRun(recordsIn(tables.jobRuns.get(name)));
     const { state, text } = progressOfRun(tables, name, run);
-    if (state === 'failed') return goBack(`${name} has failed: ${text}`, run && lastOutputOf(tables, run));
+    if (state === 'failed') return rollBack(`${name} has failed: ${text}`, run && lastOutputOf(tables, run));
     if (state === 'waiting')
-      return change.cancelled ? goBack(cancelled) : waiting({ ...change, phase: 'loading' }, `${name}: ${text}`);
+      return change.cancelled ? rollBack(cancelled) : waiting({ ...change, phase: 'loading' }, `${name}: ${text}`);
   }
+
   const { state, text } = progressOfService(context, entry);
   if (state === 'waiting') return waiting({ ...change, phase: 'loading' }, `starting the new version: ${text}`);
-  return state === 'done' ? finish(context, at, begun, false) : goBack(`the new version has failed: ${text}`);
+  return state === 'done'
+    ? finish(context, upgrading, begun, { hasFailed: false })
+    : rollBack(`the new version has failed: ${text}`);
 }
 
 /** Returns the last lines of a run, whose output is deleted with its job. */
@@ -205,33 +228,44 @@ function lastOutputOf({ reports }: ClusterTables, { run_id: id, service, tasks }
 }
 
 /**
- * Stops the new version and the jobs, and waits for their end. A node that is cut off restarts the new version, and two
+ * Returns the next step in rolling back a failed upgrade: it stops the new version, then the jobs, and waits for each.
+ * Only then does the server return to its previous volume: a node that is cut off restarts the new version, and two
  * servers must never run on the previous volume.
  */
-function stopAll(context: PlanContext, at: Upgrading, begun: Upgrade): Step {
-  const { change, entry } = at;
+function stopAll(context: PlanContext, upgrading: Upgrading, begun: Upgrade): Step {
+  const { change, entry } = upgrading;
   const { tables } = context.snapshot;
   if (newAssignments(tables, begun).length > 0)
     return entry.record.stopped
       ? { change }
       : { change: { ...change, phase: 'stopping' }, writes: [replace(entry, { ...entry.record, stopped: true })] };
+
   const active = [begun.dump, begun.load]
     .flatMap(({ name }) => [...(tables.jobRuns.get(name)?.values() ?? [])])
     .filter(({ record }) => !hasEnded(record));
-  if (active.length === 0) return finish(context, at, begun, true);
+  if (active.length === 0) return finish(context, upgrading, begun, { hasFailed: true });
   const running = active.filter(({ record }) => record.desired !== 'stopped').slice(0, 20);
   return { change, writes: running.map((run) => replace(run, { ...run.record, desired: 'stopped' })) };
 }
 
-/** Deletes the jobs, and gives the server its final record. */
-function finish(context: PlanContext, { change, entry, upgrade }: Upgrading, begun: Upgrade, hasFailed: boolean): Step {
+/**
+ * Returns the step that deletes the jobs of an upgrade, and gives the server its final record: the new version, or with
+ * `hasFailed` the previous image and volume. The change then waits for the server, in the phase `settling`.
+ */
+function finish(
+  context: PlanContext,
+  { change, entry, upgrade }: Upgrading,
+  begun: Upgrade,
+  { hasFailed }: { hasFailed: boolean },
+): Step {
   const { image, volumes = [] } = begun.dump.run ?? {};
-  const [previous = '', next = 'NAME'] = volumes.map(({ source }) => source);
+  const [previousVolume = '', newVolume = 'NAME'] = volumes.map(({ source }) => source);
   const { output: _output, problem, ...succeeded } = change;
-  const back = `The server rolls back to ${image}, with all its data. To delete the incomplete copy: ${commandLine('deleteVolume', { name: next })}`;
+  const rollbackNote = `The server rolls back to ${image}, with all its data. To delete the incomplete copy: ${commandLine('deleteVolume', { name: newVolume })}`;
   const result = hasFailed
-    ? { ...change, problem: `${problem?.slice(0, 600)}. ${back}` }
-    : { ...succeeded, upgrade: { ...upgrade, previous_volume: previous } };
+    ? { ...change, problem: `${problem?.slice(0, 600)}. ${rollbackNote}` }
+    : { ...succeeded, upgrade: { ...upgrade, previous_volume: previousVolume } };
+
   const final = afterUpgrade(begun, hasFailed);
   // Only in this phase has the upgrade stopped the server, and not a user.
   if (change.phase === 'stopping') delete final.stopped;
@@ -241,20 +275,25 @@ function finish(context: PlanContext, { change, entry, upgrade }: Upgrading, beg
   };
 }
 
-/** Waits until the server is ready after an upgrade or its rollback, and then ends the change. */
+/**
+ * Waits until the server is ready after an upgrade or its rollback, and then ends the change. A rollback always ends as
+ * failed, with its earlier `problem`. A cancellation ends the wait for an upgraded server, but not for a rollback.
+ */
 function settle(context: PlanContext, { change, entry, server, upgrade }: Upgrading): Step {
   if (change.problem === undefined && server.image !== upgrade.image)
     return ending(
       change,
       `its data is upgraded to ${upgrade.image}, but its image was changed to ${server.image} meanwhile`,
     );
+
   const { state, text } = progressOfService(context, entry);
-  const isGivenUp = change.cancelled && change.problem === undefined;
-  if (state === 'waiting' && !isGivenUp) return waiting(change, `waiting for the server: ${text}`);
+  const isWaitCancelled = change.cancelled && change.problem === undefined;
+  if (state === 'waiting' && !isWaitCancelled) return waiting(change, `waiting for the server: ${text}`);
   if (state === 'done' || change.problem !== undefined) return ending(change);
-  const kept = `The volume ${upgrade.previous_volume} has the data from before the upgrade`;
+
+  const previousDataNote = `The volume ${upgrade.previous_volume} has the data from before the upgrade`;
   return ending(
     change,
-    `its data is upgraded to ${upgrade.image}, but it is not ready: ${text.slice(0, 600)}. ${kept}`,
+    `its data is upgraded to ${upgrade.image}, but it is not ready: ${text.slice(0, 600)}. ${previousDataNote}`,
   );
 }

@@ -32,8 +32,9 @@ export interface UpgradeRequest extends Pick<LoadRights, 'trusted'> {
 }
 
 /**
- * Plans the jobs and the server of an upgrade; undefined if the server has no volume at its data directory. `node` has
- * the data.
+ * Builds the records of a database upgrade: a job that dumps the old version into a new volume, a job that loads the
+ * dump with the new version, and the server, which waits for that job and then starts on the new volume. All run on
+ * `node`, which has the data. Returns undefined if the server has no volume at its data directory.
  */
 export function planDatabaseUpgrade(
   from: Server,
@@ -43,10 +44,11 @@ export function planDatabaseUpgrade(
   const { engine, service } = from;
   const previous = dataVolumeOf(from);
   if (!previous) return undefined;
+
   const target = engine.dataPath(to.version[0] ?? 0);
   const next = { ...previous, source: volumeNameOf(service, `data-${to.version.join('.')}-${id}`), target };
   // No record binds the new volume to its node until the server has started on it.
-  const here = `node.id==${node}`;
+  const nodeConstraint = `node.id==${node}`;
   const { by_deployer: isByDeployer, env, files, secrets, shm_bytes: shm } = service.run ?? {};
   const jobOf = (step: string, script: string, run: Run): Service => ({
     name: `${service.name}-${step}-${id}`,
@@ -57,7 +59,7 @@ export function planDatabaseUpgrade(
     ports: {},
     protocol: 'tcp',
     mesh_mode: 'none',
-    placement: { constraints: [here] },
+    placement: { constraints: [nodeConstraint] },
     job: { retries: 0, deadline_s: jobS },
     run: {
       ...(isByDeployer && { by_deployer: true }),
@@ -70,6 +72,7 @@ export function planDatabaseUpgrade(
       command: ['sh', '-ec', script],
     },
   });
+
   const { dumps: kind } = engine;
   const dumpScript = withVariables(dumpJob, {
     ...commandsOf(from),
@@ -88,11 +91,12 @@ export function planDatabaseUpgrade(
     volumes: [next],
     tmpfs: [{ path: initDirectory }],
   });
+
   const { stopped: _stopped, ...running } = service;
   const server: Service = {
     ...running,
     after: [...(service.after ?? []), load.name],
-    placement: { ...service.placement, constraints: [...(service.placement?.constraints ?? []), here] },
+    placement: { ...service.placement, constraints: [...(service.placement?.constraints ?? []), nodeConstraint] },
     update: { ...service.update, deadline_s: rolloutS },
     run: {
       ...service.run,
@@ -103,14 +107,17 @@ export function planDatabaseUpgrade(
   return { server, dump, load: { ...load, after: [dump.name] } };
 }
 
-/** Returns the upgrade that is in progress for a server, if any. */
+/**
+ * Returns the jobs of a server's upgrade in progress, or undefined. It follows `after`: the server waits for the load
+ * job, and that for the dump job.
+ */
 export function upgradeOf(server: Service, services: readonly Service[]): Upgrade | undefined {
-  const before = ({ after }: Service): Service | undefined =>
+  const awaitedJobOf = ({ after }: Service): Service | undefined =>
     services.find(
       (job) => job.metadata?.[marker] === 'upgrade' && job.stack === server.stack && after?.includes(job.name),
     );
-  const load = before(server);
-  const dump = load && before(load);
+  const load = awaitedJobOf(server);
+  const dump = load && awaitedJobOf(load);
   return dump && { server, dump, load };
 }
 
@@ -123,29 +130,30 @@ export function describePreviousData(volume: string, members = 1): string {
 }
 
 /**
- * Returns the server's record after its upgrade. If the upgrade has failed, it has the image and the volume that were
- * dumped.
+ * Returns the server's record without what the upgrade has added: the wait for the load job, the node constraint, and
+ * the long rollout deadline. If the upgrade has failed, it also has the image and the volume that were dumped.
  */
 export function afterUpgrade({ dump, load, server }: Upgrade, hasFailed: boolean): Service {
   const {
     after = [],
-    placement: { constraints = [], ...placed } = {},
+    placement: { constraints = [], ...otherPlacement } = {},
     update: { deadline_s: deadline, ...settings } = {},
     ...rest
   } = server;
-  // Its standbys still have to clone it.
+  // A replicated server keeps the deadline, because its standbys still have to clone it.
   const update = { ...settings, ...(replicatedVolumeOf(server.run) && deadline && { deadline_s: deadline }) };
-  const others = after.filter((name) => name !== load.name);
-  const added = constraints.lastIndexOf(load.placement?.constraints?.[0] ?? '');
-  const own = constraints.filter((_one, at) => at !== added);
-  const placement = { ...placed, ...(own.length > 0 && { constraints: own }) };
+  const otherDependencies = after.filter((name) => name !== load.name);
+  const addedIndex = constraints.lastIndexOf(load.placement?.constraints?.[0] ?? '');
+  const userConstraints = constraints.filter((_constraint, index) => index !== addedIndex);
+  const placement = { ...otherPlacement, ...(userConstraints.length > 0 && { constraints: userConstraints }) };
+
   const [previous, next] = dump.run?.volumes ?? [];
   const volumes = (server.run?.volumes ?? []).map((volume) =>
     previous && volume.source === next?.source ? previous : volume,
   );
   return {
     ...rest,
-    ...(others.length > 0 && { after: others }),
+    ...(otherDependencies.length > 0 && { after: otherDependencies }),
     ...(Object.keys(placement).length > 0 && { placement }),
     ...(Object.keys(update).length > 0 && { update }),
     ...(hasFailed && { run: { ...server.run, image: dump.run?.image ?? '', volumes } }),

@@ -15,7 +15,8 @@ export interface CreationFlags {
   ingress: boolean;
 }
 
-const listed = (values: readonly string[] = []): string => [...new Set(values)].sort().join(' ');
+/** Joins values sorted and without duplicates, so that two lists can be compared as text. */
+const canonicalList = (values: readonly string[] = []): string => [...new Set(values)].sort().join(' ');
 
 function refusal(flag: string, actual: string, change: string): PhotonError {
   return new PhotonError('invalid_argument', `${flag} would have no effect: ${actual}`, {
@@ -32,14 +33,19 @@ export function hasCreationFlags({ allowFrom, environment, ingress, serviceRange
 }
 
 /**
- * Throws `invalid_argument` if a flag differs from the installed cluster. `ingressId`: the id of this node, if it has
- * the role ingress.
+ * Throws `invalid_argument` if a flag of a repeated `install` differs from the existing cluster, as it would have no
+ * effect. `ingressId`: the id of this node if it has the role ingress, and otherwise undefined.
  */
 export function refuseInstallFlags(flags: CreationFlags, meta: ClusterMeta, ingressId: string | undefined): void {
   const settings = [
     ['--environment', flags.environment, 'environment', meta.environment],
     ['--service-range', flags.serviceRange, 'service_range', meta.service_range ?? defaultServiceRange],
-    ['--allow-from', flags.allowFrom && listed(flags.allowFrom), 'operator_networks', listed(meta.operator_networks)],
+    [
+      '--allow-from',
+      flags.allowFrom && canonicalList(flags.allowFrom),
+      'operator_networks',
+      canonicalList(meta.operator_networks),
+    ],
   ] as const;
   for (const [flag, flagValue, field, actual] of settings) {
     if (flagValue === undefined || flagValue === actual) continue;
@@ -65,16 +71,20 @@ export function refuseNodeFlags(
   node: Node,
 ): void {
   const exists = `node/${node.node_id} exists`;
-  if (roles && listed(roles) !== listed(node.roles)) {
+  if (roles && canonicalList(roles) !== canonicalList(node.roles)) {
     const needsCaddy = roles.includes('ingress') && !node.roles?.includes('ingress');
     const change = `${needsCaddy ? 'install Caddy there (docs/guides/add-machines.md#make-a-node-an-ingress-node), and ' : ''}${changeRoles(node.node_id)}`;
-    throw refusal(`--roles ${roles.join()}`, `${exists}, with the roles: ${listed(node.roles) || 'none'}`, change);
-  }
-  const other = Object.entries(labels).filter(([name, value]) => node.labels?.[name] !== value);
-  if (other.length > 0)
     throw refusal(
-      `--labels ${other.map((label) => label.join('=')).join()}`,
+      `--roles ${roles.join()}`,
+      `${exists}, with the roles: ${canonicalList(node.roles) || 'none'}`,
+      change,
+    );
+  }
+  const differingLabels = Object.entries(labels).filter(([name, value]) => node.labels?.[name] !== value);
+  if (differingLabels.length > 0)
+    throw refusal(
+      `--labels ${differingLabels.map((label) => label.join('=')).join()}`,
       `${exists} without them`,
-      `run: ${commandLine('labelNode', { node: node.node_id, set: Object.fromEntries(other) })}`,
+      `run: ${commandLine('labelNode', { node: node.node_id, set: Object.fromEntries(differingLabels) })}`,
     );
 }

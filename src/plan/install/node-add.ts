@@ -62,61 +62,71 @@ export interface RemoteMachine {
 }
 
 /**
- * Parses the facts of a machine; throws `unsupported` if it can't become a node. `nowMs`: when the script ran, by this
- * machine's clock.
+ * Parses the lines `NAME=VALUE` that `describeScript` has printed on a machine, and returns its facts with the Debian
+ * packages that it lacks. A tool is installed if its name has a line. Throws `unsupported` if the machine can't become
+ * a node. `nowMs`: when the script ran, by this machine's clock.
  */
 export function readRemote(
   output: string,
   { isIngress, isInMesh = false, nowMs }: { isIngress: boolean; isInMesh?: boolean; nowMs: number },
 ): RemoteMachine {
-  const said = new Map(output.split('\n').map((line) => line.split(/=(.*)/, 2) as [string, string]));
-  const text = (name: string): string => (said.get(name) ?? '').replaceAll(/[^ -~]/g, '').slice(0, 100);
+  const reported = new Map(output.split('\n').map((line) => line.split(/=(.*)/, 2) as [string, string]));
+  // The machine may be hostile, and these values appear in messages.
+  const text = (name: string): string => (reported.get(name) ?? '').replaceAll(/[^ -~]/g, '').slice(0, 100);
   const arch = Object.entries(architectures).find(([name]) => name === text('arch'))?.[1];
   if (!arch)
     throw unsupported(`there is no release for its architecture ${text('arch')}`, 'Use a machine with amd64 or arm64');
   const [, major = 0, minor = 0] = (/^glibc (\d+)\.(\d+)/.exec(text('glibc')) ?? []).map(Number);
   if (major * 1000 + minor < 2034)
     throw unsupported(`${text('system')} has no glibc 2.34`, 'Use Debian 12, Ubuntu 22.04, or a newer system');
-  if (!said.has('systemd'))
+  if (!reported.has('systemd'))
     throw unsupported('systemd does not run there', 'Join it by hand: docs/guides/install-by-hand.md');
   const skewS = Math.round(Number(text('now')) - nowMs / 1000);
+  // Negated, so that a missing or invalid time (NaN) is refused too.
   if (!(Math.abs(skewS) <= maxSkewS))
     throw unsupported(
       `its clock differs from this one by ${skewS} s`,
       'Run on both machines: timedatectl set-ntp true',
     );
+
+  // Tools that are not listed here are always needed.
   // Beside a snap, the package of Docker would take its socket. `machine prepare` says what to do.
   const isNeeded: Record<string, boolean> = {
     caddy: isIngress,
     wg: isInMesh,
-    dockerd: !said.has('podman') && !said.has('snap'),
+    dockerd: !reported.has('podman') && !reported.has('snap'),
   };
   const missing = Object.entries(packageOf).flatMap(([tool, name]) =>
-    said.has(tool) || isNeeded[tool] === false ? [] : [name],
+    reported.has(tool) || isNeeded[tool] === false ? [] : [name],
   );
-  if (missing.length > 0 && !said.has('apt-get'))
+  if (missing.length > 0 && !reported.has('apt-get'))
     throw unsupported(
       `it has no apt, and lacks ${missing.join(', ')}`,
       'Install them with its package manager, then run the command again',
     );
-  if (said.has('apt-get')) missing.push(...optionalPackages.flatMap(({ name, tool }) => (said.has(tool) ? [] : name)));
-  const installed = said.has('node') && { installed: { nodeId: text('node'), releaseId: text('release') } };
+  if (reported.has('apt-get'))
+    missing.push(...optionalPackages.flatMap(({ name, tool }) => (reported.has(tool) ? [] : name)));
+  const installed = reported.has('node') && { installed: { nodeId: text('node'), releaseId: text('release') } };
   return {
     system: text('system'),
     arch,
     hostname: text('name'),
     machineId: text('id'),
-    isProxmox: said.has('proxmox'),
+    isProxmox: reported.has('proxmox'),
     missing,
     ...installed,
   };
 }
 
 /**
- * Throws `invalid_argument` if the machine would keep another node id, or another release than the one that the
- * operator has `named`.
+ * Throws `invalid_argument` if the machine is a node already, with another id or with another release than the operator
+ * has requested. `requestedRelease`: undefined without `--release`.
  */
-export function refuseOtherInstallation({ installed }: RemoteMachine, nodeId: string, named: string | undefined): void {
+export function refuseOtherInstallation(
+  { installed }: RemoteMachine,
+  nodeId: string,
+  requestedRelease: string | undefined,
+): void {
   if (!installed) return;
   if (installed.nodeId !== nodeId)
     throw new PhotonError(
@@ -126,7 +136,8 @@ export function refuseOtherInstallation({ installed }: RemoteMachine, nodeId: st
         next: advise`To keep that id: ${commandFor('addNodes', { hosts: ['HOST'], node: installed.nodeId })}. For another id, first remove the node: docs/guides/remove-machine.md`,
       },
     );
-  if (named !== undefined && ![named, ''].includes(installed.releaseId))
+  const hasRelease = installed.releaseId !== '';
+  if (requestedRelease !== undefined && hasRelease && installed.releaseId !== requestedRelease)
     throw new PhotonError(
       'invalid_argument',
       `--release would have no effect: it is a node already, with the release ${installed.releaseId}`,
@@ -160,24 +171,29 @@ export function requiredPackagesScript(names: readonly string[]): string {
 }
 
 /**
- * Returns the node that a machine becomes. `isNew`: no other machine has its id, or this one replaces that machine.
- * `wasAddedThere`: this user has added that node at the same SSH destination. Throws `already_exists`.
+ * Returns the node id that a machine gets: that of `--node`, or else one from its host name. `isNew` is false if the
+ * machine is that node already, and true if the id is unused or the machine takes the node over. Throws
+ * `already_exists` if the id belongs to another machine, or if only the machine's own claim says that it is that node.
+ * `wasAddedThere`: this user has added that node at the same SSH destination.
  */
 export function nodeOfRemote(
   { hostname, machineId }: RemoteMachine,
   nodes: readonly (Pick<Node, 'node_id' | 'machine_id'> & { wasAddedThere: boolean })[],
-  { node: named, replace = false }: { node?: string | undefined; replace?: boolean | undefined },
+  { node: requestedId, replace = false }: { node?: string | undefined; replace?: boolean | undefined },
 ): { nodeId: string; isNew: boolean } {
-  const nodeId = named ?? nodeIdOf(hostname);
+  const nodeId = requestedId ?? nodeIdOf(hostname);
   if (nodeId === undefined)
     throw new PhotonError('invalid_argument', 'its host name gives no node id', { next: 'Name one with --node' });
   const existing = nodes.find((node) => node.node_id === nodeId);
+  if (!existing) return { nodeId, isNew: true };
+
   // Only the operator may choose the node that a machine takes over.
-  if (!existing || (named !== undefined && (replace || existing.machine_id === undefined)))
-    return { nodeId, isNew: true };
+  const takesOver = requestedId !== undefined && (replace || existing.machine_id === undefined);
+  if (takesOver) return { nodeId, isNew: true };
+
   if (existing.machine_id === machineId) {
-    // Every node can read the machine ids of the others.
-    if (named !== undefined || existing.wasAddedThere) return { nodeId, isNew: false };
+    // The machine id alone proves nothing: every node can read those of the others.
+    if (requestedId !== undefined || existing.wasAddedThere) return { nodeId, isNew: false };
     throw new PhotonError(
       'already_exists',
       `it claims to be node/${nodeId}, which you have not added at this address`,

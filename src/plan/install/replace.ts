@@ -45,18 +45,23 @@ export interface Replacement {
   stage: 'present' | 'removed' | 'joined';
 }
 
-/** Returns the machine with this node id or address, and how far an unfinished replacement has come with it. */
+/**
+ * Returns the machine with this node id or address, and how far its replacement has come; undefined if it is unknown.
+ * `unfinished` has the saved progress of interrupted runs, which still knows a machine that was removed already.
+ */
 export function findReplacement(
   name: string,
   nodes: readonly Node[],
   members: readonly Member[],
   unfinished: readonly Progress[],
 ): Replacement | undefined {
-  const named = findMachine(name, nodes, members);
-  const saved = unfinished.find(({ dead }) => dead.nodeId === (named?.nodeId ?? name) || (!named && dead.ip === name));
-  if (!saved) return named && { machine: named, stage: 'present' };
+  const inCluster = findMachine(name, nodes, members);
+  const saved = unfinished.find(
+    ({ dead }) => dead.nodeId === (inCluster?.nodeId ?? name) || (!inCluster && dead.ip === name),
+  );
+  if (!saved) return inCluster && { machine: inCluster, stage: 'present' };
 
-  const current = named ?? findMachine(saved.dead.nodeId, nodes, members);
+  const current = inCluster ?? findMachine(saved.dead.nodeId, nodes, members);
   if (!current) return { machine: saved.dead, stage: saved.isRemoved ? 'removed' : 'present' };
 
   // The old machine may have left etcd already, or the new one may not have joined it yet.
@@ -98,7 +103,9 @@ export function refuseAlive({ ip, isMember, nodeId }: DeadMachine, responding: r
   });
 }
 
-/** Throws `invalid_argument` unless a new member can join once the member at `ip` is removed. */
+/**
+ * Throws `invalid_argument` unless replacing the member at `ip` gives a control plane of three or five healthy members.
+ */
 export function checkSuccessor(members: readonly Member[], ip: string): void {
   const staying = planRemove(members, ip);
   const size = staying.length + 1;

@@ -47,20 +47,25 @@ export interface UfwFacts {
   vrrpPeers?: readonly string[] | undefined;
 }
 
-/** Returns the arguments of each call of `ufw`, in order. `added`: the output of `ufw show added`. */
+/**
+ * Returns the arguments of each call of `ufw` that brings our rules up to date: additions first, then deletions. Stale
+ * rules are deleted only while the store is trusted and a controller is known, and a rule that is too wide only once
+ * its replacements exist. `added`: the output of `ufw show added`.
+ */
 export function planUfw(facts: UfwFacts, added: string): string[][] {
-  const own = ownUfwRules(added);
-  const containers = containerRulesOf(facts, own);
+  const managedRules = ownUfwRules(added);
+  const containers = containerRulesOf(facts, managedRules);
   const desired = [...desiredRules(facts), ...containers.flatMap((network) => network.desired)];
-  // ufw would replace a rule of the owner that differs only in its action or its comment.
+  // Each rule counts as `allow`, without its comment: ufw would replace a rule of the machine's owner that differs from
+  // ours only in those.
   const present = new Set(
     [...added.matchAll(/^ufw \w+ (?:log\S* )?(.+?)(?: comment '.{0,1000}')?$/gm)].map(([, rest]) => `allow ${rest}`),
   );
-  const isKnown = facts.isTrusted && facts.controllers.length > 0;
-  const stale = isKnown ? own.filter((rule) => namesClosedPort(rule) && !desired.includes(rule)) : [];
+  const areNodesKnown = facts.isTrusted && facts.controllers.length > 0;
+  const stale = areNodesKnown ? managedRules.filter((rule) => namesClosedPort(rule) && !desired.includes(rule)) : [];
   const replaced = containers
     .filter((network) => network.desired.every((rule) => present.has(rule)))
-    .flatMap((network) => network.tooWide.filter((rule) => own.includes(rule)));
+    .flatMap((network) => network.tooWide.filter((rule) => managedRules.includes(rule)));
   return [
     ...desired.filter((rule) => !present.has(rule)).map((rule) => [...rule.split(' '), 'comment', ufwComment]),
     ...[...stale, ...replaced].map((rule) => ['delete', ...rule.split(' ')]),
@@ -71,16 +76,21 @@ export function planUfw(facts: UfwFacts, added: string): string[][] {
  * Returns the rules for each network of containers, and the wider ones that they replace. The networks are the node's
  * range, and the pools of the installer's rules.
  */
-function containerRulesOf(facts: UfwFacts, own: readonly string[]): { desired: string[]; tooWide: string[] }[] {
-  const found = own
+function containerRulesOf(
+  facts: UfwFacts,
+  managedRules: readonly string[],
+): { desired: string[]; tooWide: string[] }[] {
+  const parsedRules = managedRules
     .map((rule) => /^allow (?:in on br-\+ )?from (?<network>\S+)(?: to (?<target>[\d./]+))?$/.exec(rule)?.groups)
     .filter((groups) => groups !== undefined);
-  const networks = new Set([...found.map(({ network }) => network), facts.range].filter((cidr) => cidr !== undefined));
+  const networks = new Set(
+    [...parsedRules.map(({ network }) => network), facts.range].filter((cidr) => cidr !== undefined),
+  );
 
   // If a bridge to other machines matches `br-+` too, containers may call only addresses that the agent's table closes
   // to that bridge: their gateways, and the virtual addresses. That stays so, as the bridge may only be down.
   const hasUplink = facts.uplinkBridges?.some((name) => name.startsWith('br-')) ?? false;
-  const limitsTargets = hasUplink || found.some(({ target }) => target !== undefined);
+  const limitsTargets = hasUplink || parsedRules.some(({ target }) => target !== undefined);
 
   return [...networks].map((network) => {
     const fromBridges = containersRule(network);
@@ -105,8 +115,8 @@ function namesClosedPort(rule: string): boolean {
 }
 
 /**
- * Returns the desired rules as `ufw show added` prints them. Those for controllers come first: each rule takes ufw a
- * moment.
+ * Returns the rules that admit other nodes, VRRP peers, the operators' networks and WireGuard, as `ufw show added`
+ * prints them. Those for controllers come first, as each rule takes ufw a moment.
  */
 function desiredRules({ apiPort, controllers, hasStore, meta, node, vrrpPeers = [] }: UfwFacts): string[] {
   const { from, to } = portRangeOf(node);
@@ -124,14 +134,14 @@ function desiredRules({ apiPort, controllers, hasStore, meta, node, vrrpPeers = 
     .flatMap((host) => normalizedIp(host.replace(/^\[|\]$/g, '')) ?? [])
     .filter((ip) => addressKindOf(ip) === 'unicast');
   // The table of the mesh keeps devices from these ports, and other networks from its addresses.
-  const mesh = wireguardRangeOf(meta);
-  const nodes = mesh === undefined ? addresses : spellingsOf(mesh);
-  const networks = (meta.operator_networks ?? []).flatMap(spellingsOf);
+  const meshRange = wireguardRangeOf(meta);
+  const nodeSources = meshRange === undefined ? addresses : spellingsOf(meshRange);
+  const operatorSources = (meta.operator_networks ?? []).flatMap(spellingsOf);
   return [
     ...new Set([
-      ...nodes.map((source) => rule(source, hasStore ? [...ports, installPorts.storePeers] : ports)),
+      ...nodeSources.map((source) => rule(source, hasStore ? [...ports, installPorts.storePeers] : ports)),
       ...vrrpPeers.map((source) => `allow from ${source} proto vrrp`),
-      ...networks.map((source) => rule(source, ports)),
+      ...operatorSources.map((source) => rule(source, ports)),
       ...(containerMeshOf(meta) === undefined ? [] : [`allow ${wireguardPort}/udp`]),
     ]),
   ];

@@ -26,7 +26,8 @@ export interface MeshPlace {
 /** Lists what prevents WireGuard on this machine: a missing program or device, a used port, or an overlapping range. */
 export function wireguardTroubles(facts: WireguardFacts, networks: readonly Subnet[], range: string): Trouble[] {
   const { hasInterface, isPortInUse, lacksTun = false, missing } = facts;
-  const used = hasInterface ? undefined : networkIn(range, networks);
+  // With an interface from an earlier attempt, the mesh itself uses the range and the port.
+  const overlappingNetwork = hasInterface ? undefined : networkIn(range, networks);
   const troubles = [
     missing !== undefined &&
       failure(
@@ -41,9 +42,9 @@ export function wireguardTroubles(facts: WireguardFacts, networks: readonly Subn
     isPortInUse &&
       !hasInterface &&
       failure(`UDP port ${wireguardPort} is in use, and the WireGuard mesh needs it`, 'free that port'),
-    used !== undefined &&
+    overlappingNetwork !== undefined &&
       failure(
-        `the WireGuard range ${range} overlaps the network ${subnetText(used)} of this machine`,
+        `the WireGuard range ${range} overlaps the network ${subnetText(overlappingNetwork)} of this machine`,
         'change that network, or choose another --wireguard-range for the cluster',
       ),
   ];
@@ -69,8 +70,8 @@ export function memberTroubles(state: WireguardState | undefined): Trouble[] {
 }
 
 /**
- * Returns the `[api]` settings of a controller in the mesh, which machines join from outside. Agents use the first
- * name.
+ * Returns the `[api]` settings of a controller in the WireGuard mesh. It listens on all addresses, because new machines
+ * join from outside the mesh. Its mesh address is the first name, which agents use.
  */
 export function apiInMesh({ address, endpoint }: MeshPlace): { listen: string; names: string[] } {
   return { listen: `:${installPorts.controller}`, names: [address, endpoint] };

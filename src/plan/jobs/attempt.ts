@@ -61,7 +61,12 @@ export function advanceAttempt(step: Step, task: Task): void {
 
 // ---------------------------------------------------------------- state
 
-/** Returns the state of a task's current attempt, from its instance and its node. */
+/**
+ * Returns the state of a task's current attempt, from its instance record, its assignment and its node. It has `ended`
+ * if the agent reports so, if its node runs nothing, or if the task names no valid instance. It is `orphaned` if only
+ * the assignment exists, and `unassigned` if that is missing. While a record is invalid or the node's state is
+ * uncertain, it is `unknown`.
+ */
 function classifyAttempt({ pass, run }: Step, { instance_id: id, node_id: nodeId }: Task): Attempt {
   const { context, parts, views } = pass;
   const deleted = (): Attempt => ({
@@ -71,6 +76,7 @@ function classifyAttempt({ pass, run }: Step, { instance_id: id, node_id: nodeId
   if (id === undefined || nodeId === undefined) return deleted();
   if ((context.invalid.partsOf.get(run.service) ?? []).some(({ ids }) => ids['instance_id'] === id))
     return { state: 'unknown' };
+
   const node = context.nodes.get(nodeId);
   const view = views.get(id);
   if (view?.gone) {
@@ -80,18 +86,21 @@ function classifyAttempt({ pass, run }: Step, { instance_id: id, node_id: nodeId
       end: { exitCode, reason: reasonFieldsOf(view.record), isStopped: view.isEnding, writes: deletionOf(view) },
     };
   }
-  const lost = (on: NodeView, writes: RecordWrite[]): Attempt => {
-    const reason = reasonFields(reasonOf('node_lost', { node: on.id }));
-    return { state: 'ended', end: { reason, writes, guards: agentAbsentGuard(context, on) } };
+
+  const lost = (lostNode: NodeView, writes: RecordWrite[]): Attempt => {
+    const reason = reasonFields(reasonOf('node_lost', { node: lostNode.id }));
+    return { state: 'ended', end: { reason, writes, guards: agentAbsentGuard(context, lostNode) } };
   };
   if (view && runsNothing(view.node)) return lost(view.node, deletionOf(view));
   if (view?.assignment) return { state: 'present', view };
+
   const orphan = view ? undefined : parts.orphans.find(({ record }) => record.instance_id === id);
   if (orphan) {
     const fate = decideOrphan(context, orphan);
     if (fate === 'delete') return lost(node, [remove(orphan)]);
     return fate === 'restore' ? { state: 'orphaned', orphan } : { state: 'unknown' };
   }
+
   if (runsNothing(node)) return lost(node, []);
   // A deployer can write any id into a run, and agents find processes and output by the id alone.
   if (!view && !isInstanceIdOf(run.service, id)) return deleted();
@@ -128,35 +137,49 @@ const startWaits = [
   'secret_pending',
 ];
 
-/** Passes on new versions of secrets, and ends an attempt that can't start. */
+/**
+ * Maintains an attempt whose instance exists. It replaces a control port that is in use, passes on new versions of
+ * secrets, and reports what the task waits for. It ends the instance if its start has been failing for a minute, or at
+ * once if its command does not exist.
+ */
 function checkStart(step: Step, task: Task, view: InstanceView): void {
   const { node, record } = view;
-  if (view.isEnding || (record.state === 'starting' && replaceTakenControl(step.pass.context, view))) return;
   const { context, service, ungranted } = step.pass;
+  if (view.isEnding) return;
+
+  // Each of these returns whether it has planned a write of the assignment.
+  if (record.state === 'starting' && replaceTakenControl(context, view)) return;
   if (!ungranted && view.assignment && passVersions(context, service, view.assignment)) return;
+
   const isAlive = node.health === 'alive';
   const problem = isAlive
     ? reasonTextOf(record)
     : `node ${node.id} is unreachable; the task may still run until the node counts as failed`;
   if (problem !== undefined && (record.state === 'starting' || !isAlive)) waitFor(step, task, problem);
+
   const sinceMs = record.state === 'starting' && isAlive ? failingSinceMs(view) : undefined;
   if (sinceMs === undefined) return;
-  const isMissing = hasReason(record, 'process_failed') && record.reason_details?.['command'] !== undefined;
-  if (!isMissing && context.snapshot.nowMs - sinceMs < startPatienceMs)
+  const isCommandMissing = hasReason(record, 'process_failed') && record.reason_details?.['command'] !== undefined;
+  if (!isCommandMissing && context.snapshot.nowMs - sinceMs < startPatienceMs)
     return wake(
       step,
       sinceMs + startPatienceMs,
       `attempt ${task.attempts} of task ${task.index} fails if it has not started`,
     );
+
   Object.assign(task, reasonFieldsOf(record));
   endInstance(
     context,
     view,
-    isMissing ? 'its command does not exist' : `it did not start within ${startPatienceMs / 1000} s`,
+    isCommandMissing ? 'its command does not exist' : `it did not start within ${startPatienceMs / 1000} s`,
   );
 }
 
-/** Returns since when the instance of a task has been unable to start, or undefined. */
+/**
+ * Returns since when the instance of a task has been unable to start, in milliseconds since 1970; undefined if it
+ * reports no such reason. A failure counts from the instance's registration, and a wait for something else from its
+ * last report.
+ */
 function failingSinceMs({ record }: InstanceView): number | undefined {
   const waits = startWaits.some((code) => hasReason(record, code));
   if (!waits && !startFailures.some((code) => hasReason(record, code))) return undefined;
@@ -171,14 +194,18 @@ function failingSinceMs({ record }: InstanceView): number | undefined {
 const retryBackoff: BackoffRule = { firstMs: 2000, capMs: 300_000, factor: 2, forgetAfterMs: Number.POSITIVE_INFINITY };
 
 /**
- * Records the end of a task's attempt: as a success, or as a failure that may be retried. A plan handles only a limited
- * number.
+ * Records the end of a task's attempt, as a success or as a failure that may be retried, and deletes its instance. A
+ * transaction handles a limited number of instances (`step.left`); beyond that, the end waits for a later plan.
  */
 function noteEnd(step: Step, task: Task, end: End): void {
-  if (step.left-- <= 0) return;
+  const hasRoom = step.left > 0;
+  step.left -= 1;
+  if (!hasRoom) return;
+
   const { exitCode, guards = [], isStopped = false, writes } = end;
   step.writes.push(...writes);
   for (const guard of guards) if (!step.guards.some(({ key }) => key === guard.key)) step.guards.push(guard);
+
   const reason = whyEnded(end, reasonFieldsOf(task));
   for (const field of ['exit_code', 'reason', 'reason_code', 'reason_details'] as const) delete task[field];
   if (exitCode !== undefined) task.exit_code = exitCode;
@@ -190,13 +217,20 @@ function noteEnd(step: Step, task: Task, end: End): void {
   }
 }
 
+/**
+ * Returns why an attempt has ended: the reason of its end, or else the one already `noted` in its task, or else that it
+ * was stopped or has exited.
+ */
 function whyEnded({ exitCode, isStopped, reason }: End, noted: ReasonFields): ReasonFields {
   if (reason.reason !== undefined) return reason;
   if (noted.reason !== undefined) return noted;
   return reasonFields(isStopped ? reasonOf('task_stopped') : reasonOf('exited', { exit_code: exitCode }));
 }
 
-/** Makes a failed task pending again if it has retries left and its run continues. */
+/**
+ * Sets the state of a task after a failed attempt: `stopped` if its run is ending, `failed` if it has no retries left,
+ * or else `pending`, with a backoff.
+ */
 function retry({ pass, run }: Step, task: Task): void {
   const { retries } = jobSettingsOf(pass.service);
   if (run.ending !== undefined) task.state = 'stopped';

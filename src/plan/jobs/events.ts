@@ -30,20 +30,24 @@ export function runEvents({ action, tables }: { action: ClusterAction; tables: C
     });
   if (after.started_at !== undefined && before?.started_at === undefined)
     add(explain('run_started', { tasks: after.tasks?.length ?? 0, revision: after.revision }));
+
   for (const task of after.tasks ?? []) {
-    const was = before?.tasks?.find(({ index }) => index === task.index);
-    if (was?.state !== 'running' || (task.state !== 'pending' && task.state !== 'failed')) continue;
+    const wasRunning = before?.tasks?.find(({ index }) => index === task.index)?.state === 'running';
+    const hasAttemptFailed = wasRunning && (task.state === 'pending' || task.state === 'failed');
+    if (!hasAttemptFailed) continue;
     const { index, attempts, node_id: node, retry_at } = task;
     const problem = reasonTextOf(task) ?? 'the reason is unknown';
     add(explain('attempt_failed', { task: index, attempt: attempts, node, problem, retry_at }));
   }
+
   if (after.ending !== undefined && before?.ending === undefined)
     add(explain('run_ending', { problem: after.message ?? after.ending }));
-  const ended = before?.state === after.state ? undefined : endOf(after);
-  if (ended) add(ended);
+  const endEvent = before?.state === after.state ? undefined : endOf(after);
+  if (endEvent) add(endEvent);
   return notes;
 }
 
+/** Returns the event for the end of a run, or undefined if it has not ended. */
 function endOf({ message: problem, state, tasks = [] }: JobRun): Explained | undefined {
   if (state === 'succeeded') return explain('run_succeeded');
   if (state === 'stopped') return explain('run_stopped', { problem });
@@ -53,8 +57,8 @@ function endOf({ message: problem, state, tasks = [] }: JobRun): Explained | und
 }
 
 /**
- * Returns the event of a missed run: the job's schedule has moved to the next time, and no run exists for the previous
- * one.
+ * Returns an event if a cron job has missed a run: between its statuses `before` and `after`, the time of its next run
+ * has advanced, and no run exists for the earlier time.
  */
 export function missedEvents(
   tables: ClusterTables,
@@ -66,16 +70,18 @@ export function missedEvents(
   const next = after.next_run_at;
   // After an edit of the service, its old schedule does not count.
   if (missed === undefined || next === undefined || observed !== after.observed_mod_revision) return [];
+
   const missedMs = parseTimestamp(missed) ?? 0;
   const nextMs = parseTimestamp(next) ?? 0;
   const runId = scheduledRunId(service, missedMs);
   const runs = tables.jobRuns.get(service);
   if (nextMs <= missedMs || runs?.has(runId) || tables.invalid.has(keyOf(tables.clusterId, 'job-run', service, runId)))
     return [];
-  const latest = [...(runs?.values() ?? [])].find(
+
+  const laterRun = [...(runs?.values() ?? [])].find(
     ({ record: { scheduled_at: at } }) => at !== undefined && at > missed && at < next,
   );
   const waited = before?.blocked.some(({ reason }) => reason === 'run_under_way');
-  const details = { at: missed, latest: latest?.record.run_id, concurrency: waited ? 'forbid' : undefined };
+  const details = { at: missed, latest: laterRun?.record.run_id, concurrency: waited ? 'forbid' : undefined };
   return [{ kind: 'service', id: service, ...explain('run_missed', details) }];
 }

@@ -25,7 +25,8 @@ import type { ServiceReport } from '#plan/core/cluster/status.ts';
 /** Plans the runs of a job, and returns its status. */
 export function planJob(context: PlanContext, entry: Entry<Service>): ServiceReport {
   const service = entry.record;
-  const parts = servicePartsOf(context, service.name, 0);
+  const minReadyMs = 0;
+  const parts = servicePartsOf(context, service.name, minReadyMs);
   const runs = runsOf(context, service.name);
   const active = runs.filter(({ record }) => !hasEnded(record));
   const report = emptyReport(revisionOfStored(service));
@@ -40,20 +41,23 @@ export function planJob(context: PlanContext, entry: Entry<Service>): ServiceRep
     ungranted: admitRequest(context, entry),
     placers: new Map(),
   };
+
   const wait = pass.ungranted ?? loginWait(context, service, report.revision);
   if (wait) report.blocked.push(wait);
   planSchedule(context, entry, active, report);
   for (const run of active) advanceRun(pass, run);
   if (!wait && scheduleOf(service)?.paused === false) checkNextRun(pass, runs);
-  endOthers(pass);
-  prune(context, service, runs);
+
+  endUnneededInstances(pass);
+  deleteOldRuns(context, service, runs);
   const current = revisionOfStored(service);
   deleteOldRevisions(
     context,
     service.name,
     (revisionId) => revisionId === current || active.some(({ record }) => record.revision === revisionId),
   );
-  count(pass, report);
+
+  countTasks(pass, report);
   for (const { slot: _slot, ...reason } of report.blocked) context.blocked.push({ key: entry.key, ...reason });
   return report;
 }
@@ -64,7 +68,8 @@ function checkNextRun(pass: JobPass, runs: readonly Entry<JobRun>[]): void {
   const { revision = '' } = report;
   const image = imageOfRevision(context, service, revision);
   report.imageDigest = image?.image_digest;
-  // Then a node has its own copy of the image, whatever the registry has.
+
+  // If this revision has run, a node has its own copy of the image, whatever the registry has.
   const hasRun = runs.some(
     ({ record }) => record.revision === revision && record.tasks?.some(({ exit_code: code }) => code !== undefined),
   );
@@ -98,7 +103,7 @@ function runsOf(context: PlanContext, name: string): Entry<JobRun>[] {
 }
 
 /** Adds the pending and the running tasks of a job to the counts in its report. */
-function count({ active, views }: JobPass, report: ServiceReport): void {
+function countTasks({ active, views }: JobPass, report: ServiceReport): void {
   for (const { record } of active) {
     for (const task of record.tasks ?? []) {
       if (task.state !== 'pending' && task.state !== 'running') continue;
@@ -115,7 +120,7 @@ function isOfBrokenRun(context: PlanContext, service: string, runId: string | un
 }
 
 /** Ends instances that no run needs: those of ended or deleted runs, and those from before the service was a job. */
-function endOthers({ context, parts, owned, service }: JobPass): void {
+function endUnneededInstances({ context, parts, owned, service }: JobPass): void {
   const mayStay = (view: InstanceView): boolean =>
     owned.has(view.id) ||
     isOfBrokenRun(context, service.name, view.record.job?.run_id) ||
@@ -126,26 +131,26 @@ function endOthers({ context, parts, owned, service }: JobPass): void {
     const { instance_id: id, job, drain_s: drainS = 0 } = orphan.record;
     if (!owned.has(id) && !isOfBrokenRun(context, service.name, job?.run_id)) endOrphan(context, orphan, drainS);
   }
+
   // Runs record the ends of their own instances; here only an operator's change of `desired` is passed on.
-  deleteEnded(
-    context,
-    parts,
-    (view) => mayStay(view) && (!owned.has(view.id) || view.gone || view.failedWithNode || !view.assignment),
-  );
+  const isActiveTask = (view: InstanceView): boolean =>
+    owned.has(view.id) && !view.gone && !view.failedWithNode && !!view.assignment;
+  const isSkipped = (view: InstanceView): boolean => mayStay(view) && !isActiveTask(view);
+  deleteEnded(context, parts, isSkipped);
 }
 
 /** Deletes the oldest ended runs. Their output is then deleted with the other obsolete reports. */
-function prune(context: PlanContext, service: Service, runs: readonly Entry<JobRun>[]): void {
+function deleteOldRuns(context: PlanContext, service: Service, runs: readonly Entry<JobRun>[]): void {
   const ended = runs.filter(({ record }) => hasEnded(record));
-  const spare = ended.slice(0, Math.max(0, ended.length - jobSettingsOf(service).keep));
-  for (const run of spare) forgetRun(context, run, 'only the newest runs are kept (job.keep)');
+  const surplus = ended.slice(0, Math.max(0, ended.length - jobSettingsOf(service).keep));
+  for (const run of surplus) forgetRun(context, run, 'only the newest runs are kept (job.keep)');
 }
 
 function forgetRun(context: PlanContext, run: Entry<JobRun>, reason: string): void {
   planAction(context, 'job_forget', run.key, reason, [remove(run)]);
 }
 
-/** Checks whether a service that was a job still has runs. */
+/** Checks whether a service that was a job still has runs, or instances of their tasks. */
 export function hasRuns(context: PlanContext, name: string): boolean {
   const { instances, jobRuns } = context.snapshot.tables;
   if (jobRuns.has(name)) return true;
@@ -153,18 +158,24 @@ export function hasRuns(context: PlanContext, name: string): boolean {
   return false;
 }
 
-/** Plans a service that was a job: its runs end before its instances start. */
+/**
+ * Plans a service that was a job and still has runs, and returns its status, which is blocked. It ends the tasks, and
+ * deletes the runs once all tasks have stopped. Only then can the service's own instances start.
+ */
 export function planPreviousJob(context: PlanContext, entry: Entry<Service>): ServiceReport {
   const service = entry.record;
-  const parts = servicePartsOf(context, service.name, 0);
+  const minReadyMs = 0;
+  const parts = servicePartsOf(context, service.name, minReadyMs);
   const tasks = parts.instances.filter((view) => view.record.job !== undefined);
   for (const view of tasks) endInstance(context, view, 'its service is no longer a job');
   const orphans = parts.orphans.filter(({ record }) => record.job !== undefined);
   for (const orphan of orphans) endOrphan(context, orphan, orphan.record.drain_s ?? 0);
   deleteEnded(context, parts, (view) => view.record.job === undefined || isHeldForRun(context, view));
-  if (orphans.length === 0 && tasks.every((view) => isHeldForRun(context, view)))
-    forgetRuns(context, service.name, 'its service is no longer a job');
+
+  const haveAllStopped = orphans.length === 0 && tasks.every((view) => isHeldForRun(context, view));
+  if (haveAllStopped) forgetRuns(context, service.name, 'its service is no longer a job');
   else endRuns(context, service.name);
+
   const report = emptyReport(revisionOfStored(service));
   const reason = explain('previous_job');
   report.blocked.push(reason);
@@ -173,7 +184,8 @@ export function planPreviousJob(context: PlanContext, entry: Entry<Service>): Se
 }
 
 /**
- * Keeps the instance of an ended task as long as its run: if the job is restored, the run must know how the task ended.
+ * Checks whether an instance is a stopped task whose run still exists. Its record must stay as long as the run: if the
+ * job is restored, the run must know how the task ended.
  */
 export function isHeldForRun({ snapshot }: PlanContext, { gone, record }: InstanceView): boolean {
   return (

@@ -5,7 +5,10 @@ export const outputBytes = 65_536;
 /** For containers: the engine limits output by lines, not bytes. */
 export const outputLines = 2_000;
 
-/** Converts the last bytes to text within the size limit. `earlier`: the app wrote more before these bytes. */
+/**
+ * Converts the end of an app's output to text within the size limit. `cut` says that earlier output is missing; the
+ * text then begins at a whole line, if it has one. `earlier`: the app wrote more before these bytes.
+ */
 export function outputOf(bytes: Buffer, earlier: boolean): { text: string; cut: boolean } {
   const cut = earlier || bytes.length > outputBytes;
   let from = Math.max(0, bytes.length - outputBytes);

@@ -108,6 +108,7 @@ export function oneOffJob(service: Service & { run: Run }, request: OneOff, imag
   };
 }
 
+/** Returns the uses of secrets without those environment variables that have one of these names. */
 function withoutVariables(secrets: readonly SecretUse[], names: readonly string[]): SecretUse[] {
   return secrets
     .filter(({ env }) => env === undefined || !names.includes(env))
@@ -118,6 +119,8 @@ function withoutVariables(secrets: readonly SecretUse[], names: readonly string[
 
 /**
  * Returns the command and the arguments of a one-off job. For a container, the user's words replace only the arguments.
+ * With an entrypoint of the user's, or for a process, they replace the whole command. Without words or an entrypoint,
+ * those of the service stay.
  */
 function commandOf(run: Run, { command: words, entrypoint }: OneOff): Pick<Run, 'command' | 'args'> {
   const isWhole = entrypoint !== undefined || (words.length > 0 && !abilitiesOf(run).isContainer);

@@ -39,10 +39,17 @@ export function failedRunAdvice({ run_id: id, service, tasks = [] }: JobRun): Ad
   return adviceOn('run_failed', { service, run: `${service}/${id}` }, { started: tasks.length });
 }
 
-/** A missing grant or login is not among them: the status may be older than the record that adds it. */
+/**
+ * The reasons for which a cron job fails instead of waiting. A missing grant or login is not among them: the status may
+ * be older than the record that adds it.
+ */
 const failures: ReadonlySet<string> = new Set(['image_not_found', 'invalid_schedule']);
 
-/** Returns the progress of a cron job. It is done if nothing is known that keeps its next run from starting. */
+/**
+ * Returns the progress of a cron job, for a caller that waits for its deployment. It is done if nothing is known that
+ * keeps its next run from starting. It fails for a missing image or an invalid schedule, and waits for any other
+ * obstacle.
+ */
 export function scheduleProgress(
   { modRevision, record: { name, run, schedule, stopped } }: Entry<Service>,
   status: ServiceStatus | undefined,
@@ -51,32 +58,37 @@ export function scheduleProgress(
   if (!status || status.observed_mod_revision < modRevision)
     return { state: 'waiting', text: 'waiting for a controller' };
   if (stopped || schedule?.paused) return { state: 'done', text: 'its schedule is paused' };
+
   const blocked = status.blocked.filter(({ reason }) => reason !== 'run_under_way');
   const conditions = status.conditions.filter(({ type }) => type === 'invalid_schedule');
   const starting = instances.filter(({ reason, state }) => state === 'starting' && reason !== undefined);
-  const [found] = obstaclesOf(name, { ...status, blocked, conditions }, starting);
-  if (!found) {
+  const [obstacle] = obstaclesOf(name, { ...status, blocked, conditions }, starting);
+  if (!obstacle) {
     const isUnchecked = run?.image !== undefined && !isImageId(run.image) && status.image_digest === undefined;
     return {
       state: 'done',
       text: `next run at ${status.next_run_at ?? 'no time'}${isUnchecked ? '; its image is not checked' : ''}`,
     };
   }
-  const { about, details, message, reason, what } = found;
+
+  const { about, details, message, reason, what } = obstacle;
   // A run keeps its revision, so no change of the job helps it.
-  const outdated = starting.find(({ revision }) => revision !== status.revision)?.job?.run_id;
+  const outdatedRunId = starting.find(({ revision }) => revision !== status.revision)?.job?.run_id;
   return {
     state: failures.has(reason) ? 'failed' : 'waiting',
     text: `${what}${reason}: ${message}`,
     ...adviceFields(
-      outdated === undefined
+      outdatedRunId === undefined
         ? adviceOn(reason, about, details)
-        : advise`stop the run of the previous revision: ${commandFor('stopRun', { run: outdated })}`,
+        : advise`stop the run of the previous revision: ${commandFor('stopRun', { run: outdatedRunId })}`,
     ),
   };
 }
 
-/** Returns the new part of an output. `missed`: the output between the two parts is lost. */
+/**
+ * Returns the part of a task's output `now` that follows the earlier reading `before`. If they do not overlap, it
+ * returns all of `now`, with `missed`: output between the two is lost.
+ */
 export function newOutput(before: string, now: string): { text: string; missed: boolean } {
   if (now.startsWith(before)) return { text: now.slice(before.length), missed: false };
   // The record has only the end of the output: searches it for the last printed part.

@@ -25,20 +25,27 @@ export function hasEnded({ state }: Pick<JobRun, 'state'>): boolean {
   return state === 'succeeded' || state === 'failed' || state === 'stopped';
 }
 
-/** Advances an active run as far as possible now. */
+/**
+ * Advances an active run of a job as far as possible now: begins it, records the attempts that have ended, and starts
+ * or stops tasks. The steps change a copy of the run, which is then written in one transaction.
+ */
 export function advanceRun(pass: JobPass, entry: Entry<JobRun>): void {
   const step = beginStep(pass, entry);
   const { run } = step;
   const deadline = run.deadline ?? deadlineOf(step);
   if (deadline !== undefined) run.deadline = deadline;
+
   const ending = run.ending ?? whyEnding(step);
   if (ending !== undefined) run.ending = ending;
   else if (run.revision === undefined || step.tasks.length === 0) begin(step);
+
   for (const task of step.tasks) if (task.state === 'running') advanceAttempt(step, task);
   noteFailure(step);
+
   if (run.ending === undefined) startTasks(step);
   // Tasks stop only after the reason is in the store.
   else if (entry.record.ending !== undefined) stopTasks(step, run.ending);
+
   conclude(step);
   write(step);
 }
@@ -46,7 +53,9 @@ export function advanceRun(pass: JobPass, entry: Entry<JobRun>): void {
 // ---------------------------------------------------------------- start
 
 /**
- * Returns the deadline of a run that has not begun. It counts from the first pass, so that it also ends a waiting run.
+ * Returns the deadline for a run that has not begun: `job.deadline_s` from now. The caller records it in the first
+ * plan, so that it also ends a run that only waits. Returns undefined without that setting, or once the run has a
+ * revision.
  */
 function deadlineOf({ pass, run }: Step): string | undefined {
   const { deadline_s: deadlineS } = jobSettingsOf(pass.service);
@@ -55,7 +64,10 @@ function deadlineOf({ pass, run }: Step): string | undefined {
     : undefined;
 }
 
-/** Records the revision and the tasks of the run as soon as the run may start. */
+/**
+ * Begins a run: fixes its revision, and creates its pending tasks. If that revision has no record yet, it creates one.
+ * While the run must wait for a grant, a secret, another run, a dependency or its image, it only notes why.
+ */
 function begin(step: Step): void {
   const { pass, run } = step;
   const { context, service } = pass;
@@ -64,6 +76,7 @@ function begin(step: Step): void {
   const revision = revisionOfStored(service);
   const spec = revisionSpecOf(service);
   if (wait || revision === undefined || !spec) return;
+
   const image = imageOfRevision(context, service, revision);
   if (!image) {
     const login = loginWait(context, service, revision);
@@ -71,6 +84,7 @@ function begin(step: Step): void {
     else context.blocked.push({ key: step.entry.key, ...explain('image_pending', { image: spec.run.image ?? '' }) });
     return;
   }
+
   const recorded = context.snapshot.tables.revisions.get(service.name);
   const key = context.key('revision', service.name, revision);
   if (!recorded?.has(revision) && !context.snapshot.tables.invalid.has(key)) {
@@ -82,6 +96,7 @@ function begin(step: Step): void {
       expect: 0,
     });
   }
+
   run.revision = revision;
   step.tasks = Array.from(
     { length: jobSettingsOf(service).parallelism },
@@ -89,6 +104,7 @@ function begin(step: Step): void {
   );
 }
 
+/** Returns why a run must wait, if another run of its job was replaced and has not ended yet. */
 function waitsForRun({ entry, pass }: Step): Explained | undefined {
   const replaced = pass.active.find((other) => other.record.ending === 'replaced' && other !== entry);
   return (
@@ -105,7 +121,8 @@ function whyEnding({ entry, pass, run }: Step): Ending | undefined {
   if (run.desired === 'stopped' || (pass.service.stopped && run.trigger === 'schedule')) return 'stopped';
   // The run belongs to a deleted job of the same name.
   if (entry.createRevision < (tables.services.get(run.service)?.createRevision ?? 0)) return 'job_deleted';
-  // A run that hangs, or lacks its image, would keep its service stopped even after the job is corrected.
+  // With `job.stops`, a run keeps another service stopped. If it hangs, or lacks its image, it would do so even after
+  // the job is corrected. So a newer run replaces one of an old revision.
   const isOutdated =
     pass.service.job?.stops !== undefined &&
     run.revision !== undefined &&
@@ -115,6 +132,7 @@ function whyEnding({ entry, pass, run }: Step): Ending | undefined {
   return deadlineMs !== undefined && nowMs >= deadlineMs ? 'deadline' : undefined;
 }
 
+/** Marks a run as ending, with the task's exit code, if one of its tasks has failed its last attempt. */
 function noteFailure({ run, tasks }: Step): void {
   const failed = tasks.find(({ state }) => state === 'failed');
   if (!failed || run.ending !== undefined) return;
@@ -122,6 +140,7 @@ function noteFailure({ run, tasks }: Step): void {
   if (failed.exit_code !== undefined) run.exit_code = failed.exit_code;
 }
 
+/** Ends the instances of the running tasks of a run that ends early. */
 function stopTasks({ pass, run, tasks }: Step, ending: Ending): void {
   for (const task of tasks) {
     const view = task.state === 'running' ? pass.views.get(task.instance_id ?? '') : undefined;
@@ -138,21 +157,27 @@ const endings: Readonly<Record<Ending, string>> = {
   job_deleted: 'its job was deleted, or became a service',
 };
 
-const stops: ReadonlySet<JobRun['ending']> = new Set(['stopped', 'replaced', 'job_deleted']);
+/** The early ends after which a run counts as stopped, and not as failed. */
+const stoppedEndings: ReadonlySet<JobRun['ending']> = new Set(['stopped', 'replaced', 'job_deleted']);
 
-/** Derives the state and the message of the run from its tasks. */
+/**
+ * Sets the state and the message of a run from its tasks. It has succeeded if all tasks have. A run that ends early
+ * (`ending`) stops its pending tasks, and has failed or is stopped once no task runs.
+ */
 function conclude(step: Step): void {
   const { pass, run, tasks } = step;
   const isSuccess = tasks.length > 0 && tasks.every(({ state }) => state === 'succeeded');
   const running = tasks.filter(({ state }) => state === 'running').length;
   if (run.ending !== undefined) stopPending(tasks);
+
   const message = isSuccess ? '' : messageOf(step, running);
   if (message === '') delete run.message;
   else run.message = message;
+
   if (isSuccess || (run.ending !== undefined && running === 0)) {
     run.ended_at = timestamp(pass.context.snapshot.nowMs);
     if (isSuccess) Object.assign(run, { state: 'succeeded', exit_code: 0 });
-    else run.state = stops.has(run.ending) ? 'stopped' : 'failed';
+    else run.state = stoppedEndings.has(run.ending) ? 'stopped' : 'failed';
   } else run.state = run.started_at === undefined ? 'pending' : 'running';
   if (tasks.length > 0) run.tasks = tasks;
 }
@@ -169,23 +194,27 @@ function stopPending(tasks: readonly Task[]): void {
 function messageOf({ run, tasks, waits }: Step, running: number): string {
   if (run.ending === undefined) {
     const [wait] = waits;
-    return wait ? `${wait.task === undefined ? '' : `task ${wait.task}: `}${wait.message}`.slice(0, 1000) : '';
+    if (!wait) return '';
+    const prefix = wait.task === undefined ? '' : `task ${wait.task}: `;
+    return `${prefix}${wait.message}`.slice(0, 1000);
   }
+
   // The message names the run that replaces this one.
   if (run.ending === 'replaced' && run.message !== undefined) return run.message;
   const failed = tasks.find(({ state }) => state === 'failed');
   const why = failed
     ? `task ${failed.index} failed: ${reasonTextOf(failed) ?? 'the reason is unknown'}`
     : endings[run.ending];
-  return (running > 0 ? `${why}; waits for ${running} ${running === 1 ? 'task' : 'tasks'} to stop` : why).slice(
-    0,
-    1000,
-  );
+  const message = running > 0 ? `${why}; waits for ${running} ${running === 1 ? 'task' : 'tasks'} to stop` : why;
+  return message.slice(0, 1000);
 }
 
 // ---------------------------------------------------------------- transaction
 
-/** Plans the write of a run if it has changed, and asks for another plan at its deadline. */
+/**
+ * Plans one transaction with the run, if it has changed, and the writes of its tasks. Also reports what the run waits
+ * for, and asks for another plan at its deadline.
+ */
 function write(step: Step): void {
   const { entry, guards, pass, run, waits, writes } = step;
   const deadlineMs = run.deadline === undefined ? undefined : parseTimestamp(run.deadline);
@@ -196,6 +225,7 @@ function write(step: Step): void {
     const { task: _task, ...reason } = wait;
     pass.context.blocked.push({ key: entry.key, ...reason });
   }
+
   const isChanged = !sameJson(run, entry.record);
   if (!isChanged && writes.length === 0) return;
   planAction(

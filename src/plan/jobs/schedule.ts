@@ -29,8 +29,8 @@ export function scheduledRunId(service: string, atMs: number): string {
 }
 
 /**
- * Returns the latest time of the schedule in (fromMs, toMs]. Searches back in growing steps, so that it needs few
- * calls.
+ * Returns the latest time of the schedule after `fromMs` and up to `toMs`, or undefined. A schedule can only be
+ * computed forwards, so it scans growing windows that end at `toMs`, which needs few calls.
  */
 function latestWithin(schedules: Schedules, schedule: Schedule, fromMs: number, toMs: number): number | undefined {
   for (let stepMs = 60_000; ; stepMs *= 8) {
@@ -46,7 +46,10 @@ function latestWithin(schedules: Schedules, schedule: Schedule, fromMs: number, 
   }
 }
 
-/** Creates the due run, and reports the time of the next one. */
+/**
+ * Creates the run of a cron job that is due, or else reports the time of the next one. A run is due once the
+ * `next_run_at` of the stored status has passed. An invalid schedule is reported as a condition.
+ */
 export function planSchedule(
   context: PlanContext,
   entry: Entry<Service>,
@@ -62,7 +65,8 @@ export function planSchedule(
     report.conditions.push({ type: 'invalid_schedule', ...reason, key: entry.key, path: problem.path });
     return;
   }
-  const waits = (atMs: number): void => {
+
+  const reportNextRun = (atMs: number): void => {
     report.nextRunAt = timestamp(atMs);
     if (atMs > nowMs) context.blocked.push({ key: entry.key, ...explain('schedule'), retryAt: atMs });
   };
@@ -73,43 +77,56 @@ export function planSchedule(
   const key = runId === undefined ? '' : context.key('job-run', name, runId);
   if (due && runId !== undefined && !tables.jobRuns.get(name)?.has(runId) && !tables.invalid.has(key)) {
     // The status keeps this time until the run is created.
-    waits(due.memoryMs);
-    begin(context, entry, { due: due.atMs, untilMs: due.untilMs, runId, key }, active, report);
+    reportNextRun(due.recordedMs);
+    createRun(context, entry, { due: due.atMs, untilMs: due.untilMs, runId, key }, active, report);
     return;
   }
+
   const next = schedules.nextRun(schedule, nowMs);
   if (next === undefined) return;
-  const remembered = status?.observed_mod_revision === entry.modRevision ? status.next_run_at : undefined;
-  waits(afterBegun(schedules, schedule, { nowMs, next, remembered }) ?? next);
+  const recordedNextRun = status?.observed_mod_revision === entry.modRevision ? status.next_run_at : undefined;
+  reportNextRun(nextAfterClockSetBack(schedules, schedule, { nowMs, next, recordedNextRun }) ?? next);
 }
 
-/** Returns the recorded next time, if the clock was set back after the runs before it had started. */
-function afterBegun(
+/**
+ * Returns the recorded time of the next run, if the clock was set back: that time is later than `next`, which follows
+ * from the clock, so the runs before it have already started. Returns undefined if `next` applies, as it also does
+ * after a jump of more than two hours.
+ */
+function nextAfterClockSetBack(
   schedules: Schedules,
   schedule: Schedule,
-  { nowMs, next, remembered }: { nowMs: number; next: number; remembered: string | undefined },
+  { nowMs, next, recordedNextRun }: { nowMs: number; next: number; recordedNextRun: string | undefined },
 ): number | undefined {
-  const memoryMs = remembered === undefined ? undefined : parseTimestamp(remembered);
-  if (memoryMs === undefined || memoryMs <= next || schedules.nextRun(schedule, memoryMs - 1) !== memoryMs)
-    return undefined;
-  const begunMs = latestWithin(schedules, schedule, nowMs, memoryMs - 1) ?? next;
-  return begunMs - nowMs <= maxSetBackMs ? memoryMs : undefined;
+  const recordedMs = recordedNextRun === undefined ? undefined : parseTimestamp(recordedNextRun);
+  if (recordedMs === undefined || recordedMs <= next) return undefined;
+  const isOnSchedule = schedules.nextRun(schedule, recordedMs - 1) === recordedMs;
+  if (!isOnSchedule) return undefined;
+
+  const lastStartedMs = latestWithin(schedules, schedule, nowMs, recordedMs - 1) ?? next;
+  return lastStartedMs - nowMs <= maxSetBackMs ? recordedMs : undefined;
 }
 
-/** Returns the latest due time since the recorded one; undefined if there is none, or if it is too old. */
+/**
+ * Returns the scheduled time whose run is due (`atMs`): the latest one from the recorded next run up to now. `untilMs`
+ * is the last moment for its start, by `start_within_s`. Returns undefined if no time is due, or if it is too late for
+ * that.
+ */
 function dueTime(
   schedules: Schedules,
   schedule: NonNullable<ReturnType<typeof scheduleOf>>,
-  remembered: string,
+  recordedNextRun: string,
   nowMs: number,
-): { atMs: number; memoryMs: number; untilMs: number } | undefined {
-  const memoryMs = parseTimestamp(remembered);
+): { atMs: number; recordedMs: number; untilMs: number } | undefined {
+  const recordedMs = parseTimestamp(recordedNextRun);
+  if (recordedMs === undefined || recordedMs > nowMs) return undefined;
   // If the schedule has changed, the recorded time belongs to the old one.
-  if (memoryMs === undefined || memoryMs > nowMs || schedules.nextRun(schedule, memoryMs - 1) !== memoryMs)
-    return undefined;
+  const isOnSchedule = schedules.nextRun(schedule, recordedMs - 1) === recordedMs;
+  if (!isOnSchedule) return undefined;
+
   const windowMs = Math.max(minWindowMs, 1000 * schedule.start_within_s);
-  const atMs = latestWithin(schedules, schedule, Math.max(memoryMs - 1, nowMs - windowMs - 1), nowMs);
-  return atMs === undefined ? undefined : { atMs, memoryMs, untilMs: atMs + windowMs };
+  const atMs = latestWithin(schedules, schedule, Math.max(recordedMs - 1, nowMs - windowMs - 1), nowMs);
+  return atMs === undefined ? undefined : { atMs, recordedMs, untilMs: atMs + windowMs };
 }
 
 interface Due {
@@ -123,7 +140,7 @@ interface Due {
  * Plans the run of a job that is due. The schedule's concurrency decides whether an active run blocks it or is
  * replaced.
  */
-function begin(
+function createRun(
   context: PlanContext,
   entry: Entry<Service>,
   due: Due,
@@ -144,6 +161,7 @@ function begin(
     context.blocked.push({ key: entry.key, ...reason, retryAt: Math.max(due.untilMs, nowMs) + 1 });
     return;
   }
+
   const run: JobRun = {
     service: name,
     run_id: due.runId,
@@ -154,9 +172,11 @@ function begin(
   };
   const writes: RecordWrite[] = [{ key: due.key, record: run, expect: 0 }];
   if (concurrency === 'replace') {
-    for (const run of active.slice(0, 100)) {
-      if (run.record.ending === undefined)
-        writes.push(replace(run, { ...run.record, ending: 'replaced', message: `${due.runId} replaces it` }));
+    for (const activeRun of active.slice(0, 100)) {
+      if (activeRun.record.ending === undefined)
+        writes.push(
+          replace(activeRun, { ...activeRun.record, ending: 'replaced', message: `${due.runId} replaces it` }),
+        );
     }
   }
   planAction(context, 'job_schedule', due.key, `it is due at ${timestamp(due.due)}`, writes);

@@ -33,7 +33,10 @@ import { isImageFailure } from '#plan/apps/rollouts/builds.ts';
 import { imageToRun } from '#plan/images/reference.ts';
 import { sendersFor } from '#plan/images/sources.ts';
 
-/** Starts due tasks as long as there is room. */
+/**
+ * Starts the pending tasks of a run whose time for a retry has come, until one cannot start. If the run must wait, it
+ * notes why. If the spec of the run's revision is lost, those tasks fail; if its record is only invalid, they wait.
+ */
 export function startTasks(step: Step): void {
   const { context, service } = step.pass;
   const { revision } = step.run;
@@ -42,14 +45,22 @@ export function startTasks(step: Step): void {
   const due = pending.filter(({ retry_at: at }) => (parseTimestamp(at ?? '') ?? 0) <= context.snapshot.nowMs);
   for (const task of pending) if (!due.includes(task)) waitToRetry(step, task);
   if (due.length === 0) return;
-  const from = specOfRun(step);
+
+  const template = specOfRun(step);
   // A deployer can write the revision of a run too.
   const wait =
-    step.pass.ungranted ?? (from && startWait(context, from)) ?? dependencyWait(context, service) ?? stopWait(step);
+    step.pass.ungranted ??
+    (template && startWait(context, template)) ??
+    dependencyWait(context, service) ??
+    stopWait(step);
   if (wait && isImageFailure(wait.reason)) step.pass.report.blocked.push(wait);
   if (wait) step.waits.push(wait);
-  else if (from) due.every((task) => startTask(step, task, from));
-  else if (context.snapshot.tables.invalid.has(context.key('revision', service.name, revision)))
+  else if (template) {
+    for (const task of due) {
+      const hasStarted = startTask(step, task, template);
+      if (!hasStarted) break;
+    }
+  } else if (context.snapshot.tables.invalid.has(context.key('revision', service.name, revision)))
     step.waits.push(
       explain('job_waits', {
         problem: `the run started with revision ${revision}, whose record is invalid: fix the record, or stop the run`,
@@ -63,8 +74,8 @@ export function startTasks(step: Step): void {
 }
 
 /**
- * Returns why the tasks wait for the service of `job.stops`, or for another run. Until the store has the run's
- * revision, nothing stops.
+ * Returns why the tasks of a job with `job.stops` must wait: the service that it stops, or another run of the job,
+ * still has an instance. They also wait until the run's revision is stored, because only that makes the service stop.
  */
 function stopWait({ entry, pass: { context, service } }: Step): Explained | undefined {
   const { tables } = context.snapshot;
@@ -87,8 +98,11 @@ function waitToRetry(step: Step, task: Task): void {
   wake(step, parseTimestamp(task.retry_at ?? '') ?? 0, `the next attempt of task ${task.index} starts`);
 }
 
-/** Starts an attempt of a task, or records what it waits for. Returns false if there is no room for more. */
-function startTask(step: Step, task: Task, from: InstanceSpec): boolean {
+/**
+ * Starts an attempt of a task: places it, and adds its instance and its assignment to the run's transaction. Returns
+ * false if it cannot start now, after noting the reason if there is one to report.
+ */
+function startTask(step: Step, task: Task, template: InstanceSpec): boolean {
   const { pass, run } = step;
   const { context, report, service } = pass;
   if (step.left <= 0) return false;
@@ -97,14 +111,16 @@ function startTask(step: Step, task: Task, from: InstanceSpec): boolean {
     waitFor(step, task, `instance ${previous} of the deleted run with the same id has not ended yet`);
     return false;
   }
-  const overQuota = quotaWait(pass, from);
+
+  const overQuota = quotaWait(pass, template);
   if (overQuota) {
     step.waits.push(overQuota);
     report.blocked.push({ slot: task.index, ...overQuota });
     return false;
   }
-  const subject = { service: service.name, slot: task.index, run: from.spec.run };
-  const found = findNode(pass, task.index, from);
+
+  const subject = { service: service.name, slot: task.index, run: template.spec.run };
+  const found = findNode(pass, task.index, template);
   const hold = found.ok ? holdOn(context, { ...subject, node_id: found.use.view.id, job: true }) : undefined;
   const placed = hold ? { ok: false as const, reason: hold.reason } : found;
   if (!placed.ok) {
@@ -115,22 +131,25 @@ function startTask(step: Step, task: Task, from: InstanceSpec): boolean {
     }
     return false;
   }
+
   const { use } = placed;
-  const ports = takePorts(use, service, from.spec);
+  const ports = takePorts(use, service, template.spec);
   if (!ports) return false;
   step.left--;
-  context.quotas.add({ service, resources: from.spec.resources });
-  context.sizes.add(from);
-  context.fleet().count(use.view.id, service.name, from.spec.resources, 1);
+  context.quotas.add({ service, resources: template.spec.resources });
+  context.sizes.add(template);
+  context.fleet().count(use.view.id, service.name, template.spec.resources, 1);
+
   const attempts = task.attempts + 1;
   const id = newInstanceId(context, service.name, task.index, `${run.run_id}/${attempts}`);
   const instance = instanceOf(step, { ...task, attempts, instance_id: id }, use, ports);
-  const assignment = expectingCopies(context.snapshot.tables, assignmentOf(use, from, instance));
+  const assignment = expectingCopies(context.snapshot.tables, assignmentOf(use, template, instance));
   if (assignment.run?.volumes?.length) context.sharedVolumes().add(assignment);
   step.writes.push(
     { key: context.key('instance', service.name, id), record: withLocalPorts(instance, assignment), expect: 0 },
     { key: context.key('assignment', use.view.id, service.name, id), record: assignment, expect: 0 },
   );
+
   for (const field of ['retry_at', 'reason', 'reason_code', 'reason_details', 'exit_code'] as const) delete task[field];
   Object.assign(task, { state: 'running', attempts, instance_id: id, node_id: use.view.id });
   pass.owned.add(id);
@@ -140,28 +159,32 @@ function startTask(step: Step, task: Task, from: InstanceSpec): boolean {
 
 /** Returns why the first task of a new run would find no room now. Reserves nothing. */
 export function roomWait(pass: JobPass): Explained | undefined {
-  const from = specNow(pass.service);
-  if (!from) return undefined;
+  const template = specNow(pass.service);
+  if (!template) return undefined;
   // A placer counts each instance that it has placed.
-  const found = findNode({ ...pass, placers: new Map() }, 0, from);
-  return quotaWait(pass, from) ?? (found.ok ? undefined : found.reason);
+  const found = findNode({ ...pass, placers: new Map() }, 0, template);
+  return quotaWait(pass, template) ?? (found.ok ? undefined : found.reason);
 }
 
-function quotaWait({ context, service }: JobPass, from: InstanceSpec): Explained | undefined {
-  return context.quotas.wait({ service, resources: from.spec.resources }) ?? context.sizes.wait(from);
-}
-
-function findNode(pass: JobPass, index: number, from: InstanceSpec): Placement | { ok: false; reason: Explained } {
-  const { context, service } = pass;
-  const subject = { service: service.name, slot: index, run: from.spec.run };
-  const home = joinedHomeOf(context, subject, sharedHomeOf(context, subject));
-  const homeless = whyNoNodeForData(home);
-  return homeless ? { ok: false, reason: homeless } : place(pass, index, from, home);
+function quotaWait({ context, service }: JobPass, template: InstanceSpec): Explained | undefined {
+  return context.quotas.wait({ service, resources: template.spec.resources }) ?? context.sizes.wait(template);
 }
 
 /**
- * Returns an instance that this task still has. A deleted run may be created again, with the same id, while its
- * instance still ends.
+ * Returns the placement of the task `index`, or why there is none. A task that shares data with a service, or joins its
+ * container, goes to that service's node.
+ */
+function findNode(pass: JobPass, index: number, template: InstanceSpec): Placement | { ok: false; reason: Explained } {
+  const { context, service } = pass;
+  const subject = { service: service.name, slot: index, run: template.spec.run };
+  const home = joinedHomeOf(context, subject, sharedHomeOf(context, subject));
+  const reason = whyNoNodeForData(home);
+  return reason ? { ok: false, reason } : place(pass, index, template, home);
+}
+
+/**
+ * Returns the id of an instance that a task already has before its first attempt. That happens if a deleted run is
+ * created again, with the same id, while its instance still stops.
  */
 function instanceOfDeletedRun({ pass, run }: Step, { index }: Task): string | undefined {
   const views = [...pass.views.values()];
@@ -170,8 +193,8 @@ function instanceOfDeletedRun({ pass, run }: Step, { index }: Task): string | un
 }
 
 /**
- * Chooses the node of a task. `home`: where the data is that the task shares with a service, or the container that it
- * joins.
+ * Chooses the node of a task. `home`: the node with the data that the task shares with a service, or with the container
+ * that it joins. The task must run there, unless the home is optional and that node cannot take it or is unfit.
  */
 function place(
   { context, parts, placers, service }: JobPass,
@@ -188,17 +211,22 @@ function place(
   });
   const placer = placers.get(revision) ?? new Placer(context.fleet(), request);
   placers.set(revision, placer);
+
   const senders = sendersFor(context.snapshot.tables, service.name, spec.run.image);
-  const find = (request: PlacementRequest): Placement => placer.place(placer.withSenders(request, senders));
+  const find = (variant: PlacementRequest): Placement => placer.place(placer.withSenders(variant, senders));
   if (!home || !('node' in home)) return find(request);
-  const placed = find({ ...request, boundTo: home.node, isTied: !home.isOptional });
-  if (!home.isOptional) return placed;
-  return placed.ok && !isUnfit(placed.use.node) ? placed : find(request);
+
+  const atHome = find({ ...request, boundTo: home.node, isTied: !home.isOptional });
+  if (!home.isOptional) return atHome;
+  return atHome.ok && !isUnfit(atHome.use.node) ? atHome : find(request);
 }
 
 // ---------------------------------------------------------------- spec
 
-/** Returns the spec that was recorded when the run started. */
+/**
+ * Returns the spec of a run's revision: the recorded one, or the job's own if it still has that revision. Returns
+ * undefined if neither exists.
+ */
 function specOfRun({ pass, run }: Step): InstanceSpec | undefined {
   const { context, parts, service } = pass;
   const { revision = '' } = run;
@@ -216,14 +244,22 @@ function specNow(service: Service): InstanceSpec | undefined {
 
 // ---------------------------------------------------------------- records
 
-/** Recreates the records of a task that an operator deleted, so that its agent stops it and reports its end. */
+/**
+ * Recreates the assignment of a task after an operator has deleted it, and the instance record if that is deleted too
+ * (`view` is undefined). Both are `draining`, so that the agent stops the task and reports its end. Does nothing if the
+ * spec or the node is unknown, or the transaction is full.
+ */
 export function restoreTask(step: Step, task: Task, view: InstanceView | undefined): void {
   const { context, service } = step.pass;
   // The instance only has to end: if the spec of its run is lost, the current one is sufficient.
-  const from = specOfRun(step) ?? specNow(service);
+  const template = specOfRun(step) ?? specNow(service);
   const use = context.fleet().use(task.node_id ?? '');
   const ports = view?.record ?? (use && takePorts(use, service, { run: {} }));
-  if (!from || !use || !ports || step.left-- <= 0) return;
+  if (!template || !use || !ports) return;
+  const hasRoom = step.left > 0;
+  step.left -= 1;
+  if (!hasRoom) return;
+
   const reason = reasonFields(reasonOf('deleted_by_hand'));
   const instance: ServiceInstance = {
     ...(view?.record ?? instanceOf(step, task, use, ports)),
@@ -231,13 +267,14 @@ export function restoreTask(step: Step, task: Task, view: InstanceView | undefin
     ...reason,
   };
   // A deployer can write a run that names any task. To end it, its agent needs no access to the machine.
-  const spec = startWait(context, from) ? { ...from.spec, run: endingRun(from.spec.run) } : from.spec;
+  const spec = startWait(context, template) ? { ...template.spec, run: endingRun(template.spec.run) } : template.spec;
   // Its sidecar would open the ports of `upstreams` for an app that may never have run.
-  const { upstreams: _upstreams, ...ending } = service;
+  const { upstreams: _upstreams, ...withoutUpstreams } = service;
   const assignment: Assignment = {
-    ...assignmentOf(use, { ...from, service: ending, spec }, instance),
+    ...assignmentOf(use, { ...template, service: withoutUpstreams, spec }, instance),
     desired: 'draining',
   };
+
   const record = withLocalPorts(instance, assignment);
   const { instance_id: id } = instance;
   if (!view) step.writes.push({ key: context.key('instance', service.name, id), record, expect: 0 });
@@ -247,6 +284,7 @@ export function restoreTask(step: Step, task: Task, view: InstanceView | undefin
   Object.assign(task, reason);
 }
 
+/** Returns only those fields of a run spec that an agent needs to stop the app. */
 function endingRun(run: Run): Run {
   const { driver, stop_signal, stop_timeout_s } = resolveRun(run);
   return { driver, stop_timeout_s, ...(stop_signal && { stop_signal }) };
@@ -264,9 +302,9 @@ function instanceOf({ pass, run }: Step, task: Task, use: NodeUse, ports: OwnPor
 }
 
 /** Builds the assignment of a task. It has no health check, and open connections do not delay its end. */
-function assignmentOf(use: NodeUse, from: InstanceSpec, instance: ServiceInstance): Assignment {
+function assignmentOf(use: NodeUse, template: InstanceSpec, instance: ServiceInstance): Assignment {
   return {
-    ...managedAssignment(use, from, instance),
+    ...managedAssignment(use, template, instance),
     health: { type: 'none' },
     drain_s: 0,
     ...(instance.job && { job: instance.job }),

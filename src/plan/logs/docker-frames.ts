@@ -33,7 +33,9 @@ export class FrameSplitter {
   #rest = Buffer.alloc(0);
 
   /**
-   * Takes the next bytes and returns the frames that they complete. Throws if they are not a stream of Docker's frames.
+   * Takes the next bytes and returns the frames that they complete; keeps the rest for the next call. A frame has a
+   * header of 8 bytes: the stream's number in the first, the payload's length in the last four. Throws if a length is
+   * too large for one of Docker's frames.
    */
   push(chunk: Buffer): Frame[] {
     const bytes = this.#rest.length === 0 ? chunk : Buffer.concat([this.#rest, chunk]);
@@ -52,21 +54,29 @@ export class FrameSplitter {
   }
 }
 
+function newLineSplitter(): LineSplitter {
+  const startsMidLine = false;
+  return new LineSplitter(0, startsMidLine);
+}
+
 /** Splits Docker's stream into lines with their times. */
 export class DockerFrames {
   readonly #frames = new FrameSplitter();
   readonly #streams = new Map<number, LineSplitter>();
   /** Set if the container has a terminal. */
   #terminal: LineSplitter | undefined;
-  #isNew = true;
-  #at = '';
+  #isAtStart = true;
+  #lastPosition = '';
 
   /** Takes the next bytes and returns the lines that they complete. Throws like FrameSplitter. */
   push(chunk: Buffer): DockerLine[] {
     // The stream of a terminal has no frames: it starts with the year of its first line, or with an error of the
     // engine.
-    if (this.#isNew && /^[\dE]/.test(chunk.toString('latin1', 0, 1))) this.#terminal = new LineSplitter(0, false);
-    this.#isNew &&= chunk.length === 0;
+    const hasTerminal = this.#isAtStart && /^[\dE]/.test(chunk.toString('latin1', 0, 1));
+    if (hasTerminal) this.#terminal = newLineSplitter();
+    if (chunk.length > 0) this.#isAtStart = false;
+
+    // The engine's own errors are dropped: lines without a time, or the frames of `engineStream`.
     if (this.#terminal)
       return this.#terminal.push(chunk).flatMap((line) => (/^\d/.test(line.text) ? this.#terminalLine(line) : []));
     return this.#frames
@@ -80,39 +90,42 @@ export class DockerFrames {
     return this.#lineAt(time, { ...line, text: line.text.replaceAll(`${time} `, '') });
   }
 
+  /** Returns the lines that a frame of stdout or stderr completes. A frame is a timestamp, a space, and output. */
   #linesOf(stream: number, frame: Buffer): DockerLine[] {
     const space = frame.indexOf(0x20);
     const time = frame.toString('latin1', 0, Math.max(0, space));
-    const splitter = this.#streams.get(stream) ?? new LineSplitter(0, false);
+    const splitter = this.#streams.get(stream) ?? newLineSplitter();
     this.#streams.set(stream, splitter);
     return splitter.push(frame.subarray(space + 1)).map((line) => this.#lineAt(time, line));
   }
 
+  /**
+   * Builds a line from Docker's timestamp and its text, and gives it the next position. An invalid time counts as 0.
+   */
   #lineAt(time: string, { cut, text }: SplitLine): DockerLine {
-    return {
-      time: timestamp(parseTimestamp(time) ?? 0),
-      text,
-      ...(cut && { cut }),
-      at: this.#advance(positionOf(parseTimestamp(time) ?? 0, /\.(\d+)/.exec(time)?.[1])),
-    };
+    const timeMs = parseTimestamp(time) ?? 0;
+    const fractionDigits = /\.(\d+)/.exec(time)?.[1];
+    const at = this.#advance(positionOf(timeMs, fractionDigits));
+    return { time: timestamp(timeMs), text, ...(cut && { cut }), at };
   }
 
   /**
-   * Returns the next position, always later than the last: Docker times stdout and stderr in separate threads, so their
-   * times can fall.
+   * Records and returns the position of the next line: `at`, or one nanosecond after the last position if `at` is not
+   * later. Docker timestamps stdout and stderr in separate threads, so times can go backwards.
    */
   #advance(at: string): string {
-    this.#at = at > this.#at ? at : nanosecondAfter(this.#at);
-    return this.#at;
+    this.#lastPosition = at > this.#lastPosition ? at : nanosecondAfter(this.#lastPosition);
+    return this.#lastPosition;
   }
 }
 
+/** Adds one nanosecond to a position of the form `SECONDS.NANOSECONDS`. */
 function nanosecondAfter(at: string): string {
   const digits = String(BigInt(at.replace('.', '')) + 1n).padStart(10, '0');
   return `${digits.slice(0, -9)}.${digits.slice(-9)}`;
 }
 
-/** Checks whether both are positions of a container's lines, and the first is the earlier one. */
+/** Checks whether `at` is earlier than `other`. False unless both have the form `SECONDS.NANOSECONDS`. */
 export function isBefore(at: string, other: string): boolean {
   return at < other && [at, other].every((time) => /^\d+\.\d{9}$/.test(time));
 }
@@ -125,7 +138,10 @@ export function sinceFor(at: string): string {
   return at.replace(/^\d+/, (seconds) => String(Math.max(0, Number(seconds) - 1)));
 }
 
-/** Formats a time as a log position. `fraction`: the digits of the second; by default, those of the milliseconds. */
+/**
+ * Formats a time as a log position, `SECONDS.NANOSECONDS`. `fraction` has the digits after the point; by default, the
+ * milliseconds of `ms`.
+ */
 export function positionOf(ms: number, fraction = String(ms % 1000).padStart(3, '0')): string {
   return `${Math.floor(ms / 1000)}.${fraction.padEnd(9, '0')}`;
 }

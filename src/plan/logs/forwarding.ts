@@ -36,7 +36,11 @@ const blockedStatus = 260;
 /** In Loki's response if it has skipped single lines: for their age, their length or their order. */
 const skippedLines = /has timestamp too (?:old|new)|max entry size|total ignored: \d+ out of/i;
 
-/** Interprets a receiver's response. `body` matters only with the status 400. */
+/**
+ * Interprets the HTTP response of a log receiver (Loki's push API). An empty result means success. `refused` is set if
+ * the lines themselves may be the cause: `some` if the receiver has kept the valid ones, `all` if it may have kept
+ * none. `body` matters only with the status 400.
+ */
 export function deliveryOf(status: number, body = ''): Delivery {
   if (status >= 200 && status < 300 && status !== blockedStatus) return {};
   const problem = `the receiver responded with ${status}`;
@@ -45,10 +49,11 @@ export function deliveryOf(status: number, body = ''): Delivery {
 }
 
 /**
- * Decides what follows a response. Lines are discarded only if the receiver refuses them directly after it has accepted
- * a test line (`isTested`), so one that refuses everything loses nothing. `discards`: how often the service of the
- * first stream has lost lines that way within `singleDiscards.perMs`; after too many, a refused stream is discarded
- * whole.
+ * Decides what to do with a batch of log lines after the receiver's response. If the lines are not the cause of a
+ * failure, the batch is retried. A batch that was refused as a whole is split, to find the bad lines. Lines are
+ * discarded only if the receiver has just accepted a test line (`isTested`), so a receiver that refuses everything
+ * loses nothing. `discards` counts how often the service of the first stream has lost lines that way within
+ * `singleDiscards.perMs`; after too many, a single stream is no longer split, but discarded whole.
  */
 export function stepAfter(
   { problem, refused }: Delivery,
@@ -80,14 +85,14 @@ export function testStream(nowMs: number): LogStream {
   };
 }
 
-/** Few steps: each other text is a write to the store. */
+/** Few steps, because each change of the text is a write to the store. */
 const delays = [
   [86_400_000, 'a day'],
   [3_600_000, 'an hour'],
   [300_000, '5 minutes'],
 ] as const;
 
-/** Returns the delay that a line of this age exceeds; undefined if it is not late. */
+/** Returns the text of the longest of `delays` that a line's age exceeds, such as `an hour`; undefined if none. */
 export function delayOf(ageMs: number): string | undefined {
   return delays.find(([ms]) => ageMs > ms)?.[1];
 }
@@ -99,17 +104,17 @@ export function forwardingProblemsOf(node: Node, isAlive: boolean): string[] {
   return (node.conditions ?? []).flatMap(({ message, reason }) => (Object.hasOwn(logReasons, reason) ? message : []));
 }
 
-/** Returns why a node sends no logs to any receiver; undefined if it does. */
+/** Returns why a node sends no logs to any receiver; undefined if nothing keeps it from sending. */
 export function whySilent({ api_port: port, policy = {} }: Node, isAlive: boolean): string | undefined {
   if (!isAlive) return 'its agent does not run, or does not reach the store';
   return port === undefined ? 'its agent serves no API' : functionRefusal('logs', policy);
 }
 
 /**
- * Returns the time of a line in ns. Within one millisecond, lines count up: receivers sort by time, and Loki drops
- * equal lines of one time.
+ * Returns the time of a line in ns since 1970, as a decimal string. If the previous line (`previousNs`) has the same
+ * millisecond, the result is 1 ns after it: receivers sort by time, and Loki drops equal lines of one time.
  */
-export function nanosecondsOf(ms: number, previous = '0'): string {
-  const last = BigInt(previous);
+export function nanosecondsOf(ms: number, previousNs = '0'): string {
+  const last = BigInt(previousNs);
   return String(last / 1_000_000n === BigInt(ms) ? last + 1n : BigInt(ms) * 1_000_000n);
 }

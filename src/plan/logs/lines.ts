@@ -18,29 +18,32 @@ const nothing = Buffer.alloc(0);
 
 /** Splits bytes into lines, across chunks of any size. Cuts lines that are too long. */
 export class LineSplitter {
-  #at: number;
-  #skips: boolean;
-  #held = nothing;
+  #position: number;
+  #isSkippingLine: boolean;
+  #partialLine = nothing;
 
   /**
-   * Starts at the position `at`. `skips`: drops everything up to the first newline, as it belongs to an earlier line.
+   * Starts at the byte offset `position`. With `startsMidLine`, drops everything up to the first newline, as it belongs
+   * to an earlier line.
    */
-  constructor(at: number, skips: boolean) {
-    this.#at = at;
-    this.#skips = skips;
+  constructor(position: number, startsMidLine: boolean) {
+    this.#position = position;
+    this.#isSkippingLine = startsMidLine;
   }
 
   /** Takes the next bytes and returns the lines that they complete. */
   push(chunk: Buffer): SplitLine[] {
     const lines: SplitLine[] = [];
     for (let from = 0; from < chunk.length; ) {
-      const found = chunk.indexOf(newline, from);
-      const to = found < 0 ? chunk.length : found;
-      if (!this.#skips) this.#add(chunk.subarray(from, to), found >= 0, lines);
-      this.#at += to - from;
-      if (found < 0) break;
-      this.#at++;
-      this.#skips = false;
+      const newlineAt = chunk.indexOf(newline, from);
+      const endsLine = newlineAt >= 0;
+      const to = endsLine ? newlineAt : chunk.length;
+      if (!this.#isSkippingLine) this.#add(chunk.subarray(from, to), endsLine, lines);
+      this.#position += to - from;
+      if (!endsLine) break;
+
+      this.#position++;
+      this.#isSkippingLine = false;
       from = to + 1;
     }
     return lines;
@@ -48,22 +51,27 @@ export class LineSplitter {
 
   /** Returns the last line, if it has no newline. */
   end(): SplitLine[] {
-    return this.#held.length === 0 ? [] : [{ text: this.#take(nothing), end: this.#at }];
+    return this.#partialLine.length === 0 ? [] : [{ text: this.#finishLine(nothing), end: this.#position }];
   }
 
-  #add(part: Buffer, isEnd: boolean, lines: SplitLine[]): void {
-    const room = maxLineLength - this.#held.length;
+  /**
+   * Adds `part` to the current line, and appends that line to `lines` if it is complete. A line that becomes too long
+   * is appended at once, cut, and its rest is skipped.
+   */
+  #add(part: Buffer, endsLine: boolean, lines: SplitLine[]): void {
+    const room = maxLineLength - this.#partialLine.length;
     if (part.length > room) {
-      lines.push({ text: this.#take(part.subarray(0, room)), end: this.#at + room, cut: true });
-      this.#skips = true;
-    } else if (isEnd) lines.push({ text: this.#take(part), end: this.#at + part.length + 1 });
+      lines.push({ text: this.#finishLine(part.subarray(0, room)), end: this.#position + room, cut: true });
+      this.#isSkippingLine = true;
+    } else if (endsLine) lines.push({ text: this.#finishLine(part), end: this.#position + part.length + 1 });
     // Copied: a part of a chunk would keep the whole chunk in memory.
-    else this.#held = Buffer.concat([this.#held, part]);
+    else this.#partialLine = Buffer.concat([this.#partialLine, part]);
   }
 
-  #take(part: Buffer): string {
-    const text = (this.#held.length === 0 ? part : Buffer.concat([this.#held, part])).toString('utf8');
-    this.#held = nothing;
+  /** Returns the buffered bytes followed by `part` as text, without a trailing `\r`, and empties the buffer. */
+  #finishLine(part: Buffer): string {
+    const text = (this.#partialLine.length === 0 ? part : Buffer.concat([this.#partialLine, part])).toString('utf8');
+    this.#partialLine = nothing;
     return text.endsWith('\r') ? text.slice(0, -1) : text;
   }
 }

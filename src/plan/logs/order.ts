@@ -8,7 +8,10 @@ export interface LogSource {
   isLive: boolean;
 }
 
-/** Returns the source whose line comes next; undefined if an earlier line may still arrive, or if there is none. */
+/**
+ * Returns the source whose next line is the oldest. Returns undefined if no source has a line, or if a source without
+ * one has not caught up yet (`isLive` is false), so that an older line may still arrive.
+ */
 export function nextSource<S extends LogSource>(sources: Iterable<S>): S | undefined {
   let next: S | undefined;
   for (const source of sources) {

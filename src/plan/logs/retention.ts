@@ -23,19 +23,24 @@ export interface ArchiveLimits {
 /** The archive leaves this share of the disk free. */
 const freeShare = 0.1;
 
-/** Returns the oldest archived files, which must be deleted so that the others fit the limits. */
+/**
+ * Returns the archived log files to delete: those older than `keepMs`, and as many of the oldest as needed for the rest
+ * to fit into `keepBytes` and to leave `freeShare` of the disk free.
+ */
 export function filesToDelete(
   files: readonly ArchivedFile[],
   { disk, keepBytes, keepMs, nowMs }: ArchiveLimits,
 ): ArchivedFile[] {
-  const all = files.reduce((sum, { bytes }) => sum + bytes, 0);
-  const missing = Math.max(0, disk.bytes * freeShare - disk.freeBytes);
-  const maxKeptBytes = Math.min(keepBytes, all - missing);
-  let kept = 0;
-  return [...files]
-    .sort((a, b) => b.endedMs - a.endedMs)
-    .filter(({ bytes, endedMs }) => {
-      kept += bytes;
-      return kept > maxKeptBytes || nowMs - endedMs > keepMs;
-    });
+  const totalBytes = files.reduce((sum, { bytes }) => sum + bytes, 0);
+  const bytesToFree = Math.max(0, disk.bytes * freeShare - disk.freeBytes);
+  const maxKeptBytes = Math.min(keepBytes, totalBytes - bytesToFree);
+
+  const newestFirst = [...files].sort((a, b) => b.endedMs - a.endedMs);
+  const toDelete: ArchivedFile[] = [];
+  let bytesSoFar = 0;
+  for (const file of newestFirst) {
+    bytesSoFar += file.bytes;
+    if (bytesSoFar > maxKeptBytes || nowMs - file.endedMs > keepMs) toDelete.push(file);
+  }
+  return toDelete;
 }

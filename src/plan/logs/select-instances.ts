@@ -12,8 +12,8 @@ export function subjectKey(subject: LogSubject): string {
 }
 
 /**
- * Returns the keys of all subjects that have the output of this instance. Only the record of its service says whether
- * it is of a stack.
+ * Returns the keys of all log subjects (what a user can ask the logs of) that include this instance: its service, its
+ * id, and its job run. Its stack is missing, because only the record of the service names that.
  */
 export function subjectKeysOf({ instance_id: id, job, service }: ServiceInstance): string[] {
   const subjects: LogSubject[] = [
@@ -27,8 +27,8 @@ export function subjectKeysOf({ instance_id: id, job, service }: ServiceInstance
 }
 
 /**
- * Checks whether the last output of this instance may explain a failure. Between a restart and the next crash, it has
- * no reason.
+ * Checks whether an instance is failing, so that its last output may explain why: it is not ready, and has a `reason`
+ * or has restarted without completing. Restarts count because it has no reason between a restart and the next crash.
  */
 export function hasFailed({ reason, restarts = 0, state }: ServiceInstance): boolean {
   return (reason !== undefined || (restarts > 0 && state !== 'completed')) && state !== 'ready';

@@ -56,7 +56,11 @@ export const stopLimitsMs = { troubled: 60_000, any: 600_000 };
 /** A move is done after this time, even if its services are not ready. */
 const startLimitMs = 120_000;
 
-/** Plans the next step of a move that has not ended, and returns its record after that step. */
+/**
+ * Plans the next step of a move that has not ended, and returns its record after that step. A move that continues is
+ * reported as blocked, with a request for another plan at its next deadline. `advance`: the step function for this kind
+ * of move. `others`: the older moves that have not switched to their target yet.
+ */
 export function advanceMove(
   context: PlanContext,
   entry: Entry<Move>,
@@ -80,8 +84,9 @@ function advanceTransfer(step: Step): Move {
 }
 
 /**
- * Returns the deadlines of a move's current phase: none while its consumers run, those of `stopLimitsMs` while they are
- * stopped, and that of `startLimitMs` after the switch.
+ * Returns the deadlines of a move's current phase, in milliseconds since 1970. There is none before its consumers stop.
+ * While they are stopped there are two: one that applies if an agent reports a problem, and a later one that always
+ * applies. After the switch to the target there is one, for their start.
  */
 function deadlinesOf({
   expected_stop_s: expectedS = 0,
@@ -96,7 +101,11 @@ function deadlinesOf({
     : [stoppedMs + stopLimitsMs.troubled, stoppedMs + stopLimitsMs.any + 10_000 * expectedS];
 }
 
-/** Advances a move that has not switched yet: ends it, waits, or enters its next phase. */
+/**
+ * Advances a move whose volume records have not switched to the target yet, and returns its next record. It ends the
+ * move if that is cancelled or has failed. Otherwise it enters the next phase once the agents have done the orders of
+ * the current one, and writes the orders that the phase needs.
+ */
 function transfer(step: Step): Move {
   const { context, move } = step;
   const { tables } = context.snapshot;
@@ -156,7 +165,7 @@ function whyFailed(
   const source = context.nodes.get(group.node);
   const target = context.nodes.get(move.to);
   const replaced = [source, target].find(
-    (node, at) => move.machines && move.machines[at] !== machineNow(context, node),
+    (node, index) => move.machines && move.machines[index] !== machineNow(context, node),
   );
   if (replaced) return `node ${replaced.id} is another machine now`;
 
@@ -173,9 +182,9 @@ function whyFailed(
   if (isPhaseComplete && target.health === 'alive')
     return obstacleOf(tables, group, move.options?.with_paths)?.problem ?? targetCheck(context, group, others)(move.to);
 
-  const [troubledDeadlineMs = Infinity, deadlineMs = Infinity] = deadlinesOf(move);
-  const trouble = orders.map(orderProblemOf).find((text) => text !== undefined);
-  if (trouble !== undefined && nowMs >= troubledDeadlineMs) return trouble;
+  const [problemDeadlineMs = Infinity, deadlineMs = Infinity] = deadlinesOf(move);
+  const agentProblem = orders.map(orderProblemOf).find((text) => text !== undefined);
+  if (agentProblem !== undefined && nowMs >= problemDeadlineMs) return agentProblem;
   if (nowMs < deadlineMs) return undefined;
   const [consumer] = runningUsers(tables, group);
   return consumer === undefined ? 'its last pass timed out' : `${consumer} did not stop`;
@@ -189,7 +198,10 @@ function machineNow({ snapshot }: PlanContext, { id, machine }: NodeView): strin
   return snapshot.tables.liveness.get(id)?.record.machine_id ?? machine;
 }
 
-/** Returns the fields with which a move enters its next phase, or only `problem` if its consumers must not stop yet. */
+/**
+ * Returns the fields with which a move enters its next phase, in the order pending, preparing, copying, stopping,
+ * finishing. Returns only `problem` if the copy is done, but the consumers of the data must not stop yet.
+ */
 function nextPhase(step: Step, group: Group): Partial<Move> {
   const { context, move } = step;
   if (move.phase === 'stopping') return { phase: 'finishing' };
@@ -198,18 +210,21 @@ function nextPhase(step: Step, group: Group): Partial<Move> {
       phase: 'preparing',
       machines: [group.node, move.to].map((id) => machineNow(context, context.nodes.get(id))),
     };
+
   const { bytes, expected_stop_s: expectedS } = viewMove(context.snapshot.tables, move);
   if (move.phase === 'preparing') return { phase: 'copying', ...(bytes !== undefined && { bytes }) };
-  const figures = expectedS !== undefined && { expected_stop_s: expectedS };
+
+  const expectedDowntime = expectedS !== undefined && { expected_stop_s: expectedS };
   const problem = whyNotStopped(step, group);
   return problem === undefined
-    ? { phase: 'stopping', stopped_at: timestamp(context.snapshot.nowMs), ...figures }
+    ? { phase: 'stopping', stopped_at: timestamp(context.snapshot.nowMs), ...expectedDowntime }
     : { problem };
 }
 
 /**
- * Returns why the consumers of the data must keep running for now: the disruption budget, a rollout, or a task. Once
- * only tasks block it, it also keeps new tasks from starting.
+ * Returns why a move must not stop the consumers of its data yet, or undefined if it may. It waits for a rollout of
+ * their services, for their disruption budget, and for job tasks, which are never stopped. Once only tasks can block
+ * it, it adds a hold to `context`, which keeps new tasks from starting.
  */
 function whyNotStopped({ context, move, others }: Step, group: Group): string | undefined {
   const { tables } = context.snapshot;
@@ -217,26 +232,33 @@ function whyNotStopped({ context, move, others }: Step, group: Group): string | 
     const service = tables.services.get(name)?.record;
     // A database server that is still getting replicas has no other instance to wait for, and may never get one.
     if (!service || (replicatedVolumeOf(service.run) && !isReplicated(tables, name))) continue;
+
     const { max_unavailable: maxUnavailable, min_ready_s: readyS } = updateSettingsOf(service);
     const running = servicePartsOf(context, name, 1000 * readyS).instances.filter(({ isEnding }) => !isEnding);
-    const own = group.slots.filter((slot) => slot.service === name).map(({ slot }) => slot);
-    if (!running.some(({ mayServe, record }) => mayServe && own.includes(record.slot ?? -1))) continue;
+    const movingSlots = group.slots.filter((slot) => slot.service === name).map(({ slot }) => slot);
+    const stopsServingInstance = running.some(
+      ({ mayServe, record }) => mayServe && movingSlots.includes(record.slot ?? -1),
+    );
+    if (!stopsServingInstance) continue;
     if (tables.statuses.get(name)?.record.rollout?.state === 'progressing')
       return `it waits for the rollout of ${name}`;
-    const stays = (slot: number): boolean =>
-      !own.includes(slot) &&
+
+    const keepsRunning = (slot: number): boolean =>
+      !movingSlots.includes(slot) &&
       !holdOn(context, { service: name, slot }) &&
       !others.some((other) => other.stopped_at !== undefined && concerns(other, { service: name, slot }));
-    const staying = new Set(
-      running.flatMap(({ available, record: { slot = -1 } }) => (available && stays(slot) ? slot : [])),
+    const availableSlots = new Set(
+      running.flatMap(({ available, record: { slot = -1 } }) => (available && keepsRunning(slot) ? slot : [])),
     );
-    const allowed = replicatedVolumeOf(service.run) ? 1 : Math.max(1, maxUnavailable);
-    if (replicasOf(service) - own.length - staying.size >= allowed)
+    const budget = replicatedVolumeOf(service.run) ? 1 : Math.max(1, maxUnavailable);
+    const unavailableCount = replicasOf(service) - movingSlots.length - availableSlots.size;
+    if (unavailableCount >= budget)
       return `it waits until the other instances of ${name} are available (update.max_unavailable)`;
   }
+
   context.holds.push({ ...group, reason: explain('held_for_move', { to: move.to }), isForTasks: true });
   const tasks = runningUsers(tables, group).filter(
-    (id) => !group.assignments.some(({ instance_id: own }) => own === id),
+    (id) => !group.assignments.some((assignment) => assignment.instance_id === id),
   );
   return tasks.length > 0 ? `it waits until ${tasks[0]} has ended` : undefined;
 }
@@ -275,7 +297,8 @@ export function switchOver(
 }
 
 /**
- * Ends a move that has switched, once its instances are ready and the target has committed, or after `startLimitMs`.
+ * Returns the next record of a move that has switched to its target. It is done once its instances are ready and the
+ * target's agent has committed its order, or after two minutes (`startLimitMs`) in any case.
  */
 export function awaitStart(step: Step): Move {
   const { context, move } = step;
@@ -287,7 +310,9 @@ export function awaitStart(step: Step): Move {
   const isCommitted = ordersOf(tables, move).every(
     ({ record }) => record.node_id !== move.to || statusOfStep(record)?.state === 'done',
   );
-  if (!(isReady && isCommitted) && nowMs < (deadlinesOf(move)[0] ?? 0)) return move;
+  const hasTimedOut = nowMs >= (deadlinesOf(move)[0] ?? 0);
+  if (!(isReady && isCommitted) && !hasTimedOut) return move;
+
   const now = timestamp(nowMs);
   return write(step, {
     ...move,

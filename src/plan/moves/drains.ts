@@ -20,7 +20,10 @@ const maxFailures = 3;
 const retryBackoff: BackoffRule = { firstMs: 60_000, capMs: 6 * 3_600_000, factor: 2, forgetAfterMs: Infinity };
 const maxNamed = 5;
 
-/** Adds the new moves to the plan, and to `underWay`. Notes for each slot why its data stays. */
+/**
+ * Starts a move for each group of slots with data on a draining node, and adds it to `underWay`. If none can start, it
+ * notes the reason for each slot. It skips data that is already moving, and replicated data.
+ */
 export function drainData(context: PlanContext, node: NodeView, underWay: Move[]): void {
   const { tables } = context.snapshot;
   const moves = movesOf(tables).flatMap(({ record }) =>
@@ -28,14 +31,21 @@ export function drainData(context: PlanContext, node: NodeView, underWay: Move[]
   );
   for (const group of groupsOn(tables, node.id)) {
     if (group.slots.some(({ service }) => isReplicated(tables, service))) continue;
-    const own = moves.filter((move) => group.slots.some((slot) => concerns(move, slot)));
-    if (own.some((move) => !hasEnded(move))) continue;
-    const reason = startMove(context, group, own, underWay);
+    const groupMoves = moves.filter((move) => group.slots.some((slot) => concerns(move, slot)));
+    if (groupMoves.some((move) => !hasEnded(move))) continue;
+    const reason = startMove(context, group, groupMoves, underWay);
     if (reason) for (const slot of group.slots) context.moves.waits.set(slotName(slot), reason);
   }
 }
 
-/** Returns why no move starts. `ended`: the previous moves of the group from this node. */
+/**
+ * Starts the move of a group's data off its draining node, and returns undefined; or returns why none starts. `ended`:
+ * the previous moves of the group from this node, oldest first.
+ *
+ * It does not retry after an operator has cancelled a move, or after three failures that have stopped the apps. It
+ * prefers a target that has not failed yet. Without such a target, or after three failures, it first waits for a
+ * backoff.
+ */
 function startMove(
   context: PlanContext,
   group: Group,
@@ -58,15 +68,20 @@ function startMove(
       problem: obstacle.problem,
       advice: obstacle.needsWithPaths ? drainWithPaths : obstacle.advice,
     });
+
+  const cancelled = ended.find(({ desired, phase }) => desired === 'cancelled' && phase !== 'done');
+  if (cancelled) return explainMove(tables, cancelled);
   const failed = ended.filter(({ phase }) => phase === 'failed');
-  const final = ended.find(({ desired, phase }) => desired === 'cancelled' && phase !== 'done');
-  const last = final ?? failed.at(-1);
-  if (last && (final || failed.filter(({ stopped_at: at }) => at !== undefined).length >= maxFailures))
-    return explainMove(tables, last);
+  const last = failed.at(-1);
+  const failuresWithDowntime = failed.filter(({ stopped_at: at }) => at !== undefined).length;
+  if (last && failuresWithDowntime >= maxFailures) return explainMove(tables, last);
   if (underWay.filter(({ from }) => from === node).length >= maxAtOnce) return explain('move_queued', { volume });
-  const check = targetCheck(context, group, underWay);
-  const lacks = new Map(context.nodes.known.flatMap(({ id }) => (id === node ? [] : [[id, check(id)]])));
-  const fitting = [...lacks].flatMap(([id, lack]) => (lack === undefined ? id : []));
+
+  const whyUnsuitable = targetCheck(context, group, underWay);
+  const problemByNode = new Map(
+    context.nodes.known.flatMap(({ id }) => (id === node ? [] : [[id, whyUnsuitable(id)]])),
+  );
+  const fitting = [...problemByNode].flatMap(([id, problem]) => (problem === undefined ? id : []));
   const untried = fitting.filter((id) => !failed.some(({ to }) => to === id));
   const retryAt = (parseTimestamp(last?.ended_at ?? '') ?? 0) + pauseMs(retryBackoff, failed.length, 1);
   if (last && nowMs < retryAt && (untried.length === 0 || failed.length >= maxFailures)) {
@@ -77,11 +92,13 @@ function startMove(
     });
     return explainMove(tables, last);
   }
+
   const to = bestTarget(context, group, untried.length > 0 ? untried : fitting);
   if (to === undefined) {
-    const problem = `no node can take it: ${[...lacks.values()].slice(0, maxNamed).join('; ') || 'the cluster has no other'}`;
+    const problem = `no node can take it: ${[...problemByNode.values()].slice(0, maxNamed).join('; ') || 'the cluster has no other'}`;
     return explain('move_refused', { volume, problem, advice: 'make room on a node, or add one' });
   }
+
   const request = { ...slot, from: node, to, trigger: 'drain', ...(options && { options }) } as const;
   const move = newMove({ ...request, slots: [...group.slots], volumes: [...group.volumes] }, nonce, nowMs);
   const key = context.key('move', move.service, move.move_id);

@@ -32,7 +32,10 @@ interface Member {
   job?: Service;
 }
 
-/** Lists the slots that have data or instances on a node, and the jobs, each with its mounts. */
+/**
+ * Lists the slots that have data or instances on a node, and all jobs, as those may run there. Each comes with the
+ * volumes that it mounts. The result is sorted by name.
+ */
 function membersOn(tables: ClusterTables, node: string): Member[] {
   const slots = new Map<string, Member>();
   const memberOf = (slot: SlotId): Member => {
@@ -40,6 +43,7 @@ function membersOn(tables: ClusterTables, node: string): Member[] {
     slots.set(slotName(slot), member);
     return member;
   };
+
   for (const entry of [...tables.volumes.values()].flatMap((row) => [...row.values()])) {
     const { node_id: id, service, slot } = entry.record;
     if (id !== node) continue;
@@ -50,12 +54,14 @@ function membersOn(tables: ClusterTables, node: string): Member[] {
       ...shareableVolumes(runOfSlot(tables.services.get(service)?.record.run, Number(slot))),
     );
   }
+
   for (const { record } of [...tables.assignments.values()].flatMap((row) => [...row.values()])) {
     const { job, node_id: id, run, service, slot } = record;
     if (id !== node || job || slot === undefined) continue;
     memberOf({ service, slot }).assignments.push(record);
     memberOf({ service, slot }).mounts.push(...shareableVolumes(runOfSlot(run, slot)));
   }
+
   const jobs = [...tables.services.values()].flatMap(({ record: job }): Member[] =>
     serviceKindOf(job) === 'job'
       ? [{ service: job.name, job, mounts: shareableVolumes(job.run), assignments: [] }]
@@ -69,7 +75,11 @@ function dataOf({ record }: Member): string[] {
   return (record?.record.sources ?? []).filter((source) => !source.startsWith('/') || !isMachineFile(source));
 }
 
-/** Returns all groups with data on a node. */
+/**
+ * Returns the groups of slots that must move together with their data on a node. A group is a connected component: it
+ * begins with a slot that has data, and takes in each slot or job that shares a volume with a member, or joins its
+ * container.
+ */
 export function groupsOn(tables: ClusterTables, node: string): Group[] {
   const members = membersOn(tables, node);
   const joined = joinGroupsOf(tables);
@@ -77,14 +87,20 @@ export function groupsOn(tables: ClusterTables, node: string): Group[] {
     dataOf(owner).some((data) => member.mounts.some((source) => overlaps(source, data)));
   const joins = (member: Member, other: Member): boolean =>
     joined.get(member.service)?.some(({ name }) => name === other.service) ?? false;
+
   const ungrouped = new Set(members);
   return members.flatMap((first) => {
-    if (!first.record || !ungrouped.delete(first)) return [];
+    if (!first.record || !ungrouped.has(first)) return [];
+    ungrouped.delete(first);
+
+    // The outer loop also visits the members that it appends.
     const group = [first];
     for (const member of group)
       for (const other of ungrouped)
-        if ((uses(member, other) || uses(other, member) || joins(member, other)) && ungrouped.delete(other))
+        if (uses(member, other) || uses(other, member) || joins(member, other)) {
+          ungrouped.delete(other);
           group.push(other);
+        }
     return {
       node,
       slots: group.flatMap(({ slot }) => slot ?? []),
@@ -116,7 +132,11 @@ export interface Obstacle extends WithActions {
   needsWithPaths?: true;
 }
 
-/** Returns why a group can't leave its node, even by a restore. */
+/**
+ * Returns why a group's data cannot leave its node, even by a restore, or undefined. The causes are an invalid record,
+ * a global service, an instance that was placed by hand, too many volumes, and data of the machine: a bind mount or an
+ * external volume moves only `withPaths`.
+ */
 export function whyTied(tables: ClusterTables, group: Group, withPaths: boolean): Obstacle | undefined {
   const { assignments, records, slots, volumes } = group;
   const names = new Set(slots.map(({ service }) => service));
@@ -129,12 +149,14 @@ export function whyTied(tables: ClusterTables, group: Group, withPaths: boolean)
   );
   if (broken.length > 0)
     return { problem: `${broken.map(({ key }) => key).sort()[0]} is invalid`, advice: 'fix the record' };
+
   const global = services.find(({ mode }) => mode === 'global');
   if (global)
     return {
       problem: `the global service ${global.name} uses it, which has data of its own on each node`,
       advice: 'leave it there',
     };
+
   const pinned = assignments.find(
     ({ instance_id: id, service }) => tables.instances.get(service)?.get(id)?.record.pinned,
   );
@@ -145,16 +167,17 @@ export function whyTied(tables: ClusterTables, group: Group, withPaths: boolean)
       ...adviceFields(advise`delete the instance: ${commandFor('deleteRecords', { kind: 'instance', ids: [name] })}`),
     };
   }
+
   const external = [...services, ...assignments].flatMap(({ run }) =>
     (run?.volumes ?? []).filter((volume) => volume.external),
   );
-  const foreign = [
+  const machineVolumes = [
     ...records.flatMap(({ record }) => record.sources.filter((source) => source.startsWith('/'))),
     ...volumes.filter((name) => external.some(({ source }) => source === name)),
   ];
-  if (foreign.length > 0 && !withPaths)
+  if (machineVolumes.length > 0 && !withPaths)
     return {
-      problem: `${foreign[0]} belongs to the machine`,
+      problem: `${machineVolumes[0]} belongs to the machine`,
       advice: 'to move it too, run the command again with --with-paths',
       needsWithPaths: true,
     };

@@ -9,7 +9,7 @@ import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { planAction, remove, replace } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { missingCopies } from '#plan/volumes/copies.ts';
-import { advanceMove } from './advance.ts';
+import { advanceMove, type Step } from './advance.ts';
 import { drainData } from './drains.ts';
 import { explainMove, hasEnded, isBeforeSwitch, movesOf, ownerOf, usesOldCopy } from '#plan/volumes/move-record.ts';
 import { outdatesBackups, recoverData } from './recover.ts';
@@ -19,8 +19,8 @@ import { advanceClone, advanceRevert } from './revert.ts';
 const keptMs = 86_400_000;
 
 /**
- * Advances all moves. Must run before nodes, services and jobs are planned: it reserves room, and fills
- * `context.moves`.
+ * Advances all moves and restores, starts those for draining and failed nodes, and cleans up ended moves and their
+ * orders. Must run before nodes, services and jobs are planned: it reserves room, and fills `context.moves`.
  */
 export function planMoves(context: PlanContext): void {
   const { orders } = context.snapshot.tables;
@@ -28,57 +28,76 @@ export function planMoves(context: PlanContext): void {
   for (const entry of movesOf(context.snapshot.tables)) {
     if (hasEnded(entry.record)) cleanUp(context, entry);
     else {
-      const { copy_as: name, restore } = entry.record;
-      const other = usesOldCopy(entry.record) ? advanceRevert : name === undefined ? undefined : advanceClone;
-      const next = advanceMove(context, entry, underWay, restore ? (step) => advanceRestore(step, restore) : other);
+      const next = advanceMove(context, entry, underWay, stepFunctionOf(entry.record));
       context.moves.underWay.push(entry.record);
       // In the plan of its switch, no record says yet that its target has the volumes.
       if (isBeforeSwitch(entry.record) && !hasEnded(next)) underWay.push(next);
     }
   }
-  const advanced = underWay.length;
+
+  const existingCount = underWay.length;
   for (const node of context.nodes.known)
     if (node.intent === 'draining' && node.health === 'alive' && !node.entry?.record.leave_data)
       drainData(context, node, underWay);
     else if (node.health === 'failed') recoverData(context, node, underWay);
-  context.moves.underWay.push(...underWay.slice(advanced));
-  const owned = [...orders.values()].flatMap((row) =>
+  context.moves.underWay.push(...underWay.slice(existingCount));
+
+  const moveOrders = [...orders.values()].flatMap((row) =>
     [...row.values()].filter(({ record }) => record.owner.startsWith('move/')),
   );
-  for (const entry of owned.sort((a, b) => (a.key < b.key ? -1 : 1))) closeOrder(context, entry);
+  for (const entry of moveOrders.sort((a, b) => (a.key < b.key ? -1 : 1))) closeOrder(context, entry);
 }
 
-/** Deletes the order of a move once its last step has ended, and aborts one whose move is over. */
+/** Returns the function that advances this kind of move; undefined for the default, a transfer between two nodes. */
+function stepFunctionOf(move: Move): ((step: Step) => Move) | undefined {
+  const { restore } = move;
+  if (restore) return (step) => advanceRestore(step, restore);
+  if (usesOldCopy(move)) return advanceRevert;
+  return move.copy_as === undefined ? undefined : advanceClone;
+}
+
+/**
+ * Deletes the order of a move once its agent has done its final step; a failed deletion counts as done. An order at an
+ * earlier step is aborted if its move has ended or is deleted, but not if the move's record is only invalid.
+ */
 function closeOrder(context: PlanContext, entry: Entry<VolumeOrder>): void {
   const { invalid, moves } = context.snapshot.tables;
   const { owner, step } = entry.record;
   const [, service, id] = owner.split('/');
   const key = context.key('move', service || '-', id || '-');
   const move = moves.get(key)?.record;
+  const isMoveOver = move ? hasEnded(move) : !invalid.has(key);
+
   if (step === 'commit' || step === 'abort' || step === 'delete' || step === 'mark') {
     const state = statusOfStep(entry.record)?.state;
     if (state === 'done' || (state === 'failed' && step === 'delete'))
       planAction(context, 'order_close', entry.key, 'it has ended', [remove(entry)]);
-  } else if (move ? hasEnded(move) : !invalid.has(key))
+  } else if (isMoveOver)
     planAction(context, 'order_close', entry.key, 'its move is over', [
       replace(entry, { ...entry.record, step: 'abort' }),
     ]);
 }
 
-/** Cleans up after a move: orders the outdated copy deleted when it is due, and later deletes the record. */
+/**
+ * Cleans up after a move that has ended. With `delete_after_s`, it orders the source to delete its outdated copy after
+ * that time, but only if the current copy is safe: its node is alive, the move's orders are closed, and no instance
+ * misses a volume. It deletes the move's record a day after its end, unless a drain or a recovery still needs it.
+ */
 function cleanUp(context: PlanContext, entry: Entry<Move>): void {
   const { nowMs, tables } = context.snapshot;
   const { key, record: move } = entry;
   const { from, move_id: id, options: { delete_after_s: afterS } = {}, service, slot, volumes = [] } = move;
   const endedMs = parseTimestamp(move.ended_at ?? '') ?? 0;
   if (move.phase === 'done' && from !== undefined && afterS !== undefined && move.expired_at === undefined) {
-    const home = tables.volumes.get(service)?.get(String(slot))?.record.node_id ?? move.to;
     const retryAt = endedMs + 1000 * afterS;
     if (nowMs < retryAt) return void context.blocked.push({ key, ...explainMove(tables, move), retryAt });
-    if (context.nodes.get(home).health !== 'alive' || [from, move.to].some((node) => tables.orders.get(node)?.has(id)))
-      return;
-    if ([...(tables.instances.get(service)?.values() ?? [])].some(({ record }) => missingCopies(record).length > 0))
-      return;
+
+    const dataNode = tables.volumes.get(service)?.get(String(slot))?.record.node_id ?? move.to;
+    const hasOpenOrder = [from, move.to].some((node) => tables.orders.get(node)?.has(id));
+    if (context.nodes.get(dataNode).health !== 'alive' || hasOpenOrder) return;
+    const instances = [...(tables.instances.get(service)?.values() ?? [])];
+    if (instances.some(({ record }) => missingCopies(record).length > 0)) return;
+
     const order: VolumeOrder = {
       node_id: from,
       order_id: `${id}-old`,
@@ -93,7 +112,8 @@ function cleanUp(context: PlanContext, entry: Entry<Move>): void {
       { key: context.key('volume-order', from, order.order_id), record: order, expect: 0 },
     ]);
   }
-  // A drain or a recovery remembers by it what not to try again.
+
+  // The record of an unsuccessful move keeps a drain or a recovery from repeating it.
   const source = context.nodes.get(from ?? '');
   const isNeeded =
     move.phase !== 'done' &&

@@ -6,7 +6,10 @@ import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { overlaps } from '#plan/volumes/holds.ts';
 import { concerns, hasEnded, movesOf, slotName } from '#plan/volumes/move-record.ts';
 
-/** Returns the records with a volume of this name or path; else that of `SERVICE/SLOT`, or those of a service. */
+/**
+ * Returns the volume records that a user means by a name: those with a volume of this name or an overlapping path, or
+ * else that of `SERVICE/SLOT`, or those of a service. Throws `not_found` if there is none.
+ */
 export function recordsNamed({ volumes }: ClusterTables, name: string): Volume[] {
   const all = [...volumes.values()].flatMap((row) => [...row.values()].map(({ record }) => record));
   const named = all.filter(({ sources }) => sources.some((source) => overlaps(source, name)));

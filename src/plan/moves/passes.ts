@@ -23,7 +23,10 @@ export interface PassState {
 const marginMs = 2500;
 const clockStepMs = 1000;
 
-/** Returns the time after which a file counts as changed during a pass that begins now. */
+/**
+ * Returns the time after which a file counts as changed during a copy pass that begins now. It is a little in the past,
+ * because the times of files and the clock are inexact.
+ */
 export function passMark(nowMs: number): number {
   return nowMs - marginMs;
 }
@@ -34,26 +37,37 @@ export function firstPassState(nowMs: number, missingBytes: number): PassState {
 }
 
 /**
- * Returns the state for a pass that begins now. Without `saved`, the target may have files of passes that the sender
- * has forgotten.
+ * Returns the sender's state for a copy pass that begins now. `saved`: its state after the previous pass. `boots`: the
+ * current boots of both machines.
+ *
+ * `sinceMs: 0` means that no file on the target is known to be current: that holds after a reboot of either machine, or
+ * a step of the clock. Without `saved`, the target may also have files of passes that the sender has forgotten, so
+ * `firstMs: 0` compares all files by checksum.
  */
 export function stateForPass(
   saved: PassState | undefined,
   nowMs: number,
-  now: Pick<PassState, 'bootedMs' | 'peerBoot'>,
+  boots: Pick<PassState, 'bootedMs' | 'peerBoot'>,
 ): PassState {
   const markMs = passMark(nowMs);
-  if (!saved) return { ...firstPassState(nowMs, 0), ...now, firstMs: 0 };
-  if (saved.peerBoot === '') return { ...saved, ...now, firstMs: markMs, sinceMs: markMs };
+  if (!saved) return { ...firstPassState(nowMs, 0), ...boots, firstMs: 0 };
+  const isFirstPass = saved.peerBoot === '';
+  if (isFirstPass) return { ...saved, ...boots, firstMs: markMs, sinceMs: markMs };
+
   // After a power cut, a file may have its size and time, but not its content.
-  if (saved.peerBoot === now.peerBoot && Math.abs(saved.bootedMs - now.bootedMs) < clockStepMs) return saved;
-  return { ...saved, ...now, firstMs: Math.min(saved.firstMs, markMs), sinceMs: 0 };
+  const areBootsSame = saved.peerBoot === boots.peerBoot && Math.abs(saved.bootedMs - boots.bootedMs) < clockStepMs;
+  if (areBootsSame) return saved;
+  return { ...saved, ...boots, firstMs: Math.min(saved.firstMs, markMs), sinceMs: 0 };
 }
 
 const shortPassMs = 1500;
 const maxPasses = 10;
 
-/** Checks whether another live pass would not shorten the stop much. `tookMs`: of each pass so far. */
+/**
+ * Checks whether the apps should stop for the final copy pass, because another pass while they run would not shorten
+ * their downtime much: the last one was short, or hardly faster than the previous one, or there were ten. `tookMs`: the
+ * duration of each pass so far, oldest first.
+ */
 export function isCopiedEnough(tookMs: readonly number[]): boolean {
   const [last = Number.POSITIVE_INFINITY, before = Number.POSITIVE_INFINITY] = tookMs.toReversed();
   return last <= shortPassMs || last > 0.75 * before || tookMs.length >= maxPasses;

@@ -28,20 +28,27 @@ const minSilenceMs = 10_000;
 const retryBackoff: BackoffRule = { firstMs: 60_000, capMs: 3_600_000, factor: 2, forgetAfterMs: Infinity };
 
 /**
- * Returns whether a failed node's machine responds at its address. A node that an operator has deleted counts as
- * silent.
+ * Returns whether the machine of a failed node responds at its address, and asks the controller to keep probing it. It
+ * is `silent` after ten seconds without a response, or if an operator has deleted the node. It is `unknown` before
+ * that, if the node has not failed, or while many nodes are lost.
  */
 export function machineStateOf({ nodes, probes, snapshot }: PlanContext, id: string): 'answers' | 'silent' | 'unknown' {
   const { entry, health } = nodes.get(id);
   if (health !== 'failed' || nodes.massLoss) return 'unknown';
   if (!entry) return 'silent';
+
   const { api_port: port, ip: host } = entry.record;
   if (port !== undefined) probes.set(id, { host, port });
   const silentMs = snapshot.memory.silentForMs?.get(id) ?? 0;
-  return silentMs === 'answers' ? silentMs : silentMs >= minSilenceMs ? 'silent' : 'unknown';
+  if (silentMs === 'answers') return 'answers';
+  return silentMs >= minSilenceMs ? 'silent' : 'unknown';
 }
 
-/** Adds the new restores to the plan, and to `underWay`. Notes for each slot with backups what it waits for. */
+/**
+ * Handles the data on a failed node. For each group of slots in which a service has `recover`, it starts a restore on
+ * another node if that is safe, and adds it to `underWay`. For each group with `recover` or backups, it notes what its
+ * slots wait for.
+ */
 export function recoverData(context: PlanContext, node: NodeView, underWay: Move[]): void {
   const { tables } = context.snapshot;
   for (const group of groupsOn(tables, node.id)) {
@@ -49,15 +56,16 @@ export function recoverData(context: PlanContext, node: NodeView, underWay: Move
       (move) => move.restore && (move.slots ?? []).some((slot) => isOf(group, slot)),
     );
     const slots = group.records.map(({ record }) => ({ service: record.service, slot: Number(record.slot) }));
-    const asking = slots.find(({ service }) => tables.services.get(service)?.record.recover);
-    const problem = asking && !restoring ? recover(context, group, asking, underWay) : undefined;
-    const saved = [...(asking ? [asking] : []), ...slots].find((slot) => isSaved(context, slot) || slot === asking);
-    if (!saved) continue;
+    const recovering = slots.find(({ service }) => tables.services.get(service)?.record.recover);
+    const problem = recovering && !restoring ? startRecovery(context, group, recovering, underWay) : undefined;
+
+    const reported = recovering ?? slots.find((slot) => isSaved(context, slot));
+    if (!reported) continue;
     const times = {
-      backup_at: backupOf(tables, saved)?.snapshots[0]?.at,
-      archived_at: pointAfterDump(tables, saved.service)?.at,
+      backup_at: backupOf(tables, reported)?.snapshots[0]?.at,
+      archived_at: pointAfterDump(tables, reported.service)?.at,
     };
-    const details = { volume: slotName(saved), node: node.id, ...times, problem };
+    const details = { volume: slotName(reported), node: node.id, ...times, problem };
     const reason = restoring
       ? explain('held_for_restore', { to: restoring.to })
       : explain('data_on_failed_node', details);
@@ -87,18 +95,26 @@ function isSaved({ snapshot: { tables } }: PlanContext, slot: Slot): boolean {
   );
 }
 
-/** Returns why no restore starts. */
-function recover(context: PlanContext, group: Group, slot: Slot, underWay: Move[]): string | undefined {
+/**
+ * Starts the automatic restore of a group's data from its failed node, and returns undefined; or returns why none
+ * starts. The backups must be recent enough, the machine must be silent, and its instances must have stopped by now. A
+ * failed restore is retried with a backoff, and a cancelled one never.
+ *
+ * A database server is restored from its WAL archive if that is newer than its dump.
+ */
+function startRecovery(context: PlanContext, group: Group, slot: Slot, underWay: Move[]): string | undefined {
   const { nowMs, tables } = context.snapshot;
   const node = context.nodes.get(group.node);
   const machine = machineStateOf(context, node.id);
   const request = { ...slot, trigger: 'recover', is_source_off: true } as const;
   const fromBackup = requestRestore(context, request, [...context.moves.underWay, ...underWay]);
   if ('advice' in fromBackup) return fromBackup.problem;
+
   const lostMs = lostSinceOf(node, context.snapshot);
   const newest = fromArchive(tables, fromBackup);
   const problem = whyTooOld(context, newest, lostMs) ?? whyMayRun(context, group);
   if (problem !== undefined) return problem;
+
   const earlier = movesOf(tables)
     .map(({ record }) => record)
     .filter(
@@ -110,32 +126,28 @@ function recover(context: PlanContext, group: Group, slot: Slot, underWay: Move[
   const last = failed.at(-1);
   if (last && nowMs < endOf(last) + pauseMs(retryBackoff, failed.length, 1))
     return `the restore has failed, and is repeated: ${last.problem}`;
+
   if (context.nodes.massLoss) return 'many nodes are lost at once';
   if (node.entry?.record.api_port === undefined)
     return 'the node has no API port, at which the controller could check its machine';
   if (machine === 'answers') return 'the machine still responds at its address, so the instance may still run';
   if (machine !== 'silent' || !hasStopped(context, group)) return 'the instance may not have stopped yet';
-  // The dump has fewer writes, so it follows only on two replays that suggest damaged WAL.
-  const isDamaged = [last, failed.at(-2)].every((move) => move?.restore?.archive?.has_failed);
-  const move = isDamaged && whyTooOld(context, fromBackup, lostMs) === undefined ? fromBackup : newest;
+
+  // The dump has fewer writes, so it is used only after two failed replays that suggest damaged WAL.
+  const isWalDamaged = [last, failed.at(-2)].every((move) => move?.restore?.archive?.has_failed);
+  const move = isWalDamaged && whyTooOld(context, fromBackup, lostMs) === undefined ? fromBackup : newest;
   const key = context.key('move', move.service, move.move_id);
   const reason = `node ${node.id} is failed; ${slotName(slot)} is restored on ${move.to}`;
-  planAction(
-    context,
-    'move_start',
-    key,
-    reason,
-    [{ key, record: move, expect: 0 }],
-    [{ key: context.key('liveness', node.id), modRevision: 0 }],
-  );
+  const agentStillAbsent = { key: context.key('liveness', node.id), modRevision: 0 };
+  planAction(context, 'move_start', key, reason, [{ key, record: move, expect: 0 }], [agentStillAbsent]);
   reserve(context, group, move.to);
   underWay.push(move);
   return undefined;
 }
 
 /**
- * Checks whether a move has replaced data by that of a time that an operator chose. Backups from before it have what
- * that has undone.
+ * Checks whether a move is a completed restore with which an operator has replaced data by that of a chosen time or
+ * backup. Backups from before that restore still contain the changes that the operator has undone.
  */
 function returnsToPast({ phase, restore, trigger }: Move): boolean {
   if (phase !== 'done' || trigger !== 'operator' || !restore || restore.as !== undefined || restore.needs_all)
@@ -144,8 +156,9 @@ function returnsToPast({ phase, restore, trigger }: Move): boolean {
 }
 
 /**
- * Checks whether `recover` still needs the record of a move, because no backup is newer than the earlier data that it
- * has restored.
+ * Checks whether the record of a move must stay for `recover`: an operator has restored earlier data with it, and one
+ * of its slots with `recover` has had no backup since. The record keeps `recover` from restoring what the operator has
+ * undone.
  */
 export function outdatesBackups(tables: ClusterTables, move: Move): boolean {
   const isOutdated = (slot: Slot): boolean =>
@@ -158,7 +171,11 @@ function endOf({ ended_at: at = '' }: Move): number {
   return parseTimestamp(at) ?? 0;
 }
 
-/** Returns why the data of the move is outdated, by `recover.max_age_s` or by a restore; undefined if it is not. */
+/**
+ * Returns why the backups of a planned restore must not be used automatically, or undefined. Each part needs `recover`,
+ * and a backup that was no older than `recover.max_age_s` at `lostMs`, when the node was lost. That backup must also be
+ * newer than any restore of earlier data by an operator.
+ */
 function whyTooOld({ snapshot: { tables } }: PlanContext, { restore }: Move, lostMs: number): string | undefined {
   for (const part of restore?.parts ?? []) {
     const limitS = tables.services.get(part.service)?.record.recover?.max_age_s;
@@ -174,8 +191,8 @@ function whyTooOld({ snapshot: { tables } }: PlanContext, { restore }: Move, los
 }
 
 /**
- * Returns why a consumer of the data may still run on the lost node. Only an assignment shows which limit the lost
- * agent has.
+ * Returns why a consumer of a group's data may keep running on the lost node, or undefined if all stop by themselves.
+ * An agent that is cut off stops only instances whose assignment has `stop_after_s`, and never a job's task.
  */
 function whyMayRun(
   { snapshot: { tables } }: PlanContext,
@@ -186,11 +203,12 @@ function whyMayRun(
   );
   if (writer) return `the job ${writer.name} writes to it, and nothing stops its task`;
   for (const slot of slots) {
-    const own = assignments.filter(
+    const slotAssignments = assignments.filter(
       (assignment) => assignment.service === slot.service && assignment.slot === slot.slot,
     );
-    if (own.length === 0) return `${slotName(slot)} has no instance there, so it is unknown whether its last one stops`;
-    if (own.some(({ stop_after_s: limitS }) => limitS === undefined))
+    if (slotAssignments.length === 0)
+      return `${slotName(slot)} has no instance there, so it is unknown whether its last one stops`;
+    if (slotAssignments.some(({ stop_after_s: limitS }) => limitS === undefined))
       return `${slotName(slot)} was lost without disconnect.stop_after_s`;
     if (!tables.services.has(slot.service)) return `the service ${slot.service} is deleted or invalid`;
   }

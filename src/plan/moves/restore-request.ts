@@ -67,7 +67,7 @@ function savedSourcesOf(tables: ClusterTables, id: SlotId): string[] {
     : [];
 }
 
-/** Returns whether the backups of no slot cover a volume. */
+/** Checks whether a volume or a path is in the backups of no slot, neither itself nor inside a saved directory. */
 export function isUnsaved(tables: ClusterTables, source: string): boolean {
   const saved = [...tables.backups].flatMap(([service, row]) =>
     [...row.keys()].flatMap((slot) => savedSourcesOf(tables, { service, slot: Number(slot) })),
@@ -93,7 +93,10 @@ export function mayStartEmpty(
   return whyNotEmpty(tables, { service, records }, source, loss) === undefined && isUnsaved(tables, source);
 }
 
-/** Returns the name of a volume after a restore with `as`. */
+/**
+ * Returns the name of the new volume into which `source` is restored: `as` itself if it is the only one of `sources`,
+ * or else `as` with a suffix that is derived from `source`.
+ */
 export function restoredNameOf(as: string, source: string, sources: readonly string[]): string {
   return sources.length === 1 ? as : `${as}${`/${source}`.replaceAll(/[^\w.-]+/g, '_')}`.slice(0, 255);
 }
@@ -126,10 +129,10 @@ export function requestRestore(
       ),
     };
 
-  const silent = data.changesNode && !data.isAlive ? from : silentMemberOf(context, request);
-  if (silent !== undefined && !request.is_source_off)
+  const silentNode = data.changesNode && !data.isAlive ? from : silentMemberOf(context, request);
+  if (silentNode !== undefined && !request.is_source_off)
     return {
-      problem: `node ${silent}, which has the data, does not report, and its instance may still run`,
+      problem: `node ${silentNode}, which has the data, does not report, and its instance may still run`,
       ...adviceFields(
         advise`make sure that the machine is off, and confirm that: ${restoreCommand(slotName(request), { isMachineOff: true })}`,
       ),
@@ -193,7 +196,11 @@ function locateData(context: PlanContext, request: RestoreRequest): DataLocation
   };
 }
 
-/** Returns the volume records whose data must be restored together with that of the requested slot. */
+/**
+ * Returns the volume records whose data must be restored together with that of the requested slot. That is the whole
+ * group if the data changes its node or is lost, and none for a restore into new volumes (`as`). Otherwise, it is the
+ * slots whose directories are inside the requested one's and are missing.
+ */
 function recordsToRestore(tables: ClusterTables, request: RestoreRequest, data: DataLocation): Volume[] {
   if (request.as !== undefined) return [];
   const records = data.group.records.map(({ record }) => record);
@@ -210,7 +217,9 @@ function whyNotReplaced(
 ): Obstacle | undefined {
   const obstacle = whyNotRecovered(request, sources) ?? whyNested(tables, request, data.group, sources);
   if (obstacle) return obstacle;
-  return data.changesNode && data.hasVolumeRecord ? whyTied(tables, data.group, true) : undefined;
+
+  const withPaths = true;
+  return data.changesNode && data.hasVolumeRecord ? whyTied(tables, data.group, withPaths) : undefined;
 }
 
 /** Returns what prevents a restore of `sources` into the new `volumes`. */
@@ -244,18 +253,24 @@ function restoreOf(tables: ClusterTables, request: RestoreRequest, data: DataLoc
   if (request.skips_damaged) restore.skips_damaged = true;
   if (request.trusted_databases) restore.trusted_databases = request.trusted_databases;
   if (revision !== undefined) {
+    // With `held_revision`, the app stays stopped after the restore until the service requests another revision.
     restore.revision = revision;
     if (running !== undefined && running !== revision) restore.held_revision = running;
   }
   if (data.changesNode && !data.isAlive) restore.is_source_off = true;
   if (request.needs_all) restore.needs_all = true;
-  if (needsSearch(tables, request, !data.isAlive || data.isLost || isClusterUnconfirmed)) restore.awaits_search = true;
+  const mayBeLost = !data.isAlive || data.isLost || isClusterUnconfirmed;
+  if (needsSearch(tables, request, mayBeLost)) restore.awaits_search = true;
   // In a restored cluster the node may have a new, empty disk. So the app stops at once, and not only for the switch.
   if (as === undefined && isClusterUnconfirmed) restore.holds = true;
   return restore;
 }
 
-/** Returns the restore of a database server from its archive, if that has later writes than the dump. */
+/**
+ * Returns a restore that replays a database server's WAL archive, if that has later writes than its dump. Otherwise
+ * returns `move` unchanged, as it does if the restore has several parts or volumes: an archive restores only one
+ * volume.
+ */
 export function fromArchive(tables: ClusterTables, move: Move): Move {
   const point = pointAfterDump(tables, move.service);
   const [part, other] = move.restore?.parts ?? [];
@@ -268,7 +283,11 @@ export function fromArchive(tables: ClusterTables, move: Move): Move {
   };
 }
 
-/** Checks whether a restore of lost data asks for its newest state, and the records may not know that yet. */
+/**
+ * Checks whether a restore must wait until a node has searched the server's WAL archives, which may have later writes
+ * than a restored store knows. That applies only if an operator asks for the newest state of lost data, and has chosen
+ * no time, backup, target, revision or new volume.
+ */
 function needsSearch(tables: ClusterTables, request: RestoreRequest, isLost: boolean): boolean {
   const { as, at, needs_all: isTotal, revision, service, snapshot, target, trigger } = request;
   if (trigger !== 'operator' || [as, at, revision, snapshot, target].some((choice) => choice !== undefined))
@@ -278,7 +297,8 @@ function needsSearch(tables: ClusterTables, request: RestoreRequest, isLost: boo
 }
 
 /**
- * Returns a node that does not report, and has a copy that the restore abandons. Such members may still accept writes.
+ * Returns a node whose agent does not report, and that has a copy of a replicated server which the restore would
+ * discard. The member there may still accept writes. Returns undefined for a restore into new volumes (`as`).
  */
 function silentMemberOf(
   { nodes, snapshot: { tables } }: PlanContext,
@@ -290,29 +310,30 @@ function silentMemberOf(
 }
 
 /**
- * Returns whether a slot has a directory inside one of `outer`, and waits because all its data is missing. It is then
- * restored too.
+ * Checks whether a slot has a directory inside one of the slot `outer`, and its instance reports all its data as
+ * missing. It is then restored together with `outer`.
  */
 function isWipedInside(
   { instances, volumes }: ClusterTables,
   { service, slot, sources }: Volume,
   outer: SlotId,
 ): boolean {
-  const around = volumes.get(outer.service)?.get(String(outer.slot))?.record.sources ?? [];
-  if (
-    slotName(outer) === `${service}/${slot}` ||
-    !sources.some((inner) => around.some((outer) => isInside(inner, outer)))
-  )
-    return false;
-  const own = [...(instances.get(service)?.values() ?? [])].filter(({ record }) => record.slot === Number(slot));
-  return own.some(({ record }) =>
+  if (slotName(outer) === `${service}/${slot}`) return false;
+  const outerSources = volumes.get(outer.service)?.get(String(outer.slot))?.record.sources ?? [];
+  const isNested = sources.some((source) => outerSources.some((outerSource) => isInside(source, outerSource)));
+  if (!isNested) return false;
+
+  const slotInstances = [...(instances.get(service)?.values() ?? [])].filter(
+    ({ record }) => record.slot === Number(slot),
+  );
+  return slotInstances.some(({ record }) =>
     sources.every((source) => isMachineFile(source) || missingCopies(record).includes(source)),
   );
 }
 
 /**
- * Refuses to restore a directory with another slot's data in it: all is replaced, and the backup has that data only as
- * changing files.
+ * Returns an obstacle if a restored directory (one of `sources`) contains data of another slot that is not restored
+ * with it. The restore would replace that data too, by files that were copied while they changed.
  */
 function whyNested(
   tables: ClusterTables,
@@ -359,8 +380,9 @@ function saverOf(
 }
 
 /**
- * Returns the parts of a restore: the slot's own, and one for each of these records with volumes that no earlier part
- * has.
+ * Returns the parts of a restore, or what prevents it. A part names the backup from which some volumes of one slot are
+ * restored. The requested slot comes first, then the slots of `records`, which are restored with it. Each volume is in
+ * one part only.
  */
 function restorePartsOf(
   tables: ClusterTables,
@@ -374,20 +396,20 @@ function restorePartsOf(
     const service = tables.services.get(id.service)?.record;
     const used = service ? sourcesToRestore(tables, service, id.slot, request) : [];
     // A shared volume is restored from the backup of the slot that saves it.
-    const own = used.filter((source) => (saverOf(tables, slots, source, request) ?? id) === id);
+    const assigned = used.filter((source) => (saverOf(tables, slots, source, request) ?? id) === id);
 
     const startsEmpty = (source: string): boolean =>
       request.needs_all === true && mayStartEmpty(tables, service, source, 'total');
-    const isCoveredByOthers = own.length < used.length && own.every(startsEmpty);
+    const isCoveredByOthers = assigned.length < used.length && assigned.every(startsEmpty);
     if (isCoveredByOthers && request.snapshot === undefined) continue;
 
     const isSaved = (source: string): boolean => {
       if (service && coverageOf(source, service, tables) === 'included') return true;
       return backupOf(tables, id)?.saved_sources?.includes(source) ?? false;
     };
-    if (isRequested && own.length > 0 && !own.some(isSaved))
+    if (isRequested && assigned.length > 0 && !assigned.some(isSaved))
       return {
-        problem: `${own[0]} is not backed up`,
+        problem: `${assigned[0]} is not backed up`,
         ...adviceFields(
           advise`if an earlier backup has it, first run: ${commandFor('includeInBackups', { name: id.service })}`,
         ),
@@ -395,7 +417,7 @@ function restorePartsOf(
 
     // On the same node, a volume without backups stays as it is. Otherwise it is a part of the restore, so that the
     // result reports it as missing.
-    const needed = records.length > 0 ? own : own.filter(isSaved);
+    const needed = records.length > 0 ? assigned : assigned.filter(isSaved);
     const sources = needed.filter((source) => !parts.some((part) => part.sources.includes(source)));
     if (isRequested && sources.length === 0)
       return { problem: 'it has no volume with data', advice: 'give the service the volumes that it had' };
@@ -417,7 +439,11 @@ function restorePartsOf(
   return parts;
 }
 
-/** Chooses the target, and if needed the snapshot, from which the volumes of one slot are restored. */
+/**
+ * Chooses the backup target from which the volumes of one slot are restored: the requested one, or else that of the
+ * recorded backup, or else that of the service's settings. The part names a snapshot only if the user has, or for an
+ * automatic recovery. `isRequested`: it is the slot of the request, and not one that is restored with it.
+ */
 function choosePart(
   tables: ClusterTables,
   request: RestoreRequest,
@@ -495,14 +521,15 @@ function chooseNode(
   const outer = used.filter(
     (path) => group.volumes.some((volume) => isInside(volume, path)) && isUnsavedPath(tables, path),
   );
-  const check = targetCheck(context, group, others, outer);
-  const ids =
+  const whyUnsuitable = targetCheck(context, group, others, outer);
+
+  const candidates =
     preferred === undefined ? context.nodes.known.flatMap(({ id }) => (id === group.node ? [] : id)) : [preferred];
-  const fitting = ids.filter((id) => check(id) === undefined);
-  const lacks = ids.slice(0, maxNamed).map(check).join('; ') || 'the cluster has no other';
+  const fitting = candidates.filter((id) => whyUnsuitable(id) === undefined);
+  const problems = candidates.slice(0, maxNamed).map(whyUnsuitable).join('; ') || 'the cluster has no other';
   return (
     bestTarget(context, group, fitting) ?? {
-      problem: `no node can take it: ${lacks}`,
+      problem: `no node can take it: ${problems}`,
       advice: 'make room on a node, or add one',
     }
   );

@@ -52,13 +52,18 @@ import { abandonWrites, replicaCopiesOf } from '#plan/volumes/replicated.ts';
 /** How long the consumers may take to stop. */
 const restoreStopLimitMs = 600_000;
 
-/** Plans the next step, and returns the record after it. */
+/**
+ * Plans the next step of a restore from backups, and returns its record after that step. The target node restores the
+ * data beside that in use (`copying`), its consumers stop (`stopping`), the volume records switch to it, and the
+ * consumers start again (`starting`). A restore into new volumes (`as`) stops nothing.
+ */
 export function advanceRestore(step: Step, restore: Restore): Move {
   const { context, move } = step;
   const { nowMs, tables } = context.snapshot;
   const orders = ordersOf(tables, move).filter(({ record }) => record.task === 'restore');
-  const isDone = orders.every(({ record }) => statusOfStep(record)?.state === 'done');
-  if (move.phase === 'starting') return restore.holds ? release(step, restore, isDone) : awaitStart(step);
+  const areOrdersDone = orders.every(({ record }) => statusOfStep(record)?.state === 'done');
+  if (move.phase === 'starting') return restore.holds ? releaseHold(step, restore, areOrdersDone) : awaitStart(step);
+
   const found = groupOfRestore(tables, move, move.from);
   // The records of a deleted node are gone, and with them what shares the data.
   const group = {
@@ -74,10 +79,13 @@ export function advanceRestore(step: Step, restore: Restore): Move {
     const findings = failed && failedRestoreWrites(context.snapshot, failed.record);
     return end({ ...step, move: withFailedReplay(move, restore, orders) }, 'failed', problem, findings);
   }
+
   if (move.from !== move.to && restore.as === undefined) reserve(context, group, move.to);
   if ((move.phase ?? 'pending') === 'pending') return restore.awaits_search ? move : begin(step, restore);
+
+  // An automatic recovery continues only while the machine that has the data does not respond.
   const isSafe = move.trigger !== 'recover' || machineStateOf(context, move.from ?? '') === 'silent';
-  if (!isDone || !isSafe || context.nodes.get(move.to).health !== 'alive') return move;
+  if (!areOrdersDone || !isSafe || context.nodes.get(move.to).health !== 'alive') return move;
   if (restore.as !== undefined) return switchOver(step, restore, group, orders);
   const slots = [...group.slots];
   if (move.phase === 'copying')
@@ -91,16 +99,23 @@ export function advanceRestore(step: Step, restore: Restore): Move {
   return runningUsers(tables, group).length === 0 ? switchOver(step, restore, group, orders) : move;
 }
 
-/** Notes in a move from an archive if that may have caused its failure. */
+/**
+ * Returns a failed restore with `archive.has_failed` set, if it has replayed a WAL archive, and the agent's report
+ * leaves that archive as a possible cause. Any other move is returned unchanged.
+ */
 function withFailedReplay(move: Move, restore: Restore, orders: readonly Entry<VolumeOrder>[]): Move {
-  const isRefuted = orders
+  const mayBeArchiveFault = orders
     .map(({ record }) => statusOfStep(record))
     .some((status) => status?.state === 'failed' && !status.inconclusive);
-  return restore.archive && isRefuted
+  return restore.archive && mayBeArchiveFault
     ? { ...move, restore: { ...restore, archive: { ...restore.archive, has_failed: true } } }
     : move;
 }
 
+/**
+ * Returns why a restore is cancelled, or undefined: an operator has asked for that, or the node whose data it replaces
+ * was assumed to be off, and has returned.
+ */
 function whyCancelled({ context, move: { desired, from = '', trigger } }: Step, restore: Restore): string | undefined {
   if (desired === 'cancelled') return 'an operator cancelled it';
   if (restore.is_source_off && context.nodes.get(from).livenessRevision !== 0)
@@ -138,12 +153,13 @@ function whyUnsafeToReplace(
   const { from } = move;
   const changesNode = from !== undefined && from !== move.to;
 
-  const lack = missingVolumesText(orders);
-  if (lack !== undefined && restore.needs_all) return lack;
+  const missingVolumes = missingVolumesText(orders);
+  if (missingVolumes !== undefined && restore.needs_all) return missingVolumes;
   // On another node the app would start beside an empty volume. Only an operator accepts that, for a machine that is
   // off.
   const isLossAccepted = move.trigger !== 'recover' && restore.is_source_off;
-  if (lack !== undefined && changesNode && !isLossAccepted) return `${lack}, whose data is on node ${from}`;
+  if (missingVolumes !== undefined && changesNode && !isLossAccepted)
+    return `${missingVolumes}, whose data is on node ${from}`;
 
   const rival = others.find((other) => group.slots.some((slot) => concerns(other, slot)));
   if (rival) return `the move ${rival.move_id} of the same data is under way`;
@@ -151,8 +167,8 @@ function whyUnsafeToReplace(
   for (const part of restore.parts) {
     const key = context.key('volume', part.service, String(part.slot));
     if (tables.invalid.has(key)) return `${key} is invalid`;
-    const home = tables.volumes.get(part.service)?.get(String(part.slot))?.record.node_id ?? from;
-    if (home !== from) return `${slotName(part)} has got data on node ${home} meanwhile`;
+    const dataNode = tables.volumes.get(part.service)?.get(String(part.slot))?.record.node_id ?? from;
+    if (dataNode !== from) return `${slotName(part)} has got data on node ${dataNode} meanwhile`;
   }
 
   if (changesNode && !restore.is_source_off && isAbsent(context.nodes.get(from)))
@@ -175,8 +191,8 @@ function missingVolumesText(orders: readonly Entry<VolumeOrder>[]): string | und
 /** Writes the order for each part of a restore. If one of them must wait, writes none. */
 function begin(step: Step, restore: Restore): Move {
   const writes: RecordWrite[] = [];
-  for (const [at, part] of restore.parts.entries()) {
-    const planned = planOrder(step, restore, part, orderIdOf(step.move, at));
+  for (const [index, part] of restore.parts.entries()) {
+    const planned = planOrder(step, restore, part, orderIdOf(step.move, index));
     if ('waits' in planned) return step.move;
     if ('problem' in planned) return end(step, 'failed', planned.problem);
     writes.push(...orderWrite(step.context, planned.order));
@@ -188,7 +204,10 @@ function begin(step: Step, restore: Restore): Move {
 type NoOrder = { problem: string } | { waits: true };
 type PlannedOrder = { order: VolumeOrder } | NoOrder;
 
-/** Plans the order that restores the backup of one slot on the target node. */
+/**
+ * Builds the order with which the target node restores one part of a restore: the backup of one slot. Returns `problem`
+ * instead if the restore must fail, or `waits` if a later plan must try again.
+ */
 function planOrder(step: Step, restore: Restore, part: RestorePart, id: string): PlannedOrder {
   const { context, move } = step;
   const { nowMs, tables } = context.snapshot;
@@ -275,7 +294,10 @@ function revisionToRun(
   return { revision, imageDigest };
 }
 
-/** Returns the volumes of the order for one part of a restore. */
+/**
+ * Returns the volumes of the order for one part of a restore. With `as`, each gets a new name. On another node, a bind
+ * mount or an external volume must be empty, so that the restore replaces no data of that machine.
+ */
 function volumesToRestore(
   step: Step,
   { as, needs_all: isTotalLoss }: Restore,
@@ -323,7 +345,11 @@ function withReplay({ context, move }: Step, restore: Restore, part: RestorePart
   return { order: { ...order, ...replay } };
 }
 
-/** Returns the path of the repository that has the backup to restore, which may be inherited. */
+/**
+ * Returns the path of the repository that has the backup to restore, which may be from before a restore of the cluster.
+ * If the slot's record lacks that backup, it is the slot's previous repository, or else its current one. Returns
+ * undefined if the slot has no backup record.
+ */
 function recordedRepositoryOf(tables: ClusterTables, part: RestorePart, at: string | undefined): string | undefined {
   const record = backupOf(tables, part);
   if (!record) return undefined;
@@ -346,8 +372,9 @@ function startsEmpty({ context, move }: Pick<Step, 'context' | 'move'>, source: 
 }
 
 /**
- * Chooses the snapshot to restore by the controller's times, because a node can forge those in the repository. A
- * restored record may lack the newest backups, so only `install --restore` uses it, which names those.
+ * Returns the id of the newest backup up to `at` by the controller's own record, because a node can forge the times in
+ * the repository. Undefined leaves the choice to the agent. That is also the result if the record is from a restored
+ * store and may lack newer backups, except after a total loss (`needs_all`), where the result names those.
  */
 function recordedChoice(
   { context }: Pick<Step, 'context'>,
@@ -360,6 +387,10 @@ function recordedChoice(
     : undefined;
 }
 
+/**
+ * Returns a slot's newest backup at the part's target, up to the time `at` if that is set. Backups that only a node has
+ * reported (`found_at`) do not count.
+ */
 function newestRecorded(tables: ClusterTables, part: RestorePart, at: string | undefined): Snapshot | undefined {
   // Users see times in whole seconds.
   const isEarly = (time: string): boolean =>
@@ -369,7 +400,10 @@ function newestRecorded(tables: ClusterTables, part: RestorePart, at: string | u
   );
 }
 
-/** Returns the choice that an operator has if the newest backup for a restore lacks a database. */
+/**
+ * Returns an obstacle if the newest backup of a restore's first part lacks a database. Its advice lets the operator
+ * choose between that backup and the newest complete one.
+ */
 export function whyNotNewest(tables: ClusterTables, { restore }: Move): Obstacle | undefined {
   const [part] = restore?.parts ?? [];
   const newest = part && newestRecorded(tables, part, undefined);
@@ -389,25 +423,32 @@ export function whyNotNewest(tables: ClusterTables, { restore }: Move): Obstacle
 /** Returns the backups that a restore will read, in words, with what the records know of their times. */
 export function describeBackups(tables: ClusterTables, { restore, to }: Move): string {
   const { at, parts = [] } = restore ?? {};
-  const gapOf = (backup?: Snapshot): string => (backup?.lacks === undefined ? '' : ', which lacks a database');
+  const incompleteNote = (backup?: Snapshot): string => (backup?.lacks === undefined ? '' : ', which lacks a database');
+
   const describe = (part: RestorePart): string => {
     const record = backupOf(tables, part);
     if (part.snapshot !== undefined) {
       const named = record?.snapshots.find(({ id }) => id === part.snapshot);
-      const time = named ? `from ${named.at}${named.found_at === undefined ? '' : ', unconfirmed'}` : 'time unknown';
-      return `the backup ${part.snapshot} (${time}${gapOf(named)})`;
+      const unconfirmedNote = named?.found_at === undefined ? '' : ', unconfirmed';
+      const time = named ? `from ${named.at}${unconfirmedNote}` : 'time unknown';
+      return `the backup ${part.snapshot} (${time}${incompleteNote(named)})`;
     }
-    const newest = `${parts.length > 1 ? `the newest backup of ${slotName(part)}` : 'its newest backup'}${at === undefined ? '' : ` up to ${at}`}`;
-    const known = newestRecorded(tables, part, at);
-    if (!known) return `${newest} (time unknown: the cluster has recorded none in the target ${part.target})`;
+
+    const subject = parts.length > 1 ? `the newest backup of ${slotName(part)}` : 'its newest backup';
+    const title = at === undefined ? subject : `${subject} up to ${at}`;
+    const newest = newestRecorded(tables, part, at);
+    if (!newest) return `${title} (time unknown: the cluster has recorded none in the target ${part.target})`;
+
     const target = tables.backupTargets.get(part.target)?.record;
     // Each node may have a directory of its own.
     const isElsewhere = target && !isRemote(target) && (record?.node_id !== to || record.saved_sources?.length === 0);
-    const later = mayLackBackups(tables.meta?.record, record)
+    const directoryNote = isElsewhere ? ` if the directory on ${to} has that one` : '';
+    const laterNote = mayLackBackups(tables.meta?.record, record)
       ? ', or a later one that the restored cluster does not know'
       : '';
-    return `${newest} (from ${known.at}${isElsewhere ? ` if the directory on ${to} has that one` : ''}${gapOf(known)}${later})`;
+    return `${title} (from ${newest.at}${directoryNote}${incompleteNote(newest)}${laterNote})`;
   };
+
   const wal = restore?.awaits_search ? ', or the end of its archived WAL if that is later' : '';
   return parts.map(describe).join(' and ') + wal;
 }
@@ -416,23 +457,24 @@ export function describeBackups(tables: ClusterTables, { restore, to }: Move): s
 function withWarning(part: RestorePart, order: VolumeOrder | undefined): RestorePart {
   const { snapshot, snapshots = [] } = order?.status ?? {};
   if (!snapshot || order?.at === undefined) return part;
+
   const [restored, ...newer] = [snapshot, ...snapshots.slice(0, 3)].map(({ at, id }) => `${id} of ${at}`);
-  const warning = [
-    snapshot.id === order.snapshot
-      ? []
-      : `the target has no backup that the cluster has recorded as the newest, so the unconfirmed ${restored} is restored`,
-    newer.length === 0
-      ? []
-      : `the target has newer, unconfirmed backups: ${newer.join(', ')}. If you trust their node: ${restoreCommand(slotName(part), { snapshot: 'ID' }).text}`,
-  ]
-    .flat()
-    .join('; ');
-  return warning ? { ...part, warning } : part;
+  const warnings: string[] = [];
+  if (snapshot.id !== order.snapshot)
+    warnings.push(
+      `the target has no backup that the cluster has recorded as the newest, so the unconfirmed ${restored} is restored`,
+    );
+  if (newer.length > 0)
+    warnings.push(
+      `the target has newer, unconfirmed backups: ${newer.join(', ')}. If you trust their node: ${restoreCommand(slotName(part), { snapshot: 'ID' }).text}`,
+    );
+  return warnings.length > 0 ? { ...part, warning: warnings.join('; ') } : part;
 }
 
 /**
- * Returns the volume record of a slot once it has these volumes on the target. Others stay in it only if the node is
- * the same.
+ * Returns the volume record that a slot has once `sources` are restored on the move's target node. If the slot's data
+ * is already on that node, they are added to its volumes. Otherwise they replace them, and the record notes the
+ * previous node.
  */
 function recordAfter(
   { context, move }: Pick<Step, 'context' | 'move'>,
@@ -483,7 +525,7 @@ function switchOver(step: Step, restore: Restore, group: Group, orders: readonly
   const { snapshot, total_bytes: bytes } = orders[0]?.record.status ?? {};
   const result: Restore = { ...restore };
   if (snapshot) result.snapshot = snapshot;
-  if (restore.needs_all) result.parts = restore.parts.map((part, at) => withWarning(part, orders[at]?.record));
+  if (restore.needs_all) result.parts = restore.parts.map((part, index) => withWarning(part, orders[index]?.record));
 
   const next = withoutUndefined<Move>({
     ...move,
@@ -566,16 +608,18 @@ function outdatePreviousCopy({ context, move }: Step, restore: Restore): RecordW
 }
 
 /**
- * Ends the hold once the restore is committed. Before that, an app would start on the data that the restore replaces.
+ * Lets the consumers of restored data start, by removing `holds` from the restore. It waits until the agent has
+ * committed the data, and until the service no longer requests `held_revision`, the revision that ran before. The
+ * restore fails if its target node is deleted before the commit.
  */
-function release(step: Step, { holds: _holds, ...restore }: Restore, isCommitted: boolean): Move {
+function releaseHold(step: Step, { holds: _holds, ...restore }: Restore, isCommitted: boolean): Move {
   const { context, move } = step;
   const { nowMs, tables } = context.snapshot;
   if (!isCommitted) return context.nodes.get(move.to).entry ? move : abandon(step);
   const service = tables.services.get(move.service)?.record;
-  const isHeld =
+  const awaitsRevision =
     restore.held_revision !== undefined && service && requestedIn(tables, service) === restore.held_revision;
-  return isHeld ? move : write(step, { ...move, switched_at: timestamp(nowMs), restore });
+  return awaitsRevision ? move : write(step, { ...move, switched_at: timestamp(nowMs), restore });
 }
 
 /** Fails a restore whose target node was deleted. Unlike `end`, it aborts no order. */

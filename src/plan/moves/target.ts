@@ -16,7 +16,11 @@ import { type Disks, desiredDisks } from '#plan/volumes/pools.ts';
 import type { Group } from './group.ts';
 import { sendersFor } from '#plan/images/sources.ts';
 
-/** Returns the revision that the next instance of a service runs. */
+/**
+ * Returns the revision that the next instance of a service runs: the one in its status, or the previous one if its
+ * rollout is neither progressing nor complete. An automatic image update of a service with data never falls back like
+ * that. Without a record of that revision, it returns only the service's current spec.
+ */
 export function nextRevisionOf(
   tables: ClusterTables,
   service: Service,
@@ -24,18 +28,18 @@ export function nextRevisionOf(
   | (Pick<ServiceRevision, 'built_image' | 'image_architectures' | 'image_digest' | 'spec'> & { revision?: string })
   | undefined {
   const { revision, rollout } = tables.statuses.get(service.name)?.record ?? {};
-  const stays = tables.revisions.get(service.name)?.get(revision ?? '')?.record.followed?.has_data;
-  const isStopped = rollout && rollout.state !== 'progressing' && rollout.state !== 'complete' && !stays;
-  const recorded = tables.revisions
-    .get(service.name)
-    ?.get((isStopped ? rollout.from_revision : revision) ?? '')?.record;
+  const neverRollsBack = tables.revisions.get(service.name)?.get(revision ?? '')?.record.followed?.has_data;
+  const fallsBack = rollout && rollout.state !== 'progressing' && rollout.state !== 'complete' && !neverRollsBack;
+  const revisionId = fallsBack ? rollout.from_revision : revision;
+  const recorded = tables.revisions.get(service.name)?.get(revisionId ?? '')?.record;
   const spec = revisionSpecOf(service);
   return spec && (recorded ?? { spec });
 }
 
 /**
- * Returns the placement requests of a group for another node. Services without an instance need no room, but must be
- * allowed there.
+ * Returns the placement requests with which a group of slots moves to another node. `all` has one for each slot and
+ * job: each must be allowed there. `running` has those with an instance: only they need room. `together` is one request
+ * with the sum of their resources, and the disks of all the data.
  */
 function needsOf(context: PlanContext, group: Group) {
   const {
@@ -54,6 +58,7 @@ function needsOf(context: PlanContext, group: Group) {
     const senders = sendersFor(tables, name, next.spec.run.image);
     return [placementRequestOf(service, next.spec, { slot, claims, affinities, architectures, senders })];
   };
+
   const all = [
     ...group.slots.flatMap(({ service, slot }) => requestFor(service, slot)),
     ...group.jobs.flatMap(({ name }) => requestFor(name, 0)),
@@ -61,6 +66,7 @@ function needsOf(context: PlanContext, group: Group) {
   const running = all.filter((request) =>
     group.assignments.some(({ service, slot }) => service === request.service && slot === request.slot),
   );
+
   const sum = (name: 'cpu_millicores' | 'memory_bytes') => {
     const total = running.reduce((before, { resources }) => before + (resources[name] ?? 0), 0);
     return total > 0 && { [name]: total };
@@ -83,23 +89,28 @@ type Needs = ReturnType<typeof needsOf>;
 
 /** Returns what a node lacks to take all instances of a move, or undefined if it can take them. */
 function lackOn(context: PlanContext, use: NodeUse, { all, running, together }: Needs): string | undefined {
-  // The target sets an outdated copy aside.
+  // Marked (outdated) copies must not exclude the node, because the target of a move sets them aside.
   const unmarked = { ...use, node: { ...use.node, marked_volumes: [] } };
   for (const request of all.length > 0 ? all : [together]) {
     const filter = refusedBy('service', use, request, 0);
     if (filter) return lackText(context, filter, use, request);
   }
-  for (const [at, request] of [...running, together].entries()) {
-    const same =
+
+  for (const [index, request] of [...running, together].entries()) {
+    // Those on the node, and those of the group that arrive before this one.
+    const instancesOfService =
       (use.byService.get(request.service) ?? 0) +
-      running.slice(0, at).filter(({ service }) => service === request.service).length;
-    const filter = refusedBy('instance', unmarked, request, same);
+      running.slice(0, index).filter(({ service }) => service === request.service).length;
+    const filter = refusedBy('instance', unmarked, request, instancesOfService);
     if (filter) return lackText(context, filter, use, request);
   }
   return undefined;
 }
 
-/** Returns the nodes that have another copy of a volume in use, or are about to get one, each with that volume. */
+/**
+ * Returns the other nodes that use their own copy of one of a group's volumes, or are about to get one by a move in
+ * `others`. Each maps to the name of such a volume. The volumes in `ignored` do not count.
+ */
 function rivalsOf(
   tables: ClusterTables,
   { node, volumes }: Group,
@@ -111,6 +122,7 @@ function rivalsOf(
     const common = volumes.find((volume) =>
       sources.some((source) => overlaps(source, volume) && !ignored.includes(source)),
     );
+    // The lowest name wins, so that the result does not depend on the order of the records.
     if (common !== undefined && id !== node && common < (rivals.get(id) ?? '~')) rivals.set(id, common);
   };
   for (const row of tables.volumes.values()) for (const { record } of row.values()) add(record.node_id, record.sources);

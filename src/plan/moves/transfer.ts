@@ -11,26 +11,33 @@ import { ordersOf, ownerOf } from '#plan/volumes/move-record.ts';
 import { nextRevisionOf } from './target.ts';
 import { imageToRun } from '#plan/images/reference.ts';
 
-/** Returns the orders that a move needs in its phase, without their statuses. The phase is over when all are done. */
+/**
+ * Returns the orders that a move between two nodes needs in its phase: the sender's, and then the receiver's. The
+ * latter is created once the sender has measured the data. An existing order keeps its status, and gets the current
+ * address of its peer. The phase is over when all are done.
+ */
 export function transferOrders(tables: ClusterTables, move: Move, group: Group): VolumeOrder[] {
   const existing = ordersOf(tables, move).map(({ record }) => record);
   const [send, receive] = ['send', 'receive'].map((task) => existing.find((order) => order.task === task));
-  const between = (node: string, peer: string) => {
+  const commonFields = (node: string, peer: string) => {
     const { api_port: port, ip } = tables.nodes.get(peer)?.record ?? {};
     const address = ip !== undefined && port !== undefined && { peer: { node_id: peer, ip, api_port: port } };
     return { node_id: node, order_id: move.move_id, owner: ownerOf(move), ...address };
   };
+
+  const copyStep = move.phase === 'finishing' ? 'final' : 'copy';
   const limit = move.options?.max_bytes_per_s;
   const sender: VolumeOrder = {
     ...(send ?? {
       task: 'send',
       volumes: volumesToSend(tables, group),
     }),
-    ...between(group.node, move.to),
-    step: move.phase === 'preparing' ? 'prepare' : move.phase === 'finishing' ? 'final' : 'copy',
+    ...commonFields(group.node, move.to),
+    step: move.phase === 'preparing' ? 'prepare' : copyStep,
     ...(limit !== undefined && { max_bytes_per_s: limit }),
   };
-  if (receive) return [sender, { ...receive, ...between(move.to, group.node) }];
+  if (receive) return [sender, { ...receive, ...commonFields(move.to, group.node) }];
+
   const measured = send && statusOfStep(send);
   if (measured?.state !== 'done') return [sender];
   const needs = {
@@ -38,12 +45,12 @@ export function transferOrders(tables: ClusterTables, move: Move, group: Group):
     needed_bytes: measured.total_bytes ?? 0,
     images: imagesOf(tables, group),
   };
-  return [sender, { ...between(move.to, group.node), task: 'receive', step: 'prepare', ...needs }];
+  return [sender, { ...commonFields(move.to, group.node), task: 'receive', step: 'prepare', ...needs }];
 }
 
 /**
- * Returns the volumes of the sender. Only those that something mounts must exist: users prune the volumes of earlier
- * revisions.
+ * Returns the volumes of the sender's order. Only those that something still mounts have `copy`, which makes the agent
+ * check that they exist: users prune the volumes of earlier revisions.
  */
 function volumesToSend(tables: ClusterTables, group: Group): OrderVolume[] {
   const desired = group.slots.map(({ service, slot }) => ({ ...tables.services.get(service)?.record, slot }));
@@ -68,6 +75,9 @@ export function volumesOf(tables: ClusterTables, { records, volumes }: Group): O
   });
 }
 
+/**
+ * Returns the images that the target of a move pulls first: the next one of each service with an instance in the group.
+ */
 function imagesOf(tables: ClusterTables, { assignments }: Group): NonNullable<VolumeOrder['images']> {
   return [...new Set(assignments.map(({ service }) => service))].slice(0, 64).flatMap((name) => {
     const service = tables.services.get(name)?.record;

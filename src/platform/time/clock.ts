@@ -23,6 +23,7 @@ export function sleepOn(clock: Clock, delayMs: number, signal: AbortSignal | und
   });
 }
 
+/** Calls `run` after a delay of any length, by chaining timers beyond Node's limit. */
 function systemAfter(delayMs: number, run: () => void): Timer {
   let handle: NodeJS.Timeout;
   const arm = (leftMs: number): void => {
@@ -57,8 +58,8 @@ export const systemClock: Clock = {
 };
 
 /**
- * Returns the processor time that this thread has used outside the kernel. On a machine that is short of memory, the
- * kernel charges any thread for its search for free pages.
+ * Returns this thread's CPU time in user mode, in ms. Kernel time is left out: on a machine that is short of memory,
+ * the kernel charges any thread for its search for free pages.
  */
 export function processorMs(): number {
   return process.threadCpuUsage().user / 1000;

@@ -48,10 +48,11 @@ function isZone(name: string): boolean {
   return unlessThrown(() => new Intl.DateTimeFormat('en', { timeZone: name }).format(0) !== '') ?? false;
 }
 
+/** Returns a parsed schedule, or its problem, from a cache that is emptied when it is full. */
 function readSchedule({ cron, time_zone: zone }: Schedule): Cron | ScheduleProblem {
   const key = `${zone} ${cron}`;
-  const before = parsed.get(key);
-  if (before !== undefined) return before;
+  const cached = parsed.get(key);
+  if (cached !== undefined) return cached;
   if (parsed.size >= maxParsed) parsed.clear();
   const parsedCron = parse(cron, zone);
   parsed.set(key, parsedCron);
@@ -66,17 +67,17 @@ function parse(cron: string, zone: string): Cron | ScheduleProblem {
       message: `must be a time zone of the IANA database, such as UTC or Europe/Berlin; found ${JSON.stringify(zone)}`,
     };
   }
-  const wrong = (message: string): ScheduleProblem => ({ field: 'cron', message });
+  const cronProblem = (message: string): ScheduleProblem => ({ field: 'cron', message });
   const fields = Object.hasOwn(nicknames, cron) ? nicknames[cron] : cron;
   const expected = `must be five fields (minute, hour, day of month, month, day of week) or one of ${Object.keys(nicknames).join(', ')}; found ${JSON.stringify(cron)}`;
-  if (fields === undefined || fields.trim().split(/\s+/).length !== 5) return wrong(expected);
+  if (fields === undefined || fields.trim().split(/\s+/).length !== 5) return cronProblem(expected);
   try {
     const parsedCron = new Cron(fields, { mode: '5-part', timezone: zone, paused: true, fixedTimeRule: 'no-wildcard' });
     return parsedCron.nextRun(new Date(0))
       ? parsedCron
-      : wrong(`never runs: ${JSON.stringify(cron)} names a day that does not exist`);
+      : cronProblem(`never runs: ${JSON.stringify(cron)} names a day that does not exist`);
   } catch (thrown) {
     const why = thrown instanceof Error ? thrown.message.replace(/^CronPattern: /, '') : String(thrown);
-    return wrong(`${expected}: ${why}`);
+    return cronProblem(`${expected}: ${why}`);
   }
 }

@@ -9,11 +9,11 @@ import { jittered } from '#platform/random.ts';
  * (see src/platform/exceptions.ts).
  */
 export function repeat(clock: Clock, everyMs: number, what: string, work: () => unknown): Timer {
-  const turn = contain(what, undefined, work);
+  const containedWork = contain(what, undefined, work);
   const arm = (): Timer =>
     clock.after(everyMs, () => {
       timer = arm();
-      turn();
+      containedWork();
     });
   let timer = arm();
   return { cancel: () => timer.cancel() };
@@ -21,7 +21,10 @@ export function repeat(clock: Clock, everyMs: number, what: string, work: () => 
 
 const jitter = 0.2;
 
-/** Repeats work that may fail, and spreads it over time. A run begins about `everyMs` after the end of the last one. */
+/**
+ * Repeats async work until the timer is cancelled, with a pause of `everyMs` ± 20% before each run, so that many
+ * machines do not run it at once. Runs never overlap. A rejection goes to `onFailure`, and the next run follows.
+ */
 export function repeatSpread(
   { clock, random }: { clock: Clock; random: Random },
   everyMs: number,
@@ -30,8 +33,8 @@ export function repeatSpread(
 ): Timer {
   let isCancelled = false;
   const arm = (): Timer =>
-    clock.after(jittered(random, everyMs, jitter), () => void work().catch(onFailure).finally(again));
-  const again = (): void => {
+    clock.after(jittered(random, everyMs, jitter), () => void work().catch(onFailure).finally(scheduleNext));
+  const scheduleNext = (): void => {
     if (!isCancelled) timer = arm();
   };
   let timer = arm();
@@ -45,7 +48,7 @@ export function repeatSpread(
 
 const againMs = 1000;
 
-/** Runs a loop that only its signal may end: after an exception the loop starts again. */
+/** Starts an endless async loop. If it rejects, logs that and restarts it after `againMs`, until the signal aborts. */
 export function keepRunning(clock: Clock, signal: AbortSignal, what: string, loop: () => Promise<unknown>): void {
   loop().catch((thrown: unknown) => {
     if (signal.aborted) return;

@@ -25,8 +25,9 @@ export function tryWithin<T>(timeoutMs: number, work: () => T): { result: T } | 
 }
 
 /**
- * Runs `work`, which may be interrupted anywhere, and repeated. After about `maxMs` of processor time, and at least
- * half of that, returns the result of `onTimeout` instead.
+ * Runs synchronous work with a limit on its CPU time, and returns its result. If it is interrupted after using at least
+ * half of `maxMs`, returns the result of `onTimeout` instead. Otherwise it runs again with twice the time, so the work
+ * must be safe to interrupt anywhere and to repeat.
  */
 export function runWithin<T>(maxMs: number, work: () => T, onTimeout: () => T): T {
   // The timeout counts the time of other programs too, so work that got little of it runs again.

@@ -7,7 +7,7 @@ const sliceMs = 2;
 /** A queue of synchronous tasks. A single long task still blocks the event loop. */
 export class Slices {
   #waiting: (() => void)[] = [];
-  #armed = false;
+  #isScheduled = false;
 
   /** Queues work for a time slice, and resolves to its result. */
   run<T>(work: () => T): Promise<T> {
@@ -19,23 +19,27 @@ export class Slices {
           reject(thrown);
         }
       });
-      this.#arm();
+      this.#scheduleSlice();
     });
   }
 
-  #arm(): void {
-    if (this.#armed) return;
-    this.#armed = true;
-    setImmediate(() => this.#slice());
+  #scheduleSlice(): void {
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    setImmediate(() => this.#runSlice());
   }
 
-  #slice(): void {
+  /** Runs queued tasks in order for `sliceMs`, and schedules another slice if any are left. */
+  #runSlice(): void {
     const begin = performance.now();
-    let done = 0;
-    while (done < this.#waiting.length && performance.now() - begin < sliceMs) this.#waiting[done++]?.();
-    this.#waiting = this.#waiting.slice(done);
-    this.#armed = false;
-    if (this.#waiting.length > 0) this.#arm();
+    let doneCount = 0;
+    while (doneCount < this.#waiting.length && performance.now() - begin < sliceMs) {
+      this.#waiting[doneCount]?.();
+      doneCount++;
+    }
+    this.#waiting = this.#waiting.slice(doneCount);
+    this.#isScheduled = false;
+    if (this.#waiting.length > 0) this.#scheduleSlice();
   }
 }
 
@@ -45,21 +49,28 @@ export class Slices {
  */
 export class Turns {
   readonly #waiting: (() => void)[] = [];
-  #begin: number | undefined;
+  #sliceStartMs: number | undefined;
 
   /** Lets other work run if the current slice is used up, and otherwise resolves at once. */
   readonly giveWay = (): Promise<void> =>
     new Promise((resolve) => {
-      if (performance.now() - (this.#begin ?? this.#start()) < sliceMs) resolve();
+      const nowMs = performance.now();
+      const startMs = this.#sliceStartMs ?? this.#startSlice();
+      if (nowMs - startMs < sliceMs) resolve();
       else this.#waiting.push(resolve);
     });
 
-  #start(): number {
+  /**
+   * Starts a slice, and returns its start time. It ends in the next turn of the event loop, where the loop that has
+   * waited longest gets a new one.
+   */
+  #startSlice(): number {
     setImmediate(() => {
-      this.#begin = undefined;
-      if (this.#waiting.length > 0) this.#start();
+      this.#sliceStartMs = undefined;
+      if (this.#waiting.length > 0) this.#startSlice();
       this.#waiting.shift()?.();
     });
-    return (this.#begin = performance.now());
+    this.#sliceStartMs = performance.now();
+    return this.#sliceStartMs;
   }
 }

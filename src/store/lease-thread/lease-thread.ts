@@ -23,7 +23,7 @@ export class LeaseThread {
   readonly #deadlineMs: number;
   readonly #leases = new Map<string, OnRenewed>();
   #thread: { worker: Worker; port: MessagePort } | undefined;
-  #idle: Timer | undefined;
+  #idleTimer: Timer | undefined;
 
   constructor(options: StoreOptions, log: Log, deadlineMs = defaultDeadlineMs) {
     this.#options = options;
@@ -37,13 +37,17 @@ export class LeaseThread {
     return () => void this.#leases.delete(lease);
   }
 
-  /** Runs work as `runWithin` does, and renews the leases meanwhile. */
+  /**
+   * Runs synchronous work with a limit on its CPU time, as `runWithin` does, and keeps the leases alive meanwhile. To
+   * avoid starting a thread, it first tries the work for up to `briefMs` without one, and repeats it if that was too
+   * short. That try is skipped if the thread runs already and the work may take longer.
+   */
   readonly runWithin: typeof runWithin = (maxMs, work, onTimeout) => {
     if (this.#leases.size === 0) return runWithin(maxMs, work, onTimeout);
     // On the wall clock, as the leases expire: on a busy machine, work may take long to get any processor time.
-    const isLong = this.#thread !== undefined && maxMs > briefMs;
-    const brief = isLong ? undefined : tryWithin(Math.min(Math.ceil(maxMs), briefMs), work);
-    if (brief) return brief.result;
+    const skipsBriefTry = this.#thread !== undefined && maxMs > briefMs;
+    const briefTry = skipsBriefTry ? undefined : tryWithin(Math.min(Math.ceil(maxMs), briefMs), work);
+    if (briefTry) return briefTry.result;
     return this.#whileRenewing(() => runWithin(maxMs, work, onTimeout));
   };
 
@@ -52,7 +56,10 @@ export class LeaseThread {
     this.#stop();
   }
 
-  /** Runs synchronous work while a thread renews the leases. */
+  /**
+   * Runs synchronous work while a worker thread renews the leases, for `deadlineMs` at most, so that a daemon that
+   * hangs still loses them. Long work extends the life of that thread.
+   */
   #whileRenewing<T>(work: () => T): T {
     const port = this.#thread?.port ?? this.#start();
     const request = this.#request();
@@ -61,6 +68,7 @@ export class LeaseThread {
     try {
       return work();
     } finally {
+      // A deadline of 0 stops the renewals.
       port.postMessage({ ...request, untilMs: 0 } satisfies RenewalRequest);
       // At once: the timers that the work has delayed would take the leases for expired.
       this.#takeRenewals(port);
@@ -78,6 +86,10 @@ export class LeaseThread {
     };
   }
 
+  /**
+   * Reports the thread's queued renewals to the holders of the leases, with their times on this thread's monotonic
+   * clock.
+   */
   #takeRenewals(port: MessagePort): void {
     for (let next = receiveMessageOnPort(port); next; next = receiveMessageOnPort(port)) {
       const { lease, sentAtMs, ttlS } = next.message as Renewal;
@@ -101,12 +113,12 @@ export class LeaseThread {
   }
 
   #stopLater(): void {
-    this.#idle?.cancel();
-    this.#idle = systemClock.after(idleMs, () => this.#stop());
+    this.#idleTimer?.cancel();
+    this.#idleTimer = systemClock.after(idleMs, () => this.#stop());
   }
 
   #stop(): void {
-    this.#idle?.cancel();
+    this.#idleTimer?.cancel();
     this.#thread?.port.close();
     void this.#thread?.worker.terminate();
     this.#thread = undefined;

@@ -12,7 +12,10 @@ const dueAtMs = new Map<string, number>();
 let request: RenewalRequest;
 let store: Store | undefined;
 
-/** Renews a lease, reports that to the main thread, and sets the time of the next renewal. */
+/**
+ * Renews a lease, reports that to the main thread, and schedules the next renewal after a third of its TTL. After an
+ * error, the lease is due again at once. A lost lease is not renewed again.
+ */
 async function renew(lease: string): Promise<void> {
   store ??= openEtcd({
     ...options,
@@ -21,6 +24,7 @@ async function renew(lease: string): Promise<void> {
     identity: () => request.identity,
   });
   const sentAtMs = sharedNowMs();
+  // Not due while this request runs.
   dueAtMs.set(lease, Infinity);
   try {
     const ttlS = await store.leaseKeepAlive(lease);

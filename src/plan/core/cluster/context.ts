@@ -31,7 +31,10 @@ export interface CoreContext {
   key(kind: Kind, ...ids: string[]): string;
 }
 
-/** Adds one transaction to the plan. `key`: actions with the same key run one after another. */
+/**
+ * Adds one transaction to the plan. Actions with the same `key` run one after another. `guards` are further keys whose
+ * revisions must be unchanged for the transaction to succeed.
+ */
 export function planAction(
   context: CoreContext,
   kind: ClusterActionKind,
@@ -48,7 +51,7 @@ export function writtenKeys({ actions }: Pick<CoreContext, 'actions'>): Set<stri
   return new Set(actions.flatMap(({ writes }) => writes.map(({ key }) => key)));
 }
 
-/** Returns the write that replaces the record of an entry. */
+/** Returns the write that replaces a record, unless it has changed since the snapshot. */
 export function replace<R extends AnyRecord>(entry: Entry<R>, record: R): RecordWrite {
   return { key: entry.key, record, expect: entry.modRevision };
 }

@@ -7,9 +7,13 @@ import { failingRoutesIn } from '#plan/core/route-reports.ts';
 import { ingressRole } from '#model/ingress/routes.ts';
 import type { ClusterTables } from './snapshot.ts';
 
-/** Returns one failing route of each service: the first by its name, whichever node reports it. */
+/**
+ * Returns, by service, the explanation of one route that keeps failing, from the reports of the live ingress nodes. A
+ * report counts only while the instance that it names is ready and should run. Among several routes of a service, the
+ * one whose message sorts first wins, so that the order of the nodes does not matter.
+ */
 export function findFailingRoutes(tables: ClusterTables): Map<string, Explained> {
-  const found = new Map<string, Explained>();
+  const byService = new Map<string, Explained>();
   for (const { record: node } of tables.nodes.values()) {
     const reported = node.conditions ? failingRoutesIn(node.conditions) : [];
     if (reported.length === 0 || !node.roles?.includes(ingressRole) || !tables.liveness.has(node.node_id)) continue;
@@ -21,9 +25,9 @@ export function findFailingRoutes(tables: ClusterTables): Map<string, Explained>
       if (!route || instance?.state !== 'ready' || desiredOf(instance) !== 'running') continue;
 
       const explained = explain('route_fails', { host: route.host, path: route.path });
-      const other = found.get(route.service);
-      if (!other || explained.message < other.message) found.set(route.service, explained);
+      const chosen = byService.get(route.service);
+      if (!chosen || explained.message < chosen.message) byService.set(route.service, explained);
     }
   }
-  return found;
+  return byService;
 }

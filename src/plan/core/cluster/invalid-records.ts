@@ -13,7 +13,10 @@ export interface InvalidIndex {
   partsOf: ReadonlyMap<string, InvalidRecord[]>;
 }
 
-/** Sorts the invalid records, given by their keys. */
+/**
+ * Indexes the invalid records, given by store key, by their kind and the node or service that they affect. Kinds that
+ * the index has no place for are left out.
+ */
 export function indexInvalid(invalid: ReadonlyMap<string, InvalidRecord>): InvalidIndex {
   const nodes = new Map<string, InvalidRecord>();
   const liveness = new Set<string>();
@@ -32,12 +35,12 @@ export function indexInvalid(invalid: ReadonlyMap<string, InvalidRecord>): Inval
     else if (broken.kind === 'service') services.set(broken.ids['name'] ?? '', broken);
     else if (broken.kind === 'call-target') targets.set(broken.ids['service'] ?? '', broken);
     else if (broken.kind === 'ingress') ingress.add(node);
-    else if (parts.has(broken.kind)) append(partsOf, broken.ids['service'] ?? '', broken);
+    else if (servicePartKinds.has(broken.kind)) append(partsOf, broken.ids['service'] ?? '', broken);
   }
   return { meta, nodes, liveness, services, targets, ingress, partsOf };
 }
 
-const parts: ReadonlySet<string> = new Set([
+const servicePartKinds: ReadonlySet<string> = new Set([
   'instance',
   'assignment',
   'service-status',

@@ -1,7 +1,7 @@
 // Leaves out the parts of a report that are too large. Pure.
 // Guarantees: no report makes the record of a node or an instance large. The controller writes these records again with
 // each small change, and all sidecars read the instances.
-import type { InstanceReport, NodeReport, OrderReport } from '#model/core/generated.ts';
+import type { Condition, InstanceReport, NodeReport, OrderReport } from '#model/core/generated.ts';
 import type { OrderStatus } from '#model/volumes/orders.ts';
 import { observedPart } from '#plan/core/observed-instance.ts';
 
@@ -21,8 +21,8 @@ const maxBytes = {
 const sizeOf = (value: unknown): number => Buffer.byteLength(JSON.stringify(value));
 
 /**
- * Leaves out the oversized parts of a node's report, and keeps the smallest conditions. The agent still enforces an
- * omitted policy.
+ * Returns a node's report without the parts that exceed their size limit. Of the conditions, it keeps the smallest ones
+ * that fit together, in their original order. The agent still enforces an omitted policy.
  */
 export function boundedNodeReport({
   capacity,
@@ -33,11 +33,16 @@ export function boundedNodeReport({
   pools,
   ...rest
 }: NodeReport): NodeReport {
-  let remainingBytes = maxBytes.conditions;
   const bySize = (conditions ?? [])
     .map((condition) => ({ condition, bytes: sizeOf(condition) }))
     .sort((a, b) => a.bytes - b.bytes);
-  const kept = new Set(bySize.flatMap(({ condition, bytes }) => ((remainingBytes -= bytes) >= 0 ? [condition] : [])));
+  const fitting = new Set<Condition>();
+  let remainingBytes = maxBytes.conditions;
+  for (const { condition, bytes } of bySize) {
+    remainingBytes -= bytes;
+    if (remainingBytes >= 0) fitting.add(condition);
+  }
+
   return {
     ...rest,
     ...(capacity && sizeOf(capacity) <= maxBytes.capacity && { capacity }),
@@ -45,7 +50,7 @@ export function boundedNodeReport({
     ...(policy && sizeOf(policy) <= maxBytes.policy && { policy }),
     ...(pools && sizeOf(pools) <= maxBytes.pools && { pools }),
     ...(marked && sizeOf(marked) <= maxBytes.marked && { marked_volumes: marked }),
-    ...(conditions && { conditions: conditions.filter((condition) => kept.has(condition)) }),
+    ...(conditions && { conditions: conditions.filter((condition) => fitting.has(condition)) }),
   };
 }
 

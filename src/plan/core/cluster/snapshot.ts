@@ -287,7 +287,10 @@ export function emptyMemory(): ClusterMemory {
   };
 }
 
-/** Updates `readySinceMs` for the new record of an instance. Call it before `putParsed`. */
+/**
+ * Updates `readySinceMs`, the time since which each instance is ready without a restart, for the new record of an
+ * instance. Call it before `putParsed`: it compares with the previous record in `tables`.
+ */
 export function noteReadiness(
   readySinceMs: Map<string, number>,
   tables: ClusterTables,
@@ -302,8 +305,9 @@ export function noteReadiness(
 }
 
 /**
- * Puts a record into its table, in place of the previous one under its key. Ignores kinds that the planner does not
- * read.
+ * Puts a record into its table, in place of the previous one under its key. An invalid record goes to `tables.invalid`
+ * instead, and an agent's report to `tables.reports`. An assignment gets the `run` of its run spec; if that arrives
+ * later, the assignment is put again. Ignores kinds that the planner does not read.
  */
 export function putParsed(tables: ClusterTables, incoming: ParsedEntry): void {
   const { kind, ids } = incoming.ok ? incoming : incoming.invalid;
@@ -313,7 +317,7 @@ export function putParsed(tables: ClusterTables, incoming: ParsedEntry): void {
   if (isReport(kind, ids)) putReport(tables, parsed);
   else if (parsed.ok) {
     tables.invalid.delete(key);
-    if (parsed.kind === 'instance') notePorts(tables, parsed.entry.record);
+    if (parsed.kind === 'instance') countPortChange(tables, parsed.entry.record);
     setRecord(tables, key, parsed, parsed.entry);
   } else {
     setRecord(tables, key, { kind, ids }, undefined);
@@ -391,14 +395,14 @@ const nestedTables: { [K in Kind]?: TableName<Map<string, Map<string, Entry<Reco
   'backup-request': 'backupRequests',
 };
 
-/** Sets the entry under a key in the table of its kind; `undefined` removes it. */
+/** Sets the entry under a key in the table of its kind, and counts the change; `undefined` removes the entry. */
 function setRecord(
   tables: ClusterTables,
   key: string,
   { kind, ids }: ParsedKey,
   entry: Entry<AnyRecord> | undefined,
 ): void {
-  touch(tables, kind, ids);
+  countChange(tables, kind, ids);
   const single = singleTables[kind];
   const flat = flatTables[kind];
   const nested = nestedTables[kind];
@@ -415,7 +419,10 @@ function isReport(kind: Kind, ids: Readonly<Record<string, string>>): boolean {
   return kinds[kind].path.startsWith('reports/') || (isReportedKind(kind) && ids['node_id'] !== undefined);
 }
 
-/** Puts a record that an agent has written into the reports of its node, cut to the allowed size. */
+/**
+ * Puts a record that an agent has written into the reports of its node, cut to the allowed size. Of an invalid report
+ * only the key and revision are kept, or nothing if it is that of the node. Ignores events.
+ */
 function putReport(tables: ClusterTables, parsed: ParsedEntry): void {
   const { kind, ids } = parsed.ok ? parsed : parsed.invalid;
   if (kind === 'event') return;
@@ -445,14 +452,14 @@ function putReport(tables: ClusterTables, parsed: ParsedEntry): void {
   else if (kind === 'order-report') {
     const status = parsed.ok && parsed.kind === 'order-report' ? boundedOrderStatus(parsed.entry.record) : undefined;
     reports.orders.set(key, { orderId: ids['order_id'] ?? '', modRevision, status });
-  } else if (kind !== 'instance-report') reports.others.set(key, modRevision);
-  else {
+  } else if (kind === 'instance-report') {
     const record =
       parsed.ok && parsed.kind === 'instance-report' ? boundedInstanceReport(parsed.entry.record) : undefined;
     reports.instances.set(key, { service, instanceId, modRevision, record });
-  }
+  } else reports.others.set(key, modRevision);
 }
 
+/** Removes one report of a node, and the node's entry in `tables.reports` once that is empty. */
 function removeReport(tables: ClusterTables, key: string, kind: Kind, nodeId: string): void {
   const reports = tables.reports.get(nodeId);
   if (!reports) return;
@@ -477,33 +484,48 @@ export function removeKey(tables: ClusterTables, key: string): void {
   setRecord(tables, key, { kind, ids }, undefined);
 }
 
-const naming: ReadonlySet<Kind> = new Set(['cluster', 'service', 'grant', 'policy', 'quota', 'service-address']);
+const serviceAddressKinds: ReadonlySet<Kind> = new Set([
+  'cluster',
+  'service',
+  'grant',
+  'policy',
+  'quota',
+  'service-address',
+]);
 const nodeKinds: ReadonlySet<Kind> = new Set(['cluster', 'node', 'peer', 'container-range']);
 
-function touch(tables: ClusterTables, kind: Kind, ids: Readonly<Record<string, string>>): void {
-  if (naming.has(kind)) tables.nameChanges++;
+/** Increments the change counters that this kind of record affects, so that cached results are computed again. */
+function countChange(tables: ClusterTables, kind: Kind, ids: Readonly<Record<string, string>>): void {
+  if (serviceAddressKinds.has(kind)) tables.nameChanges++;
   if (nodeKinds.has(kind)) tables.nodeChanges++;
   if (kind === 'secret') tables.secretChanges++;
   const service = kind === 'service' ? ids['name'] : ids['service'];
-  if (service !== undefined) tables.touched.set(service, ++tables.changes);
+  if (service === undefined) return;
+
+  tables.changes++;
+  tables.touched.set(service, tables.changes);
 }
 
 /**
- * Counts a change of an instance's listening ports; most changes are none. The next full pass releases the ports of a
- * deleted one.
+ * Increments `nameChanges` if the new record of an instance has another number of listening ports than the previous
+ * one; the list only grows, so its length is enough. The deletion of an instance is not counted: the next full pass
+ * releases its ports.
  */
-function notePorts(
+function countPortChange(
   tables: ClusterTables,
   { instance_id: id, listening_ports: ports, service }: t.ServiceInstance,
 ): void {
-  if (ports?.length !== tables.instances.get(service)?.get(id)?.record.listening_ports?.length) tables.nameChanges++;
+  const previousPorts = tables.instances.get(service)?.get(id)?.record.listening_ports;
+  if (ports?.length !== previousPorts?.length) tables.nameChanges++;
 }
 
+/** Sets a value in a map; `undefined` deletes it. */
 function setIn(table: Map<string, unknown>, id: string, entry: unknown): void {
   if (entry) table.set(id, entry);
   else table.delete(id);
 }
 
+/** Sets a value in a map of maps; `undefined` deletes it, and an inner map that becomes empty. */
 function setNested(table: Map<string, Map<string, unknown>>, outer: string, inner: string, entry: unknown): void {
   const row = table.get(outer) ?? new Map<string, unknown>();
   setIn(row, inner, entry);
@@ -523,10 +545,13 @@ export interface ChosenLogin {
   stack?: string;
 }
 
-/** Returns the status of a stack's current deployment; until the controller has begun that, of the one before it. */
+/**
+ * Returns the status of the newest deployment of a stack that the controller has begun, up to the current one;
+ * undefined if there is none. A status has `uses_data` once its deployment has begun.
+ */
 export function currentDeploymentStatus(tables: ClusterTables, stack = ''): t.DeploymentStatus | undefined {
-  const number = tables.stacks.get(stack)?.record.deployment ?? 0;
+  const currentNumber = tables.stacks.get(stack)?.record.deployment ?? 0;
   const statuses = [...(tables.deploymentStatuses.get(stack)?.values() ?? [])].map(({ record }) => record);
-  const begun = statuses.filter((status) => status.number <= number && status.uses_data !== undefined);
+  const begun = statuses.filter((status) => status.number <= currentNumber && status.uses_data !== undefined);
   return begun.sort((a, b) => b.number - a.number)[0];
 }

@@ -38,33 +38,44 @@ export interface ServiceReport {
 export type BlockedSlot = ServiceReport['blocked'][number];
 
 /**
- * Plans the write of a service's status if it has changed. `observed`: the mod_revision of the service that it
- * describes.
+ * Plans to write the status of the service `name` from `report`, unless the stored one is the same.
+ * `observedModRevision` is the mod_revision of the service record that the report describes. Blocked slots and
+ * conditions that the previous status has too keep their `since`. Hosts and last nodes that the report lacks are kept
+ * too.
  */
-export function reportStatus(context: CoreContext, name: string, observed: number, report: ServiceReport): void {
+export function reportStatus(
+  context: CoreContext,
+  name: string,
+  observedModRevision: number,
+  report: ServiceReport,
+): void {
   const key = context.key('service-status', name);
   const before = context.snapshot.tables.statuses.get(name);
-  const since = timestamp(context.snapshot.nowMs);
+  const now = timestamp(context.snapshot.nowMs);
   const hosts = report.hosts ?? before?.record.hosts;
   const lastNodes = report.lastNodes ?? before?.record.last_nodes;
-  const base =
-    report.baseRevision ?? (report.revision === before?.record.revision ? before?.record.base_revision : undefined);
+  const isSameRevision = report.revision === before?.record.revision;
+  const baseRevision = report.baseRevision ?? (isSameRevision ? before?.record.base_revision : undefined);
+  const blocked: ServiceStatus['blocked'] = limitBlocked(report.blocked).map(({ retryAt, ...blocker }) => {
+    const previous = before?.record.blocked.find(
+      ({ reason, slot }) => slot === blocker.slot && reason === blocker.reason,
+    );
+    const retry = retryAt === undefined ? {} : { retry_at: stableTimestamp(previous?.retry_at, retryAt) };
+    return { ...blocker, message: truncateMessage(blocker.message), since: previous?.since ?? now, ...retry };
+  });
+
   const status: ServiceStatus = {
     ...unknownFieldsOf(before),
-    observed_mod_revision: observed,
+    observed_mod_revision: observedModRevision,
     ...(report.revision !== undefined && { revision: report.revision }),
-    ...(base !== undefined && { base_revision: base }),
+    ...(baseRevision !== undefined && { base_revision: baseRevision }),
     desired: report.desired,
     ready: report.ready,
     ...(report.completed ? { completed: report.completed } : {}),
     updated: report.updated,
-    blocked: withinRecord(report.blocked).map(({ retryAt, ...entry }) => {
-      const same = before?.record.blocked.find((other) => other.slot === entry.slot && other.reason === entry.reason);
-      const retry = retryAt === undefined ? {} : { retry_at: steadyTime(same?.retry_at, retryAt) };
-      return { ...entry, message: short(entry.message), since: same?.since ?? since, ...retry };
-    }),
+    blocked,
     ...(report.blocked.length > maxBlocked && { unlisted: countByReason(report.blocked.slice(maxBlocked)) }),
-    conditions: keepSince(before?.record.conditions ?? [], report.conditions, since).slice(0, 64),
+    conditions: keepSince(before?.record.conditions ?? [], report.conditions, now).slice(0, 64),
     ...(report.rollout && { rollout: report.rollout }),
     ...(report.imageDigest !== undefined && { image_digest: report.imageDigest }),
     ...(report.nextRunAt !== undefined && { next_run_at: report.nextRunAt }),
@@ -73,6 +84,7 @@ export function reportStatus(context: CoreContext, name: string, observed: numbe
     ...(lastNodes?.length && { last_nodes: lastNodes }),
   };
   if (before && sameJson(before.record, status)) return;
+
   const broken = context.snapshot.tables.invalid.get(key);
   const expect = before?.modRevision ?? broken?.modRevision ?? 0;
   planAction(context, 'status_write', key, before ? 'it changed' : 'it is new', [{ key, record: status, expect }]);
@@ -91,27 +103,29 @@ function countByReason(blocked: ServiceReport['blocked']): Record<string, number
 }
 
 /**
- * Cuts the blocked slots to the size of a record. Once their details are too long, the following ones keep only their
- * message.
+ * Cuts the list of blocked slots so that it fits into a record: at most `maxBlocked` of them, and without `details`
+ * from the point at which all details together exceed `maxDetails` characters.
  */
-function withinRecord(blocked: ServiceReport['blocked']): ServiceReport['blocked'] {
-  let length = 0;
+function limitBlocked(blocked: ServiceReport['blocked']): ServiceReport['blocked'] {
+  let detailsLength = 0;
   return blocked.slice(0, maxBlocked).map((entry) => {
     const { details, ...rest } = entry;
-    length += JSON.stringify(details ?? {}).length;
-    return length <= maxDetails ? entry : rest;
+    detailsLength += JSON.stringify(details ?? {}).length;
+    return detailsLength <= maxDetails ? entry : rest;
   });
 }
 
 /** Retry times with a smaller difference are equal: they depend on two clocks that are read one after the other. */
 const steadyMs = 2000;
 
-function steadyTime(before: string | undefined, ms: number): string {
-  const beforeMs = before === undefined ? undefined : parseTimestamp(before);
-  return before !== undefined && beforeMs !== undefined && Math.abs(beforeMs - ms) < steadyMs ? before : timestamp(ms);
+/** Formats `ms` as a timestamp, but returns `previous` if that is nearly the same time, which saves a write. */
+function stableTimestamp(previous: string | undefined, ms: number): string {
+  if (previous === undefined) return timestamp(ms);
+  const previousMs = parseTimestamp(previous);
+  return previousMs !== undefined && Math.abs(previousMs - ms) < steadyMs ? previous : timestamp(ms);
 }
 
-const ownFields: ReadonlySet<string> = new Set([
+const knownFields: ReadonlySet<string> = new Set([
   'observed_mod_revision',
   'revision',
   'desired',
@@ -130,34 +144,42 @@ const ownFields: ReadonlySet<string> = new Set([
   'last_nodes',
 ]);
 
-/** Returns the fields of a status that another version wrote: they stay. */
+/** Returns the fields of a stored status that this version does not know, so that the next write keeps them. */
 function unknownFieldsOf(before: Entry<ServiceStatus> | undefined): Partial<ServiceStatus> {
   if (!before || before.unknown.length === 0) return {};
-  return Object.fromEntries(Object.entries(before.record).filter(([name]) => !ownFields.has(name)));
+  return Object.fromEntries(Object.entries(before.record).filter(([name]) => !knownFields.has(name)));
 }
 
-/** Explains each move of a slot that was bound to its previous node. */
+/** Returns one explanation for each slot (a replica's number) that had to leave the node to which it was bound. */
 export function leftNodesOf(status: ServiceStatus | undefined): (Explained & { slot: number; since: string })[] {
   return (status?.last_nodes ?? []).flatMap(({ left, node_id: to, slot }) =>
     left ? { ...explain('left_node', { ...left, slot, to }), slot, since: left.at } : [],
   );
 }
 
-/** Returns the conditions, each with the time since when it exists. */
-export function keepSince(before: readonly Condition[], now: readonly ReportedCondition[], since: string): Condition[] {
-  return now.map((condition) => {
-    const same = before.find(
+/**
+ * Returns the `current` conditions, each with a `since` and a message of limited length. `since` is that of the same
+ * condition in `previous`, else the condition's own, else `defaultSince`.
+ */
+export function keepSince(
+  previous: readonly Condition[],
+  current: readonly ReportedCondition[],
+  defaultSince: string,
+): Condition[] {
+  return current.map((condition) => {
+    const same = previous.find(
       (other) =>
         other.type === condition.type &&
         other.reason === condition.reason &&
         other.key === condition.key &&
         other.path === condition.path,
     );
-    return { ...condition, message: short(condition.message), since: same?.since ?? condition.since ?? since };
+    const since = same?.since ?? condition.since ?? defaultSince;
+    return { ...condition, message: truncateMessage(condition.message), since };
   });
 }
 
-function short(message: string): string {
+function truncateMessage(message: string): string {
   return message.length > 1000 ? `${message.slice(0, 999)}…` : message;
 }
 
@@ -168,7 +190,7 @@ export function invalidCondition(broken: InvalidRecord): ReportedCondition {
   return { type: 'invalid_record', ...explainReason(invalidReason(broken)), key: broken.key, ...path };
 }
 
-/** Returns the reason for an invalid record, with its first problem. */
+/** Returns the reason for an invalid record: its first problem, or `record_frozen` if it only counts as invalid. */
 export function invalidReason(broken: InvalidRecord): Reason {
   const [problem] = broken.problems;
   const details = { key: broken.key, path: problem?.path, problem: problem?.message ?? 'does not match its key' };
@@ -186,8 +208,9 @@ export function unknownFieldConditions(entry: Entry<unknown>): ReportedCondition
 }
 
 /**
- * Returns the conditions that do not depend on the service's own record: broken parts, broken nodes, no virtual
- * address, mass loss.
+ * Returns the conditions of a service that do not follow from its own record: invalid records that belong to it (such
+ * as instances), invalid records of its nodes, a missing virtual address, failing calls or routes, and the loss of many
+ * nodes.
  */
 export function sharedConditions(context: CoreContext, name: string): ReportedCondition[] {
   const { invalid } = context;
@@ -201,16 +224,17 @@ export function sharedConditions(context: CoreContext, name: string): ReportedCo
   if (invalid.nodes.size > 0) conditions.push(...brokenNodeConditions(context, name));
   const unaddressed = context.unaddressed.get(name);
   if (unaddressed) conditions.push({ type: 'no_address', ...unaddressed });
-  const failing = context.failingCalls.get(name);
+  const failingCall = context.failingCalls.get(name);
   const failingRoute = context.failingRoutes.get(name);
-  // A cut between nodes also fails routes, and says why.
-  if (failing) conditions.push({ type: 'calls_fail', ...failing });
+  // A network partition also makes routes fail, and the failing call explains more.
+  if (failingCall) conditions.push({ type: 'calls_fail', ...failingCall });
   else if (failingRoute) conditions.push({ type: 'route_fails', ...failingRoute });
   const massLoss = massLossCondition(context);
   if (massLoss) conditions.push(massLoss);
   return conditions;
 }
 
+/** Returns one condition for each node with an invalid record on which the service has an instance. */
 function brokenNodeConditions({ invalid, snapshot }: CoreContext, name: string): ReportedCondition[] {
   const nodes = new Set<string>();
   for (const { record } of snapshot.tables.instances.get(name)?.values() ?? []) nodes.add(record.node_id);

@@ -26,8 +26,8 @@ export interface PulledImage {
 }
 
 /**
- * Returns the key of an image in `NodeSnapshot.images`. It has the stack: one stack's use of an image allows nothing to
- * another.
+ * Returns the key of an image in `NodeSnapshot.images`. It includes the stack, because an image that one stack may use
+ * can be private to it.
  */
 export function imageKey(image: string, stack: string | undefined): string {
   return stack === undefined ? image : `${image} ${stack}`;

@@ -36,13 +36,13 @@ export interface LocalInstance {
 export type Phase = 'desired' | 'draining' | 'stopping' | 'gone' | 'halting' | 'halted' | 'unknown';
 
 /** Checks whether the controller stops an instance, or has deleted its assignment. */
-export function isLeaving(work: LocalInstance): boolean {
-  return work.origin === 'leaving' || (work.origin === 'assigned' && work.assignment.desired !== 'running');
+export function isLeaving(instance: LocalInstance): boolean {
+  return instance.origin === 'leaving' || (instance.origin === 'assigned' && instance.assignment.desired !== 'running');
 }
 
-/** Checks whether an instance's connections must close, permanently or for an outage. */
-export function isEnding(work: LocalInstance): boolean {
-  return isLeaving(work) || work.outage === 'stop';
+/** Checks whether an instance's connections must close: it is being removed, or stops for an outage or a shutdown. */
+export function isEnding(instance: LocalInstance): boolean {
+  return isLeaving(instance) || instance.outage === 'stop';
 }
 
 /** The result of one part of the node planner. */
@@ -59,7 +59,10 @@ export interface Joining {
   isLost: boolean;
 }
 
-/** Returns why the agent stops a running container, to start it in new namespaces; undefined if it may stay. */
+/**
+ * Returns the reason `join_lost` if this container shares the namespaces of another service's container (`run.join`),
+ * and that one has exited since. The agent must then restart it in new namespaces. Otherwise returns undefined.
+ */
 export function whyRejoin({ assignment, joining }: Pick<LocalInstance, 'assignment' | 'joining'>): Reason | undefined {
   const service = assignment.run?.join?.service;
   return joining?.isLost && service !== undefined ? reasonOf('join_lost', { service }) : undefined;
@@ -76,54 +79,68 @@ export function listens({ protocol }: Pick<Assignment, 'protocol'>): boolean {
 /** Shortest drain, if the controller has not announced it to callers. */
 export const drainAtLeastMs = 3000;
 
-/** Returns the phase of an instance: `gone` only if it is certain that nothing of it is left. */
-export function phaseOf(work: LocalInstance, monotonicMs: number): Phase {
-  if (!isLeaving(work)) return work.outage === 'none' ? 'desired' : phaseInOutage(work, monotonicMs);
-  if (!work.unit.known) return 'unknown';
-  const { value: unit } = work.unit;
+/**
+ * Returns the phase of an instance on its node. An instance that is being removed is `draining` while its connections
+ * close, then `stopping` while its unit (container or process) exists, then `gone`. It is `unknown` while its engine
+ * does not respond: `gone` means that certainly nothing of it is left.
+ */
+export function phaseOf(instance: LocalInstance, monotonicMs: number): Phase {
+  if (!isLeaving(instance)) return instance.outage === 'none' ? 'desired' : phaseInOutage(instance, monotonicMs);
+  if (!instance.unit.known) return 'unknown';
+  const { value: unit } = instance.unit;
   // A managed instance is gone without its unit. For an app that the agent does not run, the drain must end first.
-  if (!unit && driverOf(work.assignment)) return 'gone';
-  if (!isDrained(work, monotonicMs)) return 'draining';
+  if (!unit && driverOf(instance.assignment)) return 'gone';
+  if (!isDrained(instance, monotonicMs)) return 'draining';
   return unit ? 'stopping' : 'gone';
 }
 
-function phaseInOutage(work: LocalInstance, monotonicMs: number): Phase {
-  if (!work.unit.known) return 'unknown';
-  if (work.unit.value?.state !== 'running') return 'halted';
-  if (work.outage === 'stay') return 'desired';
-  return isDrained(work, monotonicMs) ? 'halting' : 'draining';
+/**
+ * Returns the phase of an instance that stays assigned, but may not start because the store is unreachable or the
+ * machine shuts down. If its app runs, it continues (`outage` is `stay`), or is drained and then stopped (`halting`).
+ */
+function phaseInOutage(instance: LocalInstance, monotonicMs: number): Phase {
+  if (!instance.unit.known) return 'unknown';
+  if (instance.unit.value?.state !== 'running') return 'halted';
+  if (instance.outage === 'stay') return 'desired';
+  return isDrained(instance, monotonicMs) ? 'halting' : 'draining';
 }
 
-export function serves(work: LocalInstance): boolean {
-  if (driverOf(work.assignment) === undefined) return true;
-  return !work.unit.known || work.unit.value?.state === 'running';
+/** Checks whether an app may still have connections: it runs, its state is unknown, or the agent does not run it. */
+export function serves(instance: LocalInstance): boolean {
+  if (driverOf(instance.assignment) === undefined) return true;
+  return !instance.unit.known || instance.unit.value?.state === 'running';
 }
 
 /**
- * Returns how long an instance may drain. An app without a port has no connections to wait for; of a unit without
- * `app`, this is unknown. A missing record needs a minimum drain: if the whole store was emptied, the agent may notice
- * that only later.
+ * Returns how long an instance may wait for its connections to close. An app without a port needs no drain; without
+ * `app` in the assignment, a port is assumed. If the assignment was deleted (`leaving`), the drain is at least
+ * `drainAtLeastMs`: if the whole store was emptied, the agent may notice that only later.
  */
 export function drainMs({ assignment, memory, origin }: LocalInstance): number {
-  const drainS = listens(assignment) || memory.listening || !assignment.app ? drainSecondsOf(assignment) : 0;
+  const mayHaveConnections = listens(assignment) || memory.listening || !assignment.app;
+  const drainS = mayHaveConnections ? drainSecondsOf(assignment) : 0;
   return Math.max(1000 * drainS, origin === 'leaving' ? drainAtLeastMs : 0);
 }
 
-/** Checks whether an instance's connections have closed, or its drain has timed out. */
-export function isDrained(work: LocalInstance, monotonicMs: number): boolean {
-  const since = work.memory.drainingSinceMs;
-  if (!serves(work) && work.origin === 'assigned') return true;
+/**
+ * Checks whether an instance's drain is over: its app does not run, the drain has timed out, or its inbound connections
+ * have closed. The result waits for `drainAtLeastMs` in two cases: the app does not run and the store has no valid
+ * assignment; or the connections have closed, but the controller has not announced the drain to callers.
+ */
+export function isDrained(instance: LocalInstance, monotonicMs: number): boolean {
+  const since = instance.memory.drainingSinceMs;
+  if (!serves(instance) && instance.origin === 'assigned') return true;
   if (since === undefined) return false;
   const elapsedMs = monotonicMs - since;
-  if (!serves(work)) return elapsedMs >= drainAtLeastMs;
-  if (elapsedMs >= drainMs(work)) return true;
+  if (!serves(instance)) return elapsedMs >= drainAtLeastMs;
+  if (elapsedMs >= drainMs(instance)) return true;
   // The sidecar reports 0 only after it has stopped listening, for which it waits until its callers have left.
-  const isAnnounced = work.origin === 'assigned' && isLeaving(work);
-  return work.memory.inbound === 0 && (isAnnounced || elapsedMs >= drainAtLeastMs);
+  const isAnnounced = instance.origin === 'assigned' && isLeaving(instance);
+  return instance.memory.inbound === 0 && (isAnnounced || elapsedMs >= drainAtLeastMs);
 }
 
-/** Returns when the agent stops the app even if connections are open, in ms since 1970. */
-export function drainEndsAt(work: LocalInstance): number | undefined {
-  const { drainBeganAt } = work.memory;
-  return drainBeganAt === undefined ? undefined : drainBeganAt + drainMs(work);
+/** Returns when the agent stops the app even if connections are open, in ms since 1970; undefined before a drain. */
+export function drainEndsAt(instance: LocalInstance): number | undefined {
+  const { drainBeganAt } = instance.memory;
+  return drainBeganAt === undefined ? undefined : drainBeganAt + drainMs(instance);
 }

@@ -61,7 +61,7 @@ interface SavedSidecarConfig {
   config: SidecarConfig;
 }
 
-/** Parses the agent's copy; undefined if it is damaged. */
+/** Parses the JSON copy that the agent keeps of a sidecar's configuration; returns undefined if it is damaged. */
 export function parseSavedConfig(json: string): SavedSidecarConfig | undefined {
   try {
     const saved = JSON.parse(json) as SavedSidecarConfig;
@@ -80,7 +80,7 @@ export function localAddressesIn(config: SidecarConfig | undefined): string[] {
   );
 }
 
-/** Returns the entry of an instance in what the agent last wrote. */
+/** Finds an instance in the sidecar configuration that the agent last wrote. */
 export function instanceIn(file: SidecarFile | undefined, id: string): SidecarInstance | undefined {
   return file?.config?.instance?.find((instance) => instance.id === id);
 }

@@ -564,7 +564,7 @@ export type NodeAction =
 
 export type NodeActionKind = NodeAction['kind'];
 
-const endings: ReadonlySet<NodeActionKind> = new Set([
+const removalKinds: ReadonlySet<NodeActionKind> = new Set([
   'remove_network',
   'remove_packet_filter',
   'pre_stop',
@@ -585,7 +585,7 @@ export function waitName(action: NodeAction): string {
   if (kind === 'start_sidecar' && action.replaces) return `${key}/replace`;
   // That an address is in use says nothing about the next one.
   if (kind === 'start_keepalived') return `${key}/${action.config.address}`;
-  return endings.has(kind) ? `${key}/end` : key;
+  return removalKinds.has(kind) ? `${key}/end` : key;
 }
 
 export type NodePlan = Plan<NodeAction>;

@@ -39,8 +39,8 @@ const digestOf = ({ caIds, certificates, content, keyIds, nodeIds, recipient }: 
   ).slice(0, 8);
 
 /**
- * Returns texts that change with the records from which a restore starts the services and finds their data, but not
- * with their status.
+ * Returns fingerprints of the records from which a restore starts the services and finds their data. They change with
+ * those records, but not with heartbeats or status, so a difference means that a new backup is due.
  */
 export function restoredContent(tables: ClusterTables): string[] {
   const {
@@ -58,7 +58,7 @@ export function restoredContent(tables: ClusterTables): string[] {
     services,
     volumes,
   } = tables;
-  const whole = [
+  const tablesByRevision = [
     backupTargets,
     grants,
     policies,
@@ -69,25 +69,26 @@ export function restoredContent(tables: ClusterTables): string[] {
     ...revisions.values(),
     ...volumes.values(),
   ];
-  const saved = [...backups.values()].flatMap((row) => [...row.values()]);
+  const backupEntries = [...backups.values()].flatMap((row) => [...row.values()]);
   return [
     String(meta?.modRevision),
     ...peers.keys(),
     ...ranges.keys(),
-    ...whole.flatMap((table) => [...table.values()].map(({ key, modRevision }) => `${key} ${modRevision}`)),
+    ...tablesByRevision.flatMap((table) => [...table.values()].map(({ key, modRevision }) => `${key} ${modRevision}`)),
     ...[...nodes.values()].map(({ key, record: { ip, labels, roles } }) => JSON.stringify([key, ip, labels, roles])),
-    ...saved.map(({ key, record }) => `${key} ${record.snapshots[0]?.id}`),
+    ...backupEntries.map(({ key, record }) => `${key} ${record.snapshots[0]?.id}`),
     // A restore searches this repository for the WAL that is newer than the backup.
     ...entriesOf(tables.archives).map(({ key, record }) => `${key} ${record.repository}`),
   ];
 }
 
 /**
- * Returns the nodes, and the copies that slots have on them. A backup that has one which has ended since would
- * misdirect a restore.
+ * Returns a key for each place that holds data: each node, each volume record with its node, and each identified copy
+ * of a volume there. A backup that names a place which no longer exists would misdirect a restore.
  */
 export function dataPlaces({ nodes, volumes }: ClusterTables): Set<string> {
   const places = entriesOf(volumes).flatMap(({ key, record }) =>
+    // '' gives the key of the record itself.
     ['', ...[...copiesOf(record).values()].filter(isIdentified)].map(
       (id) => `${key} ${record.node_id} ${id.replace(databaseSuffix, '')}`,
     ),
@@ -102,16 +103,16 @@ export interface ClusterTarget {
 }
 
 /**
- * Returns the target of the controller's settings, else the oldest one that is no directory: that would be lost with
- * the machine.
+ * Returns the backup target for the cluster's own backups: the `configured` one, else the oldest remote one, as a local
+ * directory would be lost with the machine. Returns undefined if there is none.
  */
 export function clusterTargetOf(
   { backupTargets, secrets }: ClusterTables,
   configured?: string,
 ): ClusterTarget | undefined {
   const remote = [...backupTargets.values()].map(({ record }) => record).filter(isRemote);
-  const name =
-    configured ?? remote.sort((a, b) => (`${a.created_at} ${a.name}` < `${b.created_at} ${b.name}` ? -1 : 1))[0]?.name;
+  const [oldest] = remote.sort((a, b) => (`${a.created_at} ${a.name}` < `${b.created_at} ${b.name}` ? -1 : 1));
+  const name = configured ?? oldest?.name;
   if (name === undefined) return undefined;
   return {
     name,
@@ -119,7 +120,10 @@ export function clusterTargetOf(
   };
 }
 
-/** Returns the file name of a backup. `basis` is given only for a controller's own backup. */
+/**
+ * Returns the file name of a backup, with the cluster and the time. A controller's own backup passes `basis`, whose
+ * digest becomes part of the name, so that a later change of it can be noticed.
+ */
 export function backupName(clusterId: string, nowMs: number, basis?: BackupBasis): string {
   return `${clusterId}-${timestamp(nowMs).slice(0, 19).replaceAll(':', '')}Z${basis ? `-${digestOf(basis)}` : ''}.age`;
 }
@@ -138,18 +142,21 @@ export function backupsIn(names: readonly string[], clusterId: string, nowMs: nu
   return found.sort((a, b) => b.atMs - a.atMs);
 }
 
-/** Checks whether the newest backup is missing, a day old, or of another basis. `backups`: from `backupsIn`. */
+/**
+ * Checks whether the newest backup is missing, a day old, or from before a change of what a restore needs (`basis`).
+ * The backups must be sorted newest first, as by `backupsIn`.
+ */
 export function isBackupDue([newest]: readonly Backup[], basis: BackupBasis, nowMs: number): boolean {
   return !newest || nowMs - newest.atMs >= dayMs || !newest.name.endsWith(`-${digestOf(basis)}.age`);
 }
 
 /**
- * Returns the backups to delete: all but the last of each of the last `keep` days that have one, so a busy day removes
- * no older day.
+ * Returns the backups to delete: all but the newest of each of the last `keep` days (UTC) that have one, so a busy day
+ * removes no older day. `backups` must be sorted newest first.
  */
 export function surplusBackups(backups: readonly Backup[], keep: number): Backup[] {
   const days = Map.groupBy(backups, ({ atMs }) => Math.floor(atMs / dayMs));
-  return [...days.values()].flatMap((sameDay, at) => sameDay.slice(at < keep ? 1 : 0));
+  return [...days.values()].flatMap((sameDay, dayIndex) => sameDay.slice(dayIndex < keep ? 1 : 0));
 }
 
 /**
@@ -172,7 +179,10 @@ export function isOnlyLocal(controllers: readonly Controller[]): boolean {
   return backups.length > 0 && !backups.some(({ copied }) => copied);
 }
 
-/** Returns the problems with the backups of these controllers. */
+/**
+ * Returns the problems with the cluster backups of these controllers: a failed or overdue one, and different recovery
+ * keys.
+ */
 export function backupProblems(controllers: readonly Controller[], nowMs: number): Reason[] {
   const problems = controllers.flatMap(({ backup, controller_id: id, name: controller = id }): Reason[] => {
     if (backup?.failed) return [reasonOf('backup_failed', { controller, step: backup.failed })];

@@ -20,8 +20,9 @@ export interface NodeState {
 }
 
 /**
- * Returns the node that the new first machine takes over: its own, else the node with its address, else the lost one if
- * it has its host name. `writerId`: the node that wrote the backup. Other nodes may be running, whatever their names.
+ * Returns the node record that the machine which restores a cluster takes over, if any: the one with its machine id,
+ * else the one with its verified address, else the backup's writer (`writerId`) if the host name matches. A host name
+ * matches no other node, as those may still be running.
  */
 export function nodeToTakeOver(
   nodes: readonly Node[],
@@ -36,15 +37,15 @@ export function nodeToTakeOver(
 }
 
 /**
- * Returns the node whose volumes are lost: the one taken over by another machine, else the backup's writer. With etcd
- * they may differ.
+ * Returns the id of the node whose volumes are lost after a restore: the node that was taken over, if it was another
+ * machine before, and otherwise the node that wrote the backup. With etcd, those two may differ.
  */
 export function lostNodeId(
-  taken: Node | undefined,
+  takenOverNode: Node | undefined,
   machineId: string,
   writerId: string | undefined,
 ): string | undefined {
-  return taken && taken.machine_id !== machineId ? taken.node_id : writerId;
+  return takenOverNode && takenOverNode.machine_id !== machineId ? takenOverNode.node_id : writerId;
 }
 
 /** Returns the node's record with a new address. */
@@ -63,7 +64,10 @@ export function takenOver(
   return { ...nodeAtAddress(node, ip), machine_id: machineId, ...(roles && { roles }) };
 }
 
-/** Returns the workloads that stop if the restore is confirmed, each as `SERVICE/INSTANCE`. */
+/**
+ * Returns the workloads that a node runs, but that the restored assignments do not have running there at that revision,
+ * each as `SERVICE/INSTANCE`. They stop if the restore is confirmed.
+ */
 export function unknownWorkloads(
   { assignments }: Pick<Restored, 'assignments'>,
   { node_id: nodeId, workloads }: NodeState,
@@ -82,16 +86,16 @@ export function unknownWorkloads(
  * were reached.
  */
 export function restoreRisks(restored: Restored, { node_id: lostId }: Restore, states: readonly NodeState[]): string[] {
-  const ids = restored.nodes.map(({ node_id: id }) => id);
+  const restoredIds = restored.nodes.map(({ node_id: id }) => id);
   const lostData = restored.volumes
     .filter(({ node_id: id }) => id === lostId)
     .map(({ service, slot }) => `${service}/${slot}`);
-  const unseen = ids.filter((id) => id !== lostId && !states.some((state) => state.node_id === id));
+  const uncheckedIds = restoredIds.filter((id) => id !== lostId && !states.some((state) => state.node_id === id));
   return [
     ...states.flatMap((state) => {
       const unknown = unknownWorkloads(restored, state);
       return [
-        ...(ids.includes(state.node_id)
+        ...(restoredIds.includes(state.node_id)
           ? []
           : [`node/${state.node_id} has joined after the backup, and needs its record again`]),
         ...(unknown.length === 0
@@ -99,7 +103,7 @@ export function restoreRisks(restored: Restored, { node_id: lostId }: Restore, s
           : [`node/${state.node_id} runs instances that the backup does not know: ${unknown.join(', ')}`]),
       ];
     }),
-    ...unseen.map((id) => `node/${id} was not checked`),
+    ...uncheckedIds.map((id) => `node/${id} was not checked`),
     ...(lostData.length === 0
       ? []
       : [`the volumes that ${lostData.join(', ')} had on node/${lostId} are not restored yet`]),

@@ -46,16 +46,18 @@ export interface Successor {
 const slotOf = ({ service, slot }: Volume): SlotId => ({ service, slot: Number(slot) });
 
 /**
- * Returns the writes that record the loss. `lost` has the successor's node too, unless its machine still has its data.
+ * Returns the writes that record the loss of these nodes in a restored cluster: they delete the nodes' instances and
+ * unfinished work, update their volume records, move pinned services to the successor, and mark the nodes as failed.
+ * The successor is the machine that has restored the cluster; `lost` has its node too, unless it still has its data.
  */
 export function lossWrites(tables: ClusterTables, lost: ReadonlySet<string>, successor: Successor): RecordWrite[] {
   const onLost = ({ record }: { record: { node_id: string } }): boolean => lost.has(record.node_id);
-  // Members clone slot 0, or a copy that is not lost.
+  // These copies of a replicated service need no restore: its members clone slot 0, or a copy that is not lost.
   const isSpareCopy = ({ service, slot }: Volume): boolean =>
     isReplicated(tables, service) &&
     (slot !== '0' || ![...(tables.volumes.get(service)?.values() ?? [])].every(onLost));
   // An instance that a user has written stays.
-  const placed = entriesOf(tables.assignments)
+  const instanceRemovals = entriesOf(tables.assignments)
     .filter(onLost)
     .flatMap((entry) => {
       const instance = tables.instances.get(entry.record.service)?.get(entry.record.instance_id);
@@ -64,9 +66,9 @@ export function lossWrites(tables: ClusterTables, lost: ReadonlySet<string>, suc
         : [];
     });
   return [
-    ...placed,
+    ...instanceRemovals,
     ...entriesOf(tables.orders).filter(onLost).map(remove),
-    // Their containers are lost, and one that has not ended would delete its stack.
+    // The containers of these takeovers are lost, and an unfinished takeover would delete its stack.
     ...[...tables.takeovers.values()].filter(onLost).map(remove),
     ...movesOf(tables)
       .filter(({ record }) => lost.has(record.to))
@@ -90,28 +92,32 @@ export function lossWrites(tables: ClusterTables, lost: ReadonlySet<string>, suc
 }
 
 /**
- * Returns the write for a volume record after a total loss, if it needs one: data on a failed node keeps its slot
- * waiting by itself. A slot with nothing to restore waits only for its bind mounts.
+ * Returns the write for a slot's volume record on a lost node. It deletes the record if the slot can start empty
+ * anywhere. A slot with nothing to restore moves to the successor, to wait only for its bind mounts. Other data that
+ * was on the successor's node is marked as lost. Data on any other node needs no write (undefined): the failed node
+ * keeps its slot waiting.
  */
-function volumeWrite(tables: ClusterTables, entry: Entry<Volume>, nodeId: string): RecordWrite | undefined {
-  const { node_id: home, service, sources } = entry.record;
-  const owner = tables.services.get(service)?.record;
+function volumeWrite(tables: ClusterTables, entry: Entry<Volume>, successorId: string): RecordWrite | undefined {
+  const { node_id: dataNodeId, service, sources } = entry.record;
+  const serviceRecord = tables.services.get(service)?.record;
   // A deleted service gets its backups once it is applied again.
   const unsaved =
-    !owner && tables.backups.has(service)
+    !serviceRecord && tables.backups.has(service)
       ? []
-      : sources.filter((source) => isUnsavedPath(tables, source) || mayStartEmpty(tables, owner, source, 'total'));
-  const isBare = unsaved.length === sources.length;
+      : sources.filter(
+          (source) => isUnsavedPath(tables, source) || mayStartEmpty(tables, serviceRecord, source, 'total'),
+        );
+  const hasNothingToRestore = unsaved.length === sources.length;
   const record = withoutCopies(entry.record, unsaved);
   if (
-    sources.every((source) => isMachineFile(source) || mayStartEmpty(tables, owner, source, 'total')) ||
-    (isBare && (!owner || isGlobal(owner)))
+    sources.every((source) => isMachineFile(source) || mayStartEmpty(tables, serviceRecord, source, 'total')) ||
+    (hasNothingToRestore && (!serviceRecord || isGlobal(serviceRecord)))
   )
     return remove(entry);
   // Replicas on several machines must not meet in one directory.
-  if (isBare && (home === nodeId || tables.volumes.get(service)?.size === 1))
-    return replace(entry, { ...record, node_id: nodeId });
-  return home === nodeId ? replace(entry, { ...record, is_lost: true }) : undefined;
+  if (hasNothingToRestore && (dataNodeId === successorId || tables.volumes.get(service)?.size === 1))
+    return replace(entry, { ...record, node_id: successorId });
+  return dataNodeId === successorId ? replace(entry, { ...record, is_lost: true }) : undefined;
 }
 
 /**
@@ -134,21 +140,21 @@ function nodeWrites(
 }
 
 /**
- * Returns the writes that move a service with volumes from lost nodes to this node: its constraint, and the same one in
- * its grant.
+ * Returns the writes that pin services with volumes to the node `nodeId`, if a constraint pins them to lost nodes only.
+ * The same constraint in a service's grant changes too.
  */
 function pinWrites({ grants, services }: ClusterTables, lost: ReadonlySet<string>, nodeId: string): RecordWrite[] {
-  const moved = (text: string): string => {
+  const repinned = (text: string): string => {
     const constraint = parseConstraint(text);
-    const ids =
+    const pinnedIds =
       constraint?.form === 'label' && constraint.label === nodeIdLabel && !constraint.isNegated
         ? constraint.values
         : undefined;
-    return ids?.every((id) => id !== nodeId && lost.has(id)) ? `${nodeIdLabel}==${nodeId}` : text;
+    return pinnedIds?.every((id) => id !== nodeId && lost.has(id)) ? `${nodeIdLabel}==${nodeId}` : text;
   };
   const write = (entry: Entry<Grant | Service> | undefined): RecordWrite[] => {
     const { constraints: before = [], ...rest } = entry?.record.placement ?? {};
-    const constraints = [...new Set(before.map(moved))];
+    const constraints = [...new Set(before.map(repinned))];
     return entry && !sameJson(before, constraints)
       ? [replace(entry, { ...entry.record, placement: { ...rest, constraints } })]
       : [];
@@ -176,15 +182,18 @@ export function withMissingPaths(meta: ClusterMeta, nodeId: string, paths: strin
 }
 
 /**
- * Returns whether `lossWrites` has failed a node. One that has failed since has a heartbeat, and no operator has said
- * that it is off.
+ * Checks whether a node is one that `lossWrites` has marked as failed, or has no record, and has no live agent. A node
+ * that has failed later keeps its last heartbeat and does not count: no operator has said that it is off.
  */
-function isFailed({ liveness, nodes }: ClusterTables, id: string): boolean {
+function isLostNode({ liveness, nodes }: ClusterTables, id: string): boolean {
   const node = nodes.get(id)?.record;
   return (!node || (node.state === 'failed' && node.last_heartbeat === undefined)) && !liveness.has(id);
 }
 
-/** Checks whether a service may use a slot's data. The record of a deleted one stays, for its next deployment. */
+/**
+ * Checks whether any service may use the data of a volume record: its own service exists, even if invalid, or another
+ * mounts one of its named volumes. The record of a deleted service stays, for its next deployment.
+ */
 function isNeeded({ clusterId, invalid, services }: ClusterTables, { service, sources }: Volume): boolean {
   if (services.has(service) || invalid.has(keyOf(clusterId, 'service', service))) return true;
   const mounted = [...services.values()].flatMap(({ record }) => shareableVolumes(record.run));
@@ -196,14 +205,18 @@ function isNeeded({ clusterId, invalid, services }: ClusterTables, { service, so
  * backups.
  */
 function lostVolumes(tables: ClusterTables): Volume[] {
-  const saved = (record: Volume): number => backupOf(tables, slotOf(record))?.snapshots.length ?? 0;
+  const snapshotCount = (record: Volume): number => backupOf(tables, slotOf(record))?.snapshots.length ?? 0;
   return entriesOf(tables.volumes)
     .map(({ record }) => record)
-    .filter((record) => (record.is_lost || isFailed(tables, record.node_id)) && isNeeded(tables, record))
-    .sort((a, b) => saved(b) - saved(a));
+    .filter((record) => (record.is_lost || isLostNode(tables, record.node_id)) && isNeeded(tables, record))
+    .sort((a, b) => snapshotCount(b) - snapshotCount(a));
 }
 
-/** Returns the move that restores a volume after a total loss, or the obstacle to it. */
+/**
+ * Returns the move that restores a volume after a total loss, or the obstacle to it. A slot with bind mounts that are
+ * in no backup must go to the successor, `nodeId`; others may go to any node. `others`: the moves that are planned
+ * already.
+ */
 function requestFor(context: PlanContext, volume: Volume, nodeId: string, others: readonly Move[]): Move | Obstacle {
   const { tables } = context.snapshot;
   const service = tables.services.get(volume.service)?.record;
@@ -237,17 +250,20 @@ export interface Shortfall extends Obstacle {
   services: string[];
 }
 
-/** Returns the data that is still missing after the restores have ended. */
+/**
+ * Returns what is still missing after the restores have ended, each with the waiting services and advice: lost volumes,
+ * bind mounts that this node lacks, and databases that are newer than their server's backup.
+ */
 export function missingData(context: PlanContext, nodeId: string): Shortfall[] {
   const { tables } = context.snapshot;
   const volumeShortfalls = lostVolumes(tables).map((volume): Shortfall => {
     const slot = slotOf(volume);
-    const next = requestFor(context, volume, nodeId, []);
+    const request = requestFor(context, volume, nodeId, []);
     const name = slotName(slot);
     const { problem: failure = 'its restore has not started' } =
       movesOf(tables).findLast(({ record }) => concerns(record, slot))?.record ?? {};
-    const accept = `fix that; or take an earlier or incomplete backup: ${restoreCommand(name).text} [ID] --machine-is-off`;
-    const { advice, problem } = 'advice' in next ? next : { problem: failure, advice: accept };
+    const fallbackAdvice = `fix that; or take an earlier or incomplete backup: ${restoreCommand(name).text} [ID] --machine-is-off`;
+    const { advice, problem } = 'advice' in request ? request : { problem: failure, advice: fallbackAdvice };
     const services = groupOfRestore(tables, slot, volume.node_id).slots.map(({ service }) => service);
     return {
       name,
@@ -257,11 +273,11 @@ export function missingData(context: PlanContext, nodeId: string): Shortfall[] {
     };
   });
   const node = tables.nodes.get(nodeId)?.record;
-  const here = [...tables.services.values()]
+  const allowedHere = [...tables.services.values()]
     .map(({ record }) => record)
     .filter(({ placement = {} }) => node && allows(placement, node));
   const pathShortfalls = (tables.meta?.record.restore?.missing?.paths ?? []).flatMap((path) => {
-    const services = here
+    const services = allowedHere
       .filter(({ run }) => run?.volumes?.some(({ source }) => source === path))
       .map(({ name }) => name);
     const problem = sentenceOf(reasonOf('path_not_restored', { node: nodeId, path }));
@@ -290,10 +306,12 @@ function newerDatabases(tables: ClusterTables): Shortfall[] {
     const savedAt = move?.restore?.snapshot?.at ?? '';
     const restoredAt = move?.created_at ?? '';
     return databasesOn(server, services).flatMap((database) => {
-      const ends = [...(tables.jobRuns.get(jobNameOf(database))?.values() ?? [])].map(
+      const jobEndTimes = [...(tables.jobRuns.get(jobNameOf(database))?.values() ?? [])].map(
         ({ record }) => record.ended_at ?? '',
       );
-      if (!ends.some((at) => at > savedAt) || ends.some((at) => at > restoredAt)) return [];
+      const ranAfterBackup = jobEndTimes.some((at) => at > savedAt);
+      const ranAfterRestore = jobEndTimes.some((at) => at > restoredAt);
+      if (!ranAfterBackup || ranAfterRestore) return [];
       return {
         name: `database ${sqlNameOf(database)}`,
         services: consumersOfDatabase(database, services).map(({ name }) => name),
@@ -322,12 +340,14 @@ export function passwordJobs(tables: ClusterTables): string[] {
 }
 
 /**
- * Returns what the operator must know of data that no service waits for: what no backup has restored, and unconfirmed
- * backups.
+ * Returns warnings for the operator after a total loss, about gaps that keep no service waiting: volumes and bind
+ * mounts without a backup, copies that may lack writes, missing replicas, archived WAL that is newer than a restored
+ * dump, and the warnings of the restores themselves.
  */
 export function restoreWarnings(tables: ClusterTables): string[] {
   const awaited = new Set(lostVolumes(tables).flatMap(({ sources }) => sources));
-  const empty = [...tables.services.values()].flatMap(({ record }) => {
+
+  const emptyVolumeWarnings = [...tables.services.values()].flatMap(({ record }) => {
     // The jobs of `run` and `db upgrade` use the volumes of a service.
     if (isInternalJob(record)) return [];
     const remote = networkDataOf(record.run);
@@ -340,40 +360,49 @@ export function restoreWarnings(tables: ClusterTables): string[] {
         return `${record.name}: the volume ${source} is not backed up, and ${result}`;
       });
   });
-  const paths = unsavedPaths(tables)
+
+  const pathWarnings = unsavedPaths(tables)
     .filter((path) => !tables.meta?.record.restore?.missing?.paths.includes(path))
     .map((path) => `${path} is not backed up: apps get the files that their machine has there, if any`);
-  const since = tables.meta?.record.restore?.restored_at ?? '';
-  const parts = movesOf(tables).flatMap(
-    ({ record }) => (record.created_at >= since && record.switched_at && record.restore?.parts) || [],
+
+  const restoredAt = tables.meta?.record.restore?.restored_at ?? '';
+  const restoredSlots = movesOf(tables).flatMap(
+    ({ record }) => (record.created_at >= restoredAt && record.switched_at && record.restore?.parts) || [],
   );
-  const last = new Map(parts.map((part) => [slotName(part), part.warning]));
-  const alone = [...tables.services.values()].flatMap(({ record }) => {
+  const warningByRestoredSlot = new Map(restoredSlots.map((part) => [slotName(part), part.warning]));
+
+  const singleCopyWarnings = [...tables.services.values()].flatMap(({ record }) => {
     const [copy, other] = replicaCopiesOf(tables, record).map((entry) => entry.record);
-    const isKept = copy && !other && !last.has(slotName(slotOf(copy))) && !lostVolumes(tables).includes(copy);
-    return isKept ? `${record.name} continues with the copy on ${copy.node_id}, which may lack the last writes` : [];
+    const isOnlySurvivor =
+      copy && !other && !warningByRestoredSlot.has(slotName(slotOf(copy))) && !lostVolumes(tables).includes(copy);
+    return isOnlySurvivor
+      ? `${record.name} continues with the copy on ${copy.node_id}, which may lack the last writes`
+      : [];
   });
-  const short = [...tables.statuses]
+
+  const missingReplicaWarnings = [...tables.statuses]
     .filter(([, { record }]) => lacksOnlyNodes(record))
     .map(([name, { record }]) => {
       const instances = `${record.ready} of ${record.desired} ${isReplicated(tables, name) ? 'members' : 'replicas'}`;
       return `${name} has ${instances}. For the others: ${commandName('addNodes').text}`;
     });
-  const archived = [...new Set(parts.map(({ service }) => service))].flatMap((name) => {
+
+  const newerWalWarnings = [...new Set(restoredSlots.map(({ service }) => service))].flatMap((name) => {
     const { restore } =
       movesOf(tables).findLast(({ record }) => record.service === name && record.switched_at)?.record ?? {};
-    const lostUntil = windowsOf(archivesOf(tables, name), tables).findLast(({ from }) => from < since)?.until ?? '';
-    return !restore?.archive && lostUntil > (restore?.snapshot?.at ?? '')
-      ? `${name} has the data of a dump, and its archived WAL has later writes: ${restoreToTimeCommand(name, lostUntil).text}`
+    const archivedUntil =
+      windowsOf(archivesOf(tables, name), tables).findLast(({ from }) => from < restoredAt)?.until ?? '';
+    return !restore?.archive && archivedUntil > (restore?.snapshot?.at ?? '')
+      ? `${name} has the data of a dump, and its archived WAL has later writes: ${restoreToTimeCommand(name, archivedUntil).text}`
       : [];
   });
   return [
-    ...empty,
-    ...paths,
-    ...alone,
-    ...short,
-    ...archived,
-    ...[...last].flatMap(([name, warning]) => (warning ? `${name}: ${warning}` : [])),
+    ...emptyVolumeWarnings,
+    ...pathWarnings,
+    ...singleCopyWarnings,
+    ...missingReplicaWarnings,
+    ...newerWalWarnings,
+    ...[...warningByRestoredSlot].flatMap(([name, warning]) => (warning ? `${name}: ${warning}` : [])),
   ];
 }
 
@@ -386,7 +415,11 @@ export interface Rerun {
   isLossRecorded: boolean;
 }
 
-/** Returns why a run is no continuation of the restore that has created the store. */
+/**
+ * Decides whether a repeated `install --restore` may continue with the store that an earlier run has created. Returns
+ * undefined if so, and otherwise the reason, in which "it" is that store. A drill and a real restore do not continue
+ * each other, and an unconfirmed restore must be of a backup at most a day older than this run's.
+ */
 export function whyNotContinued(
   context: PlanContext,
   nodeId: string,
@@ -395,16 +428,19 @@ export function whyNotContinued(
   const { nowMs, tables } = context.snapshot;
   const { restore } = tables.meta?.record ?? {};
   if (!restore) return 'its restore has ended';
-  const isOld = (at: string, atMs = 0): boolean => atMs - (parseTimestamp(at) ?? 0) > dayMs;
+  const isOverADayBefore = (at: string, referenceMs = 0): boolean => referenceMs - (parseTimestamp(at) ?? 0) > dayMs;
   if (restore.is_drill && mode === 'loss') return 'it is that of a drill';
   if (!restore.confirmed)
-    return isOld(restore.backup_at, parseTimestamp(backupAt))
+    return isOverADayBefore(restore.backup_at, parseTimestamp(backupAt))
       ? `it is from the older backup of ${restore.backup_at}`
       : undefined;
   if (!restore.is_drill && mode === 'drill') return 'its cluster is no drill';
-  const isLate = isOld(restore.restored_at, nowMs);
-  const isOver = isLossRecorded ? isLate && missingData(context, nodeId).length === 0 : isLate || mode !== undefined;
-  return isOver ? `its restore of ${restore.restored_at} has ended` : undefined;
+
+  const isOverADayOld = isOverADayBefore(restore.restored_at, nowMs);
+  const hasRestoreEnded = isLossRecorded
+    ? isOverADayOld && missingData(context, nodeId).length === 0
+    : isOverADayOld || mode !== undefined;
+  return hasRestoreEnded ? `its restore of ${restore.restored_at} has ended` : undefined;
 }
 
 /** Checks whether no instance of a service fits on any node, so that a wait would not help. */
@@ -416,5 +452,5 @@ export function hasNoNode({ blocked, desired, unlisted }: ServiceStatus): boolea
 /** Returns the failed nodes that no data is recorded on. */
 export function emptyLostNodes(tables: ClusterTables): string[] {
   const needed = new Set(lostVolumes(tables).map(({ node_id: id }) => id));
-  return [...tables.nodes.keys()].filter((id) => isFailed(tables, id) && !needed.has(id));
+  return [...tables.nodes.keys()].filter((id) => isLostNode(tables, id) && !needed.has(id));
 }

@@ -42,18 +42,19 @@ export interface Installed {
 
 /** Parses the lines `NAME=VALUE` in which a machine describes its releases and programs. */
 export function readInstalled(nodeId: string, output: string): Installed {
-  const said = new Map(output.split('\n').map((line) => line.split(/=(.*)/, 2) as [string, string]));
-  const rank = unitProgramNames.findIndex((program) => said.has(program));
+  const reported = new Map(output.split('\n').map((line) => line.split(/=(.*)/, 2) as [string, string]));
+  const rank = unitProgramNames.findIndex((program) => reported.has(program));
   return {
     nodeId,
-    current: releaseIn(said.get('current')),
-    previous: releaseIn(said.get('previous')),
-    isOnTrial: said.has('trial'),
-    canExport: said.has('ca') && said.has('photoncloud-controller'),
+    current: releaseIn(reported.get('current')),
+    previous: releaseIn(reported.get('previous')),
+    isOnTrial: reported.has('trial'),
+    canExport: reported.has('ca') && reported.has('photoncloud-controller'),
     rank: rank < 0 ? unitProgramNames.length : rank,
   };
 }
 
+/** Parses the JSON in which a machine describes a release; undefined if it is missing, malformed or unsafe to print. */
 function releaseIn(text = ''): ReleaseInfo | undefined {
   try {
     const { arch, format, id, version } = JSON.parse(text) as ReleaseInfo;
@@ -67,10 +68,11 @@ function releaseIn(text = ''): ReleaseInfo | undefined {
 
 /** Compares two versions; negative if the first is older. `2.0.0-rc1` is older than `2.0.0`. */
 export function compareVersions(a: string, b: string): number {
-  const [first = '', firstEnd] = a.split(/[-~]/);
-  const [second = '', secondEnd] = b.split(/[-~]/);
+  const [baseA = '', prereleaseA] = a.split(/[-~]/);
+  const [baseB = '', prereleaseB] = b.split(/[-~]/);
   const compare = (left: string, right: string): number => left.localeCompare(right, 'en', { numeric: true });
-  return compare(first, second) || Number(secondEnd !== undefined) - Number(firstEnd !== undefined) || compare(a, b);
+  const prereleaseFirst = Number(prereleaseB !== undefined) - Number(prereleaseA !== undefined);
+  return compare(baseA, baseB) || prereleaseFirst || compare(a, b);
 }
 
 /** One machine gets one release. */
@@ -110,8 +112,9 @@ export function checkFit({ format, version }: Pick<ReleaseInfo, 'format' | 'vers
 }
 
 /**
- * Returns the machines to switch to the release, in reverse order if it is older than all. `releases`: one for each
- * architecture.
+ * Returns the machines to switch to a release, in order: stores, controllers, then the others, or the reverse if all of
+ * them are downgraded. A machine that has the release is skipped, unless it has not become ready with it yet.
+ * `releases`: one for each architecture. Throws if one is missing, or does not fit the cluster's format.
  */
 export function planUpgrade<M extends Installed, R extends ReleaseInfo>(
   machines: readonly M[],
@@ -129,9 +132,8 @@ export function planUpgrade<M extends Installed, R extends ReleaseInfo>(
     .map(({ from, machine }) => ({ machine, from, to: releaseFor(from.arch, machine.nodeId) }))
     .filter(({ from, machine, to }) => from.id !== to.id || machine.isOnTrial);
   for (const { to } of switches) checkFit(to, clusterFormat);
-  return switches.every(({ from, to }) => compareVersions(to.version, from.version) < 0)
-    ? switches.reverse()
-    : switches;
+  const isDowngrade = switches.every(({ from, to }) => compareVersions(to.version, from.version) < 0);
+  return isDowngrade ? switches.reverse() : switches;
 }
 
 /** Checks that the packages are of one release. Throws `invalid_argument` otherwise. */
@@ -144,8 +146,8 @@ export function checkPackages(releases: readonly ReleaseInfo[]): void {
 }
 
 /**
- * Returns all machines that can export the store first, so that a lying one cannot prevent it. Throws `unsupported` if
- * none can.
+ * Returns the machines that can export the store before an upgrade. It returns all of them, so that a lying one cannot
+ * prevent the export. Throws `unsupported` if none can.
  */
 export function planExports<M extends Installed>(machines: readonly M[]): M[] {
   const able = machines.filter(({ canExport }) => canExport);
@@ -156,8 +158,9 @@ export function planExports<M extends Installed>(machines: readonly M[]): M[] {
 }
 
 /**
- * Plans a rollback. Only the machines with the newest version roll back, so that an interrupted rollback can be
- * repeated.
+ * Returns the machines to switch to their previous release, in the reverse order of an upgrade. Only those with the
+ * newest version roll back, so that an interrupted rollback can be repeated. Throws `invalid_argument` if one has no
+ * older release, or if that does not fit the cluster's format.
  */
 export function planRollback<M extends Installed>(machines: readonly M[], clusterFormat: number): Switch<M>[] {
   const all = inOrder(machines).reverse();

@@ -67,8 +67,10 @@ export interface ClusterPlan extends Plan<ClusterAction> {
 }
 
 /**
- * Plans one pass of the controller. `cache`: from previous plans of the same tables; it saves time and does not change
- * the plan.
+ * Plans one pass of the controller: returns the actions that bring the cluster's records to the desired state, sorted
+ * by kind, and what is blocked. Without a cluster record it plans nothing. If planning a service throws, its actions
+ * are dropped and its status reports the fault. `cache`: from previous plans of the same tables; it saves time and does
+ * not change the plan.
  */
 export function planCluster(snapshot: ClusterSnapshot, cache?: PlanCache): ClusterPlan {
   const context = createContext(snapshot, cache?.fleet);
@@ -161,7 +163,8 @@ function serviceNames(context: PlanContext): string[] {
 }
 
 /**
- * Plans one service, unless the cache says that nothing has changed. A service with nothing to do enters that cache.
+ * Plans one service, unless the cache knows it as settled and nothing outside its own records concerns it. A service
+ * with nothing to do or to report is recorded as settled, if its plan depends only on its own records and its nodes.
  */
 function planService(context: PlanContext, cache: PlanCache | undefined, ingress: IngressPlan, name: string): void {
   const dependsOnOthers =
@@ -170,15 +173,15 @@ function planService(context: PlanContext, cache: PlanCache | undefined, ingress
     context.failingCalls.has(name) ||
     context.failingRoutes.has(name) ||
     context.joinedWith(name).length > 0;
-  const isDirected = hasHeldInstance(context, name) || context.rebalancing.has(name);
-  if (!dependsOnOthers && !isDirected && cache?.isServiceSettled(context.snapshot.tables, name)) return;
+  const isHeldOrRebalancing = hasHeldInstance(context, name) || context.rebalancing.has(name);
+  if (!dependsOnOthers && !isHeldOrRebalancing && cache?.isServiceSettled(context.snapshot.tables, name)) return;
   const { actions, blocked } = context;
-  const before = actions.length + blocked.length;
-  // The next plan does the rest, so that no two actions write the same instance.
+  const countBefore = actions.length + blocked.length;
+  // If one of these steps acts, the next plan does the rest, so that no two actions write the same instance.
   if (endUngranted(context, name) || decideRegistrations(context, name) || withdrawUngranted(context, name)) return;
-  const report = planOne(context, ingress, name);
+  const report = planAndReport(context, ingress, name);
   const hasFindings = report === undefined || report.blocked.length > 0 || report.conditions.length > 0;
-  if (!hasFindings && actions.length + blocked.length === before && isSimple(context, name))
+  if (!hasFindings && actions.length + blocked.length === countBefore && isSelfContained(context, name))
     cache?.noteService(context.snapshot, name);
 }
 
@@ -201,7 +204,7 @@ function reportFault(context: PlanContext, name: string, thrown: unknown): void 
 }
 
 /** Checks whether a service's plan depends only on its own records and its nodes. */
-function isSimple(context: PlanContext, name: string): boolean {
+function isSelfContained(context: PlanContext, name: string): boolean {
   const service = context.snapshot.tables.services.get(name)?.record;
   if (
     service?.run === undefined ||
@@ -215,8 +218,11 @@ function isSimple(context: PlanContext, name: string): boolean {
   return ownAffinities(service).length === 0;
 }
 
-/** Plans one service and returns its report; undefined if its record is deleted. */
-function planOne(context: PlanContext, ingress: IngressPlan, name: string): ServiceReport | undefined {
+/**
+ * Plans one service, whose record may be valid, invalid or deleted, and the write of its status. Returns the report for
+ * that status; undefined if the service is deleted.
+ */
+function planAndReport(context: PlanContext, ingress: IngressPlan, name: string): ServiceReport | undefined {
   const entry = context.snapshot.tables.services.get(name);
   const broken = context.invalid.services.get(name);
   let report: ServiceReport;
@@ -240,6 +246,10 @@ function planOne(context: PlanContext, ingress: IngressPlan, name: string): Serv
   return report;
 }
 
+/**
+ * Chooses the planner for a service: for a job, for one that still has runs from when it was a job, for one without
+ * `run`, for one that must wait for its size limit or a grant, or for ordinary replicas.
+ */
 function planByKind(context: PlanContext, entry: Entry<Service>): ServiceReport {
   const { kind, name, run } = entry.record;
   if (kind === 'job') return planJob(context, entry);

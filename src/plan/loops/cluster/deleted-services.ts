@@ -8,8 +8,9 @@ import type { PlanContext } from '#plan/placement/context.ts';
 import { endRuns, forgetRuns, isHeldForRun } from '#plan/jobs/jobs.ts';
 
 /**
- * Deletes what is left of a deleted service: first its routes, then its instances, last its status and its revisions.
- * Instances without slot and assignment were registered by an operator, who must delete them.
+ * Plans the next step in cleaning up after a deleted service. It waits until no route leads to it (`isRouted`), then
+ * ends its instances and job runs, and last deletes its status and its revisions. Instances without slot and assignment
+ * were registered by an operator, who must delete them.
  */
 export function planRemoved(context: PlanContext, name: string, isRouted: boolean): void {
   const parts = servicePartsOf(context, name, 0);
@@ -19,8 +20,8 @@ export function planRemoved(context: PlanContext, name: string, isRouted: boolea
     return;
   }
   for (const view of parts.instances) {
-    const ours = view.assignment !== undefined || view.record.slot !== undefined;
-    if (ours) endInstance(context, view, 'its service is deleted');
+    const isManaged = view.assignment !== undefined || view.record.slot !== undefined;
+    if (isManaged) endInstance(context, view, 'its service is deleted');
   }
   for (const orphan of parts.orphans) endOrphan(context, orphan);
   deleteEnded(
@@ -28,12 +29,14 @@ export function planRemoved(context: PlanContext, name: string, isRouted: boolea
     parts,
     (view) => (!view.assignment && view.record.slot === undefined) || isHeldForRun(context, view),
   );
+
   const remaining = parts.instances.filter((view) => view.assignment !== undefined || view.record.slot !== undefined);
-  const runs = remaining.some((view) => !isHeldForRun(context, view)) || parts.orphans.length > 0;
-  if (runs) endRuns(context, name);
-  if (runs || (context.invalid.partsOf.get(name) ?? []).length > 0) return;
+  const isStillStopping = remaining.some((view) => !isHeldForRun(context, view)) || parts.orphans.length > 0;
+  if (isStillStopping) endRuns(context, name);
+  if (isStillStopping || (context.invalid.partsOf.get(name) ?? []).length > 0) return;
   forgetRuns(context, name, 'its service is deleted');
   if (remaining.length > 0) return;
+
   const status = tables.statuses.get(name);
   if (status) planAction(context, 'status_delete', status.key, 'its service is deleted', [remove(status)]);
   const revisions = [...(tables.revisions.get(name)?.values() ?? [])].sort((a, b) => (a.key < b.key ? -1 : 1));

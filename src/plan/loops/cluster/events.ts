@@ -36,7 +36,7 @@ type Row = { none: string } | ((done: Done) => EventNote[]);
 const rows: Record<ClusterActionKind, Row> = {
   target_write: { none: 'bookkeeping: the change of its service has an event' },
   report_copy: { none: 'the agent writes the events of its reports' },
-  node_move: moveEvents,
+  node_move: addressChangeEvents,
   report_delete: { none: 'bookkeeping: the deletion of its subject has an event' },
   cluster_uid: ({ tables, action }) => [
     { kind: 'cluster', id: tables.clusterId, ...explain('uid_given'), cause: action.reason },
@@ -58,7 +58,12 @@ const rows: Record<ClusterActionKind, Row> = {
     return change?.outcome ? [{ kind: 'service', id: change.service, ...explainChange(change) }] : [];
   },
   job_schedule: runEvents,
-  job_advance: (done) => [...withoutDigest(done), ...runEvents(done), ...madeInstances(done), ...deleted(done)],
+  job_advance: (done) => [
+    ...unknownDigestEvents(done),
+    ...runEvents(done),
+    ...taskPlacementEvents(done),
+    ...deletionEvents(done),
+  ],
   backup_start: { none: 'its end has an event' },
   backup_advance: backupEvents,
   backup_schedule: { none: 'bookkeeping: an overdue backup is a problem' },
@@ -67,21 +72,21 @@ const rows: Record<ClusterActionKind, Row> = {
   job_forget: { none: 'bookkeeping: the end of the run has an event' },
   grant_pin: { none: 'bookkeeping: the record of the revision has the same image' },
   instance_grant: { none: 'the status of its service has the event' },
-  revision_record: withoutDigest,
+  revision_record: unknownDigestEvents,
   pull_advance: { none: 'the status of its service shows the pull, and has the events' },
   build_advance: { none: 'the status of its service shows the build, and has the events' },
   member_rebuild: (done) => [
     ...subjectNotes(done.tables, done.action.key, explain('member_rebuilt'), done.action.reason),
-    ...deleted(done),
+    ...deletionEvents(done),
   ],
   instance_create: (done) => [
     ...instanceNotes(done, ({ node_id: node, slot, revision }) => explain('placed', { node, slot, revision })),
-    ...deleted(done),
+    ...deletionEvents(done),
   ],
   instance_adopt: (done) => instanceNotes(done, ({ node_id: node, slot }) => explain('adopted', { node, slot })),
   instance_restore: (done) => instanceNotes(done, () => explain('restored')),
   instance_drain: (done) => instanceNotes(done, () => explain('draining')),
-  instance_delete: deleted,
+  instance_delete: deletionEvents,
   instance_ports: { none: 'bookkeeping: the ports themselves do not change' },
   assignment_write: ({ action }) => {
     const [write] = action.writes.filter(({ key, record }) => key === action.key && record !== undefined);
@@ -150,7 +155,10 @@ const subjectKinds: Readonly<Record<string, EventKind>> = {
   'service-address': 'cluster',
 };
 
-/** Returns the subject of events about a key. */
+/**
+ * Returns the object (cluster, node, service, instance, job run or policy) under which events about a key of the store
+ * are listed; undefined if that kind of key has none.
+ */
 export function eventSubjectOf(clusterId: string, key: string): Pick<EventNote, 'kind' | 'id' | 'service'> | undefined {
   const parsed = parseKey(clusterId, key);
   const kind = parsed && subjectKinds[parsed.kind];
@@ -170,21 +178,22 @@ function subjectNotes(tables: ClusterTables, key: string, explained: Explained, 
   return subject ? [{ ...subject, ...explained, cause }] : [];
 }
 
-type Tell = (record: Pick<ServiceInstance, 'node_id' | 'slot' | 'revision'>) => Explained;
+type ExplainInstance = (record: Pick<ServiceInstance, 'node_id' | 'slot' | 'revision'>) => Explained;
 
-function instanceNotes({ action }: Done, tell: Tell): EventNote[] {
+/** Returns the event for the instance whose record an action writes, or else whose assignment it writes. */
+function instanceNotes({ action }: Done, explainInstance: ExplainInstance): EventNote[] {
   const found = action.writes
     .map(({ record }) => record)
     .find((record): record is ServiceInstance => isInstance(record));
-  return found ? [noteOf(found, tell(found), action.reason)] : assignmentNotes(action, tell);
+  return found ? [noteOf(found, explainInstance(found), action.reason)] : assignmentNotes(action, explainInstance);
 }
 
 /** Returns the instance's event for an action that writes only its assignment. */
-function assignmentNotes(action: ClusterAction, tell: Tell): EventNote[] {
+function assignmentNotes(action: ClusterAction, explainInstance: ExplainInstance): EventNote[] {
   const record = action.writes
     .map((write) => write.record as unknown as ServiceInstance | undefined)
     .find((instance) => instance?.instance_id !== undefined);
-  return record ? [noteOf(record, tell(record), action.reason)] : [];
+  return record ? [noteOf(record, explainInstance(record), action.reason)] : [];
 }
 
 function noteOf({ instance_id, service }: ServiceInstance, explained: Explained, cause: string): EventNote {
@@ -196,7 +205,7 @@ function isInstance(record: AnyRecord | undefined): record is ServiceInstance {
 }
 
 /** Returns the events of the instances that an action deletes. */
-function deleted({ action, tables }: Done): EventNote[] {
+function deletionEvents({ action, tables }: Done): EventNote[] {
   return action.writes.flatMap(({ key, record }: RecordWrite) => {
     if (record || parseKey(tables.clusterId, key)?.kind !== 'instance') return [];
     return subjectNotes(tables, key, explain('deleted'), key === action.key ? action.reason : 'it has stopped');
@@ -208,7 +217,8 @@ function deleted({ action, tables }: Done): EventNote[] {
 /** Conditions that have their own events. */
 const reportedOtherwise: ReadonlySet<string> = new Set(['node_lost', 'draining', 'mass_loss', 'route_errors']);
 
-function moveEvents({ action, tables }: Done): EventNote[] {
+/** Returns the event for a node whose IP address an action changes. */
+function addressChangeEvents({ action, tables }: Done): EventNote[] {
   const after = action.writes[0]?.record as Node | undefined;
   const from = after && tables.nodes.get(after.node_id)?.record.ip;
   return from
@@ -222,12 +232,12 @@ function nodeEvents({ action, tables }: Done): EventNote[] {
   if (!after) return [];
   const id = after.node_id;
   const before = tables.nodes.get(id)?.record;
-  const has = (node: Node | undefined, type: string) =>
+  const conditionOf = (node: Node | undefined, type: string) =>
     (node?.conditions ?? []).find((condition) => condition.type === type);
-  const wasLost = has(before, 'node_lost');
-  const isLost = has(after, 'node_lost');
-  const wasDraining = has(before, 'draining');
-  const isDraining = has(after, 'draining');
+  const wasLost = conditionOf(before, 'node_lost');
+  const isLost = conditionOf(after, 'node_lost');
+  const wasDraining = conditionOf(before, 'draining');
+  const isDraining = conditionOf(after, 'draining');
   const notes: EventNote[] = [];
   const add = (explained: Explained): void => void notes.push({ kind: 'node', id, ...explained, cause: action.reason });
   if (isLost && !wasLost) add(explain('lost'));
@@ -277,12 +287,14 @@ function statusEvents({ action, tables }: Done): EventNote[] {
     ...rolloutEvents(tables, subject, before?.rollout, after.rollout),
     ...missedEvents(tables, id, before, after),
   );
-  const known = new Set(leftNodesOf(before).map(({ since }) => since));
+
+  const knownDepartures = new Set(leftNodesOf(before).map(({ since }) => since));
   const [departure] = leftNodesOf(after).flatMap(({ since, slot: _slot, ...explained }) =>
-    known.has(since) ? [] : explained,
+    knownDepartures.has(since) ? [] : explained,
   );
   if (departure) notes.push({ ...subject, ...departure });
-  const reasons = (status: ServiceStatus | undefined): ReportedProblem[] =>
+
+  const blockers = (status: ServiceStatus | undefined): ReportedProblem[] =>
     (status?.blocked ?? []).map(({ reason, details, message, slot }) => ({
       type: reason,
       reason,
@@ -303,8 +315,8 @@ function statusEvents({ action, tables }: Done): EventNote[] {
   notes.push(
     ...conditionEvents(
       subject,
-      reasons(before),
-      reasons(after),
+      blockers(before),
+      blockers(after),
       (reason) => !hasOwnEvents(reason) && reason !== 'image_pending',
     ),
   );
@@ -325,18 +337,18 @@ function rolloutEvents(
     return [];
   const { revision, from_revision: previous, state } = after;
   const details = { service: subject.id, revision, previous };
-  const restored =
+  const restoredRun =
     state === 'rolled_back' ? revisions.get(subject.id)?.get(previous ?? '')?.record.spec.run : undefined;
-  const secrets = describeVersions(restored, services.get(subject.id)?.record.run);
+  const secrets = describeVersions(restoredRun, services.get(subject.id)?.record.run);
   const cause = after.message !== undefined && { cause: after.message };
-  const same = before?.revision === revision && before.since === after.since;
+  const isSameRollout = before?.revision === revision && before.since === after.since;
   const notes: EventNote[] = [];
   // A rollout that ends within one pass needs a start event too.
-  if (!same && state !== 'progressing' && state !== 'paused')
+  if (!isSameRollout && state !== 'progressing' && state !== 'paused')
     notes.push({ ...subject, ...explain('rollout_started', details) });
-  // Its entry in `blocked` has an event.
+  // A canary that waits for its promotion has an event through the status's `blocked` list.
   if (after.canary?.ready_at !== undefined) return notes;
-  const resumed = same && before.state === 'paused' && state === 'progressing';
+  const resumed = isSameRollout && before.state === 'paused' && state === 'progressing';
   notes.push({
     ...subject,
     ...explain(resumed ? 'rollout_resumed' : rolloutCodes[state], { ...details, ...(secrets && { secrets }) }),
@@ -349,7 +361,7 @@ function rolloutEvents(
  * Returns the events of new revisions that run a tag without a known digest. The events of the rollout name the
  * revisions.
  */
-function withoutDigest({ action, tables }: Done): EventNote[] {
+function unknownDigestEvents({ action, tables }: Done): EventNote[] {
   return action.writes.flatMap(({ expect, key, record }) => {
     if (expect !== 0 || !record || !('image_problem' in record) || record.image_problem === undefined) return [];
     const { image_problem: problem, spec } = record;
@@ -373,7 +385,7 @@ function dataMoveEvents({ action, tables }: Done): EventNote[] {
 // ---------------------------------------------------------------- jobs
 
 /** Returns the events of the instances that the tasks of a run start. */
-function madeInstances({ action }: Done): EventNote[] {
+function taskPlacementEvents({ action }: Done): EventNote[] {
   return action.writes.flatMap(({ record, expect }) =>
     expect === 0 && isInstance(record)
       ? [noteOf(record, explain('placed', { node: record.node_id }), action.reason)]
@@ -400,7 +412,9 @@ export function findingsOf(tables: ClusterTables, plan: { massLoss: boolean; los
 }
 
 /**
- * Returns events of findings that the previous pass did not have. For the first pass of a leader, all findings are new.
+ * Returns the events for what has changed between the findings of two passes: a mass loss of nodes that has begun or
+ * ended, changed CAs, and records that have become invalid or were fixed. `before` is undefined for the first pass of a
+ * leader, which reports the current mass loss and invalid records as new.
  */
 export function eventsOfFindings(
   tables: ClusterTables,
@@ -413,8 +427,11 @@ export function eventsOfFindings(
   if (before?.massLoss && !now.massLoss) notes.push({ ...cluster, ...explain('mass_loss_over') });
   // A new leader does not know the previous CAs.
   if (before && now.authorities && now.authorities !== before.authorities)
-    for (const [code, acts] of Map.groupBy(caAuditEntries(before.authorities, now.authorities), ({ action }) => action))
-      notes.push({ ...cluster, ...explain(code, { changes: acts.map(({ reason }) => reason) }) });
+    for (const [code, auditEntries] of Map.groupBy(
+      caAuditEntries(before.authorities, now.authorities),
+      ({ action }) => action,
+    ))
+      notes.push({ ...cluster, ...explain(code, { changes: auditEntries.map(({ reason }) => reason) }) });
   if (before?.invalid.size === 0 && now.invalid.size === 0) return notes;
   for (const key of [...now.invalid.keys()].sort()) {
     const subject = eventSubjectOf(tables.clusterId, key);

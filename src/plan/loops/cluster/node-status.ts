@@ -32,7 +32,10 @@ import type { PlanCache } from './plan-cache.ts';
 /** Marks within this time belong to the same loss: a leader may have written the first one late. */
 const sameLossMs = 10_000;
 
-/** Adds the changes of node records to the plan. Skips nodes that the cache knows as settled. */
+/**
+ * Plans the updates of node records, except those that the cache knows as settled, and marks the instances of lost
+ * nodes. Also reports invalid node records, and the nodes whose health will change with time, as blocked.
+ */
 export function planNodes(context: PlanContext, cache: PlanCache | undefined): void {
   const draining = new Set(context.nodes.known.filter((node) => node.intent === 'draining').map((node) => node.id));
   const remainingByNode = draining.size > 0 ? leftOnNodes(context.snapshot.tables, draining) : undefined;
@@ -42,7 +45,8 @@ export function planNodes(context: PlanContext, cache: PlanCache | undefined): v
       planNodeRecord(context, node, node.entry, remainingByNode?.get(node.id)?.length ?? 0);
       if (context.actions.length === before) cache?.noteNode(node);
     }
-    if (node.changesAtMs !== undefined && node.health !== 'failed') waitFor(context, node, node.changesAtMs);
+    if (node.changesAtMs !== undefined && node.health !== 'failed')
+      waitForHealthChange(context, node, node.changesAtMs);
   }
   for (const broken of context.invalid.nodes.values()) {
     context.blocked.push({ key: broken.key, ...explain('invalid_record', { key: broken.key }) });
@@ -50,7 +54,8 @@ export function planNodes(context: PlanContext, cache: PlanCache | undefined): v
   if (context.nodes.known.some(isAbsent)) markLost(context);
 }
 
-function waitFor(context: PlanContext, node: NodeView, changesAtMs: number): void {
+/** Reports a node as blocked, with a retry at the time when its health will change. `changesAtMs` is monotonic. */
+function waitForHealthChange(context: PlanContext, node: NodeView, changesAtMs: number): void {
   const { monotonicMs, nowMs } = context.snapshot;
   context.blocked.push({
     key: context.key('node', node.id),
@@ -59,23 +64,28 @@ function waitFor(context: PlanContext, node: NodeView, changesAtMs: number): voi
   });
 }
 
-/** Plans to update the state, the conditions and the reboot of a node, if one of them has changed. */
+/**
+ * Plans to update the state, the conditions and the reboot of a node, if one of them has changed. The write for a
+ * failed node applies only if its agent is still absent. `instanceCount`: the instances left on a draining node.
+ */
 function planNodeRecord(context: PlanContext, node: NodeView, entry: Entry<Node>, instanceCount: number): void {
   const { record } = entry;
   const state = stateOf(node, record);
-  const own = ownConditions(context, node, entry, instanceCount);
-  const before = record.conditions ?? [];
-  const existing = withoutEarlierLoss(context, node, before);
-  const mine = keepSince(existing, own, timestamp(context.snapshot.nowMs));
-  const conditions = mergeConditions(existing, mine, (type) => controllerConditions.has(type));
+  const desiredConditions = controllerConditionsFor(context, node, entry, instanceCount);
+  const storedConditions = record.conditions ?? [];
+  const existing = withoutEarlierLoss(context, node, storedConditions);
+  const withStartTimes = keepSince(existing, desiredConditions, timestamp(context.snapshot.nowMs));
+  const conditions = mergeConditions(existing, withStartTimes, (type) => controllerConditions.has(type));
+
   let next: Node = { ...record };
   if (state !== undefined && state !== record.state) next.state = state;
   if (node.intent === 'draining' && record.intent !== 'draining') next.intent = 'draining';
-  if (!sameJson(conditions, before)) next.conditions = conditions;
+  if (!sameJson(conditions, storedConditions)) next.conditions = conditions;
   next = advanceReboot(next, reportedBoot(context, node.id));
   if (sameJson(next, record)) return;
-  const lost = node.health === 'failed' ? agentAbsentGuard(context, node) : [];
-  planAction(context, 'node_update', entry.key, whyUpdated(node, record, next), [replace(entry, next)], lost);
+
+  const guards = node.health === 'failed' ? agentAbsentGuard(context, node) : [];
+  planAction(context, 'node_update', entry.key, whyUpdated(node, record, next), [replace(entry, next)], guards);
 }
 
 /**
@@ -90,8 +100,9 @@ function reportedBoot({ snapshot: { tables } }: PlanContext, id: string): string
 }
 
 /**
- * Removes the mark of an earlier loss than the one that this leader saw: the node returned while there was no leader,
- * or the clock was set. The next leader would count from the wrong time.
+ * Drops a `node_lost` condition whose time differs by more than `sameLossMs` from the loss that this leader has
+ * observed. That happens if the node returned while there was no leader, or if the clock was set. The next leader would
+ * count from the wrong time.
  */
 function withoutEarlierLoss(
   context: PlanContext,
@@ -105,6 +116,10 @@ function withoutEarlierLoss(
   );
 }
 
+/**
+ * Returns the state for a node's record, from its health and intent. A node that is neither alive nor failed keeps its
+ * state, except that a cancelled drain makes it active.
+ */
 function stateOf(node: NodeView, record: Node): Node['state'] {
   if (node.health === 'alive') return node.intent === 'draining' ? 'draining' : 'active';
   if (node.health === 'failed') return 'failed';
@@ -127,7 +142,7 @@ function whyUpdated(node: NodeView, before: Node, after: Node): string {
  * Returns the conditions that the controller sets on a node, such as lost, suspended, a wrong clock, and the progress
  * of a drain.
  */
-function ownConditions(
+function controllerConditionsFor(
   context: PlanContext,
   node: NodeView,
   entry: Entry<Node>,
@@ -166,8 +181,9 @@ function markLost(context: PlanContext): void {
   for (const entry of onLostNodes(context)) {
     const { record } = entry;
     const node = context.nodes.get(record.node_id);
-    const marked = record.state === 'unhealthy' && record.reason_code === 'node_lost';
-    if (marked || ['completed', 'draining', 'gone'].includes(record.state) || node.livenessRevision !== 0) continue;
+    const isMarked = record.state === 'unhealthy' && record.reason_code === 'node_lost';
+    const hasSession = node.livenessRevision !== 0;
+    if (isMarked || ['completed', 'draining', 'gone'].includes(record.state) || hasSession) continue;
     const assigned = context.snapshot.tables.assignments.get(record.service);
     const assignment = assigned?.get(context.key('assignment', record.node_id, record.service, record.instance_id));
     if (!assignment || awaitsDecision(record, assignment.record)) continue;

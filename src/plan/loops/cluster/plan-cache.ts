@@ -41,25 +41,29 @@ export class PlanCache {
   /** Clears the cache, so that the next plan skips nothing. */
   forget(): void {
     this.fleet.forget();
-    this.#forgetRest();
+    this.#forgetSettled();
   }
 
-  #forgetRest(): void {
+  #forgetSettled(): void {
     this.#nodes.clear();
     this.#services.clear();
   }
 
-  /** Starts a plan: forgets what depends on changed records. */
+  /**
+   * Prepares the cache for a new plan. With invalid records, a mass loss or avoided ports, it is emptied and unused.
+   * Otherwise it forgets what a change may affect: everything after one of the cluster's record or of `reserved`, all
+   * services after one of a secret, and the services on each changed or deleted node.
+   */
   begin(nodes: NodeViews, { memory, tables }: ClusterSnapshot, reserved: Reserved): void {
     this.#usable = tables.invalid.size === 0 && !nodes.massLoss && memory.avoidedPorts.size === 0;
-    if (!this.#usable || tables.meta !== this.#meta || reserved !== this.#reserved) this.#forgetRest();
+    if (!this.#usable || tables.meta !== this.#meta || reserved !== this.#reserved) this.#forgetSettled();
     if (tables.secretChanges !== this.#secretChanges) this.#services.clear();
     this.#secretChanges = tables.secretChanges;
     this.#reserved = reserved;
     this.#meta = tables.meta;
     if (!this.#usable) return;
     const changed = new Set<string>();
-    for (const view of nodes.known) if (this.#seesAnother(view)) changed.add(view.id);
+    for (const view of nodes.known) if (this.#recordNodeChange(view)) changed.add(view.id);
     if (this.#nodes.size > nodes.known.length) {
       for (const id of this.#nodes.keys()) if (!tables.nodes.has(id)) changed.add(id);
       for (const id of changed) if (!tables.nodes.has(id)) this.#nodes.delete(id);
@@ -72,11 +76,13 @@ export class PlanCache {
     return this.#usable && (this.#nodes.get(id)?.settled ?? false);
   }
 
+  /** Records that the plan did not change a node, so that later plans can skip it if it is alive and not draining. */
   noteNode(view: NodeView): void {
     const seen = this.#nodes.get(view.id);
     if (seen) seen.settled = view.health === 'alive' && view.intent !== 'draining';
   }
 
+  /** Checks whether a service had nothing to do in an earlier plan, and none of its records has changed since. */
   isServiceSettled(tables: ClusterTables, name: string): boolean {
     const seen = this.#usable ? this.#services.get(name) : undefined;
     return seen !== undefined && seen.touched === tables.touched.get(name);
@@ -98,8 +104,11 @@ export class PlanCache {
     if (this.#usable) this.#services.set(name, { touched: tables.touched.get(name), nodes });
   }
 
-  /** Remembers a node; returns whether its change may affect its services. */
-  #seesAnother({ entry, health, id, intent }: NodeView): boolean {
+  /**
+   * Remembers the current view of a node, and returns whether it differs in a way that may affect its services. A new
+   * heartbeat alone does not, but the node itself is planned again.
+   */
+  #recordNodeChange({ entry, health, id, intent }: NodeView): boolean {
     const seen = this.#nodes.get(id);
     if (seen && seen.entry === entry && seen.health === health && seen.intent === intent) return false;
     const text = entry ? JSON.stringify({ ...entry.record, last_heartbeat: undefined }) : '';

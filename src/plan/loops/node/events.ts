@@ -38,19 +38,19 @@ interface Row<A> {
   failed: 'instance' | 'node' | { none: string };
 }
 
-const passing = 'a step towards another action, which has an event';
-const inPlace = 'bookkeeping: no operator waits for it';
+const intermediateStep = 'a step towards another action, which has an event';
+const bookkeeping = 'bookkeeping: no operator waits for it';
 
 const rows: { [K in NodeActionKind]: Row<OfKind<K>> } = {
-  ensure_network: { done: passing, failed: 'node' },
-  remove_network: { done: inPlace, failed: 'node' },
+  ensure_network: { done: intermediateStep, failed: 'node' },
+  remove_network: { done: bookkeeping, failed: 'node' },
   ensure_image: { done: ({ image }) => explain('image_ready', { image }), failed: 'instance' },
-  fetch_secrets: { done: passing, failed: 'instance' },
-  write_secrets: { done: passing, failed: 'instance' },
+  fetch_secrets: { done: intermediateStep, failed: 'instance' },
+  write_secrets: { done: intermediateStep, failed: 'instance' },
   signal_unit: { done: ({ signals }) => explain('signalled', { signals }), failed: 'instance' },
-  remove_secrets: { done: inPlace, failed: 'node' },
-  create_unit: { done: passing, failed: 'instance' },
-  try_unit: { done: passing, failed: 'instance' },
+  remove_secrets: { done: bookkeeping, failed: 'node' },
+  create_unit: { done: intermediateStep, failed: 'instance' },
+  try_unit: { done: intermediateStep, failed: 'instance' },
   start_unit: { done: ({ restart }) => explain(restart ? 'restarted' : 'started'), failed: 'instance' },
   pre_stop: { done: ({ target }) => explain('pre_stop', { path: target.path }), failed: 'instance' },
   stop_unit: { done: ({ signal }) => explain('stopped', { signal }), failed: 'instance' },
@@ -60,39 +60,42 @@ const rows: { [K in NodeActionKind]: Row<OfKind<K>> } = {
       explain('image_removed', { image, megabytes: Math.ceil(sizeBytes / 1_000_000) }),
     failed: { none: 'the agent tries again later; a full disk is a condition of the node' },
   },
-  write_packet_filter: { done: inPlace, failed: { none: 'it is a condition of the node' } },
-  remove_packet_filter: { done: inPlace, failed: 'node' },
+  write_packet_filter: { done: bookkeeping, failed: { none: 'it is a condition of the node' } },
+  remove_packet_filter: { done: bookkeeping, failed: 'node' },
   restore_docker_chains: { done: () => explain('docker_flushed'), failed: 'node' },
-  allow_local_calls: { done: inPlace, failed: 'node' },
-  write_hosts: { done: inPlace, failed: 'node' },
-  write_resolv_conf: { done: inPlace, failed: 'node' },
+  allow_local_calls: { done: bookkeeping, failed: 'node' },
+  write_hosts: { done: bookkeeping, failed: 'node' },
+  write_resolv_conf: { done: bookkeeping, failed: 'node' },
   trust_roots: { done: () => explain('roots_changed'), failed: 'node' },
   renew_identity: { done: () => explain('identity_renewed'), failed: 'node' },
   issue_certificate: {
     done: ({ first, service }) => explain(first ? 'certificate_issued' : 'certificate_renewed', { service }),
     failed: 'node',
   },
-  write_mesh_config: { done: passing, failed: 'node' },
-  remove_mesh_config: { done: inPlace, failed: 'node' },
-  reload_sidecar: { done: inPlace, failed: { none: 'a sidecar that does not respond is a condition of the node' } },
-  prune_certificates: { done: inPlace, failed: { none: 'the agent retries it; no operator waits for it' } },
+  write_mesh_config: { done: intermediateStep, failed: 'node' },
+  remove_mesh_config: { done: bookkeeping, failed: 'node' },
+  reload_sidecar: { done: bookkeeping, failed: { none: 'a sidecar that does not respond is a condition of the node' } },
+  prune_certificates: { done: bookkeeping, failed: { none: 'the agent retries it; no operator waits for it' } },
   start_sidecar: {
     done: ({ process, restart }) => explain(restart ? 'sidecar_restarted' : 'sidecar_started', { process }),
     failed: 'node',
   },
-  stop_sidecar: { done: inPlace, failed: 'node' },
-  fetch_route_secret: { done: passing, failed: 'node' },
-  issue_route_certificate: { done: inPlace, failed: 'node' },
+  stop_sidecar: { done: bookkeeping, failed: 'node' },
+  fetch_route_secret: { done: intermediateStep, failed: 'node' },
+  issue_route_certificate: { done: bookkeeping, failed: 'node' },
   start_caddy: { done: ({ restart }) => explain(restart ? 'caddy_restarted' : 'caddy_started'), failed: 'node' },
   stop_caddy: { done: () => explain('caddy_stopped'), failed: 'node' },
   put_routes: { done: ({ revision }) => explain('routes_applied', { revision }), failed: 'node' },
   remove_routes: { done: () => explain('routes_removed'), failed: 'node' },
   start_keepalived: { done: () => explain('keepalived_started'), failed: { none: 'it is a condition of the node' } },
-  reload_keepalived: { done: inPlace, failed: 'node' },
+  reload_keepalived: { done: bookkeeping, failed: 'node' },
   stop_keepalived: { done: () => explain('keepalived_stopped'), failed: 'node' },
 };
 
-/** Returns the events of a completed action. */
+/**
+ * Returns the event for the success or failure of an agent's action, as its row in `rows` defines it. A row without an
+ * event has a text there that says why. A transient failure has no event either.
+ */
 export function eventsOfOutcome(nodeId: string, action: NodeAction, outcome: NodeOutcome): EventNote[] {
   const row = rows[action.kind] as Row<NodeAction>;
   const service = 'service' in action ? action.service : undefined;
@@ -142,6 +145,7 @@ interface Kills {
   count: number;
 }
 
+/** Returns the out-of-memory kills of an instance's current run; undefined if the state of its unit is unknown. */
 function killsOf({ unit }: LocalInstance): Kills | undefined {
   return unit.known ? { run: unit.value && runKey(unit.value), count: unit.value?.oomKills ?? 0 } : undefined;
 }
@@ -153,7 +157,9 @@ function killsOf({ unit }: LocalInstance): Kills | undefined {
 function hasNewKill(before: Kills | undefined, { unit }: LocalInstance): boolean {
   const found = unit.known ? unit.value : undefined;
   if (!before || !found || isOutOfMemory(found)) return false;
-  return (found.oomKills ?? 0) > (before.run === runKey(found) ? before.count : 0);
+  // The count starts again with each run.
+  const previousCount = before.run === runKey(found) ? before.count : 0;
+  return (found.oomKills ?? 0) > previousCount;
 }
 
 /** Returns the state of this pass that the next pass needs to find its events. */
@@ -175,7 +181,11 @@ export function lastPassOf(
   return { trustLevel: snapshot.trustLevel, followed, crashes, called, kills };
 }
 
-/** Returns the events for the changes since the previous snapshot. */
+/**
+ * Returns the events for the changes since the agent's previous pass: its first contact with a trusted store, the loss
+ * or return of that store, out-of-memory kills that an app survived, and failed `pre_stop` calls. `before` is undefined
+ * in the first pass.
+ */
 export function eventsOfPass(
   before: LastPass | undefined,
   snapshot: NodeSnapshot,
@@ -273,7 +283,7 @@ export function rebootEvents(
 
 // ---------------------------------------------------------------- changes of records
 
-/** Returns the events of an instance whose record the agent has updated. */
+/** Returns the event for an instance whose state the agent has changed to ready, completed, gone or unhealthy. */
 export function eventsOfInstance(before: ServiceInstance, after: ServiceInstance): EventNote[] {
   if (before.state === after.state) return [];
   const subject = { kind: 'instance' as const, id: after.instance_id, service: after.service };
@@ -288,23 +298,26 @@ export function eventsOfInstance(before: ServiceInstance, after: ServiceInstance
   return [{ ...subject, ...explain('unhealthy', { problem }), ...(code !== undefined && { cause: code }) }];
 }
 
-const own: ReadonlySet<string> = new Set(agentConditions);
+const agentConditionTypes: ReadonlySet<string> = new Set(agentConditions);
 
 type Reported = Pick<NodeReport, 'conditions' | 'floating'>;
 
-/** Returns the events of a node whose agent has reported something new. */
+/**
+ * Returns the events between two reports of a node's agent: changed conditions, and the takeover of the floating
+ * address.
+ */
 export function eventsOfNode(nodeId: string, before: Reported, after: Reported): EventNote[] {
   const subject = { kind: 'node' as const, id: nodeId };
-  const taken =
+  const newlyHeld =
     after.floating?.state === 'holding' && after.floating.since !== before.floating?.since ? after.floating : undefined;
   // A failed certificate request has its own event; see `eventsOfOutcome`.
   const changedConditions = conditionEvents(
     subject,
     before.conditions ?? [],
     after.conditions ?? [],
-    (type) => own.has(type) && type !== 'certificate_failed',
+    (type) => agentConditionTypes.has(type) && type !== 'certificate_failed',
   );
-  return taken
-    ? [...changedConditions, { ...subject, ...explain('floating_taken', { address: taken.address }) }]
+  return newlyHeld
+    ? [...changedConditions, { ...subject, ...explain('floating_taken', { address: newlyHeld.address }) }]
     : changedConditions;
 }

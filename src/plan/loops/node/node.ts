@@ -23,8 +23,9 @@ import { planResolvConf } from '#plan/network/names/resolv-conf.ts';
 import { planTrust } from '#plan/certificates/trust-bundle.ts';
 
 /**
- * Plans all actions that the agent can take now, and lists what is blocked. `work`: `localInstancesOf(snapshot)`, if
- * the caller has it.
+ * Plans all actions that the agent can take now, and lists what is blocked. An action whose key is busy is left out.
+ * One that is in backoff after a failure is listed as blocked instead, once for each key. `work`:
+ * `localInstancesOf(snapshot)`, if the caller has it.
  */
 export function planNode(
   snapshot: NodeSnapshot,
@@ -50,18 +51,19 @@ export function planNode(
       parts.flatMap((part) => part.actions),
     ),
   );
+
   const plan: NodePlan = { actions: [], blocked: parts.flatMap((part) => part.blocked) };
-  const waiting = new Set<string>();
+  const keysInBackoff = new Set<string>();
   for (const action of parts.flatMap((part) => part.actions)) {
-    const wait = snapshot.waits.get(waitName(action));
+    const backoff = snapshot.waits.get(waitName(action));
     if (snapshot.busy.has(action.key)) continue;
-    if (!wait || wait.remainingMs <= 0) plan.actions.push(action);
-    else if (!waiting.has(action.key)) {
-      waiting.add(action.key);
+    if (!backoff || backoff.remainingMs <= 0) plan.actions.push(action);
+    else if (!keysInBackoff.has(action.key)) {
+      keysInBackoff.add(action.key);
       plan.blocked.push({
         key: action.key,
-        ...explainReason(reasonOfFailure(wait)),
-        retryAt: snapshot.nowMs + wait.remainingMs,
+        ...explainReason(reasonOfFailure(backoff)),
+        retryAt: snapshot.nowMs + backoff.remainingMs,
       });
     }
   }

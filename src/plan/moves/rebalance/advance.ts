@@ -33,14 +33,13 @@ import {
 interface Pass {
   context: PlanContext;
   rebalance: Rebalance;
-  /** Of moves, in the transaction of the record. */
+  /** The writes of move records, for the transaction that writes the rebalance. */
   writes: RecordWrite[];
-  /**
-   * Of the previous steps: the services of open ones and of failed ones, and the targets that do not count their
-   * instance yet.
-   */
+  /** The services of earlier steps that are still open. */
   busy: Set<string>;
+  /** The services of earlier steps that have failed. */
   failed: Set<string>;
+  /** The target nodes of earlier open steps whose instance is not there yet, and so is not counted. */
   awaited: Set<string>;
 }
 
@@ -48,8 +47,9 @@ const cancelled = 'an operator cancelled the rebalance';
 const maxProblemLength = 300;
 
 /**
- * Advances a rebalance, and fills `context.rebalancing`. Must run after `planMoves`, and before the services are
- * planned.
+ * Advances the open steps of a rebalance in their order, and writes its record if that changes. It lists in
+ * `context.rebalancing` the instances that their services must replace on another node. Must run after `planMoves`, and
+ * before the services are planned.
  */
 export function advanceRebalance(context: PlanContext): void {
   const entry = context.snapshot.tables.rebalance;
@@ -60,31 +60,42 @@ export function advanceRebalance(context: PlanContext): void {
     const step = isOpen(before) ? advance(pass, before) : before;
     if (step.state === 'failed') for (const name of servicesOfStep(step)) pass.failed.add(name);
     if (!isOpen(step)) return step;
+
     for (const name of servicesOfStep(step)) pass.busy.add(name);
     const instances = [...(context.snapshot.tables.instances.get(step.service)?.values() ?? [])];
     if (!instances.some(({ record }) => record.slot === step.slot && record.node_id === step.to))
       pass.awaited.add(step.to);
+
     if (before.state === 'moving' && !step.data_of) context.rebalancing.set(step.service, step);
     const retryAt = step.move_id === undefined ? deadlineOf(context, step) : 0;
     context.blocked.push({ key, ...explainStep(step), ...(retryAt > context.snapshot.nowMs && { retryAt }) });
     return step;
   });
+
   if (pass.writes.length === 0 && sameJson(steps, rebalance.steps)) return;
   const reason = `${steps.filter(isOpen).length} of ${steps.length} steps are left`;
   planAction(context, 'rebalance_advance', key, reason, [replace(entry, { ...rebalance, steps }), ...pass.writes]);
 }
 
+/**
+ * Returns the next state of an open step of a rebalance. A step that has not started is skipped after a cancellation,
+ * or after a failure for one of its services. It waits while an earlier step occupies one of its services or its target
+ * node.
+ */
 function advance(pass: Pass, step: RebalanceStep): RebalanceStep {
   if (step.state === 'moving')
     return step.move_id === undefined ? followInstance(pass, step) : followMove(pass, step, step.move_id);
   const { awaited, busy, failed, rebalance } = pass;
-  if (rebalance.cancelled) return enter(pass, step, 'skipped', cancelled);
+  if (rebalance.cancelled) return withState(pass, step, 'skipped', cancelled);
   if (servicesOfStep(step).some((name) => failed.has(name)))
-    return enter(pass, step, 'skipped', 'a previous step of its service has failed');
-  return servicesOfStep(step).some((name) => busy.has(name)) || awaited.has(step.to) ? step : begin(pass, step);
+    return withState(pass, step, 'skipped', 'a previous step of its service has failed');
+
+  const mustWait = servicesOfStep(step).some((name) => busy.has(name)) || awaited.has(step.to);
+  return mustWait ? step : begin(pass, step);
 }
 
-function enter(
+/** Returns a step in this state, with this problem or none. `since` is reset only if the state changes. */
+function withState(
   { context }: Pass,
   step: RebalanceStep,
   state: NonNullable<RebalanceStep['state']>,
@@ -95,7 +106,9 @@ function enter(
   return { ...rest, state, since, ...(problem !== undefined && { problem: problem.slice(0, maxProblemLength) }) };
 }
 
-/** Returns when a step times out in its current state; 0 before its turn. */
+/**
+ * Returns when a step times out in its current state, by its service's `update.deadline_s`; 0 if it has no state yet.
+ */
 function deadlineOf({ snapshot }: PlanContext, { service, since = '' }: RebalanceStep): number {
   const sinceMs = parseTimestamp(since);
   return sinceMs === undefined
@@ -106,8 +119,9 @@ function deadlineOf({ snapshot }: PlanContext, { service, since = '' }: Rebalanc
 // ---------------------------------------------------------------- before its start
 
 /**
- * Starts a step of a rebalance if its services are settled and its target still suits. Otherwise it waits, fails or is
- * skipped.
+ * Starts a step of a rebalance, and returns it in its new state. It waits until its services are settled (rolled out,
+ * with all instances ready), and fails if that takes too long. It is skipped if its instance can no longer move, or its
+ * target node no longer suits it.
  */
 function begin(pass: Pass, step: RebalanceStep): RebalanceStep {
   const { context } = pass;
@@ -115,24 +129,30 @@ function begin(pass: Pass, step: RebalanceStep): RebalanceStep {
   const names = new Set(servicesOfStep(step));
   const running = [...names].flatMap((name) => tables.services.get(name)?.record ?? []).filter(hasReplicas);
   const settled = new Map(running.map(({ name }) => [name, settledService(context, name)]));
+
+  // For a service that is not settled, the map has the reason as a string.
   const wait = context.nodes.massLoss
     ? 'many nodes are lost'
     : [...settled.values()].find((result) => typeof result === 'string');
   if (wait !== undefined) {
-    const waiting = enter(pass, step, 'waiting', wait);
-    return nowMs < deadlineOf(context, waiting) ? waiting : enter(pass, step, 'failed', wait);
+    const waiting = withState(pass, step, 'waiting', wait);
+    return nowMs < deadlineOf(context, waiting) ? waiting : withState(pass, step, 'failed', wait);
   }
+
   const planned = planStepMove(pass, step, (name) => settled.get(name) ?? `${name} has no replicas`);
-  if ('blockedBy' in planned) return enter(pass, step, 'skipped', planned.blockedBy);
+  if ('blockedBy' in planned) return withState(pass, step, 'skipped', planned.blockedBy);
 
   const unit = planned.move;
   const survey = { context, moves: context.moves.underWay.filter(isBeforeSwitch), placers: new Map() };
   if (targetNodesOf(survey, unit, 'as-good').some(({ view }) => view.id === step.to)) return start(pass, step, unit);
   // A previous step may make the room.
-  return pass.busy.size > 0 ? step : enter(pass, step, 'skipped', `node ${step.to} no longer suits it`);
+  return pass.busy.size > 0 ? step : withState(pass, step, 'skipped', `node ${step.to} no longer suits it`);
 }
 
-/** Returns the instances that a step moves, or why they can no longer move. */
+/**
+ * Returns the instances that a step moves, or why they can no longer move. `find` returns a service with its ready
+ * instances, or a string that says why it is not settled.
+ */
 function planStepMove(
   { context, rebalance }: Pass,
   step: RebalanceStep,
@@ -156,7 +176,7 @@ function planStepMove(
 function start(pass: Pass, step: RebalanceStep, { group, members }: Unit): RebalanceStep {
   const { context, rebalance } = pass;
   const { from, service, slot, to } = step;
-  const moving = enter(pass, step, 'moving');
+  const moving = withState(pass, step, 'moving');
   if (!group) return { ...moving, instance_id: members[0]?.of.views.get(slot)?.id ?? '' };
   const data = {
     slots: [...group.slots],
@@ -175,13 +195,17 @@ function start(pass: Pass, step: RebalanceStep, { group, members }: Unit): Rebal
 // ---------------------------------------------------------------- under way
 
 /**
- * Advances a step by the state of its instance. If the step ends while that still runs, it stays, and its successor
- * stops.
+ * Returns the next state of a step that replaces an instance without data by a successor on another node. It is done
+ * once the successor is available on the target and the previous instance has stopped, or is still draining at the
+ * deadline. Otherwise it fails at the deadline, and is skipped if it no longer applies.
+ *
+ * If the step ends before the previous instance drains, that instance stays, and its successor stops.
  */
 function followInstance(pass: Pass, step: RebalanceStep): RebalanceStep {
   const { context } = pass;
   const service = context.snapshot.tables.services.get(step.service)?.record;
-  if (!service || !hasReplicas(service)) return enter(pass, step, 'skipped', `${step.service} has no replicas`);
+  if (!service || !hasReplicas(service)) return withState(pass, step, 'skipped', `${step.service} has no replicas`);
+
   const { instances } = servicePartsOf(context, step.service, 1000 * updateSettingsOf(service).min_ready_s);
   const previous = instances.find(({ id }) => id === step.instance_id);
   const successor = instances.find(
@@ -190,19 +214,21 @@ function followInstance(pass: Pass, step: RebalanceStep): RebalanceStep {
   if (successor && (!previous || previous.failedWithNode)) {
     const { id } = successor.node;
     return id === step.to
-      ? enter(pass, step, 'done')
-      : enter(pass, step, 'skipped', `its successor started on node ${id}`);
+      ? withState(pass, step, 'done')
+      : withState(pass, step, 'skipped', `its successor started on node ${id}`);
   }
-  const isLate = context.snapshot.nowMs >= deadlineOf(context, step);
-  if (previous?.isEnding && successor) return isLate ? enter(pass, step, 'done') : step;
-  if (isLate) return enter(pass, step, 'failed', 'its successor did not take over within update.deadline_s');
+
+  const hasTimedOut = context.snapshot.nowMs >= deadlineOf(context, step);
+  if (previous?.isEnding && successor) return hasTimedOut ? withState(pass, step, 'done') : step;
+  if (hasTimedOut) return withState(pass, step, 'failed', 'its successor did not take over within update.deadline_s');
   if (previous && !previous.isEnding) {
     const problem = whyCalledOff(pass, step, previous);
-    return problem === undefined ? step : enter(pass, step, 'skipped', problem);
+    return problem === undefined ? step : withState(pass, step, 'skipped', problem);
   }
+
   const others = instances.filter((view) => view.record.slot !== step.slot && !view.isEnding);
   const isSurplus = new Set(others.map(({ record }) => record.slot)).size >= replicasOf(service);
-  return isSurplus ? enter(pass, step, 'skipped', 'its service was scaled down') : step;
+  return isSurplus ? withState(pass, step, 'skipped', 'its service was scaled down') : step;
 }
 
 /**
@@ -225,11 +251,11 @@ function whyCalledOff(
 function followMove(pass: Pass, step: RebalanceStep, id: string): RebalanceStep {
   const { context, rebalance, writes } = pass;
   const entry = context.snapshot.tables.moves.get(context.key('move', step.service, id));
-  if (!entry) return enter(pass, step, 'failed', 'the record of its move is deleted or invalid');
+  if (!entry) return withState(pass, step, 'failed', 'the record of its move is deleted or invalid');
   const { key, record: move } = entry;
-  if (move.phase === 'done') return enter(pass, step, 'done');
+  if (move.phase === 'done') return withState(pass, step, 'done');
   if (hasEnded(move))
-    return enter(pass, step, move.phase === 'failed' ? 'failed' : 'skipped', move.problem ?? 'its move has ended');
+    return withState(pass, step, move.phase === 'failed' ? 'failed' : 'skipped', move.problem ?? 'its move has ended');
   const mayCancel =
     isBeforeSwitch(move) && move.desired !== 'cancelled' && !context.actions.some((action) => action.key === key);
   if (rebalance.cancelled && mayCancel) writes.push(replace(entry, { ...move, desired: 'cancelled' }));

@@ -44,22 +44,31 @@ interface Search extends Survey {
   left: Map<Unit, string[]>;
 }
 
-/** Plans the steps that spread instances more evenly, and lists the services that must stay, with the reason. */
+/**
+ * Plans the steps that spread instances more evenly, and lists the services that must stay, with the reason. It
+ * simulates moves of units (a slot, or all slots that share data) until none is an improvement: first to nodes that
+ * placement prefers, then to equally good nodes with fewer instances.
+ */
 export function planRebalance(snapshot: ClusterSnapshot, request: RebalanceRequest): RebalancePlan {
   const context = createContext(snapshot);
   const moves = movesOf(snapshot.tables).flatMap(({ record }) => (isBeforeSwitch(record) ? record : []));
   const search: Search = { context, steps: [], moves, placers: new Map(), left: new Map() };
   const { fixed, stays, units } = collectUnits(context, request);
+
   // Tasks end by themselves, so they are no reason to move a service.
   for (const row of snapshot.tables.assignments.values())
     for (const { record } of row.values())
       if (record.job && record.app) context.fleet().count(record.node_id, record.service, {}, -1);
+
   const unpacked = units.filter((unit) => !isPacked(unit));
-  for (let before = -1; before < search.steps.length; ) {
-    before = search.steps.length;
+  let stepCount: number;
+  do {
+    stepCount = search.steps.length;
     spread(search, units);
-    if (before === search.steps.length) level(search, unpacked);
-  }
+    if (stepCount === search.steps.length) level(search, unpacked);
+  } while (search.steps.length > stepCount);
+
+  // A unit that stays is reported only if another node would be better for it.
   const packed = units
     .filter(isPacked)
     .map((unit) => ({ unit, problem: 'it requests resources, so placement fills one node first' }));
@@ -72,18 +81,24 @@ export function planRebalance(snapshot: ClusterSnapshot, request: RebalanceReque
 }
 
 /**
- * Sorts slots into `units` that may move (those without data first) and `fixed` ones. `stays`: the services that are
- * not settled.
+ * Sorts the slots of the requested services for a rebalance. `units` may move: single slots first, then (only
+ * `withData`) groups that move with their data. `fixed` must stay, each with the reason. `stays` has the services that
+ * are not settled (rolled out, with all instances ready), with the reason.
  */
 function collectUnits(context: PlanContext, { options, services, withData }: RebalanceRequest) {
   const { tables } = context.snapshot;
-  const settled = new Map<string, Settled | string>();
-  const find = (name: string): Settled | string =>
-    settled.get(name) ?? settled.set(name, settledService(context, name)).get(name) ?? '';
+  const settledByName = new Map<string, Settled | string>();
+  const find = (name: string): Settled | string => {
+    const settled = settledByName.get(name) ?? settledService(context, name);
+    settledByName.set(name, settled);
+    return settled;
+  };
+
   const groups = new Map<string, Group>();
   for (const { id } of withData ? context.nodes.known : [])
     for (const group of groupsOn(tables, id))
       for (const slot of group.slots) groups.set(`${id} ${slotName(slot)}`, group);
+
   const units = [] as Unit[];
   const dataUnits = new Map<Group, Unit>();
   const fixed = [] as { unit: Unit; problem: string }[];
@@ -118,39 +133,50 @@ function isPacked({ members }: Unit): boolean {
 }
 
 /**
- * Moves units to nodes that suit their services better, first from the nodes with the most instances of the service.
+ * Adds steps that move units to nodes which placement prefers, for one service or data group after another, until none
+ * has a better node. It first moves from the node with the most instances of the service, then from the fullest node.
  */
 function spread(search: Search, units: readonly Unit[]): void {
   const fleet = search.context.fleet();
   const byService = Map.groupBy(units, ({ group, members }) => (group ? group : members[0]?.request.service));
-  for (const own of byService.values()) {
-    const crowd = ({ members, node }: Unit): number =>
+  for (const serviceUnits of byService.values()) {
+    const replicasOnNode = ({ members, node }: Unit): number =>
       fleet.use(node)?.byService.get(members[0]?.request.service ?? '') ?? 0;
-    const sources = (): Unit[] =>
-      [...Map.groupBy(own, ({ node }) => node).values()]
-        .flatMap((same) => same.find((unit) => !search.left.has(unit)) ?? same.slice(0, 1))
-        .sort((a, b) => crowd(b) - crowd(a) || loadOf(search, b) - loadOf(search, a));
-    while (sources().some((unit) => move(search, unit, betterNode(search, unit))));
+    // One unit of each node, if possible one that has not moved yet.
+    const candidates = (): Unit[] =>
+      [...Map.groupBy(serviceUnits, ({ node }) => node).values()]
+        .flatMap((onNode) => onNode.find((unit) => !search.left.has(unit)) ?? onNode.slice(0, 1))
+        .sort((a, b) => replicasOnNode(b) - replicasOnNode(a) || loadOf(search, b) - loadOf(search, a));
+
+    // Each move changes the order, so the candidates are listed again after the first that moves.
+    let hasMoved = true;
+    while (hasMoved) hasMoved = candidates().some((unit) => addStep(search, unit, betterNode(search, unit)));
   }
 }
 
-/** Evens out the numbers of instances, from the fullest nodes down. */
+/** Adds steps that even out the numbers of instances: from the fullest nodes down, units move to emptier nodes. */
 function level(search: Search, units: readonly Unit[]): void {
-  for (let load = units.reduce((max, unit) => Math.max(max, loadOf(search, unit)), 0); load > 1; load--)
-    for (const unit of units) if (loadOf(search, unit) === load) move(search, unit, emptierNode(search, unit));
+  const maxLoad = units.reduce((max, unit) => Math.max(max, loadOf(search, unit)), 0);
+  for (let load = maxLoad; load > 1; load--)
+    for (const unit of units) if (loadOf(search, unit) === load) addStep(search, unit, emptierNode(search, unit));
 }
 
+/** Returns the number of instances on a unit's node. */
 function loadOf({ context }: Search, { node }: Unit): number {
   return context.fleet().use(node)?.instances ?? 0;
 }
 
 function betterNode(search: Search, unit: Unit): string | undefined {
-  return targetNodesOf(search, unit, 'better').find((use) => isNew(search, unit, use))?.view.id;
+  return targetNodesOf(search, unit, 'better').find((use) => mayGoTo(search, unit, use))?.view.id;
 }
 
+/**
+ * Returns a node that suits a unit as well as its own, and that has fewer instances even with the unit than its own has
+ * now.
+ */
 function emptierNode(search: Search, unit: Unit): string | undefined {
   const maxInstances = loadOf(search, unit) - unit.members.length;
-  const isEmptier = (use: NodeUse): boolean => use.instances < maxInstances && isNew(search, unit, use);
+  const isEmptier = (use: NodeUse): boolean => use.instances < maxInstances && mayGoTo(search, unit, use);
   return search.context.fleet().uses.some(isEmptier)
     ? targetNodesOf(search, unit, 'as-good').find(isEmptier)?.view.id
     : undefined;
@@ -160,19 +186,24 @@ function emptierNode(search: Search, unit: Unit): string | undefined {
  * Checks whether a unit may go to a node: never back to one that it left, as preferences may conflict, and with data
  * only once.
  */
-function isNew({ left }: Search, unit: Unit, { view }: NodeUse): boolean {
+function mayGoTo({ left }: Search, unit: Unit, { view }: NodeUse): boolean {
   return unit.group ? !left.has(unit) : !left.get(unit)?.includes(view.id);
 }
 
-/** Adds a step, and counts the unit on its new node. Returns whether it did. */
-function move({ context, left, moves, placers, steps }: Search, unit: Unit, to: string | undefined): boolean {
+/**
+ * Adds the step that moves a unit to the node `to`, and updates the simulated usage of both nodes. Returns false, and
+ * does nothing, if `to` is undefined or the plan has its maximum of steps.
+ */
+function addStep({ context, left, moves, placers, steps }: Search, unit: Unit, to: string | undefined): boolean {
   const { group, members, node: from } = unit;
   const first = group?.slots[0] ?? members[0]?.request;
   if (to === undefined || !first || steps.length === maxSteps) return false;
+
   const step = { service: first.service, slot: first.slot, from, to };
   steps.push({ ...step, ...(group && { data_of: group.slots.map(slotName) }) });
   if (group)
     moves.push(newMove({ ...step, trigger: 'operator', volumes: [...group.volumes] }, '', context.snapshot.nowMs));
+
   placers.clear();
   for (const { of, request } of members) {
     context.fleet().count(from, request.service, request.resources, -1);

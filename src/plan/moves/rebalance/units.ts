@@ -48,7 +48,10 @@ export function hasReplicas(service: Service): boolean {
   );
 }
 
-/** Returns a service with its instances if it is settled, and else why it is not. */
+/**
+ * Returns a service with its instances if it is settled: its rollout is complete, it has exactly one ready instance for
+ * each replica, and none of its data is moving. Otherwise returns the reason as a string.
+ */
 export function settledService(context: PlanContext, name: string): Settled | string {
   const { tables } = context.snapshot;
   const entry = tables.services.get(name);
@@ -56,6 +59,7 @@ export function settledService(context: PlanContext, name: string): Settled | st
   if (!entry || !spec || !hasReplicas(entry.record)) return `${name} has no replicas`;
   const { observed_mod_revision: seen = 0, rollout } = tables.statuses.get(name)?.record ?? {};
   if (seen < entry.modRevision || rollout?.state !== 'complete') return `the rollout of ${name} is not complete`;
+
   const { broken, instances, orphans } = servicePartsOf(context, name, 0);
   const serving = instances.filter(
     (view) => view.ready && !view.isEnding && !view.staysAsIs && view.node.health === 'alive',
@@ -89,7 +93,9 @@ function whyFixed({ spec }: Settled, { record }: InstanceView): string | undefin
   return use === undefined ? undefined : `it ${use}`;
 }
 
-/** Returns why an instance can't move by itself; undefined if it can. */
+/**
+ * Returns why a rebalance cannot move an instance on its own, without data and without downtime; undefined if it can.
+ */
 export function whyStays(context: PlanContext, settled: Settled, view: InstanceView): string | undefined {
   const { service, spec } = settled;
   const fixed = whyFixed(settled, view);
@@ -102,9 +108,11 @@ export function whyStays(context: PlanContext, settled: Settled, view: InstanceV
   if (mayHaveData || dataHomeOf(context, subject, { node: view.node.id, run: spec.run }))
     return 'its volumes may get data on its node';
   if (context.joinedWith(service.name).length > 0) return 'it runs together with another service (run.join)';
-  const { max_surge: surge, max_unavailable: spare, order } = updateSettingsOf(service);
-  const isNeeded = settled.views.size < 2 || spare < 1;
-  return (order === 'stop-first' || surge === 0) && isNeeded ? 'it would stop before its successor starts' : undefined;
+
+  const { max_surge: maxSurge, max_unavailable: maxUnavailable, order } = updateSettingsOf(service);
+  const stopsFirst = order === 'stop-first' || maxSurge === 0;
+  const mustStayAvailable = settled.views.size < 2 || maxUnavailable < 1;
+  return stopsFirst && mustStayAvailable ? 'it would stop before its successor starts' : undefined;
 }
 
 /** The instances that move together, or why they cannot. */
@@ -150,8 +158,9 @@ export interface Survey {
 }
 
 /**
- * Returns the nodes that can take a unit and are worse for no service, best first. `better`: each must be better for a
- * service of it.
+ * Returns the nodes to which a unit (a slot, or all slots that share data) may move, best first. Each suits the unit's
+ * services at least as well as its present node; with `better`, it suits one of them better. The move must not harm the
+ * affinities or preferences of other services, on either node.
  */
 export function targetNodesOf(survey: Survey, unit: Unit, degree: 'better' | 'as-good'): NodeUse[] {
   const { context } = survey;
@@ -162,8 +171,8 @@ export function targetNodesOf(survey: Survey, unit: Unit, degree: 'better' | 'as
 }
 
 /**
- * Checks whether another service on a node loses an affinity or a preference if a unit arrives; with sign -1, if it
- * leaves.
+ * Checks whether another service on a node loses an affinity, or gets a lower placement score, if a unit arrives there
+ * (`sign` 1) or leaves (-1). A service of a stack counts only if the unit has a service of the same stack.
  */
 function harmsNeighbours(
   { snapshot }: PlanContext,
@@ -172,11 +181,11 @@ function harmsNeighbours(
   sign: 1 | -1,
 ): boolean {
   const { services } = snapshot.tables;
-  const moved = (name: string): number => members.filter(({ request }) => request.service === name).length;
-  const after = { has: (name: string) => (byService.get(name) ?? 0) + sign * moved(name) > 0 };
+  const movedCount = (name: string): number => members.filter(({ request }) => request.service === name).length;
+  const after = { has: (name: string) => (byService.get(name) ?? 0) + sign * movedCount(name) > 0 };
   return [...byService.keys()].some((name) => {
     const { placement, stack } = services.get(name)?.record ?? {};
-    if (!placement || moved(name) > 0) return false;
+    if (!placement || movedCount(name) > 0) return false;
     // A stack's deployer has no say about the services of others.
     if (stack !== undefined && !members.some(({ request }) => services.get(request.service)?.record.stack === stack))
       return false;
@@ -187,7 +196,10 @@ function harmsNeighbours(
   });
 }
 
-/** Returns the nodes to which a unit could move, and which are better than its own, or as good. */
+/**
+ * Returns the nodes that suit a unit better than its own, or as well, by `degree`. For a unit with data, a node must be
+ * at least as good for each member, with `better` also better for one, and able to take the data.
+ */
 function alternativesOf({ context, moves, placers }: Survey, unit: Unit, degree: 'better' | 'as-good'): NodeUse[] {
   const { group, members, node } = unit;
   const [first] = members;
@@ -196,9 +208,11 @@ function alternativesOf({ context, moves, placers }: Survey, unit: Unit, degree:
   if (!group) {
     const placer = placers.get(first.of) ?? new Placer(fleet, first.request, first.of.nodes);
     placers.set(first.of, placer);
-    return placer.alternativesTo(node, 1, first.request, degree);
+    const leaving = 1;
+    return placer.alternativesTo(node, leaving, first.request, degree);
   }
-  // The target of a move sets an outdated copy aside.
+
+  // Marked (outdated) copies must not exclude a node, because the target of a move sets them aside.
   const unmarked = { ...fleet, uses: fleet.uses.map((use) => ({ ...use, node: { ...use.node, marked_volumes: [] } })) };
   const searches = members.map(({ of, request }) => {
     const placer = new Placer(unmarked, request, of.nodes);
@@ -212,6 +226,6 @@ function alternativesOf({ context, moves, placers }: Survey, unit: Unit, degree:
   const found = [...new Set(searches.flatMap((search) => search.found))].filter((use) =>
     searches.every(({ accepted }) => accepted.has(use)),
   );
-  const lackOn = found.length > 0 ? targetCheck(context, group, moves) : undefined;
-  return found.filter(({ view }) => lackOn?.(view.id) === undefined);
+  const whyUnsuitable = found.length > 0 ? targetCheck(context, group, moves) : undefined;
+  return found.filter(({ view }) => whyUnsuitable?.(view.id) === undefined);
 }

@@ -13,49 +13,59 @@ import { parseSubnet, addressCountOf } from '#plan/core/subnet.ts';
 import type { Unit, UnitNetwork } from '#plan/core/unit.ts';
 import { instanceIn } from '#plan/core/node/sidecar-config.ts';
 
-type Seen = Pick<NodeSnapshot, 'engines' | 'networks' | 'waits'> & { mesh: Pick<NodeSnapshot['mesh'], 'files'> };
+type AddressSnapshot = Pick<NodeSnapshot, 'engines' | 'networks' | 'waits'> & {
+  mesh: Pick<NodeSnapshot['mesh'], 'files'>;
+};
 
 /**
- * Returns the addresses of this node's containers, by instance. Instances without a bridge on this machine have none.
+ * Returns the IP address of each of this node's containers on its service's bridge, by instance name. An existing
+ * container keeps its address, unless the engine has refused that as in use. Any other instance keeps the address that
+ * was chosen for it if that is still usable, or else gets a free one. An instance gets no new address if it is being
+ * removed, or has no bridge on this machine.
  */
-export function containerAddresses(snapshot: Seen, work: readonly LocalInstance[]): Map<string, string> {
-  const containers = work.filter(({ assignment }) => appAbilitiesOf(assignment)?.hasOwnNetwork);
-  const found = new Map<string, string>();
+export function containerAddresses(
+  snapshot: AddressSnapshot,
+  instances: readonly LocalInstance[],
+): Map<string, string> {
+  const containers = instances.filter(({ assignment }) => appAbilitiesOf(assignment)?.hasOwnNetwork);
+  const addressByInstance = new Map<string, string>();
   // Also of containers whose assignment is unreadable.
-  const taken = new Set(knownUnits(snapshot, networkDriverOf(snapshot)).flatMap(({ address }) => address ?? []));
-  const take = (name: string, address: string | undefined): void => {
+  const inUse = new Set(knownUnits(snapshot, networkDriverOf(snapshot)).flatMap(({ address }) => address ?? []));
+  const assign = (name: string, address: string | undefined): void => {
     if (address === undefined) return;
-    found.set(name, address);
-    taken.add(address);
+    addressByInstance.set(name, address);
+    inUse.add(address);
   };
-  const planned: LocalInstance[] = [];
+
+  const toCreate: LocalInstance[] = [];
   for (const instance of containers) {
-    if (!instance.unit.known)
-      take(instance.name, instance.memory.address ?? configuredAddress(snapshot, instance.assignment));
-    else if (instance.unit.value && !isRefused(snapshot, instance.name, instance.unit.value))
-      take(instance.name, instance.unit.value.address);
-    else planned.push(instance);
+    const { assignment, memory, name, unit } = instance;
+    // While the engine does not respond, the last known address holds.
+    if (!unit.known) assign(name, memory.address ?? configuredAddress(snapshot, assignment));
+    else if (unit.value && !hasRefusedAddress(snapshot, name, unit.value)) assign(name, unit.value.address);
+    else toCreate.push(instance);
   }
-  const open: { name: string; network: UnitNetwork; refused: string | undefined }[] = [];
-  for (const instance of planned) {
+
+  const needingAddress: { name: string; network: UnitNetwork; refused: string | undefined }[] = [];
+  for (const instance of toCreate) {
     const { address } = instance.memory;
     const network = containerNetworkOf(snapshot, instance.assignment);
     const refused = refusedAddress(snapshot, instance.name);
-    const stays =
-      address !== undefined && address !== refused && !taken.has(address) && (!network || isHostOf(network, address));
-    if (stays) take(instance.name, address);
+    const isFree = address !== undefined && address !== refused && !inUse.has(address);
+    if (isFree && (!network || isHostOf(network, address))) assign(instance.name, address);
     else if (network?.bridge !== undefined && !isLeaving(instance))
-      open.push({ name: instance.name, network, refused });
+      needingAddress.push({ name: instance.name, network, refused });
   }
-  for (const { name, network, refused } of open) take(name, freeAddress(network, name, taken, refused));
-  return found;
+
+  for (const { name, network, refused } of needingAddress) assign(name, freeAddress(network, name, inUse, refused));
+  return addressByInstance;
 }
 
 /**
- * Returns the address in the sidecar's configuration: all that an agent knows if it started while the engine does not
- * respond.
+ * Returns a container's address from the saved configuration of its sidecar; undefined if that has none. An agent that
+ * has started while the engine does not respond has no other source.
  */
-function configuredAddress({ mesh }: Seen, { service, instance_id, app }: Assignment): string | undefined {
+function configuredAddress({ mesh }: AddressSnapshot, { service, instance_id, app }: Assignment): string | undefined {
   if (!app) return undefined;
   const [address, port] = instanceIn(mesh.files.get(service), instance_id)?.app_addr.split(':') ?? [];
   // Otherwise it is a published port of this machine.
@@ -68,7 +78,7 @@ function refusedAddress({ waits }: Pick<NodeSnapshot, 'waits'>, name: string): s
   return wait?.code === 'unit_broken' ? wait.facts?.address : undefined;
 }
 
-function isRefused(snapshot: Seen, name: string, { address }: Unit): boolean {
+function hasRefusedAddress(snapshot: AddressSnapshot, name: string, { address }: Unit): boolean {
   return address !== undefined && address === refusedAddress(snapshot, name);
 }
 
@@ -86,6 +96,7 @@ function hostRangeOf({ subnet }: UnitNetwork): { first: number; count: number } 
   return { first: base + 1, count: Math.max(0, addressCountOf(prefix) - 2) };
 }
 
+/** Checks whether a container may have this address: it is a host address of the subnet, and not the gateway. */
 function isHostOf(network: UnitNetwork, address: string): boolean {
   const { first, count } = hostRangeOf(network);
   const at = numberOfAddress(address) - first;
@@ -93,8 +104,9 @@ function isHostOf(network: UnitNetwork, address: string): boolean {
 }
 
 /**
- * Picks a free address; undefined if there is none. The search starts at an address that depends on the instance, so
- * that a new container rarely gets the address of the last one that was removed.
+ * Picks a free address on a bridge; undefined if there is none. The search starts after the address that the engine has
+ * `refused`, if any. Otherwise it starts at a hash of the instance's `name`, so that a new container rarely gets the
+ * address of the last one that was removed.
  */
 function freeAddress(
   network: UnitNetwork,
@@ -115,8 +127,8 @@ function freeAddress(
 }
 
 /**
- * Checks whether a container's port is published on this machine, for callers that do not, or not only, use the
- * container's address.
+ * Checks whether a container's port must be published on the machine: if a host port is requested, or if no sidecar
+ * reaches the container at its own address, because it has no sidecar or this machine does not see its bridge.
  */
 export function isPublished(
   snapshot: NodeSnapshot,
@@ -135,12 +147,15 @@ export interface AppEndpoint {
   container?: 'own' | 'published' | 'host';
 }
 
-/** Returns where the agent and the sidecar reach an extra port of the app, given the endpoint of its main port. */
+/**
+ * Returns where the agent and the sidecar reach an extra port of the app, given the endpoint of its main port: the
+ * container's port at the container's own address, and otherwise the port on the machine.
+ */
 export function extraEndpoint(
   { addr, container }: AppEndpoint,
-  { app_port: port, port: inside }: InstancePort,
+  { app_port: port, port: containerPort }: InstancePort,
 ): AppEndpoint {
-  return { addr, port: container === 'own' ? inside : port, ...(container && { container }) };
+  return { addr, port: container === 'own' ? containerPort : port, ...(container && { container }) };
 }
 
 /** What decides where an app is reached. */
@@ -149,19 +164,21 @@ export interface ReachedApp extends Pick<LocalInstance, 'unit' | 'memory'> {
 }
 
 /**
- * Returns where the agent and the sidecar reach the app; undefined if it has no port, or if the address of its
- * container is not known yet. `network`: only needed before the container exists.
+ * Returns where the agent and the sidecar reach an app. A container on a bridge is reached at its own address if this
+ * machine has a way to it, and otherwise at its published port. Returns undefined if the app has no port, or if the
+ * address of its container is not known yet. `network` is needed only before the container exists.
  */
 export function appEndpoint({ assignment, unit, memory }: ReachedApp, network?: UnitNetwork): AppEndpoint | undefined {
   const { app } = assignment;
   if (!app) return undefined;
-  const { addr, port, container_port: inside } = app;
+  const { addr, port, container_port: containerPort } = app;
   if (assignment.run?.network === 'host') return { addr, port, container: 'host' };
   if (!appAbilitiesOf(assignment)?.hasOwnNetwork) return { addr, port };
   const container = unit.known ? unit.value : undefined;
   const address = container ? container.address : memory.address;
-  if (address !== undefined) return { addr: address, port: inside, container: 'own' };
-  const isReachedByPort =
-    container !== undefined || (unit.known && network !== undefined && network.bridge === undefined);
+  if (address !== undefined) return { addr: address, port: containerPort, container: 'own' };
+
+  const isBridgeUnreachable = unit.known && network !== undefined && network.bridge === undefined;
+  const isReachedByPort = container !== undefined || isBridgeUnreachable;
   return isReachedByPort ? { addr, port, container: 'published' } : undefined;
 }

@@ -14,50 +14,63 @@ import { remove } from '#plan/core/cluster/context.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { overlaps, parseSubnet } from '#plan/core/subnet.ts';
 
-/** Plans the writes of ranges, as one transaction for each node. Older nodes come first. */
+/**
+ * Plans that each node has exactly one range of IP addresses for its containers, with one transaction per node.
+ * Releases the ranges of deleted nodes. A node keeps its oldest range that the cluster's settings still allow, and
+ * loses the others. A node without one gets the first free range, older nodes first.
+ */
 export function planRanges(tables: ClusterTables): ClusterAction[] {
   const { clusterId, invalid, meta, nodes, ranges } = tables;
   if (!meta) return [];
-  const usable = usableRanges(meta.record);
+  const usableStarts = usableRanges(meta.record);
   const byAge = <T extends { createRevision: number; key: string }>(all: Iterable<T>): T[] =>
     [...all].sort((a, b) => a.createRevision - b.createRevision || (a.key < b.key ? -1 : 1));
-  const owned = Map.groupBy(byAge(ranges.values()), ({ record }) => record.node_id);
+  const rangesByNode = Map.groupBy(byAge(ranges.values()), ({ record }) => record.node_id);
   const actions: ClusterAction[] = [];
-  for (const [id, entries] of owned) {
+
+  for (const [id, nodeRanges] of rangesByNode) {
     const key = keyOf(clusterId, 'node', id);
     if (nodes.has(id) || invalid.has(key)) continue;
     const guards = [{ key, modRevision: 0 }];
     actions.push({
       kind: 'range_write',
-      key: entries[0]?.key ?? key,
+      key: nodeRanges[0]?.key ?? key,
       reason: `the node ${id} is deleted`,
-      writes: entries.map(remove),
+      writes: nodeRanges.map(remove),
       guards,
     });
   }
-  const broken = [...invalid.values()].filter(({ kind }) => kind === 'container-range');
-  const taken = new Set([
+
+  const invalidRanges = [...invalid.values()].filter(({ kind }) => kind === 'container-range');
+  const takenStarts = new Set([
     ...ranges.keys(),
-    ...broken.map(({ ids }) => ids['address']),
+    ...invalidRanges.map(({ ids }) => ids['address']),
     ...machineAddressesIn(tables).map(rangeStartOf),
   ]);
-  const free = [...usable].filter((address) => !taken.has(address));
+  const freeStarts = [...usableStarts].filter((address) => !takenStarts.has(address));
+
   for (const { createRevision, record } of byAge(nodes.values())) {
-    const entries = owned.get(record.node_id) ?? [];
-    const kept = entries.find((entry) => usable.has(entry.record.address));
-    const address = kept || broken.some(({ modRevision }) => modRevision > createRevision) ? undefined : free.shift();
-    const writes = entries.filter((entry) => entry !== kept).map(remove);
+    const nodeRanges = rangesByNode.get(record.node_id) ?? [];
+    const keptRange = nodeRanges.find((range) => usableStarts.has(range.record.address));
+    // An unreadable range that was written after the node's creation may be this node's.
+    const mayOwnInvalidRange = invalidRanges.some(({ modRevision }) => modRevision > createRevision);
+    const address = keptRange || mayOwnInvalidRange ? undefined : freeStarts.shift();
+    const writes = nodeRanges.filter((range) => range !== keptRange).map(remove);
     if (address !== undefined) {
       const created = { address, range: `${address}/${nodeRangePrefix}`, node_id: record.node_id };
       writes.unshift({ key: keyOf(clusterId, 'container-range', address), record: created, expect: 0 });
     }
-    const reason = `the node ${record.node_id} has ${entries.length === 0 ? 'none' : 'one that it cannot keep'}`;
+    const reason = `the node ${record.node_id} has ${nodeRanges.length === 0 ? 'none' : 'one that it cannot keep'}`;
     if (writes[0]) actions.push({ kind: 'range_write', key: writes[0].key, reason, writes, guards: [] });
   }
   return actions;
 }
 
-/** Returns the first addresses of all ranges, in order. The default pool stays free for bridges that are not routed. */
+/**
+ * Splits the cluster's `container_range` into ranges for single nodes, and returns their first addresses in order.
+ * Omits those that overlap the virtual addresses of services, the WireGuard addresses, or the default pool, which stays
+ * free for bridges that are not routed.
+ */
 function usableRanges(meta: ClusterMeta): Set<string> {
   const { first = 0, size = 0 } = parseServiceRange(meta.container_range ?? defaultContainerRange) ?? {};
   const reserved = [

@@ -32,19 +32,23 @@ export interface RangeFacts {
   direct: readonly NodeRange[] | undefined;
 }
 
-/** Returns the ranges as this node's firewall and its WireGuard interface use them. */
+/**
+ * Sorts the address ranges of all nodes' containers for this node's firewall and WireGuard interface: `own` is this
+ * node's range, `others` are those that it can route, and `inUse` are those that it can't, because they overlap a
+ * network of this machine. `inOwn` lists the machine's networks that overlap `own`, only in a WireGuard mesh.
+ */
 export function containerRangesOf({ direct, networks, nodeId, pool, records }: RangeFacts): ContainerRanges {
   const own = ownRangeOf(records, nodeId, pool);
-  const all = records
+  const otherNodeRanges = records
     .flatMap(({ node_id: node, range }) => (node === nodeId ? [] : [{ node, range }]))
     .sort((a, b) => (`${a.node} ${a.range}` < `${b.node} ${b.range}` ? -1 : 1));
-  const inUse = all.filter(({ range }) => networkIn(range, networks));
+  const inUse = otherNodeRanges.filter(({ range }) => networkIn(range, networks));
   const isDirect = ({ node, range }: NodeRange): boolean =>
     direct?.some((candidate) => candidate.node === node && candidate.range === range) === true;
   const inOwn = direct && own !== undefined ? networks.filter((network) => networkIn(own, [network])) : [];
   return {
     ...(own !== undefined && { own }),
-    others: all
+    others: otherNodeRanges
       .filter((nodeRange) => !inUse.includes(nodeRange))
       .map((nodeRange) => ({ ...nodeRange, isDirect: isDirect(nodeRange) })),
     hasWireguard: direct !== undefined,
@@ -55,40 +59,49 @@ export function containerRangesOf({ direct, networks, nodeId, pool, records }: R
 
 export type RoutedAddress = Pick<InstanceReport, 'container_address'>;
 
-/** Returns where other nodes can call a container, which is empty if they can't; undefined if that is unknown. */
+/**
+ * Returns the address at which other nodes can call a container without a sidecar, as a field of the instance's report.
+ * The result is `{}` if they can't, and undefined if that is unknown now.
+ */
 export function routedAddressOf(
   snapshot: NodeSnapshot,
   { assignment, memory, unit }: LocalInstance,
 ): RoutedAddress | undefined {
   const { firewall, policy } = snapshot;
-  const own = firewall?.ranges?.own;
-  if (!firewall || own === undefined || policy.local_calls === false) return {};
+  const nodeRange = firewall?.ranges?.own;
+  if (!firewall || nodeRange === undefined || policy.local_calls === false) return {};
   if (!appAbilitiesOf(assignment)?.hasOwnNetwork || !needsMesh(snapshot, assignment)) return {};
+
   const { view } = firewall;
   const { address } = memory;
-  if (!view.known || view.value.isDockerFlushed || (!unit.known && address === undefined)) return undefined;
-  if (view.value.forwarding === undefined || address === undefined || !isInRange(own, address)) return {};
+  const isAddressUnknown = !unit.known && address === undefined;
+  if (!view.known || view.value.isDockerFlushed || isAddressUnknown) return undefined;
+
+  const canForward = view.value.forwarding !== undefined;
+  if (!canForward || address === undefined || !isInRange(nodeRange, address)) return {};
   return { container_address: address };
 }
 
-/** Returns why containers are not routed between this node and others, although it is in a WireGuard mesh. */
+/**
+ * Returns why containers are not routed between this node and others, although it is in a WireGuard mesh: bridges of
+ * assigned services are outside this node's range, or ranges of other nodes overlap a network of this machine.
+ */
 export function routingProblems({
   assignments,
   firewall,
 }: NodeSnapshot): Extract<Reason, { code: 'outside_range' | 'range_in_use' }>[] {
   if (!firewall?.ranges?.hasWireguard) return [];
-  const { inUse = [], own } = firewall.ranges;
+  const { inUse: conflictingRanges = [], own: nodeRange } = firewall.ranges;
   const outside = (firewall.lastNetworks ?? []).filter(
     ({ gateway, service }) =>
-      (own === undefined || !isInRange(own, gateway)) &&
+      (nodeRange === undefined || !isInRange(nodeRange, gateway)) &&
       assignments.some((assignment) => assignment.service === service),
   );
   const services = [...new Set(outside.map(({ service }) => service))].sort().slice(0, maxNames);
+  const nodes = conflictingRanges.slice(0, maxNames).map(({ node }) => node);
   return [
-    ...(services.length === 0 ? [] : [reasonOf('outside_range', { services, range: own })]),
-    ...(inUse.length === 0
-      ? []
-      : [reasonOf('range_in_use', { nodes: inUse.slice(0, maxNames).map(({ node }) => node) })]),
+    ...(services.length === 0 ? [] : [reasonOf('outside_range', { services, range: nodeRange })]),
+    ...(nodes.length === 0 ? [] : [reasonOf('range_in_use', { nodes })]),
   ];
 }
 

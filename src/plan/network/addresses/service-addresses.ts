@@ -15,14 +15,18 @@ type Networks = Pick<NodeSnapshot, 'networks'>;
 const networksByService = oncePer((all: readonly UnitNetwork[]) => Map.groupBy(all, ({ service }) => service));
 const assignmentsByService = oncePer((all: readonly Assignment[]) => Map.groupBy(all, ({ service }) => service));
 
-function findNetwork({ networks }: Networks, service: string, hasIpv6: boolean): UnitNetwork | undefined {
-  const own = networks.known ? networksByService(networks.value).get(service) : undefined;
-  return own?.find(({ ipv6 }) => (ipv6 !== undefined) === hasIpv6);
+function findNetwork(
+  { networks }: Networks,
+  service: string,
+  { hasIpv6 }: { hasIpv6: boolean },
+): UnitNetwork | undefined {
+  const serviceNetworks = networks.known ? networksByService(networks.value).get(service) : undefined;
+  return serviceNetworks?.find(({ ipv6 }) => (ipv6 !== undefined) === hasIpv6);
 }
 
 /** Returns the bridge of the service, where its sidecar listens; undefined if there is none, or if it is unknown. */
 export function networkOf(snapshot: Networks, service: string): UnitNetwork | undefined {
-  return findNetwork(snapshot, service, false);
+  return findNetwork(snapshot, service, { hasIpv6: false });
 }
 
 /**
@@ -30,7 +34,7 @@ export function networkOf(snapshot: Networks, service: string): UnitNetwork | un
  * use.
  */
 export function ipv6NetworkOf(snapshot: Networks, service: string): UnitNetwork | undefined {
-  return findNetwork(snapshot, service, true);
+  return findNetwork(snapshot, service, { hasIpv6: true });
 }
 
 /** Returns the bridge of a new container; undefined until all bridges that it needs exist. */
@@ -63,16 +67,20 @@ export function assignmentsOf({ assignments, leaving }: NodeSnapshot, service: s
 }
 
 /**
- * Returns the address of a service's local ports: the gateway of its bridge if it has containers, otherwise the address
- * of its apps. Undefined if the bridge is not known yet.
+ * Returns the address at which a service's sidecar listens for the calls of its apps: the gateway of the service's
+ * bridge if it has containers there, otherwise the address of its apps. Returns undefined if a container should run on
+ * a bridge that is not known yet.
  */
 export function localAddress(snapshot: NodeSnapshot, service: string): string | undefined {
   const assignments = assignmentsOf(snapshot, service);
-  const onBridge = (all: readonly Assignment[]): boolean =>
-    all.some((assignment) => assignment.service === service && appAbilitiesOf(assignment)?.hasOwnNetwork);
-  const gateway = onBridge(assignments) ? networkOf(snapshot, service)?.gateway : undefined;
-  if (gateway !== undefined || onBridge(snapshot.assignments.filter((assignment) => assignment.desired === 'running')))
-    return gateway;
+  const hasBridgedContainer = (candidates: readonly Assignment[]): boolean =>
+    candidates.some((assignment) => assignment.service === service && appAbilitiesOf(assignment)?.hasOwnNetwork);
+  const gateway = hasBridgedContainer(assignments) ? networkOf(snapshot, service)?.gateway : undefined;
+  if (gateway !== undefined) return gateway;
+
+  const shouldRun = snapshot.assignments.filter((assignment) => assignment.desired === 'running');
+  if (hasBridgedContainer(shouldRun)) return undefined;
+
   return assignments.find(({ app, mesh }) => app && mesh.mode === 'agent')?.app?.addr ?? snapshot.appAddr;
 }
 
@@ -84,16 +92,19 @@ export function controlAddress(snapshot: NodeSnapshot, service: string): string 
   return address === undefined || port === undefined ? undefined : hostPort(address, port);
 }
 
-/** Finds a port that the service has chosen on the machine, although a daemon of the cluster needs it. */
+/**
+ * Returns the first port of the machine that an assignment publishes or binds for `upstreams`, although one of the
+ * cluster's daemons needs it (`ownPorts`); undefined if there is no such conflict.
+ */
 export function portNeededByCluster(
   { ownPorts }: Pick<NodeSnapshot, 'ownPorts'>,
   assignment: Assignment,
 ): number | undefined {
   // On the host network, a grant covers the app's own ports.
   const isPublished = assignment.managed && assignment.run?.network !== 'host';
-  // Also those of a container: while the sidecar listens on the gateway, no program can listen on all addresses.
+  // The `upstreams` of a container count too: while the sidecar listens on the gateway, no program can listen on
+  // all addresses.
   const { upstreams = [] } = assignment.mesh;
-  return [...(isPublished ? claimedPortsOf(assignment) : []), ...upstreams.map(({ bind }) => bind)].find((port) =>
-    ownPorts?.has(port),
-  );
+  const requestedPorts = [...(isPublished ? claimedPortsOf(assignment) : []), ...upstreams.map(({ bind }) => bind)];
+  return requestedPorts.find((port) => ownPorts?.has(port));
 }

@@ -6,7 +6,7 @@ import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import { containersElsewhere } from '#plan/network/firewall/containers.ts';
 import { networkAt } from '#plan/network/firewall/local-connections.ts';
 
-type Seen = Pick<NodeSnapshot, 'firewall'> & { mesh: Pick<NodeSnapshot['mesh'], 'served'> };
+type CallsSnapshot = Pick<NodeSnapshot, 'firewall'> & { mesh: Pick<NodeSnapshot['mesh'], 'served'> };
 
 interface FailingCall {
   source: string;
@@ -18,8 +18,11 @@ interface FailingCall {
 const maxNodes = 16;
 const maxCalls = 64;
 
-/** Returns one reason for each node that calls do not reach. */
-export function unreachableNodes(snapshot: Seen): Reason<'node_unreachable'>[] {
+/**
+ * Returns one reason for each other node that calls from this node do not reach, through the sidecars or directly
+ * between containers, with the list of those calls. Nodes and calls are sorted, and cut to what a record can hold.
+ */
+export function unreachableNodes(snapshot: CallsSnapshot): Reason<'node_unreachable'>[] {
   const sidecarCalls = [...snapshot.mesh.served].flatMap(([source, { unreached = [] }]) =>
     unreached.map((call) => ({ source, ...call })),
   );
@@ -32,18 +35,21 @@ export function unreachableNodes(snapshot: Seen): Reason<'node_unreachable'>[] {
     );
 }
 
-/** Returns the calls that still take a blocked path: names lead to the sidecars then, but addresses do not. */
-function failingInKernel({ firewall }: Seen): FailingCall[] {
+/**
+ * Returns the recent direct calls from containers here to containers on blocked nodes, which test packets do not reach.
+ * Calls by name switch to the sidecars then, but calls to a container's IP address still take that path.
+ */
+function failingInKernel({ firewall }: CallsSnapshot): FailingCall[] {
   if (!firewall?.recentCalls) return [];
   const { blockedNodes = [], lastNetworks = [], local, recentCalls } = firewall;
-  const blocked = new Map<string, Omit<FailingCall, 'source'>>();
+  const blockedByAddress = new Map<string, Omit<FailingCall, 'source'>>();
   for (const target of local?.services.keys() ?? [])
     for (const { address, node } of containersElsewhere(firewall, target))
-      if (blockedNodes.includes(node)) blocked.set(address, { target, node });
+      if (blockedNodes.includes(node)) blockedByAddress.set(address, { target, node });
 
-  return recentCalls.flatMap(({ caller, target }) => {
-    const called = blocked.get(target);
-    const source = called && networkAt(lastNetworks, caller)?.service;
-    return called && source !== undefined ? [{ source, ...called }] : [];
+  return recentCalls.flatMap(({ caller: callerAddress, target: targetAddress }) => {
+    const callee = blockedByAddress.get(targetAddress);
+    const source = callee && networkAt(lastNetworks, callerAddress)?.service;
+    return callee && source !== undefined ? [{ source, ...callee }] : [];
   });
 }

@@ -8,28 +8,34 @@ import { parseCall } from '#model/network/failing-calls.ts';
 import { reservedService } from '#model/network/rules.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 
-/** Returns the first failing call of each service. The calls of the ingress count for the service of the route. */
+/**
+ * Returns, by calling service, the first of its calls that a node reports as not reaching another node (`peer`). A
+ * report counts only if both nodes are alive, and the caller and the target run on them. A call of the ingress counts
+ * for the target instead, which is the service of the route.
+ */
 export function findFailingCalls(tables: ClusterTables): Map<string, Explained> {
   const runsOn = (service: string, node: string): boolean =>
     [...(tables.instances.get(service)?.values() ?? [])].some(({ record }) => record.node_id === node);
-  const found = new Map<string, Explained>();
-  const reporting = [...tables.nodes.values()].filter(({ record }) => record.conditions?.some(isCut));
+  const byService = new Map<string, Explained>();
+  const reporting = [...tables.nodes.values()].filter(({ record }) => record.conditions?.some(isUnreachableReport));
   for (const { record } of reporting.sort((a, b) => (a.key < b.key ? -1 : 1))) {
     const { node_id: node, roles } = record;
-    for (const { peer, source, target } of callsIn(record)) {
+    for (const { peer, source, target } of failingCallsIn(record)) {
       if (!tables.liveness.has(node) || !tables.liveness.has(peer) || !runsOn(target, peer)) continue;
-      const isRoute = source === reservedService;
-      const isTrue = isRoute ? roles?.includes(ingressRole) : runsOn(source, node);
-      const service = isRoute ? target : source;
-      if (isTrue && !found.has(service)) found.set(service, explain('calls_fail', { source, node, target, peer }));
+      const isFromIngress = source === reservedService;
+      const isSourceOnNode = isFromIngress ? roles?.includes(ingressRole) : runsOn(source, node);
+      const service = isFromIngress ? target : source;
+      if (isSourceOnNode && !byService.has(service))
+        byService.set(service, explain('calls_fail', { source, node, target, peer }));
     }
   }
-  return found;
+  return byService;
 }
 
-const isCut = ({ reason }: { reason: string }): boolean => reason === 'node_unreachable';
+const isUnreachableReport = ({ reason }: { reason: string }): boolean => reason === 'node_unreachable';
 
-function callsIn({ conditions = [] }: Node): { peer: string; source: string; target: string }[] {
+/** Lists the calls in a node's `node_unreachable` conditions. `peer` is the node that they do not reach. */
+function failingCallsIn({ conditions = [] }: Node): { peer: string; source: string; target: string }[] {
   return conditions.flatMap(({ details, reason: code }) => {
     const reason = readReason(code, details);
     if (reason?.code !== 'node_unreachable') return [];

@@ -16,14 +16,16 @@ export const openPorts = [53, 123];
 
 /**
  * Checks whether a service's bridge may reach a cloud's metadata service, which gives the machine's credentials to
- * every caller.
+ * every caller. It may only if all instances of the service on this node set `run.cloud_metadata`.
  */
 export function reachesMetadata(snapshot: NodeSnapshot, service: string): boolean {
-  const own = assignmentsOf(snapshot, service);
-  if (own.length === 0 || !own.every(({ run }) => run?.cloud_metadata)) return false;
-  // The record of a running container may be invalid or lost.
+  const assignments = assignmentsOf(snapshot, service);
+  if (assignments.length === 0 || !assignments.every(({ run }) => run?.cloud_metadata)) return false;
+  // A running container whose assignment is invalid or lost is not known to have asked for access.
   return knownUnits(snapshot, networkDriverOf(snapshot)).every(
     ({ labels, state }) =>
-      labels.service !== service || state !== 'running' || own.some(({ instance_id: id }) => id === labels.instance),
+      labels.service !== service ||
+      state !== 'running' ||
+      assignments.some(({ instance_id: id }) => id === labels.instance),
   );
 }

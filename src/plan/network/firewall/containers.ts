@@ -33,9 +33,12 @@ export function containerPortsOf({
   return { isEveryPort: mesh.every_port === true, protocol, port: app?.container_port, extra };
 }
 
-/** Returns the containers of a service on this node, also those that have only their address yet. */
-export function containersHere(snapshot: NodeSnapshot, { networks, work }: ServiceHere): Container[] {
-  return work.flatMap((instance) => {
+/**
+ * Returns the containers of a service on this node that have a sidecar and an address on one of its bridges, including
+ * those that are not created yet.
+ */
+export function containersHere(snapshot: NodeSnapshot, { networks, work: instances }: ServiceHere): Container[] {
+  return instances.flatMap((instance) => {
     const {
       assignment,
       memory: { address },
@@ -46,20 +49,23 @@ export function containersHere(snapshot: NodeSnapshot, { networks, work }: Servi
   });
 }
 
-/** Returns the containers of a service on the nodes to which WireGuard has a direct path. */
+/**
+ * Returns the containers of a service on the other nodes to which WireGuard has a direct path. An address outside its
+ * node's range is ignored.
+ */
 export function containersElsewhere({ local, ranges }: FirewallSnapshot, service: string): Container[] {
   return (local?.services.get(service)?.instances ?? []).flatMap(({ address, id, node, ports }) => {
-    const other = ranges?.others.find((nodeRange) => nodeRange.node === node);
-    return address !== undefined && other?.isDirect && isInRange(other.range, address)
-      ? [{ id, node, address, ports }]
-      : [];
+    const nodeRange = ranges?.others.find((candidate) => candidate.node === node);
+    const isReachable = address !== undefined && nodeRange?.isDirect && isInRange(nodeRange.range, address);
+    return isReachable ? [{ id, node, address, ports }] : [];
   });
 }
 
 /**
- * Returns the containers to which the name of a service leads; undefined if it leads to the sidecar. These are the
- * ready ones. If a service of a stack has none, they are the others, as with Docker. The list may then be empty: a call
- * that waited in the sidecar would arrive without its caller's address.
+ * Returns the containers to which the kernel forwards calls to a service's name; undefined if the sidecar must handle
+ * those calls. These are the ready containers, and the kernel must reach all of them. If a service of a stack has no
+ * ready one, they are the unready ones, as with Docker. For such a service the list may be empty: a call that waited in
+ * the sidecar would arrive without its caller's address.
  */
 export function namedContainers(
   snapshot: NodeSnapshot,
@@ -70,26 +76,37 @@ export function namedContainers(
   const { hasUnreadable, instances = [], prefersNear } = firewall.local?.services.get(service) ?? {};
   const staying = instances.filter(({ phase }) => phase !== 'leaving');
   const ready = staying.filter(({ phase }) => phase === 'ready');
-  const chosen = ready.length > 0 ? ready : staying;
-  const nodes = new Set(chosen.map(({ node }) => node));
+  const candidates = ready.length > 0 ? ready : staying;
+  const nodes = new Set(candidates.map(({ node }) => node));
   const { blockedNodes = [] } = firewall;
+  // Only the sidecar can prefer the instances of its node or site.
   if (hasUnreadable || nodes.size === 0 || (prefersNear && nodes.size > 1)) return undefined;
   if (blockedNodes.some((node) => node === snapshot.nodeId || nodes.has(node))) return undefined;
-  const reached = [...containersHere(snapshot, here), ...containersElsewhere(firewall, service)];
-  const isChosen = ({ id }: Container): boolean => chosen.some((instance) => instance.id === id);
-  const containers = reached.filter((container) => isChosen(container) && container.ports);
-  const inStack = containers.filter(({ ports }) => ports?.isEveryPort).length;
-  if (containers.length < chosen.length || chosen.some(isLost) || (inStack > 0 && inStack < containers.length))
-    return undefined;
-  const started = containers.filter(
+
+  const reachable = [...containersHere(snapshot, here), ...containersElsewhere(firewall, service)];
+  const isCandidate = ({ id }: Container): boolean => candidates.some((instance) => instance.id === id);
+  // A container without `ports` accepts calls only from sidecars.
+  const callable = reachable.filter((container) => isCandidate(container) && container.ports);
+  if (callable.length < candidates.length || candidates.some(isLost)) return undefined;
+
+  // In a stack, the name leads to every port. One route can't serve containers of both kinds.
+  const inStackCount = callable.filter(({ ports }) => ports?.isEveryPort).length;
+  if (inStackCount > 0 && inStackCount < callable.length) return undefined;
+
+  const started = callable.filter(
     ({ id }) => !here.work.some((instance) => instance.assignment.instance_id === id && isDown(instance)),
   );
-  return inStack > 0 || (ready.length > 0 && started.length > 0) ? started : undefined;
+  if (inStackCount > 0) return started;
+  return ready.length > 0 && started.length > 0 ? started : undefined;
 }
 
 const isLost = ({ phase }: CalledInstance): boolean => phase === 'lost';
 
-/** Checks for an end that the store may not show yet. While Docker restarts, its containers keep running. */
-function isDown(work: LocalInstance): boolean {
-  return isEnding(work) || (work.unit.known && (work.unit.value?.state ?? 'exited') === 'exited');
+/**
+ * Checks whether a local instance is stopping, or its container has exited or is missing; the store may not show that
+ * yet. A container whose engine does not respond is not down: while Docker restarts, its containers keep running.
+ */
+function isDown(instance: LocalInstance): boolean {
+  const { unit } = instance;
+  return isEnding(instance) || (unit.known && (unit.value?.state ?? 'exited') === 'exited');
 }

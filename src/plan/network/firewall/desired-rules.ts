@@ -23,20 +23,26 @@ import type { UnitNetwork } from '#plan/core/unit.ts';
 import { reachesMetadata } from './cloud-metadata.ts';
 import { cgroupNameOf, tableOf } from './table-names.ts';
 
-/** Returns the virtual addresses that belong to this machine; undefined if another network here uses them. */
+/**
+ * Returns the CIDR of the services' virtual addresses if this machine may use them. Returns undefined if the firewall
+ * is unreadable, another network here overlaps them, or the node was deleted.
+ */
 export function rangeOf({ isNodeDeleted, range, view }: FirewallSnapshot): string | undefined {
   return view.known && view.value.conflict === undefined && !isNodeDeleted ? range : undefined;
 }
 
 /**
- * Returns the bridges: while the engine does not respond, its last ones. Undefined if only the table of a previous
- * agent knows them.
+ * Returns the engine's networks, or the last known ones while it does not respond. Returns undefined if this run of the
+ * agent has never seen them.
  */
 export function networksOf({ networks, firewall }: NodeSnapshot): readonly UnitNetwork[] | undefined {
   return networks.known ? networks.value : firewall?.lastNetworks;
 }
 
-/** Returns all rules except those of local calls; undefined if the bridges are unknown. */
+/**
+ * Returns the desired rules of the node's firewall, except `localCalls` and `closedApps`, which the caller adds.
+ * Returns undefined if the engine's networks are unknown.
+ */
 export function desiredRulesOf(observed: NodeSnapshot, firewall: FirewallSnapshot): FirewallRules | undefined {
   const networks = networksOf(observed);
   if (!networks) return undefined;
@@ -44,7 +50,7 @@ export function desiredRulesOf(observed: NodeSnapshot, firewall: FirewallSnapsho
   const { addresses, agentUid, exactAddresses = [], processUids, sidecarUid, view } = firewall;
   const { hasPodman = false, uplinkBridges = [] } = view.known ? view.value : {};
   const range = rangeOf(firewall);
-  const table = portTableOf(snapshot);
+  const portTable = portTableOf(snapshot);
   const callers = [...ownUsersOf(snapshot)].flatMap(([uid, service]) => {
     const caller = callerOf(snapshot, service);
     return caller ? [{ ...caller, uid }] : [];
@@ -56,24 +62,32 @@ export function desiredRulesOf(observed: NodeSnapshot, firewall: FirewallSnapsho
     range,
     bridges: bridgeRulesOf(snapshot, networks),
     routedRange: routedRangeOf(firewall, networks),
-    ports: portRulesOf(table),
+    ports: portRulesOf(portTable),
     callers: callers.sort((a, b) => a.uid - b.uid),
     extraPorts: range === undefined ? [] : extraPortsOf(addresses),
     exactAddresses: exactAddresses.toSorted(),
-    hostServices: hostServicesOf(snapshot, firewall, table),
+    hostServices: hostServicesOf(snapshot, firewall, portTable),
+    // For processes without a service: only a sidecar that the whole node shares can respond to them.
     namesPort: snapshot.mesh.isolation === 'node' ? namesPortOf(snapshot, '') : undefined,
     uplinkBridges: uplinkBridges.toSorted(),
     hasPodman,
   };
 }
 
+/**
+ * Returns the range that other nodes accept as this node's containers, with the machine's other networks inside it as
+ * exceptions. Returns undefined unless WireGuard routes containers between this node and others.
+ */
 function routedRangeOf({ ranges }: FirewallSnapshot, networks: readonly UnitNetwork[]): FirewallRules['routedRange'] {
   if (!ranges?.hasWireguard || ranges.own === undefined || ranges.others.length === 0) return undefined;
-  const bridged = new Set(networks.map(({ subnet }) => subnet));
-  return { range: ranges.own, except: [...new Set(ranges.inOwn).difference(bridged)].sort() };
+  const bridgeSubnets = new Set(networks.map(({ subnet }) => subnet));
+  return { range: ranges.own, except: [...new Set(ranges.inOwn).difference(bridgeSubnets)].sort() };
 }
 
-/** Returns the rule for a row of the port table; undefined if the port gets none. */
+/**
+ * Returns the firewall rule for one port of the node: which user may listen there and, if the port is private, which
+ * user may connect. Returns undefined if the port is refused or shared, or if a rule would restrict nothing.
+ */
 function portRuleOf(
   { access, address, owner, port, state }: NodePort,
   caddyPort: number | undefined,
@@ -93,26 +107,28 @@ function portRuleOf(
     : undefined;
 }
 
+/** Returns the firewall rules for all ports of the node, without duplicates and in a stable order. */
 function portRulesOf(table: readonly NodePort[]): PortRule[] {
   const caddyPort = table.find(({ owner }) => owner.program === 'caddy')?.port;
   const rules = table.flatMap((row) => portRuleOf(row, caddyPort) ?? []);
-  return valuesByKey(new Map(rules.map((rule) => [Object.values(rule).join(), rule])));
+  return valuesSortedByKey(new Map(rules.map((rule) => [Object.values(rule).join(), rule])));
 }
 
-function valuesByKey<T>(entries: Iterable<readonly [string, T]>): T[] {
+function valuesSortedByKey<T>(entries: Iterable<readonly [string, T]>): T[] {
   return [...entries].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, value]) => value);
 }
 
 /** Returns the firewall's settings for each bridge, sorted by name. */
 function bridgeRulesOf(snapshot: NodeSnapshot, networks: readonly UnitNetwork[]): BridgeRule[] {
-  const internal = new Set(
+  const internalServices = new Set(
     [...snapshot.assignments, ...snapshot.leaving].flatMap(({ run, service }) => (run?.internal ? [service] : [])),
   );
   const rules = networks.flatMap(({ bridge, gateway, ipv6, service, subnet }): BridgeRule[] => {
     if (bridge === undefined) return [];
     const namesPort = namesPortOf(snapshot, service);
+    // The sidecar listens only on the service's first bridge, which has no IPv6.
     const sidecar = ipv6 && networkOf(snapshot, service)?.gateway;
-    const isInternal = internal.has(service);
+    const isInternal = internalServices.has(service);
     const hasMetadata = reachesMetadata(snapshot, service);
     const buildRules = service === buildsService && { onlyPorts: portsForBuilds(snapshot) };
     return [{ bridge, subnet, gateway, ipv6, sidecar, namesPort, isInternal, hasMetadata, ...buildRules }];
@@ -134,7 +150,10 @@ function portsForBuilds({ assignments, caddy, ownPorts }: NodeSnapshot): number[
   return [...new Set(ports)].sort((a, b) => a - b);
 }
 
-/** Returns the port at which the sidecar of a service accepts its calls by name; undefined if names are off. */
+/**
+ * Returns the port at which the sidecar of a service accepts its DNS queries and calls by name; undefined if names are
+ * off, or that sidecar has no port. A temporary service of a `doctor` trial uses any sidecar's port.
+ */
 function namesPortOf({ mesh, nowMs, firewall }: NodeSnapshot, service: string): number | undefined {
   if (!firewall || rangeOf(firewall) === undefined) return undefined;
   const { namesPorts } = firewall;
@@ -144,13 +163,21 @@ function namesPortOf({ mesh, nowMs, firewall }: NodeSnapshot, service: string): 
   );
 }
 
+/**
+ * Returns a service's virtual address, by which the sidecar identifies it as a caller, and the sidecar's port for calls
+ * by name. Returns undefined if either is missing.
+ */
 function callerOf(snapshot: NodeSnapshot, service: string): NamedCaller | undefined {
   const address = snapshot.firewall?.addresses.get(service);
   const namesPort = namesPortOf(snapshot, service);
   return address === undefined || namesPort === undefined ? undefined : { address, namesPort };
 }
 
-/** Returns the rules for each cgroup. One without an assignment stays a stranger: its container may still run. */
+/**
+ * Returns the rules for containers on the host network, one per cgroup, sorted by its name: the firewall recognizes
+ * their service by the cgroup. A cgroup without an assignment still gets a rule, without ports or a caller's identity,
+ * because its container may still run.
+ */
 function hostServicesOf(
   snapshot: NodeSnapshot,
   { cgroups }: FirewallSnapshot,
@@ -163,24 +190,28 @@ function hostServicesOf(
     cgroupNameOf(tableOf(snapshot.clusterId, snapshot.nodeId), service),
   );
   const services = [...(cgroups?.known ? cgroups.value : [])].map(([name, cgroup]) => {
-    const own = byCgroup.get(name) ?? [];
+    const assignments = byCgroup.get(name) ?? [];
     const rows = table.filter(
-      ({ owner: { assignment }, state }) => assignment && own.includes(assignment) && state !== 'refused',
+      ({ owner: { assignment }, state }) => assignment && assignments.includes(assignment) && state !== 'refused',
     );
     const portsOf = (program: NodePort['owner']['program']) =>
       rows.flatMap(({ address, owner, port }) => (owner.program === program ? [{ address, port }] : []));
-    const caller = own[0] && callerOf(snapshot, own[0].service);
+    const caller = assignments[0] && callerOf(snapshot, assignments[0].service);
     return [name, { cgroup, appPorts: portsOf('host_container'), sidecarPorts: portsOf('sidecar'), caller }] as const;
   });
-  return valuesByKey(services);
+  return valuesSortedByKey(services);
 }
 
-/** Returns the extra ports of all services. Without an address of the service itself, no name leads to them. */
+/**
+ * Returns one rule for each extra port among the virtual `addresses`, which are keyed by names such as `back` and
+ * `back:9443`. The rule leads from that port at the service's `address` `to` the port's own virtual address. A port
+ * whose service has no address is left out.
+ */
 function extraPortsOf(addresses: ReadonlyMap<string, string>): ExtraPort[] {
   const ports = [...addresses].flatMap(([name, to]) => {
     const { port, udp: isUdp = false, ...host } = parseCalledName(name);
     const address = addresses.get(calledName(host));
     return port === undefined || address === undefined ? [] : [[name, { address, port, to, isUdp }] as const];
   });
-  return valuesByKey(ports);
+  return valuesSortedByKey(ports);
 }

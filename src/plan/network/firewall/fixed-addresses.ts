@@ -8,12 +8,16 @@ import { joinedNetworksOf } from '#model/network/defaults.ts';
 import type { LocalCallRules } from '#plan/core/node/firewall-rules.ts';
 import type { FixedAddress, FirewallSnapshot } from '#plan/core/node/network-view.ts';
 
-/** Returns the fixed addresses of all services. */
+/**
+ * Lists the fixed IP addresses that services have on the networks of their stacks, sorted by service. Each comes with
+ * its `members`: the services of the same stack on that network. Records of extra ports, and released ones, are
+ * ignored.
+ */
 export function fixedAddressesIn(records: readonly ServiceAddress[]): FixedAddress[] {
   const inUse = records.filter(({ port, released_at: released }) => port === undefined && released === undefined);
   const found = inUse.flatMap(({ fixed_addresses: fixed = {}, service, stack }) =>
     Object.entries(fixed).map(([network, address]) => {
-      const members = inUse.filter((address) => address.stack === stack && joinedNetworksOf(address).includes(network));
+      const members = inUse.filter((record) => record.stack === stack && joinedNetworksOf(record).includes(network));
       return { address, service, members: members.map((member) => member.service).sort() };
     }),
   );
@@ -21,8 +25,9 @@ export function fixedAddressesIn(records: readonly ServiceAddress[]): FixedAddre
 }
 
 /**
- * Adds the fixed addresses to the rules. `sourcesOf`: the subnets of a service on this node, and its addresses on
- * others.
+ * Returns the rules with the translations for services that have a fixed IP address. For the members of its network,
+ * that address acts like the service's virtual address, and the service's own calls appear to come from it. `sourcesOf`
+ * returns the subnets of a service on this node, and the addresses of its containers on others.
  */
 export function withFixedAddresses(
   rules: LocalCallRules,
@@ -33,24 +38,29 @@ export function withFixedAddresses(
   const redirects = [...rules.redirects];
   const fixedSources = [...rules.fixedSources];
   for (const { address, members, service } of fixedAddresses) {
-    const bridges = members.flatMap(bridgesOf);
-    const virtual = addresses.get(service);
+    const memberBridges = members.flatMap(bridgesOf);
+    const virtualAddress = addresses.get(service);
     const sources = sourcesOf(service);
-    if (bridges.length === 0 || virtual === undefined) continue;
-    const route = rules.routes.find((route) => route.address === virtual);
-    const callers = route?.callers.filter((bridge) => bridges.includes(bridge)) ?? [];
+    if (memberBridges.length === 0 || virtualAddress === undefined) continue;
+
+    // Calls that the kernel forwards to containers: a copy of the route of the virtual address.
+    const route = rules.routes.find((candidate) => candidate.address === virtualAddress);
+    const callers = route?.callers.filter((bridge) => memberBridges.includes(bridge)) ?? [];
     if (route && callers.length > 0) routes.push({ ...route, address, callers });
+
+    // Calls that the sidecar handles: each port leads to its own virtual address.
     const ports = [...addresses].flatMap(([name, to]) => {
       const { part, port, service: called, udp: isUdp = false } = parseCalledName(name);
       return called === service && part === undefined && port !== undefined ? [{ port, to, isUdp }] : [];
     });
     redirects.push({
       addresses: [address],
-      callers: bridges,
+      callers: memberBridges,
       ports: ports.sort((a, b) => (a.to < b.to ? -1 : 1)),
-      refusedAt: virtual,
+      refusedAt: virtualAddress,
     });
-    if (sources.length > 0) fixedSources.push({ address, sources, targets: bridges });
+
+    if (sources.length > 0) fixedSources.push({ address, sources, targets: memberBridges });
   }
   return { ...rules, routes, redirects, fixedSources };
 }

@@ -31,22 +31,27 @@ import {
 import { withFixedAddresses } from './fixed-addresses.ts';
 
 /**
- * Plans to restore Docker's chains, and to let its rules pass calls between bridges, before the first container starts.
+ * Plans at most one change of Docker's own firewall chains: to restore them if another program has removed them, or
+ * else to add the rule that passes calls between Docker's bridges, as soon as the first bridge exists.
  */
 export function planDockerRule({ engines, firewall, policy, trustLevel }: NodeSnapshot): NodeAction[] {
   // Only Docker knows whether it uses these chains.
   if (driversThat(({ isContainer }) => isContainer).some((driver) => engines[driver]?.known === false)) return [];
-  if (firewall?.view.known && firewall.view.value.isDockerFlushed && !firewall.isNodeDeleted)
+  if (!firewall?.view.known || firewall.isNodeDeleted) return [];
+
+  const { forwarding, isDockerFlushed } = firewall.view.value;
+  if (isDockerFlushed)
     return [{ kind: 'restore_docker_chains', key: 'local-calls', reason: 'another program removed them' }];
-  const isClosed = firewall?.view.known && firewall.view.value.forwarding === 'closed' && !firewall.isNodeDeleted;
-  if (!isClosed || trustLevel === 'waiting' || policy.local_calls === false || !firewall.lastNetworks?.length)
-    return [];
+
+  if (forwarding !== 'closed' || !firewall.lastNetworks?.length) return [];
+  if (trustLevel === 'waiting' || policy.local_calls === false) return [];
   return [{ kind: 'allow_local_calls', key: 'local-calls', reason: 'Docker drops packets between its bridges' }];
 }
 
 /**
- * Returns the firewall's rules for calls that stay in the kernel, from and to `networks`. `hasNames` says whether the
- * virtual addresses of services belong to this machine.
+ * Returns the firewall's rules for local calls, which the kernel forwards between containers without a sidecar, from
+ * and to `networks`; undefined if there are no networks. `work` has the node's instances. `hasNames` says whether the
+ * virtual addresses of services belong to this machine; without them, only the containers' own addresses can be called.
  */
 export function localCallRulesOf(
   snapshot: NodeSnapshot,
@@ -87,7 +92,8 @@ interface Layout {
 }
 
 /**
- * Returns lookups of where each service's containers are, on this node and on others. Barred services have no network.
+ * Returns lookups of where each service's containers are, on this node and on others. A service that an operator has
+ * excluded from certificates here (`barred`) counts as having no network.
  */
 function layoutOf({ mesh }: NodeSnapshot, firewall: FirewallSnapshot, networks: readonly UnitNetwork[]): Layout {
   // An operator who revokes the identity of a service for good also ends its calls.
@@ -127,6 +133,7 @@ interface CalledService {
   callerBridges: string[];
 }
 
+/** Gathers what the rules need to know about one called service: its containers, their ports, and its callers. */
 function calledServiceOf(
   layout: Layout,
   service: string,
@@ -136,15 +143,18 @@ function calledServiceOf(
   const remote = layout.remoteContainersOf(service).filter(({ ports }) => ports);
   const declared = [...here.work.map(containerPortsOf), ...remote.flatMap(({ ports }) => ports ?? [])];
   const callerBridges = callers.flatMap(layout.bridgesOf).sort();
-  return { service, here, remote, declared, sidecarPorts: portsByRequest(declared), callers, callerBridges };
+  return { service, here, remote, declared, sidecarPorts: httpAndGrpcPortsOf(declared), callers, callerBridges };
 }
 
 /** Adds the rules that let the callers of a service reach the addresses of its containers. */
 function allowDirectCalls(rules: LocalCallRules, layout: Layout, target: CalledService): void {
   const { callerBridges, callers, declared, here, remote, service, sidecarPorts } = target;
-  const callsOf = (bridge: string): BridgeCalls =>
-    (rules.bridges[bridge] ??= { callers: [], remoteCallers: [], remoteTargets: [], sidecarPorts: [] });
-  const onlyPorts = here.work.some(hasGrantedPorts) ? portsOf(declared).map(({ port }) => port) : undefined;
+  const callsOf = (bridge: string): BridgeCalls => {
+    const calls = rules.bridges[bridge] ?? { callers: [], remoteCallers: [], remoteTargets: [], sidecarPorts: [] };
+    rules.bridges[bridge] = calls;
+    return calls;
+  };
+  const onlyPorts = here.work.some(isLimitedToDeclaredPorts) ? portsOf(declared).map(({ port }) => port) : undefined;
 
   // Calls to its containers on this node.
   for (const bridge of layout.bridgesOf(service)) {
@@ -173,9 +183,10 @@ function addCallsByName(
   const callers = callerBridges.filter((bridge) => !layout.bridgesOf(service).includes(bridge));
   if (address === undefined || callers.length === 0) return;
 
-  const containers = addressesOf([...containersHere(snapshot, here), ...remote]);
+  const containerAddresses = addressesOf([...containersHere(snapshot, here), ...remote]);
   const ports = sidecarPorts.map((port) => ({ port, to: addresses.get(calledName({ service, port })) ?? address }));
-  if (containers.length > 0 && ports.length > 0) rules.redirects.push({ addresses: containers, callers, ports });
+  if (containerAddresses.length > 0 && ports.length > 0)
+    rules.redirects.push({ addresses: containerAddresses, callers, ports });
 
   if (!view.known || view.value.forwarding !== 'open') return;
   const targets = namedContainers(snapshot, firewall, service, here);
@@ -184,16 +195,16 @@ function addCallsByName(
   const hasRemoteTarget = targets.some(({ node }) => node !== snapshot.nodeId);
   const routedCallers = hasRemoteTarget ? callers.filter(layout.isRouted) : callers;
   const opensEveryPort = targets.every((container) => container.ports?.isEveryPort);
-  const ways = opensEveryPort ? everyPort(targets, sidecarPorts) : mappedPorts(targets, declared);
-  const hasDestination = ways.isEveryPort || destinationsOf(ways).length > 0;
-  if (routedCallers.length > 0 && hasDestination) rules.routes.push({ address, callers: routedCallers, ...ways });
+  const routing = opensEveryPort ? routeEveryPort(targets, sidecarPorts) : routeDeclaredPorts(targets, declared);
+  const hasDestination = routing.isEveryPort || destinationsOf(routing).length > 0;
+  if (routedCallers.length > 0 && hasDestination) rules.routes.push({ address, callers: routedCallers, ...routing });
 }
 
-const destinationsOf = ({ others, ports }: Ways): Destination[] => [...others, ...ports.flatMap(({ to }) => to)];
+const destinationsOf = ({ others, ports }: PortRouting): Destination[] => [...others, ...ports.flatMap(({ to }) => to)];
 
 /**
- * Checks whether the rules pass calls to a bridge. `caller`: another bridge, or the address of a container on another
- * node.
+ * Checks whether the rules pass calls to the bridge `target`. `caller` is another bridge, or the address of a container
+ * on another node.
  */
 function allowsCall(rules: FirewallRules | undefined, caller: string, target = ''): boolean {
   const { callers = [], remoteCallers = [] } = rules?.localCalls?.bridges[target] ?? {};
@@ -207,16 +218,17 @@ export function endsCalls(previous: FirewallRules, rules: FirewallRules): boolea
   );
 }
 
-type Ways = Pick<LocalRoute, 'isEveryPort' | 'others' | 'ports'>;
+type PortRouting = Pick<LocalRoute, 'isEveryPort' | 'others' | 'ports'>;
 
 /**
- * Checks whether a grant covers only the declared ports of a container. A deployer can write a policy, and must not
- * open others with it.
+ * Checks whether only the declared ports of a container may be called: it has access to its host, and the operator's
+ * grant for that covers no other ports. A deployer can write a network policy, and must not open others with it.
  */
-function hasGrantedPorts({ assignment: { mesh, run } }: LocalInstance): boolean {
+function isLimitedToDeclaredPorts({ assignment: { mesh, run } }: LocalInstance): boolean {
   return mesh.every_port !== true && run !== undefined && hostAccessOf(run).length > 0;
 }
 
+/** Lists the main and the extra ports of these containers, with duplicates. A main port is TCP by default. */
 function portsOf(declared: readonly ContainerPorts[]): ContainerPorts['extra'] {
   return declared.flatMap(({ extra, port, protocol = 'tcp' }) => [
     ...(port === undefined ? [] : [{ port, protocol }]),
@@ -228,7 +240,7 @@ function portsOf(declared: readonly ContainerPorts[]): ContainerPorts['extra'] {
  * Returns the ports that any revision declares as HTTP or gRPC. They stay with the sidecars, which set the caller's
  * identity.
  */
-function portsByRequest(declared: readonly ContainerPorts[]): number[] {
+function httpAndGrpcPortsOf(declared: readonly ContainerPorts[]): number[] {
   const ports = portsOf(declared).filter(({ protocol }) => protocol === 'http' || protocol === 'grpc');
   return [...new Set(ports.map(({ port }) => port))].sort((a, b) => a - b);
 }
@@ -237,7 +249,7 @@ function portsByRequest(declared: readonly ContainerPorts[]): number[] {
  * Returns the destinations for a service of a stack: each port leads to the same port of a container, except
  * `sidecarPorts`.
  */
-function everyPort(containers: readonly Container[], sidecarPorts: readonly number[]): Ways {
+function routeEveryPort(containers: readonly Container[], sidecarPorts: readonly number[]): PortRouting {
   return {
     ports: sidecarPorts.map((port) => ({ port, to: [] })),
     others: containers.map(({ address }) => ({ address })),
@@ -246,23 +258,29 @@ function everyPort(containers: readonly Container[], sidecarPorts: readonly numb
 }
 
 /**
- * Returns the destinations for a service outside of stacks: an extra port leads to itself, any other to the main port.
+ * Returns the destinations for a service outside of stacks: an extra port leads to the same port of the containers that
+ * declare it, and any other port to their main port. A port that any container declares as other than plain TCP gets no
+ * destinations, which leaves its calls to the sidecar.
  */
-function mappedPorts(containers: readonly Container[], declared: readonly ContainerPorts[]): Ways {
-  const extra = Map.groupBy(
-    declared.flatMap((port) => port.extra),
+function routeDeclaredPorts(containers: readonly Container[], declared: readonly ContainerPorts[]): PortRouting {
+  const declarationsByExtraPort = Map.groupBy(
+    declared.flatMap(({ extra }) => extra),
     ({ port }) => port,
   );
-  const at = (port: number): Destination[] =>
+  const containersWithPort = (port: number): Destination[] =>
     containers
       .filter(({ ports }) => ports?.extra.some((other) => other.port === port))
       .map(({ address }) => ({ address }));
-  const ports = [...extra]
+  const ports = [...declarationsByExtraPort]
     .sort(([a], [b]) => a - b)
-    .map(([port, all]) => ({ port, to: all.every(({ protocol }) => protocol === 'tcp') ? at(port) : [] }));
-  const isTcp = declared.every(({ protocol }) => protocol === 'tcp');
+    .map(([port, declarations]) => {
+      const isTcp = declarations.every(({ protocol }) => protocol === 'tcp');
+      return { port, to: isTcp ? containersWithPort(port) : [] };
+    });
+
+  const isMainPortTcp = declared.every(({ protocol }) => protocol === 'tcp');
   const others = containers.flatMap(({ address, ports: { port } = {} }) =>
-    isTcp && port !== undefined ? [{ address, port }] : [],
+    isMainPortTcp && port !== undefined ? [{ address, port }] : [],
   );
   return { ports, others, isEveryPort: false };
 }
@@ -273,8 +291,9 @@ export function mayHaveLocalCalls({ firewall }: NodeSnapshot, { memory }: Pick<L
 }
 
 /**
- * Counts a draining instance's open TCP connections, and at least one while its name may lead new ones to it. Other
- * nodes do not confirm their rules, so they get `drainAtLeastMs`. `connections`: read after the snapshot, at
+ * Counts the open TCP connections that the kernel forwards to a draining instance. Returns at least 1 while new ones
+ * may still arrive: this node's rules are unknown or still route to it, or other nodes may call it and its drain is
+ * younger than `drainAtLeastMs`, as they do not confirm their rules. `connections` were read after the snapshot, at
  * `monotonicMs`.
  */
 export function localInbound(
@@ -283,36 +302,46 @@ export function localInbound(
   connections: readonly LocalConnection[],
   monotonicMs: number,
 ): number {
-  const open = connections.filter(({ protocol, target }) => protocol === 'tcp' && target === address).length;
+  const openCount = connections.filter(({ protocol, target }) => protocol === 'tcp' && target === address).length;
   const rules = writtenRulesOf(snapshot);
   const { bridge = '' } = networkAt(snapshot.firewall?.lastNetworks ?? [], address) ?? {};
   const isCalledHere = !rules || rules.localCalls?.routes.flatMap(destinationsOf).some((to) => to.address === address);
   const isCalledElsewhere =
     rules?.localCalls?.bridges[bridge]?.remoteCallers.length && monotonicMs - drainingSinceMs < drainAtLeastMs;
-  return isCalledHere || isCalledElsewhere ? Math.max(1, open) : open;
+  return isCalledHere || isCalledElsewhere ? Math.max(1, openCount) : openCount;
 }
 
 /**
- * Returns the peers of the connections that `rules` refuse, by the pid of the app. The rules alone may leave both ends
+ * Finds the open TCP connections to this node's containers that `rules` no longer allow. Returns the callers'
+ * `ADDRESS:PORT`, by the pid of the called app, so that the agent can close them: the rules alone may leave both ends
  * waiting.
  */
 export function refusedConnections(
   { networks, rules, work }: { networks: readonly UnitNetwork[]; rules: FirewallRules; work: readonly LocalInstance[] },
   connections: readonly LocalConnection[],
 ): Map<number, string[]> {
-  const pids = new Map(work.map(({ memory, unit }) => [memory.address, unit.known ? unit.value?.pid : undefined]));
+  const pidByAddress = new Map(
+    work.map(({ memory, unit }) => [memory.address, unit.known ? unit.value?.pid : undefined]),
+  );
   const refused = new Map<number, string[]>();
   for (const { caller, peer, protocol, target } of connections) {
-    const [from = caller, to] = [caller, target].map((address) => networkAt(networks, address)?.bridge);
-    const pid = pids.get(target);
-    if (protocol !== 'tcp' || pid === undefined || allowsCall(rules, from, to)) continue;
-    refused.set(pid, refused.get(pid) ?? []);
-    refused.get(pid)?.push(peer);
+    // The rules know a caller on this node by its bridge, and one on another node by its address.
+    const source = networkAt(networks, caller)?.bridge ?? caller;
+    const targetBridge = networkAt(networks, target)?.bridge;
+    const pid = pidByAddress.get(target);
+    if (protocol !== 'tcp' || pid === undefined || allowsCall(rules, source, targetBridge)) continue;
+
+    const peers = refused.get(pid) ?? [];
+    peers.push(peer);
+    refused.set(pid, peers);
   }
   return refused;
 }
 
-/** Returns those of the refused calls of this node's containers that the rules still refuse. */
+/**
+ * Filters calls that the firewall has refused down to those that `rules` still refuse, and returns each as its calling
+ * service and the called address. Calls that do not come from a bridge of this node are dropped.
+ */
 export function stillRefused(
   rules: FirewallRules | undefined,
   networks: readonly UnitNetwork[],
@@ -320,8 +349,10 @@ export function stillRefused(
 ): RefusedCall[] {
   return calls.flatMap(({ caller, target }) => {
     const { bridge, service: source } = networkAt(networks, caller) ?? {};
-    if (bridge === undefined || source === undefined || allowsCall(rules, bridge, networkAt(networks, target)?.bridge))
-      return [];
-    return rules?.localCalls?.bridges[bridge]?.remoteTargets.includes(target) ? [] : [{ source, address: target }];
+    if (bridge === undefined || source === undefined) return [];
+
+    const isAllowedHere = allowsCall(rules, bridge, networkAt(networks, target)?.bridge);
+    const isAllowedElsewhere = rules?.localCalls?.bridges[bridge]?.remoteTargets.includes(target);
+    return isAllowedHere || isAllowedElsewhere ? [] : [{ source, address: target }];
   });
 }

@@ -21,19 +21,27 @@ export interface LocalConnection extends AddressPair {
   peer: string;
 }
 
-const entry =
+const conntrackLine =
   /\b(tcp|udp) +\d+ \d+ (?:([A-Z_\d]+) )?src=(\S+) dst=\S+ sport=(\d+) .{0,100}? src=(\S+) dst=(\S+) sport=(\d+) dport=(\d+) .{0,100}?\bmark=(\d+)/;
 /** In the last two, one side may still send. */
 const openStates = new Set(['SYN_RECV', 'ESTABLISHED', 'FIN_WAIT', 'CLOSE_WAIT']);
 
-/** Parses the open connections of local calls from /proc/net/nf_conntrack, or from the output of `conntrack -L`. */
+/**
+ * Parses /proc/net/nf_conntrack, or the output of `conntrack -L`, and returns the open TCP connections and the UDP
+ * flows that an agent's firewall forwards between containers, which have `localMark`.
+ */
 export function parseLocalConnections(listing: string): LocalConnection[] {
   return listing.split('\n').flatMap((line): LocalConnection[] => {
-    const [, protocol, state = '', caller = '', callerPort, target = '', seenAs, targetPort, port, mark] =
-      entry.exec(line) ?? [];
-    if ((Number(mark) & Number(localMark)) === 0 || (protocol === 'tcp' && !openStates.has(state))) return [];
+    // The target and the peer are taken from the reply direction, which has the addresses after NAT.
+    const [, protocol, state = '', caller = '', callerPort, target = '', peerAddress, targetPort, peerPort, mark] =
+      conntrackLine.exec(line) ?? [];
+    const hasLocalMark = (Number(mark) & Number(localMark)) !== 0;
+    if (!hasLocalMark || (protocol === 'tcp' && !openStates.has(state))) return [];
+
     const ports = { callerPort: Number(callerPort), targetPort: Number(targetPort) };
-    return [{ protocol: protocol === 'tcp' ? 'tcp' : 'udp', caller, target, ...ports, peer: `${seenAs}:${port}` }];
+    return [
+      { protocol: protocol === 'tcp' ? 'tcp' : 'udp', caller, target, ...ports, peer: `${peerAddress}:${peerPort}` },
+    ];
   });
 }
 

@@ -29,14 +29,18 @@ const resultsForChange = 3;
 const probeEveryMs = 10_000;
 const doubtEveryMs = 1000;
 
-/** Returns the state of a path after one more test packet. */
+/**
+ * Returns the state of the network path to a node after one more test packet. `isBlocked` flips only after
+ * `resultsForChange` results in a row have contradicted it; `doubts` counts those.
+ */
 export function pathAfter(state: PathState, hasPassed: boolean): PathState {
   const failures = state.failures + (hasPassed ? 0 : 1);
-  const isSettled = hasPassed !== state.isBlocked || state.doubts + 1 >= resultsForChange;
+  const confirmsState = hasPassed !== state.isBlocked;
+  const isSettled = confirmsState || state.doubts + 1 >= resultsForChange;
   return isSettled ? { isBlocked: !hasPassed, doubts: 0, failures } : { ...state, doubts: state.doubts + 1, failures };
 }
 
-/** Returns the least time until the next test packet. */
+/** Returns the least time until the next test packet: shorter while recent results contradict the path's state. */
 export function probePauseMs({ doubts }: PathState): number {
   return doubts > 0 ? doubtEveryMs : probeEveryMs;
 }
@@ -50,45 +54,55 @@ export interface LocalProbe {
 }
 
 /**
- * Returns a test packet that the current table forwards, for each node that has one; undefined if the table is unknown.
- * The next turn of a node has another stack, or else other containers: an app can spoil its own packets, and must not
- * decide for others.
+ * Chooses one test packet for each node, including this one: from a running container here to a container there that
+ * the firewall lets it call. Nodes without such a pair are left out. Returns undefined unless the agent's rules are in
+ * effect and Docker forwards between bridges.
+ * Each increment of `rotationOf(node)` selects a caller from the next stack, and after all stacks other containers: an
+ * app can drop its own packets, and must not decide for others. A target in the caller's stack is preferred.
  */
 export function localProbesOf(
   snapshot: NodeSnapshot,
-  work: readonly LocalInstance[],
-  turnOf: (node: string) => number,
+  localInstances: readonly LocalInstance[],
+  rotationOf: (node: string) => number,
 ): Map<string, LocalProbe> | undefined {
   const { firewall } = snapshot;
   if (!firewall?.local || !firewall.view.known) return undefined;
   const { forwarding, table } = firewall.view.value;
-  const calls =
+  const callsByBridge =
     table === 'current' && forwarding === 'open' ? writtenRulesOf(snapshot)?.localCalls?.bridges : undefined;
-  if (!calls) return undefined;
-  const running = work.flatMap(({ assignment: { service, stack }, memory: { address = '' }, unit }) => {
+  if (!callsByBridge) return undefined;
+
+  const running = localInstances.flatMap(({ assignment: { service, stack }, memory: { address = '' }, unit }) => {
     const pid = unit.known && unit.value?.state === 'running' ? unit.value.pid : undefined;
     const bridge = networkAt(firewall.lastNetworks ?? [], address)?.bridge;
     return pid === undefined || bridge === undefined ? [] : [{ service, stack, pid, bridge, address }];
   });
-  const here = running.map(({ address, bridge, service }) => {
-    return { node: snapshot.nodeId, service, address, allows: (from: string) => calls[bridge]?.callers.includes(from) };
+  const localTargets = running.map(({ address, bridge, service }) => {
+    return {
+      node: snapshot.nodeId,
+      service,
+      address,
+      allows: (from: string) => callsByBridge[bridge]?.callers.includes(from),
+    };
   });
-  const elsewhere = [...firewall.local.services].flatMap(([service, { instances }]) =>
+  const remoteTargets = [...firewall.local.services].flatMap(([service, { instances }]) =>
     containersElsewhere(firewall, service)
       .filter(({ id }) => instances.some((instance) => instance.id === id && instance.phase === 'ready'))
       .map(({ address, node }) => ({
         node,
         service,
         address,
-        allows: (from: string) => calls[from]?.remoteTargets.includes(address),
+        allows: (from: string) => callsByBridge[from]?.remoteTargets.includes(address),
       })),
   );
+
   const probes = new Map<string, LocalProbe>();
-  for (const [node, targets] of Map.groupBy([...here, ...elsewhere], (target) => target.node)) {
+  for (const [node, targets] of Map.groupBy([...localTargets, ...remoteTargets], (target) => target.node)) {
     const callers = running.filter(({ bridge }) => targets.some(({ allows }) => allows(bridge)));
-    const stacks = [...Map.groupBy(callers, ({ service, stack }) => stack ?? service).values()];
-    const round = Math.floor(turnOf(node) / stacks.length);
-    const [source] = rotated(rotated(stacks, turnOf(node))[0] ?? [], round);
+    const callersByStack = [...Map.groupBy(callers, ({ service, stack }) => stack ?? service).values()];
+    const round = Math.floor(rotationOf(node) / callersByStack.length);
+    const [stackCallers = []] = rotated(callersByStack, rotationOf(node));
+    const [source] = rotated(stackCallers, round);
     const allowed = rotated(targets, round).filter(({ allows }) => source && allows(source.bridge));
     const target = allowed.find(({ service }) => service.startsWith(`${source?.stack}-`)) ?? allowed[0];
     if (source && target)
@@ -102,7 +116,10 @@ const rotated = <T>(all: readonly T[], by: number): T[] => [
   ...all.slice(0, by % all.length),
 ];
 
-/** Returns the view of a machine whose Docker has the backend nftables. Chains of iptables are leftovers there. */
+/**
+ * Corrects the firewall's view for a Docker with the nftables backend, where Docker's iptables chains are only
+ * leftovers: ignores what they showed, and counts forwarding between bridges as open if the machine can forward at all.
+ */
 export function withoutDockerChains({
   isDockerFlushed: _flushed,
   forwarding: _forwarding,
@@ -119,8 +136,8 @@ export function localCallsProblem({
 }: NodeSnapshot): Extract<Reason, { code: 'local_calls_off' | 'remote_calls_off' }> | undefined {
   if (!firewall?.view.known || policy.local_calls === false) return undefined;
   const { blockedNodes = [], hasNftablesBackend, lastNetworks = [], view } = firewall;
-  const hasPairs = lastNetworks.filter(({ bridge }) => bridge !== undefined).length > 1;
-  if (hasPairs && view.value.cannotForward) return reasonOf('local_calls_off', { cause: 'unsupported' });
+  const hasSeveralBridges = lastNetworks.filter(({ bridge }) => bridge !== undefined).length > 1;
+  if (hasSeveralBridges && view.value.cannotForward) return reasonOf('local_calls_off', { cause: 'unsupported' });
   if (blockedNodes.includes(nodeId))
     return reasonOf('local_calls_off', { cause: hasNftablesBackend ? 'nftables' : 'dropped' });
   return blockedNodes.length === 0 ? undefined : reasonOf('remote_calls_off', { nodes: blockedNodes });

@@ -23,7 +23,9 @@ export function bridgedServices(assignments: readonly Assignment[]): string[] {
 }
 
 /**
- * Returns, for each target, the callers that the policies allow without sidecars. One service of each pair runs `here`.
+ * Returns, for each target service, the services that the policies allow to call it without sidecars. At least one
+ * service of each pair runs on this node (`services.here`). While a policy is unreadable, only the `previous` callers
+ * are considered, so that no new one is allowed.
  */
 export function callersAfter(
   previous: ByTarget,
@@ -31,21 +33,23 @@ export function callersAfter(
   rules: CallRules,
 ): ByTarget {
   const all = [...new Set([...services.here, ...services.elsewhere])].sort();
+  const candidatesFor = (target: string): readonly string[] => {
+    if (rules.hasUnknown) return previous.get(target) ?? [];
+    return services.here.includes(target) ? all : services.here;
+  };
   return new Map(
     all.map((target) => {
-      const candidates = rules.hasUnknown
-        ? (previous.get(target) ?? [])
-        : services.here.includes(target)
-          ? all
-          : services.here;
-      return [target, candidates.filter((source) => mayCallLocally({ ...rules, target }, source))];
+      const callers = candidatesFor(target).filter((source) => mayCallLocally({ ...rules, target }, source));
+      return [target, callers];
     }),
   );
 }
 
 /**
- * Returns what the firewall of the node `nodeId` needs of a service's records. `records`: undefined for each unreadable
- * one. Without any record the result is unknown, as the store may have been emptied.
+ * Returns what the firewall of the node `nodeId` needs to know about a service's instances, sorted by id. Only an
+ * instance on another node gets its address, and also its ports unless only sidecars may call it. `records` has
+ * undefined for each unreadable instance. Returns undefined, for unknown, if there is no record at all, as the store
+ * may have been emptied.
  */
 export function calledServiceOf(
   nodeId: string,
@@ -74,8 +78,10 @@ export function calledServiceOf(
   };
 }
 
+/** Returns an instance's phase for callers. `lost`: its node is lost or reboots, but its app may still respond. */
 function phaseIn(record: ServiceInstance): CalledInstance['phase'] {
   const { desired = 'running', state } = record;
   if (desired !== 'running' || state === 'draining') return 'leaving';
-  return state === 'ready' ? 'ready' : mayAnswer(record) ? 'lost' : 'unready';
+  if (state === 'ready') return 'ready';
+  return mayAnswer(record) ? 'lost' : 'unready';
 }

@@ -35,12 +35,15 @@ import { addressOf, portTableOf, privateSidecarPortsOf } from '#plan/network/por
 export const firewallKey = 'packet-filter';
 const hostsKey = 'hosts-file';
 
-/** Returns the DNS server and the virtual addresses, while containers can use them. */
+/**
+ * Returns the address of the DNS server and the range of virtual addresses, by which containers call services by name.
+ * Returns undefined if the machine can't use the range, or if the write of its firewall rules has failed.
+ */
 export function namesOf({ firewall, waits }: Pick<NodeSnapshot, 'firewall' | 'waits'>): NodeSnapshot['names'] {
   const range = firewall && rangeOf(firewall);
   if (!firewall?.view.known || range === undefined) return undefined;
-  const isRefused = waits.has(firewallKey) && firewall.view.value.written?.range !== range;
-  return isRefused ? undefined : { dns: dnsAddressOf(range), range };
+  const hasWriteFailed = waits.has(firewallKey) && firewall.view.value.written?.range !== range;
+  return hasWriteFailed ? undefined : { dns: dnsAddressOf(range), range };
 }
 
 /**
@@ -52,15 +55,19 @@ export function mayHaveNames(firewall: FirewallSnapshot | undefined): boolean {
   return !view?.known || (view.value.table !== 'absent' && view.value.conflict === undefined);
 }
 
-/** Checks whether containers must not be created yet: if the kernel refuses the rules, they need other DNS servers. */
+/**
+ * Checks whether containers must not be created yet, because the firewall rules for service names are not written. If
+ * the kernel refuses those, containers need other DNS servers.
+ */
 export function areNamesUnproven({ names, firewall }: NodeSnapshot): boolean {
   return names !== undefined && firewall?.view.known === true && firewall.view.value.table === 'absent';
 }
 
 /**
- * Returns the firewall, if the agent can change it. Otherwise the node has a condition, and nothing waits for rules.
+ * Returns the state of the firewall if the agent can change it. Returns undefined if it is off or unreadable, its last
+ * write has failed, or the node was deleted; nothing waits for rules then.
  */
-function workingFilter({ firewall, waits }: NodeSnapshot): FirewallView | undefined {
+function writableFirewallOf({ firewall, waits }: NodeSnapshot): FirewallView | undefined {
   return firewall?.view.known && !firewall.isNodeDeleted && !waits.has(firewallKey) ? firewall.view.value : undefined;
 }
 
@@ -74,7 +81,7 @@ function writtenRuleOf(snapshot: NodeSnapshot, bridge: string | undefined): Brid
  * protection.
  */
 export function isFilterPending(snapshot: NodeSnapshot, { bridge }: UnitNetwork): boolean {
-  return workingFilter(snapshot) !== undefined && bridge !== undefined && !writtenRuleOf(snapshot, bridge);
+  return writableFirewallOf(snapshot) !== undefined && bridge !== undefined && !writtenRuleOf(snapshot, bridge);
 }
 
 /**
@@ -82,27 +89,29 @@ export function isFilterPending(snapshot: NodeSnapshot, { bridge }: UnitNetwork)
  * configuration.
  */
 export function isTablePending(snapshot: NodeSnapshot): boolean {
-  return workingFilter(snapshot)?.table === 'absent';
+  return writableFirewallOf(snapshot)?.table === 'absent';
 }
 
 /**
- * Checks whether the sidecar must not get new local ports of a service yet, because all users of the machine would
- * reach them.
+ * Checks whether a service's sidecar must not get its new configuration yet, because that has a new private port
+ * without a firewall rule: all users of the machine would reach it.
  */
 export function arePortsPending(snapshot: NodeSnapshot, service: string): boolean {
-  if (!workingFilter(snapshot) || snapshot.trustLevel !== 'trusted' || !networksOf(snapshot)) return false;
-  const known = new Set([
+  if (!writableFirewallOf(snapshot) || snapshot.trustLevel !== 'trusted' || !networksOf(snapshot)) return false;
+  const configuredOrProtected = new Set([
     ...localAddressesIn(snapshot.mesh.files.get(service)?.config),
     ...privateSidecarPortsOf(snapshot).map(addressOf),
   ]);
   return portTableOf(snapshot)
     .filter(({ owner }) => owner.program === 'sidecar' && owner.assignment?.service === service)
-    .some((port) => port.access === 'private' && port.state !== 'refused' && !known.has(addressOf(port)));
+    .some(
+      (port) => port.access === 'private' && port.state !== 'refused' && !configuredOrProtected.has(addressOf(port)),
+    );
 }
 
 /**
- * Checks whether a container on the host network must not start yet, because no rule has its cgroup: it would count as
- * its user.
+ * Checks whether a container on the host network must not start yet, because no written firewall rule has its cgroup:
+ * the firewall would identify it by its Unix user instead of its service. False if the firewall can't be written.
  */
 export function isHostFilterPending(
   { clusterId, nodeId, firewall, waits }: NodeSnapshot,
@@ -110,12 +119,12 @@ export function isHostFilterPending(
 ): boolean {
   if (run?.network !== 'host' || !firewall?.view.known || !firewall.cgroups?.known || waits.has(firewallKey))
     return false;
-  const own = firewall.cgroups.value.get(cgroupNameOf(tableOf(clusterId, nodeId), service));
-  return !writtenRulesOf({ firewall })?.hostServices?.some(({ cgroup }) => cgroup.path === own?.path);
+  const serviceCgroup = firewall.cgroups.value.get(cgroupNameOf(tableOf(clusterId, nodeId), service));
+  return !writtenRulesOf({ firewall })?.hostServices?.some(({ cgroup }) => cgroup.path === serviceCgroup?.path);
 }
 
 /**
- * Checks whether a new container must not start yet, because the sidecar of its service does not respond DNS queries.
+ * Checks whether a new container must not start yet, because the sidecar of its service does not serve DNS yet.
  * If that sidecar fails, the node has a condition, and the container starts without names.
  */
 export function isSidecarPending(snapshot: NodeSnapshot, service: string): boolean {
@@ -131,7 +140,10 @@ export function isSidecarStarting({ mesh, waits }: NodeSnapshot, service: string
   return !isDown && !waits.has(`process/${process}`) && !waits.has(meshKey(service));
 }
 
-/** Returns why a container with `run.internal` must not start: without its rule, it would reach other networks. */
+/**
+ * Returns why a container with `run.internal`, which must reach no other network, may not start: the firewall is off or
+ * has failed, or its rule is not written yet. Returns undefined if it may start.
+ */
 function internalGate(snapshot: NodeSnapshot, assignment: Assignment): Reason | undefined {
   if (!assignment.run?.internal) return undefined;
   const { firewall, waits } = snapshot;
@@ -140,7 +152,10 @@ function internalGate(snapshot: NodeSnapshot, assignment: Assignment): Reason | 
   const network = containerNetworkOf(snapshot, assignment);
   if (network && network.bridge === undefined)
     return reasonOf('internal_open', { problem: "the agent does not see Docker's bridges" });
-  if (firewall.view.value.table !== 'absent' && writtenRuleOf(snapshot, network?.bridge)?.isInternal) return undefined;
+
+  const isIsolated = firewall.view.value.table !== 'absent' && writtenRuleOf(snapshot, network?.bridge)?.isInternal;
+  if (isIsolated) return undefined;
+
   const failed = waits.get(firewallKey);
   return failed
     ? reasonOf('internal_open', { problem: failed.message })
@@ -148,8 +163,9 @@ function internalGate(snapshot: NodeSnapshot, assignment: Assignment): Reason | 
 }
 
 /**
- * Returns why a container must wait: its bridge is still open to the metadata service for other instances, or not yet
- * for this one.
+ * Returns why a container must wait for the firewall's rule about the cloud's metadata service; undefined if it may
+ * start. A container that asks for access waits while its bridge is about to be opened. Any other waits while its
+ * bridge is still open.
  */
 function metadataGate(snapshot: NodeSnapshot, assignment: Assignment): Reason | undefined {
   const { run, service } = assignment;
@@ -158,12 +174,14 @@ function metadataGate(snapshot: NodeSnapshot, assignment: Assignment): Reason | 
   if (!view?.known || bridge === undefined) return undefined;
   const isOpen = writtenRuleOf(snapshot, bridge)?.hasMetadata === true;
   const willOpen = (): boolean =>
-    snapshot.trustLevel === 'trusted' && !!workingFilter(snapshot) && reachesMetadata(snapshot, service);
-  return (run?.cloud_metadata ? !isOpen && willOpen() : isOpen) ? reasonOf('network_pending', { service }) : undefined;
+    snapshot.trustLevel === 'trusted' && !!writableFirewallOf(snapshot) && reachesMetadata(snapshot, service);
+  const mustWait = run?.cloud_metadata ? !isOpen && willOpen() : isOpen;
+  return mustWait ? reasonOf('network_pending', { service }) : undefined;
 }
 
 /**
- * Returns why an agent that runs as root fails to load its firewall rules. An agent without root never could load them.
+ * Returns why the agent can't read or write the firewall; undefined if it can. Also undefined for an agent without
+ * root, which is not expected to.
  */
 export function filterFailureOf({ firewall, waits }: NodeSnapshot): string | undefined {
   if (firewall?.agentUid !== 0) return undefined;
@@ -171,8 +189,9 @@ export function filterFailureOf({ firewall, waits }: NodeSnapshot): string | und
 }
 
 /**
- * Returns why a process must not start: without the rules, it could call as another service. No rule keeps root from
- * that.
+ * Returns why an app that runs as a process of the machine must not start: without the firewall's rules, it could call
+ * as another service. Applies only if the agent runs as root. A process that runs as root ignores a failed firewall, as
+ * no rule would restrict it, but still waits for a pending one.
  */
 function processGate(snapshot: NodeSnapshot, assignment: Assignment): Reason | undefined {
   const abilities = appAbilitiesOf(assignment);
@@ -182,19 +201,25 @@ function processGate(snapshot: NodeSnapshot, assignment: Assignment): Reason | u
   return isTablePending(snapshot) ? reasonOf('network_pending', { service: assignment.service }) : undefined;
 }
 
-/** Returns why a start must wait for the firewall rules that confine the app. Every start waits for them. */
+/** Returns why an app must wait for the firewall rules that confine it; undefined if it may start. */
 export function filterGate(snapshot: NodeSnapshot, assignment: Assignment): Reason | undefined {
   return processGate(snapshot, assignment) ?? internalGate(snapshot, assignment) ?? metadataGate(snapshot, assignment);
 }
 
-/** Returns why a start must wait: the container would get calls before the agent has seen its database. */
-export function closingGate(snapshot: NodeSnapshot, work: LocalInstance): Reason | undefined {
-  const rules = workingFilter(snapshot)?.written?.rules;
-  if (!rules || !lacksClosing(snapshot, work, rules)) return undefined;
-  return reasonOf('network_pending', { service: work.assignment.service });
+/**
+ * Returns why an instance must not start yet: it may get no calls until the agent has seen its database, and the
+ * written firewall rules do not block it. Returns undefined if it may start.
+ */
+export function closingGate(snapshot: NodeSnapshot, instance: LocalInstance): Reason | undefined {
+  const rules = writableFirewallOf(snapshot)?.written?.rules;
+  if (!rules || !lacksClosing(snapshot, instance, rules)) return undefined;
+  return reasonOf('network_pending', { service: instance.assignment.service });
 }
 
-/** Returns what is open on this node, or does not work. */
+/**
+ * Returns the problem of the node's firewall, if any: `isolation_off` if the agent can't read or write it, or can't use
+ * cgroups; `names_off` if another network of the machine overlaps the virtual addresses of services.
+ */
 export function filterProblem({
   firewall,
   waits,
@@ -208,12 +233,17 @@ export function filterProblem({
   return view.value.conflict === undefined ? undefined : reasonOf('names_off', { range, network: view.value.conflict });
 }
 
-/** Writes the table and the hosts file if they differ from the desired ones; removes them from a deleted node. */
-export function planFirewall(snapshot: NodeSnapshot, work: readonly LocalInstance[]): Steps {
+/**
+ * Plans the node's nftables table, Docker's chains, and the services' lines in the hosts file: writes what differs from
+ * the desired state, and removes the table and the lines from a deleted node. Plans no table while the agent has no
+ * state yet, and changes the hosts file only with a trusted store or on a deleted node.
+ */
+export function planFirewall(snapshot: NodeSnapshot, instances: readonly LocalInstance[]): Steps {
   const { firewall, trustLevel } = snapshot;
   const actions = planDockerRule(snapshot);
-  if (firewall?.isNodeDeleted) actions.push(...stepsOfRemoval(snapshot, firewall));
-  else if (firewall && trustLevel !== 'waiting') actions.push(...stepsOfRules(snapshot, firewall, work));
+  if (firewall?.isNodeDeleted) actions.push(...planRulesRemoval(snapshot, firewall));
+  else if (firewall && trustLevel !== 'waiting') actions.push(...planRulesWrite(snapshot, firewall, instances));
+
   const hosts =
     firewall && (trustLevel === 'trusted' || firewall.isNodeDeleted) ? hostsText(snapshot, firewall) : undefined;
   if (hosts !== undefined && hosts !== firewall?.hosts.text)
@@ -221,49 +251,61 @@ export function planFirewall(snapshot: NodeSnapshot, work: readonly LocalInstanc
   return { actions, blocked: [] };
 }
 
-/** Plans to write the firewall's rules if they differ from the desired ones, or another program has changed them. */
-function stepsOfRules(
+/**
+ * Plans to write the firewall's rules if they differ from the desired ones, or if another program has changed them.
+ * Without a trusted store, the base rules stay as they were last written; only those for blocked apps and for calls
+ * between containers are computed again.
+ */
+function planRulesWrite(
   snapshot: NodeSnapshot,
   firewall: FirewallSnapshot,
-  work: readonly LocalInstance[],
+  instances: readonly LocalInstance[],
 ): NodeAction[] {
   if (!firewall.view.known) return [];
-  const { isLocal, table, written } = firewall.view.value;
+  const { isLocal: isRangeLocal, table, written } = firewall.view.value;
   // Rules from the saved desired state are better than none.
   const mayChange = snapshot.trustLevel === 'trusted' || snapshot.isFromLastBoot || (table === 'absent' && !written);
-  const others = (mayChange ? desiredRulesOf(snapshot, firewall) : undefined) ?? written?.rules;
-  // The table of a previous agent stays. Without the instances, a new one would end the calls between machines.
-  if (!others || (table !== 'absent' && !written && firewall.local?.isListed === false)) return [];
+  const baseRules = (mayChange ? desiredRulesOf(snapshot, firewall) : undefined) ?? written?.rules;
+  if (!baseRules) return [];
+
+  // Until the store has listed the instances, a new table would end the calls between machines.
+  const isFromPreviousAgent = table !== 'absent' && !written;
+  if (isFromPreviousAgent && firewall.local?.isListed === false) return [];
+
   const range = rangeOf(firewall);
-  // Only the other rules make a bridge prove its service.
-  const guarded = new Set<string | undefined>(others.bridges.map(({ bridge }) => bridge));
-  const networks = (networksOf(snapshot) ?? []).filter(({ bridge }) => guarded.has(bridge));
+  // Only the base rules ensure that packets from a bridge are those of its service.
+  const guardedBridges = new Set<string | undefined>(baseRules.bridges.map(({ bridge }) => bridge));
+  const networks = (networksOf(snapshot) ?? []).filter(({ bridge }) => guardedBridges.has(bridge));
   const rules = {
-    ...others,
-    closedApps: closedAppsOf(snapshot, work),
-    localCalls: localCallRulesOf(snapshot, firewall, { networks, work, hasNames: range !== undefined }),
+    ...baseRules,
+    closedApps: closedAppsOf(snapshot, instances),
+    localCalls: localCallRulesOf(snapshot, firewall, { networks, work: instances, hasNames: range !== undefined }),
   };
   const isSame = sameJson(rules, written?.rules);
-  if (isSame && table === 'current' && (range === undefined || isLocal)) return [];
-  const reason = !written
-    ? 'the agent has started'
-    : isSame
-      ? 'another program changed them'
-      : 'services here have changed';
+  if (isSame && table === 'current' && (range === undefined || isRangeLocal)) return [];
+
+  const rewriteReason = isSame ? 'another program changed them' : 'services here have changed';
+  const reason = written ? rewriteReason : 'the agent has started';
   return [{ kind: 'write_packet_filter', key: firewallKey, rules, ...(range !== undefined && { range }), reason }];
 }
 
-function stepsOfRemoval(snapshot: NodeSnapshot, { range, view }: FirewallSnapshot): NodeAction[] {
+/** Plans to remove the firewall table of a deleted node, once none of its apps runs any more. */
+function planRulesRemoval(snapshot: NodeSnapshot, { range, view }: FirewallSnapshot): NodeAction[] {
   if (!view.known || view.value.table === 'absent' || !isIdle(snapshot)) return [];
   return [{ kind: 'remove_packet_filter', key: firewallKey, range, reason: 'the node was removed from the cluster' }];
 }
 
+/** Checks whether certainly no container or process runs: false while an enabled engine does not respond. */
 function isIdle({ engines }: NodeSnapshot): boolean {
   return Object.values(engines).every(
     (engine) => !engine || (engine.known && engine.value.every(({ state }) => state !== 'running')),
   );
 }
 
+/**
+ * Returns the desired hosts file: the current one, with one line for each service's virtual address in the agent's
+ * block. The block is removed if names are off.
+ */
 function hostsText({ clusterId, nodeId }: NodeSnapshot, firewall: FirewallSnapshot): string {
   const { addresses, hosts } = firewall;
   const named = hosts.hasNames && rangeOf(firewall) !== undefined ? [...addresses] : [];

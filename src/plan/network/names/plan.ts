@@ -38,14 +38,17 @@ interface AddressWrite {
   write: RecordWrite;
 }
 
-/** Plans the writes of address records, as one transaction for each service if they fit. */
+/**
+ * Plans the writes that create, update, release and delete the virtual addresses of services. The writes of one service
+ * are one transaction, if they fit into one.
+ */
 export function planAddresses(snapshot: ClusterSnapshot): ClusterAction[] {
   const facts = addressFactsOf(snapshot, confirmedNowMs(snapshot));
   if (!facts) return [];
   const byService = Map.groupBy(writesOf(snapshot, decideAddresses(facts)), ({ record }) => record.service);
-  return [...byService.values()].flatMap(transactionsOf).flatMap((all): ClusterAction[] => {
-    const [first] = all;
-    const writes = all.map(({ write }) => write);
+  return [...byService.values()].flatMap(transactionsOf).flatMap((transaction): ClusterAction[] => {
+    const [first] = transaction;
+    const writes = transaction.map(({ write }) => write);
     return first ? [{ kind: 'address_write', key: first.write.key, reason: first.reason, writes, guards: [] }] : [];
   });
 }
@@ -88,32 +91,39 @@ function transactionsOf(writes: readonly AddressWrite[]): AddressWrite[][] {
 const lastUnaddressed = new WeakMap<ClusterTables, { changes: number; found: ReadonlyMap<string, Explained> }>();
 
 /**
- * Finds the services that get no address, and why. It is cheap while no stack can have reached its share and all
- * records of addresses are valid, and otherwise until a name changes.
+ * Returns, by service, why one of its names gets no virtual address. Returns at once while all address records are
+ * valid, and they are fewer than the range and any stack's share allow. Otherwise the result is cached until
+ * `tables.nameChanges` changes.
  */
 export function findUnaddressed(snapshot: ClusterSnapshot): ReadonlyMap<string, Explained> {
   const { tables } = snapshot;
-  const broken = [...tables.invalid.values()].filter(({ kind }) => kind === 'service-address').map(({ key }) => key);
+  const invalidKeys = [...tables.invalid.values()]
+    .filter(({ kind }) => kind === 'service-address')
+    .map(({ key }) => key);
   const capacity = addressCapacityOf(serviceRangeOf(tables.meta?.record));
   // No stack has the empty name, so it has the default share.
   const shares = ['', ...tables.quotas.keys()].map((stack) => addressShareOf(tables, stack));
-  if (broken.length === 0 && tables.addresses.size < Math.min(capacity, ...shares)) return new Map();
+  if (invalidKeys.length === 0 && tables.addresses.size < Math.min(capacity, ...shares)) return new Map();
 
-  const last = lastUnaddressed.get(tables);
-  if (last?.changes === tables.nameChanges) return last.found;
-  const found = explainUnaddressed(snapshot, broken);
+  const cached = lastUnaddressed.get(tables);
+  if (cached?.changes === tables.nameChanges) return cached.found;
+
+  const found = explainUnaddressed(snapshot, invalidKeys);
   lastUnaddressed.set(tables, { changes: tables.nameChanges, found });
   return found;
 }
 
-/** Returns, by service, why one of its names has no virtual address. */
-function explainUnaddressed(snapshot: ClusterSnapshot, broken: readonly string[]): Map<string, Explained> {
+/**
+ * Returns, by service, why the first of its names without a virtual address has none: the range is full, its stack has
+ * used its share, or an address record is unreadable. `invalidKeys` are the keys of those records.
+ */
+function explainUnaddressed(snapshot: ClusterSnapshot, invalidKeys: readonly string[]): Map<string, Explained> {
   const facts = addressFactsOf(snapshot, snapshot.nowMs);
   const found = new Map<string, Explained>();
   if (!facts) return found;
   const reasons = {
     full: explain('addresses_used_up', { range: snapshot.tables.meta?.record.service_range ?? defaultServiceRange }),
-    unreadable: explain('address_unknown', { keys: broken.toSorted().slice(0, 5) }),
+    unreadable: explain('address_unknown', { keys: invalidKeys.toSorted().slice(0, 5) }),
   };
   const beyondShare = (name: string): Explained => {
     const stack = facts.stackOf(name);
@@ -127,22 +137,28 @@ function explainUnaddressed(snapshot: ClusterSnapshot, broken: readonly string[]
   return found;
 }
 
+/** Returns how many virtual addresses a stack may have. `undefined` means the services outside of stacks. */
 function addressShareOf({ meta, quotas }: ClusterTables, stack: string | undefined): number {
   return shareOf('virtual_addresses', addressCapacityOf(serviceRangeOf(meta?.record)), stack, quotas);
 }
 
-/** Collects the facts for deciding about addresses; undefined if the service range is unknown. */
+/**
+ * Collects the input of `decideAddresses`; undefined without a valid cluster record, which has the range. `confirmedMs`
+ * is a time that has certainly passed, even if this clock is wrong.
+ */
 function addressFactsOf(snapshot: ClusterSnapshot, confirmedMs: number): AddressFacts | undefined {
   const { tables, nowMs } = snapshot;
   if (!tables.meta) return undefined;
   const broken = [...tables.invalid.values()];
-  const unknown = broken
+  const unreadableRevisions = broken
     .filter(({ kind }) => kind === 'service' || kind === 'policy')
     .map(({ createRevision }) => createRevision);
   const toAddress = namesToAddress(tables);
   addListeningPorts(tables, toAddress);
   const { revisions: names, stackOf } = toAddress;
-  const unreadable = new Set(broken.flatMap(({ ids, kind }) => (kind === 'service' ? (ids['name'] ?? []) : [])));
+  const unreadableServices = new Set(
+    broken.flatMap(({ ids, kind }) => (kind === 'service' ? (ids['name'] ?? []) : [])),
+  );
   return {
     range: serviceRangeOf(tables.meta.record),
     nowMs,
@@ -150,8 +166,8 @@ function addressFactsOf(snapshot: ClusterSnapshot, confirmedMs: number): Address
     names,
     stackOf,
     shareOf: (stack) => addressShareOf(tables, stack),
-    namings: namingsOf(tables, (name) => unreadable.has(name) || !names.has(name)),
-    unknownSince: unknown.length === 0 ? undefined : Math.min(...unknown),
+    namings: namingsOf(tables, (name) => unreadableServices.has(name) || !names.has(name)),
+    unknownSince: unreadableRevisions.length === 0 ? undefined : Math.min(...unreadableRevisions),
     addresses: [...tables.addresses.values()],
     unreadable: new Map(
       broken.flatMap(({ kind, ids, modRevision }) =>
@@ -162,16 +178,17 @@ function addressFactsOf(snapshot: ClusterSnapshot, confirmedMs: number): Address
 }
 
 /**
- * Returns each service's stack, aliases and networks, without aliases that lack their grant. `isKept`: the service has
- * no valid record, and keeps the names of its address.
+ * Returns, for each service in a stack, the data by which the other services of that stack find it: its aliases,
+ * networks and fixed addresses. Aliases and fixed addresses that need a grant and lack it are left out. If
+ * `lacksValidRecord` holds for a service, the data comes from its existing address record instead.
  */
-function namingsOf(tables: ClusterTables, isKept: (service: string) => boolean): Map<string, Naming> {
+function namingsOf(tables: ClusterTables, lacksValidRecord: (service: string) => boolean): Map<string, Naming> {
   const namings = new Map<string, Naming>();
   const reserved = reservedIn(tables);
-  const kept = [...tables.addresses.values()].flatMap(({ record }) =>
-    isKept(record.service) ? [[record.service, { record }] as const] : [],
+  const fromAddresses = [...tables.addresses.values()].flatMap(({ record }) =>
+    lacksValidRecord(record.service) ? [[record.service, { record }] as const] : [],
   );
-  for (const [name, { record }] of [...tables.services, ...kept]) {
+  for (const [name, { record }] of [...tables.services, ...fromAddresses]) {
     if (record.stack === undefined) continue;
     const ungranted = accessBeyond(tables.grants.get(name)?.record.access ?? [], nameAccessOf(record, reserved));
     const aliases = (record.aliases ?? []).filter((alias) => !ungranted.includes(`name:${alias}`));
@@ -196,44 +213,54 @@ class Names {
   readonly revisions = new Map<string, number>();
   readonly #tables: ClusterTables;
   /** The stack that has first mentioned a name without a service. */
-  readonly #mentioning = new Map<string, string | undefined>();
-  readonly #counts = new Map<string | undefined, number>();
+  readonly #firstMentionedBy = new Map<string, string | undefined>();
+  readonly #nameCountByStack = new Map<string | undefined, number>();
 
   constructor(tables: ClusterTables) {
     this.#tables = tables;
   }
 
+  /** Returns the stack in whose share a name counts: that of its service, or else the first to mention it. */
   readonly stackOf = (name: string): string | undefined => {
     const service = this.#tables.services.get(parseCalledName(name).service);
-    return service ? service.record.stack : this.#mentioning.get(name);
+    return service ? service.record.stack : this.#firstMentionedBy.get(name);
   };
 
-  /** Returns the stack of a service, or that with which a name begins. A stack without services is known by one word. */
+  /**
+   * Returns the stack in whose share of addresses the service `name` counts. If there is no such service, the stack is
+   * guessed from the form `STACK-SERVICE`: the longest prefix that is a stack with names, or else the first word.
+   */
   payingStackOf(name: string): string | undefined {
     const service = this.#tables.services.get(name);
     if (service) return service.record.stack;
 
     const prefixes = [...name.matchAll(/-/g)].map(({ index }) => name.slice(0, index));
-    return prefixes.findLast((prefix) => this.#counts.has(prefix)) ?? prefixes[0];
+    return prefixes.findLast((prefix) => this.#nameCountByStack.has(prefix)) ?? prefixes[0];
   }
 
-  /** Checks whether the names so far leave a part of the stack's share. */
+  /** Checks whether a stack has fewer names so far than its share of virtual addresses. */
   hasRoom(stack: string | undefined): boolean {
-    return (this.#counts.get(stack) ?? 0) < addressShareOf(this.#tables, stack);
+    return (this.#nameCountByStack.get(stack) ?? 0) < addressShareOf(this.#tables, stack);
   }
 
+  /**
+   * Adds a name and counts it for `stack`, even beyond its share. A name that is added again keeps its lowest
+   * `revision`. The built-in names of the ingress and of port forwarding are ignored.
+   */
   add(name: string, revision: number, stack: string | undefined): void {
     if (name === reservedService || name === portForwardCaller) return;
-    const known = this.revisions.get(name);
-    if (known === undefined) this.#counts.set(stack, (this.#counts.get(stack) ?? 0) + 1);
-    this.revisions.set(name, Math.min(revision, known ?? revision));
+    const knownRevision = this.revisions.get(name);
+    if (knownRevision === undefined) this.#nameCountByStack.set(stack, (this.#nameCountByStack.get(stack) ?? 0) + 1);
+    this.revisions.set(name, Math.min(revision, knownRevision ?? revision));
   }
 
-  /** Adds a name that a record mentions. Without a service, it gets only what the stack has left of its share. */
+  /**
+   * Adds a name that a record refers to. A new one, which has no service, is dropped if the stack has used its share.
+   */
   mention(name: string, revision: number, stack: string | undefined): void {
     if (!this.revisions.has(name)) {
       if (!this.hasRoom(stack)) return;
-      this.#mentioning.set(name, stack);
+      this.#firstMentionedBy.set(name, stack);
     }
     this.add(name, revision, stack);
   }
@@ -242,7 +269,11 @@ class Names {
 const byAge = <T extends { createRevision: number; key: string }>(entries: Iterable<T>): T[] =>
   [...entries].sort((a, b) => a.createRevision - b.createRevision || (a.key < b.key ? -1 : 1));
 
-/** Returns all services, their parts and ports (`db.0`, `back:9443`) and the names that records mention. */
+/**
+ * Returns the names that need a virtual address: all services, their subsets and slots (`db.0`), their ports
+ * (`back:9443`), and then the names that upstreams, dependencies and policies refer to. Older records come first, and
+ * so win if a stack's share is used up.
+ */
 function namesToAddress(tables: ClusterTables): Names {
   const names = new Names(tables);
   const services = byAge(tables.services.values());
@@ -273,27 +304,30 @@ function namesToAddress(tables: ClusterTables): Names {
 const maxAddressesOfService = 128;
 
 /**
- * Adds the ports that nodes report. They get new addresses only from the first half of the range, so that services
- * still get theirs.
+ * Adds a name (`SERVICE:PORT`) for each port at which instances are reported to listen, for services whose name leads
+ * to every port. A port that has an address keeps it. A new one is added only while less than half of the range is in
+ * use, so that services still get theirs, and only up to `maxAddressesOfService`.
  */
 function addListeningPorts({ addresses, instances, meta, services }: ClusterTables, names: Names): void {
-  const owned = Map.groupBy(addresses.values(), ({ record }) => record.service);
+  const addressesByService = Map.groupBy(addresses.values(), ({ record }) => record.service);
   // The released addresses of names without a service count for no stack, and are freed early if the range is full.
   const counted = [...addresses.values()].filter(({ record }) => !record.released_at || services.has(record.service));
-  let free = addressCapacityOf(serviceRangeOf(meta?.record)) / 2 - counted.length;
+  let remainingCapacity = addressCapacityOf(serviceRangeOf(meta?.record)) / 2 - counted.length;
   for (const [service, { createRevision, record }] of [...services].sort(([a], [b]) => (a < b ? -1 : 1))) {
     if (!hasEveryPort(record)) continue;
-    const own = new Set(owned.get(service)?.map((entry) => calledName(entry.record)));
+    const addressedNames = new Set(addressesByService.get(service)?.map((entry) => calledName(entry.record)));
     const ports = [...(instances.get(service)?.values() ?? [])].flatMap(
       (instance) => instance.record.listening_ports ?? [],
     );
     for (const port of ports.sort((a, b) => a - b)) {
       const name = calledName({ service, port });
-      const isNew = !own.has(name);
-      if (names.revisions.has(name) || (isNew && (free < 1 || own.size >= maxAddressesOfService))) continue;
+      const isNew = !addressedNames.has(name);
+      const isAtLimit = remainingCapacity < 1 || addressedNames.size >= maxAddressesOfService;
+      if (names.revisions.has(name) || (isNew && isAtLimit)) continue;
+
       // Beyond its share, a stack gets no address for the name.
-      if (isNew && names.hasRoom(record.stack)) free--;
-      own.add(name);
+      if (isNew && names.hasRoom(record.stack)) remainingCapacity--;
+      addressedNames.add(name);
       names.add(name, createRevision, record.stack);
     }
   }

@@ -13,9 +13,9 @@ import { dockerDns, type Unit, type UnitSpec } from '#plan/core/unit.ts';
 
 export const resolvConfKey = 'resolv-conf';
 
-type Seen = Pick<NodeSnapshot, 'names' | 'firewall'>;
+type DnsSnapshot = Pick<NodeSnapshot, 'names' | 'firewall'>;
 
-/** Writes the file if its content should change, and only while the store is trusted. */
+/** Plans to write the resolv.conf that all containers mount, if it is outdated and the store is trusted. */
 export function planResolvConf(snapshot: NodeSnapshot): Steps {
   const content = snapshot.trustLevel === 'trusted' ? contentOf(snapshot) : undefined;
   if (content === undefined || content === snapshot.firewall?.resolvConf.text) return { actions: [], blocked: [] };
@@ -24,22 +24,29 @@ export function planResolvConf(snapshot: NodeSnapshot): Steps {
 }
 
 /** Returns the desired content of the containers' resolv.conf; undefined if the file must stay as it is. */
-function contentOf(snapshot: Seen): string | undefined {
-  const { machine, text } = snapshot.firewall?.resolvConf ?? {};
+function contentOf(snapshot: DnsSnapshot): string | undefined {
+  const { machine: machineText, text: currentText } = snapshot.firewall?.resolvConf ?? {};
   const server = serverOf(snapshot);
-  return server === undefined || (machine === undefined && text !== undefined)
-    ? undefined
-    : resolvConfOf(server, machine ?? '');
+  if (server === undefined) return undefined;
+  // While the machine's own file is unreadable, an existing file keeps its search domains and options.
+  if (machineText === undefined && currentText !== undefined) return undefined;
+  return resolvConfOf(server, machineText ?? '');
 }
 
-/** Returns the DNS server to write into the resolv.conf of containers now, or undefined if the file stays as it is. */
-function serverOf({ names, firewall }: Seen): string | undefined {
+/**
+ * Returns the DNS server to write into the resolv.conf of containers now; undefined if the file must stay as it is.
+ * While service names work (`names`), that is the sidecar. Otherwise an existing file falls back to Docker's server,
+ * once no earlier firewall rule can lead to the sidecar.
+ */
+function serverOf({ names, firewall }: DnsSnapshot): string | undefined {
   if (!firewall) return undefined;
   const { resolvConf, view } = firewall;
-  const isNew = resolvConf.text === undefined;
+  const isFileMissing = resolvConf.text === undefined;
+  if (!names) return isFileMissing || mayHaveNames(firewall) ? undefined : dockerDns;
+
   // Running containers change to another address only after the firewall.
-  if (names) return isNew || (view.known && view.value.written?.range === names.range) ? names.dns : undefined;
-  return isNew || mayHaveNames(firewall) ? undefined : dockerDns;
+  const hasRulesForRange = view.known && view.value.written?.range === names.range;
+  return isFileMissing || hasRulesForRange ? names.dns : undefined;
 }
 
 /**
@@ -54,13 +61,13 @@ export function resolvConfOf(server: string, machine: string): string {
   // A container on the host network has no server of Docker, and asks those of the machine.
   const servers = [server, ...(server === dockerDns ? linesOf('nameserver', machine).flat() : [])];
   const lines = [
-    ...servers.map((server) => `nameserver ${server}`),
+    ...servers.map((address) => `nameserver ${address}`),
     ...(['', '.'].includes(search.join(' ')) ? [] : [`search ${search.join(' ')}`]),
   ];
   return `${[...lines, `options ${options.join(' ')}`].join('\n')}\n`;
 }
 
-/** Returns the words of each line with this keyword, without comments. */
+/** Returns, for each line of a resolv.conf that starts with this keyword, the words after it, without comments. */
 function linesOf(keyword: string, text: string): string[][] {
   const lines = text.split('\n').map((line) =>
     line
@@ -71,29 +78,34 @@ function linesOf(keyword: string, text: string): string[][] {
   return lines.filter(([first]) => first === keyword).map((words) => words.slice(1));
 }
 
-/** Checks whether new containers must wait for the file. If it can't be written, they use Docker's server. */
+/**
+ * Checks whether new containers must wait until the shared resolv.conf exists. If its write has failed, they do not
+ * wait, and use Docker's DNS server.
+ */
 export function isResolvConfPending({ names, firewall, waits }: NodeSnapshot): boolean {
   return (
     names !== undefined && firewall !== undefined && firewall.resolvConf.text === undefined && !waits.has(resolvConfKey)
   );
 }
 
-/** Returns the DNS settings with which a new container finds the names of services. */
-export function dnsOf({ names, firewall }: Seen, run: Run): Pick<UnitSpec, 'dns' | 'resolvConf'> {
+/**
+ * Returns the DNS settings with which a new container finds the names of services; none while names are off. The
+ * container also mounts the agent's shared resolv.conf if that exists, unless it mounts its own or needs Docker's DNS
+ * server.
+ */
+export function dnsOf({ names, firewall }: DnsSnapshot, run: Run): Pick<UnitSpec, 'dns' | 'resolvConf'> {
+  if (!names) return {};
+
   const { path, text } = firewall?.resolvConf ?? {};
-  return {
-    ...(names && { dns: [names.dns] }),
-    ...(names &&
-      path !== undefined &&
-      text !== undefined &&
-      !hasOwnResolvConf(run) &&
-      !needsDockersDns(run) && { resolvConf: path }),
-  };
+  const hasSharedFile = path !== undefined && text !== undefined;
+  if (!hasSharedFile || hasOwnResolvConf(run) || needsDockersDns(run)) return { dns: [names.dns] };
+  return { dns: [names.dns], resolvConf: path };
 }
 
 /**
- * Returns the resolv.conf for a container that joins a network. Without it, Docker would mount the file of all
- * containers, writable.
+ * Returns the resolv.conf for a container that joins the network namespace of another: the same file as that one, which
+ * is the second argument. Otherwise Docker would mount this file, which all containers share, writable. Returns nothing
+ * if the container joins no network, or mounts its own file.
  */
 export function joinedResolvConfOf(
   run: Run,
@@ -103,10 +115,10 @@ export function joinedResolvConfOf(
 }
 
 /**
- * Checks whether the container has the file of a previous data directory: without that file, it would start without a
- * DNS server.
+ * Checks whether a container mounts the shared resolv.conf from a previous data directory of the agent. If that file is
+ * gone, the container would start without a DNS server.
  */
-export function isResolvConfLost({ firewall }: Seen, { run }: { run?: Run }, { resolvConf }: Unit): boolean {
+export function isResolvConfLost({ firewall }: DnsSnapshot, { run }: { run?: Run }, { resolvConf }: Unit): boolean {
   return (
     firewall !== undefined &&
     resolvConf !== undefined &&
@@ -123,14 +135,14 @@ export function servicesWithoutNames(snapshot: NodeSnapshot): string[] {
   const { assignments, names } = snapshot;
   const units = knownUnits(snapshot, networkDriverOf(snapshot));
   if (!names) return [];
-  const isNameless = (assignment: Assignment): boolean => {
+  const usesOtherDns = (assignment: Assignment): boolean => {
     const { instance_id: id, run = {}, service } = assignment;
     const unit = units.find(({ labels }) => labels.service === service && labels.instance === id);
     if (unit?.state !== 'running' || unit.resolvConf !== undefined || unit.dns?.includes(names.dns)) return false;
-    const isHere = run.network === 'host' || networkOf(snapshot, service)?.bridge !== undefined;
-    return isHere && needsMesh(snapshot, assignment) && !hasOwnResolvConf(run);
+    const isOnThisMachine = run.network === 'host' || networkOf(snapshot, service)?.bridge !== undefined;
+    return isOnThisMachine && needsMesh(snapshot, assignment) && !hasOwnResolvConf(run);
   };
-  return [...new Set(assignments.filter(isNameless).map(({ service }) => service))].sort();
+  return [...new Set(assignments.filter(usesOtherDns).map(({ service }) => service))].sort();
 }
 
 /**

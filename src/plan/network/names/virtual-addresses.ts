@@ -50,7 +50,12 @@ export interface AddressDecisions {
   unaddressed: Map<string, 'full' | 'share' | 'unreadable'>;
 }
 
-/** Decides which address records to create, release, renew and delete. */
+/**
+ * Decides which virtual address records to create, release, renew and delete, so that each name in `facts.names` has
+ * exactly one. An address that no name needs is first released, stays reserved for a day, and is then deleted. A
+ * renewal takes a released address back into use, or updates its stack and aliases. Names that can get no address are
+ * listed in `unaddressed`.
+ */
 export function decideAddresses(facts: AddressFacts): AddressDecisions {
   const decisions: AddressDecisions = {
     creations: [],
@@ -59,84 +64,93 @@ export function decideAddresses(facts: AddressFacts): AddressDecisions {
     deletions: [],
     unaddressed: new Map(),
   };
-  const addressed = new Set<string>();
-  const takeShare = shareCounter(facts);
-  const reserved: AddressEntry[] = [];
-  const byName = new Map<string, AddressEntry[]>();
-  for (const entry of facts.addresses) {
-    const name = calledName(entry.record);
-    const row = byName.get(name);
-    if (row) row.push(entry);
-    else byName.set(name, [entry]);
-  }
-  const hasUnreadable = unreadableTest(facts);
-  for (const [name, entries] of byName) {
+  const namesWithRecord = new Set<string>();
+  const claimShare = shareCounter(facts);
+  const mayOwnUnreadableAddress = unreadableAddressTest(facts);
+  const stillReserved: AddressEntry[] = [];
+
+  // Existing records: a needed name keeps one, and all others are retired.
+  const entriesByName = Map.groupBy(facts.addresses, ({ record }) => calledName(record));
+  for (const [name, entries] of entriesByName) {
     const isNeeded = facts.names.has(name);
+    // An unreadable service or policy may still need this name.
     if (!isNeeded && facts.unknownSince !== undefined) {
       decisions.renewals.push(...entries.flatMap((entry) => renewInUse(facts, entry)));
       continue;
     }
-    const kept = isNeeded ? preferred(facts.range, entries) : undefined;
-    if (kept) addressed.add(name);
-    const renewed = kept && renew(facts, kept);
-    const isReleased = kept?.record.released_at !== undefined;
-    if (isReleased && hasUnreadable(name)) decisions.unaddressed.set(name, 'unreadable');
-    else if (isReleased && !takeShare(name)) decisions.unaddressed.set(name, 'share');
-    else if (renewed) decisions.renewals.push({ entry: kept, record: renewed });
-    for (const entry of entries.filter((entry) => entry !== kept)) {
-      const step = retirementOf(facts, entry);
-      if (step) decisions[step].push(entry);
-      else reserved.push(entry);
+
+    const chosen = isNeeded ? preferredAddress(facts.range, entries) : undefined;
+    if (chosen) namesWithRecord.add(name);
+    const renewed = chosen && renewedRecordOf(facts, chosen);
+    const isReleased = chosen?.record.released_at !== undefined;
+    if (isReleased && mayOwnUnreadableAddress(name)) decisions.unaddressed.set(name, 'unreadable');
+    else if (isReleased && !claimShare(name)) decisions.unaddressed.set(name, 'share');
+    else if (renewed) decisions.renewals.push({ entry: chosen, record: renewed });
+
+    for (const unneeded of entries.filter((entry) => entry !== chosen)) {
+      const step = retirementOf(facts, unneeded);
+      if (step) decisions[step].push(unneeded);
+      else stillReserved.push(unneeded);
     }
   }
-  const remaining = ownNamesFirst([...facts.names.keys()].filter((name) => !addressed.has(name)));
-  for (const name of remaining) {
-    if (hasUnreadable(name)) decisions.unaddressed.set(name, 'unreadable');
-    else if (!takeShare(name)) decisions.unaddressed.set(name, 'share');
+
+  // Names without a record get a new address.
+  const namesWithoutRecord = serviceNamesFirst([...facts.names.keys()].filter((name) => !namesWithRecord.has(name)));
+  for (const name of namesWithoutRecord) {
+    if (mayOwnUnreadableAddress(name)) decisions.unaddressed.set(name, 'unreadable');
+    else if (!claimShare(name)) decisions.unaddressed.set(name, 'share');
   }
-  const free = remaining.filter((name) => !decisions.unaddressed.has(name));
-  create(facts, free, decisions);
-  const missing = free.length - decisions.creations.length - decisions.deletions.length;
-  decisions.deletions = decisions.deletions.concat(freedEarly(facts, reserved, missing));
+  const eligibleNames = namesWithoutRecord.filter((name) => !decisions.unaddressed.has(name));
+  allocateAddresses(facts, eligibleNames, decisions);
+
+  // If the range is full, reservations end early, so that a later plan finds free addresses.
+  const shortfall = eligibleNames.length - decisions.creations.length - decisions.deletions.length;
+  decisions.deletions = decisions.deletions.concat(freedEarly(facts, stillReserved, shortfall));
+
   for (const entries of [decisions.releases, decisions.deletions]) entries.sort((a, b) => (a.key < b.key ? -1 : 1));
   decisions.renewals.sort((a, b) => (a.entry.key < b.entry.key ? -1 : 1));
   return decisions;
 }
 
 /** Sorts names so that each service gets an address before the ports and slots of any other one. */
-function ownNamesFirst(names: readonly string[]): string[] {
-  const { own = [], others = [] } = Object.groupBy(names, (name) =>
+function serviceNamesFirst(names: readonly string[]): string[] {
+  const { own: serviceNames = [], others = [] } = Object.groupBy(names, (name) =>
     parseCalledName(name).service === name ? 'own' : 'others',
   );
-  return [...own.sort(), ...others.sort()];
+  return [...serviceNames.sort(), ...others.sort()];
 }
 
-/** Returns a function that counts one more address for the stack of a name; it returns false beyond the share. */
+/**
+ * Counts the addresses that each stack has in use, and returns a function that claims one more for the stack of a name.
+ * That function returns false, and claims nothing, if the stack has used its share.
+ */
 function shareCounter(facts: AddressFacts): (name: string) => boolean {
   const { addresses, names, namings, range, shareOf, stackOf, unknownSince } = facts;
-  const counts = new Map<string | undefined, number>();
-  const count = (stack: string | undefined): unknown => counts.set(stack, (counts.get(stack) ?? 0) + 1);
+  const countByStack = new Map<string | undefined, number>();
+  const increment = (stack: string | undefined): unknown => countByStack.set(stack, (countByStack.get(stack) ?? 0) + 1);
   for (const { record } of addresses) {
     if (record.released_at !== undefined || !isUsable(range, record.address)) continue;
     const name = calledName(record);
     const naming = namings.get(record.service);
-    if (names.has(name)) count(stackOf(name));
+    if (names.has(name)) increment(stackOf(name));
     // While a record is unreadable or frozen, no address is released.
-    else if (unknownSince !== undefined && naming) count(naming.stack);
+    else if (unknownSince !== undefined && naming) increment(naming.stack);
   }
   return (name) => {
     const stack = stackOf(name);
-    const hasRoom = (counts.get(stack) ?? 0) < shareOf(stack);
-    if (hasRoom) count(stack);
+    const hasRoom = (countByStack.get(stack) ?? 0) < shareOf(stack);
+    if (hasRoom) increment(stack);
     return hasRoom;
   };
 }
 
 /**
- * Returns the released addresses whose day ends early: those beyond the share of their stack, and then as many as are
- * `missing` in the range, from the stack that has the most. So the deletions of one stack free its own addresses.
+ * Returns the released addresses to delete before their day of reservation is over. First, those by which the
+ * `reserved` addresses of a stack exceed its share. Then more, until they cover the `shortfall` of free addresses, from
+ * the stack that has the most: so a stack that releases many frees its own. Within a stack, addresses of ports go
+ * first, then the earliest released.
  */
-function freedEarly(facts: AddressFacts, reserved: readonly AddressEntry[], missing: number): AddressEntry[] {
+function freedEarly(facts: AddressFacts, reserved: readonly AddressEntry[], shortfall: number): AddressEntry[] {
   // No app has cached the address of a port: only the firewall uses it.
   const rank = ({ key, record }: AddressEntry): string =>
     `${record.port === undefined ? 1 : 0} ${record.released_at} ${key}`;
@@ -148,23 +162,30 @@ function freedEarly(facts: AddressFacts, reserved: readonly AddressEntry[], miss
     ranked.map(({ entry }) => entry),
     ({ record }) => facts.namings.get(record.service)?.stack,
   );
-  const beyond = [...byStack].flatMap(([stack, own]) => own.splice(0, own.length - facts.shareOf(stack)));
-  const largestFirst = [...byStack.values()].sort((a, b) => b.length - a.length).flat();
-  return [...beyond, ...largestFirst.slice(0, Math.max(0, missing - beyond.length))];
+  const beyondShare: AddressEntry[][] = [];
+  // Removes them from `byStack`. A negative count removes nothing.
+  for (const [stack, entries] of byStack) beyondShare.push(entries.splice(0, entries.length - facts.shareOf(stack)));
+  const excess = beyondShare.flat();
+
+  const largestStackFirst = [...byStack.values()].sort((a, b) => b.length - a.length).flat();
+  return [...excess, ...largestStackFirst.slice(0, Math.max(0, shortfall - excess.length))];
 }
 
 /**
- * Returns the stack, aliases and networks for the address of a port. Only the main port of the service's own name has
- * them.
+ * Returns the stack, aliases and networks to store in the address record of a name. Only the plain name of a service
+ * has them: the result is empty for a port, a subset or a slot.
  */
 function namingOf(namings: AddressFacts['namings'], { part, port, service }: CalledPort): Naming {
   return (port === undefined && part === undefined && namings.get(service)) || {};
 }
 
-/** Returns the updated record of an address in use, or undefined if it is up to date. */
-function renew({ namings }: AddressFacts, { record }: AddressEntry): ServiceAddress | undefined {
+/**
+ * Returns the record of an address that stays in use: without `released_at`, and with the current stack, aliases and
+ * networks of its service. Returns undefined if the stored record is like that already.
+ */
+function renewedRecordOf({ namings }: AddressFacts, { record }: AddressEntry): ServiceAddress | undefined {
   const { released_at: _released, stack, aliases, networks, fixed_addresses, every_port, ...rest } = record;
-  const before: Naming = {
+  const storedNaming: Naming = {
     ...(stack !== undefined && { stack }),
     ...(aliases && { aliases }),
     ...(networks && { networks }),
@@ -172,21 +193,24 @@ function renew({ namings }: AddressFacts, { record }: AddressEntry): ServiceAddr
     ...(every_port && { every_port }),
   };
   const naming = namingOf(namings, record);
-  const isCurrent = record.released_at === undefined && canonicalJson(naming) === canonicalJson(before);
+  const isCurrent = record.released_at === undefined && canonicalJson(naming) === canonicalJson(storedNaming);
   return isCurrent ? undefined : { ...rest, ...naming };
 }
 
-/** Updates an address that stays only because a record is unreadable: it can still lose an alias. */
+/**
+ * Returns the update, if any, of an address that stays only because a service or policy is unreadable: it can still
+ * lose an alias. A released address stays released.
+ */
 function renewInUse(facts: AddressFacts, entry: AddressEntry): AddressDecisions['renewals'] {
-  const record = entry.record.released_at === undefined ? renew(facts, entry) : undefined;
+  const record = entry.record.released_at === undefined ? renewedRecordOf(facts, entry) : undefined;
   return record ? [{ entry, record }] : [];
 }
 
 /**
- * Returns a test of whether an unreadable record may hold a name's address, which is so for any name older than that
- * record.
+ * Returns a test of whether an unreadable address record may belong to a name, which must then get no second address.
+ * That is so if the name may have existed before such a record was last written, by store revisions.
  */
-function unreadableTest({
+function unreadableAddressTest({
   names,
   range,
   unknownSince = Number.POSITIVE_INFINITY,
@@ -195,8 +219,8 @@ function unreadableTest({
   const revisions = [...unreadable]
     .filter(([address]) => isInServiceRange(range, address))
     .map(([, modRevision]) => modRevision);
-  const brokenAt = Math.max(0, ...revisions);
-  return (name) => Math.min(names.get(name) ?? 0, unknownSince) < brokenAt;
+  const lastUnreadableWrite = Math.max(0, ...revisions);
+  return (name) => Math.min(names.get(name) ?? 0, unknownSince) < lastUnreadableWrite;
 }
 
 /**
@@ -207,25 +231,29 @@ export function addressCapacityOf({ size }: ServiceRange): number {
 }
 
 /**
- * Checks whether a name can have this address of the range. False for a text that is not an IPv4 address: its number is
- * NaN.
+ * Checks whether a name can have this address: it is in the range, and not its first (the network), second (the DNS
+ * server) or last address. False for a text that is not an IPv4 address, whose number is NaN.
  */
 function isUsable(range: ServiceRange, address: string): boolean {
-  const at = numberOfAddress(address) - range.first;
-  return at >= 2 && at < range.size - 1;
+  const offset = numberOfAddress(address) - range.first;
+  return offset >= 2 && offset < range.size - 1;
 }
 
 /**
- * Returns the address that a name keeps if it has several: one in use, and among these the one that was written first.
+ * Returns the address that a name keeps among its records: one in use before a released one, then the one that was
+ * written first. Returns undefined if none is in the range.
  */
-function preferred(range: ServiceRange, entries: readonly AddressEntry[]): AddressEntry | undefined {
+function preferredAddress(range: ServiceRange, entries: readonly AddressEntry[]): AddressEntry | undefined {
   const rank = ({ record }: AddressEntry): number => (record.released_at === undefined ? 0 : 1);
   const usable = entries.filter(({ record }) => isUsable(range, record.address));
   if (usable.length < 2) return usable[0];
   return usable.sort((a, b) => rank(a) - rank(b) || a.modRevision - b.modRevision || (a.key < b.key ? -1 : 1))[0];
 }
 
-/** Returns the next step for an address that no name needs; undefined while it stays reserved. */
+/**
+ * Returns the list of decisions into which an address goes that no name needs: `releases` if it is not released yet,
+ * `deletions` a day after its release, and undefined in between, while it stays reserved.
+ */
 function retirementOf(
   { nowMs, confirmedNowMs }: AddressFacts,
   entry: AddressEntry,
@@ -236,27 +264,33 @@ function retirementOf(
   return confirmedNowMs - releasedMs >= dayMs ? 'deletions' : undefined;
 }
 
-/** Gives each name a free address of the range and adds it to `to`, or notes there that the range is full. */
-function create(
+/**
+ * Adds a record with a free address to `decisions.creations` for each name. Once the range is full, notes the remaining
+ * names in `decisions.unaddressed`.
+ */
+function allocateAddresses(
   { addresses, namings, range, unreadable }: AddressFacts,
   names: readonly string[],
-  to: AddressDecisions,
+  decisions: AddressDecisions,
 ): void {
   if (names.length === 0) return;
   const all = [...addresses.map(({ record }) => record.address), ...unreadable.keys()];
   const used = new Set(all.filter((address) => isUsable(range, address)).map(numberOfAddress));
   for (const name of names) {
-    if (used.size >= addressCapacityOf(range)) to.unaddressed.set(name, 'full');
+    if (used.size >= addressCapacityOf(range)) decisions.unaddressed.set(name, 'full');
     else {
       const number = freeAddress(range, name, used);
       used.add(number);
       const called = parseCalledName(name);
-      to.creations.push({ address: addressOfNumber(number), ...called, ...namingOf(namings, called) });
+      decisions.creations.push({ address: addressOfNumber(number), ...called, ...namingOf(namings, called) });
     }
   }
 }
 
-/** Returns the first free address from the hash of the name on, so that a name usually gets the same address again. */
+/**
+ * Returns a free address as a number. The search starts at the hash of the name, so that a name usually gets the same
+ * address again, and skips the range's first two addresses. The range must have a free one.
+ */
 function freeAddress(range: ServiceRange, name: string, used: ReadonlySet<number>): number {
   const count = addressCapacityOf(range);
   let at = Number.parseInt(sha256Hex(name).slice(0, 12), 16) % count;

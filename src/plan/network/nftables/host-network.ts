@@ -18,31 +18,39 @@ export function inCgroup({ path }: Pick<Cgroup, 'path'>): string {
 }
 
 /**
- * Renders rules for the output chain, before any rule about users. The rules of `strangers` decide on all other
- * connections of these containers.
+ * Renders the output rules for containers on the host network, which must come before any rule about users. Such a
+ * container may connect to its own sidecar's ports; its other connections go to `strangersChain`, the chain for callers
+ * without a service. The sidecar's connections to its app get `calledMark`, for the input chain.
  */
-export function hostOutputRules(services: readonly HostService[], sidecarUid: number, strangers: string): string[] {
+export function hostOutputRules(
+  services: readonly HostService[],
+  sidecarUid: number,
+  strangersChain: string,
+): string[] {
   return services.flatMap(({ appPorts, cgroup, sidecarPorts }) => [
     ...sidecarPorts.map((port) => `${inCgroup(cgroup)} ${toPort(port)} accept`),
     // The kernel keeps the cgroup's id, not its path: with the id in the text, a new cgroup of the same name gets new
     // rules.
-    `${inCgroup(cgroup)} goto ${strangers} comment "cgroup ${cgroup.id}"`,
+    `${inCgroup(cgroup)} goto ${strangersChain} comment "cgroup ${cgroup.id}"`,
     ...appPorts.map((port) => `meta skuid ${sidecarUid} ${toPort(port)} meta mark set meta mark | ${calledMark}`),
   ]);
 }
 
 /**
- * Renders rules for the input chain. A container accepts no calls in place of a sidecar or a process, and no other
- * program accepts its calls. `guarded`: conditions for the ports of others.
+ * Renders the input rules for containers on the host network. Such a container can't accept calls at the ports of a
+ * sidecar or a process, which `guardedPorts` match. And the sidecar's calls to its app, which have `calledMark`, are
+ * reset unless the listener is in the container's cgroup.
  */
-export function hostInputRules(services: readonly HostService[], guarded: readonly string[]): string[] {
-  const called = `iifname "lo" meta mark & ${calledMark} != 0`;
+export function hostInputRules(services: readonly HostService[], guardedPorts: readonly string[]): string[] {
+  const fromSidecar = `iifname "lo" meta mark & ${calledMark} != 0`;
   return [
-    ...services.flatMap(({ cgroup }) => guarded.map((ports) => `${ports} ${inCgroup(cgroup)} drop`)),
+    ...services.flatMap(({ cgroup }) => guardedPorts.map((ports) => `${ports} ${inCgroup(cgroup)} drop`)),
     ...services.flatMap(({ appPorts, cgroup }) =>
-      appPorts.map((port) => `${called} ${toPort(port)} ${inCgroup(cgroup)} accept`),
+      appPorts.map((port) => `${fromSidecar} ${toPort(port)} ${inCgroup(cgroup)} accept`),
     ),
-    ...services.flatMap(({ appPorts }) => appPorts.map((port) => `${called} ${toPort(port)} reject with tcp reset`)),
+    ...services.flatMap(({ appPorts }) =>
+      appPorts.map((port) => `${fromSidecar} ${toPort(port)} reject with tcp reset`),
+    ),
   ];
 }
 
@@ -53,19 +61,20 @@ export function hostInputRules(services: readonly HostService[], guarded: readon
 const callerMark = 0x0200_0000;
 
 /**
- * Marks each connection to a virtual address with its service, in an output chain: after routing, the cgroup is no
- * longer known.
+ * Renders output rules that mark each connection from a container on the host network to a virtual address (`range`)
+ * with the index of its service. `hostSourceRules` reads the mark after routing, when the cgroup is no longer known.
  */
 export function hostMarkRules(services: readonly HostService[], range: string): string[] {
   return services.map(({ cgroup }, at) => `${inCgroup(cgroup)} ip daddr ${range} ct mark set ${callerMark + at}`);
 }
 
 /**
- * Renders rules that give marked connections a source, as loopback identifies no service. `accepted`: matches those to
- * the sidecar.
+ * Renders SNAT rules that give each connection marked by `hostMarkRules` the virtual address of its service as the
+ * source, as loopback identifies no service. `services` must have the same order there. `toSidecar` matches the
+ * connections to the sidecar.
  */
-export function hostSourceRules(services: readonly HostService[], accepted: string): string[] {
+export function hostSourceRules(services: readonly HostService[], toSidecar: string): string[] {
   return services.map(
-    ({ caller }, at) => `${accepted} ct mark ${callerMark + at} snat ip to ${caller?.address ?? strangerAddress}`,
+    ({ caller }, at) => `${toSidecar} ct mark ${callerMark + at} snat ip to ${caller?.address ?? strangerAddress}`,
   );
 }

@@ -27,45 +27,52 @@ export const probePort = 0;
 /** The condition for packets of these calls. The chain `local_check` has decided on them. */
 export const marked = `ct mark & ${localMark} != 0`;
 export const unmarked = `ct mark & ${localMark} == 0`;
-const mark = `ct mark set ct mark | ${localMark}`;
+const setMark = `ct mark set ct mark | ${localMark}`;
 const wireguard = quoted(wireguardInterface);
-const from = ({ address, callers }: LocalRoute): string => `ip daddr ${address} iifname ${list(callers.map(quoted))}`;
-const noting = (name: string, key: string, size: number, timeout: string): string =>
+/** Renders the match for packets from a route's callers to its address. */
+const matchRoute = ({ address, callers }: LocalRoute): string =>
+  `ip daddr ${address} iifname ${list(callers.map(quoted))}`;
+/** Renders a set that rules fill from passing packets, and whose elements expire. */
+const dynamicSet = (name: string, key: string, size: number, timeout: string): string =>
   `  set ${name} { type ${key}; size ${size}; flags dynamic,timeout; timeout ${timeout}; }`;
 
-/** Renders a script that adds these rules to the table. */
+/**
+ * Renders a script that adds the sets and chains for local calls to the agent's table. Local calls go from container to
+ * container in the kernel, without a sidecar. The chains mark and check such calls, keep their source address, record
+ * them for the agent, and translate virtual addresses to containers.
+ */
 export function localCallsScript(table: string, rules: LocalCallRules, bridges: readonly BridgeRule[]): string {
   const { fixedSources, redirects, routes } = rules;
-  const byBridge = (elementsOf: (calls: BridgeCalls) => readonly (number | string)[]): string[] =>
+  const bridgePairs = (elementsOf: (calls: BridgeCalls) => readonly (number | string)[]): string[] =>
     Object.entries(rules.bridges).flatMap(([bridge, calls]) =>
       elementsOf(calls).map((element) => `${quoted(bridge)} . ${element}`),
     );
-  const inStacks = routes.filter(({ isEveryPort }) => isEveryPort);
+  const everyPortRoutes = routes.filter(({ isEveryPort }) => isEveryPort);
   const body = [
     set(
       'local_pairs',
       'ifname . ifname',
-      byBridge(({ callers }) => callers.map(quoted)),
+      bridgePairs(({ callers }) => callers.map(quoted)),
     ),
     set(
       'remote_callers',
       'ifname . ipv4_addr',
-      byBridge(({ remoteCallers }) => remoteCallers),
+      bridgePairs(({ remoteCallers }) => remoteCallers),
     ),
     set(
       'remote_targets',
       'ifname . ipv4_addr',
-      byBridge(({ remoteTargets }) => remoteTargets),
+      bridgePairs(({ remoteTargets }) => remoteTargets),
     ),
     set(
       'request_ports',
       'ifname . inet_service',
-      byBridge(({ sidecarPorts }) => sidecarPorts),
+      bridgePairs(({ sidecarPorts }) => sidecarPorts),
     ),
-    noting(notedSets.passed, 'ipv4_addr . ipv4_addr', 65_535, '10m'),
+    dynamicSet(notedSets.passed, 'ipv4_addr . ipv4_addr', 65_535, '10m'),
     // An app that scans addresses fills it, and the agent lists it before each write.
-    noting(notedSets.refused, 'ipv4_addr . ipv4_addr', 1024, '10m'),
-    noting(answeredSet, 'inet_service', 65_535, '1m'),
+    dynamicSet(notedSets.refused, 'ipv4_addr . ipv4_addr', 1024, '10m'),
+    dynamicSet(answeredSet, 'inet_service', 65_535, '1m'),
     // Docker 28 drops packets to a container's address in its table `raw`, before there is a connection to mark.
     chain('local_packets', 'filter hook prerouting priority -310', [
       'ip daddr != @subnets accept',
@@ -93,9 +100,9 @@ export function localCallsScript(table: string, rules: LocalCallRules, bridges: 
       `iifname != @bridges oifname ${wireguard} drop`,
       ...['@bridges', wireguard].map((name) => `iifname ${name} oifname @bridges update @${answeredSet} { tcp dport }`),
     ]),
-    ...(inStacks.length === 0
+    ...(everyPortRoutes.length === 0
       ? []
-      : [chain('local_flows', 'filter hook prerouting priority raw', zoneRules(inStacks))]),
+      : [chain('local_flows', 'filter hook prerouting priority raw', zoneRules(everyPortRoutes))]),
     // Both before the chain that leads all calls to the sidecar.
     chain('local_names', 'nat hook prerouting priority -105', [
       'iifname != @bridges accept',
@@ -112,18 +119,18 @@ export function localCallsScript(table: string, rules: LocalCallRules, bridges: 
 
 /** Renders the chains that mark a call to a container's address, and that check each packet of a marked call. */
 function forwardChains({ bridges, fixedSources, otherRanges }: LocalCallRules): string[] {
-  const closedPorts = Object.entries(bridges).flatMap(([bridge, { onlyPorts }]) => {
+  const portLimitRules = Object.entries(bridges).flatMap(([bridge, { onlyPorts }]) => {
     const to = `oifname ${quoted(bridge)}`;
     const open = onlyPorts && list([probePort, ...onlyPorts].map(String));
     return open ? [`${to} meta l4proto != tcp reject`, `${to} tcp dport != ${open} reject with tcp reset`] : [];
   });
-  const calls = [
+  const callMatches = [
     'iifname @bridges oifname @bridges',
     ...(otherRanges.length === 0
       ? []
       : [`iifname @bridges ip daddr ${list(otherRanges)}`, `iifname ${wireguard} oifname @bridges`]),
   ];
-  const remote = [
+  const wireguardRules = [
     `oifname ${wireguard} tcp flags & syn == syn tcp option maxseg size set rt mtu`,
     `ct direction original oifname ${wireguard} iifname . ip daddr @remote_targets accept`,
     `ct direction reply iifname ${wireguard} oifname . ip saddr @remote_targets accept`,
@@ -147,15 +154,15 @@ function forwardChains({ bridges, fixedSources, otherRanges }: LocalCallRules): 
       // Ports that Docker publishes.
       'ct status dnat accept',
       'iifname . oifname @same_bridge accept',
-      ...calls.map((call) => `${call} goto local_first`),
+      ...callMatches.map((call) => `${call} goto local_first`),
     ]),
-    chain('local_first', undefined, ['jump local_ports', `${mark} goto local_check`]),
-    chain('local_ports', undefined, ['oifname . tcp dport @request_ports reject with tcp reset', ...closedPorts]),
+    chain('local_first', undefined, ['jump local_ports', `${setMark} goto local_check`]),
+    chain('local_ports', undefined, ['oifname . tcp dport @request_ports reject with tcp reset', ...portLimitRules]),
     chain('local_check', undefined, [
       'ct state new jump local_ports',
       'ct direction original oifname . iifname @local_pairs accept',
       'ct direction reply iifname . oifname @local_pairs accept',
-      ...(otherRanges.length === 0 ? [] : remote),
+      ...(otherRanges.length === 0 ? [] : wireguardRules),
       // The tables of all agents on a machine share the mark.
       'iifname != @bridges oifname != @bridges accept',
       'tcp flags & rst != 0 accept',
@@ -169,7 +176,8 @@ function forwardChains({ bridges, fixedSources, otherRanges }: LocalCallRules): 
 }
 
 /**
- * Renders rules that move UDP flows to a new zone when their containers change. Otherwise an active flow keeps its
+ * Renders rules that put the UDP flows of each route into a conntrack zone, whose number is a hash of the route's
+ * containers. When those change, flows are tracked and translated again; otherwise an active flow would keep its old
  * destination.
  */
 function zoneRules(routes: readonly LocalRoute[]): string[] {
@@ -177,43 +185,53 @@ function zoneRules(routes: readonly LocalRoute[]): string[] {
     (Number.parseInt(sha256Hex(JSON.stringify(others)).slice(0, 8), 16) % 65_535) + 1;
   return [
     'meta l4proto != udp accept',
-    ...routes.map((route) => `${from(route)} ct original zone set ${zoneOf(route)}`),
+    ...routes.map((route) => `${matchRoute(route)} ct original zone set ${zoneOf(route)}`),
   ];
 }
 
-/** Returns the rules that spread the calls of a route evenly over its destinations. */
+/**
+ * Renders the DNAT rules that spread the calls to a service's address evenly over its containers. A listed port without
+ * destinations is left untranslated here, so that the sidecar gets the call.
+ */
 function routeRules(route: LocalRoute): string[] {
-  const towards = (match: string, destinations: readonly Destination[]): string[] =>
+  const balance = (match: string, destinations: readonly Destination[]): string[] =>
     destinations.map(({ address, port }, at) => {
       // Each rule takes its share of what the previous ones have left.
       const share = at < destinations.length - 1 ? ` numgen inc mod ${destinations.length - at} == 0` : '';
-      return `${from(route)} ${match}${share} ${mark} dnat ip to ${address}${port === undefined ? '' : `:${port}`}`;
+      const destination = port === undefined ? address : `${address}:${port}`;
+      return `${matchRoute(route)} ${match}${share} ${setMark} dnat ip to ${destination}`;
     });
   const { isEveryPort, others, ports } = route;
   return [
     ...ports.flatMap(({ port, to }) =>
-      to.length === 0 ? [`${from(route)} tcp dport ${port} accept`] : towards(`tcp dport ${port}`, to),
+      to.length === 0 ? [`${matchRoute(route)} tcp dport ${port} accept`] : balance(`tcp dport ${port}`, to),
     ),
-    ...towards(`meta l4proto ${isEveryPort ? '{ tcp, udp }' : 'tcp'}`, others),
+    ...balance(`meta l4proto ${isEveryPort ? '{ tcp, udp }' : 'tcp'}`, others),
     // No program can listen at port 0, so the machine refuses the connection.
-    ...(isEveryPort && others.length === 0 ? [`${from(route)} meta l4proto tcp dnat ip to ${route.address}:0`] : []),
+    ...(isEveryPort && others.length === 0
+      ? [`${matchRoute(route)} meta l4proto tcp dnat ip to ${route.address}:0`]
+      : []),
   ];
 }
 
-/** Returns the rules that redirect calls from these bridges to the sidecar, and refuse other ports if asked to. */
+/**
+ * Renders the DNAT rules that redirect calls from the `callers` bridges to their sidecar: each of `ports` leads to its
+ * virtual address, at the sidecar's `namesPort`. With `refusedAt`, all other calls go to that address, at port 0, which
+ * refuses them.
+ */
 function redirectRules({ addresses, callers, ports, refusedAt }: Redirect, bridges: readonly BridgeRule[]): string[] {
   const calling = bridges.filter(({ bridge }) => callers.includes(bridge));
   return [...Map.groupBy(calling, ({ namesPort }) => namesPort)].flatMap(([namesPort, group]) => {
-    const calls = `ip daddr ${list(addresses)} iifname ${list(group.map(({ bridge }) => quoted(bridge)))}`;
-    const served = namesPort === undefined ? [] : ports;
+    const match = `ip daddr ${list(addresses)} iifname ${list(group.map(({ bridge }) => quoted(bridge)))}`;
+    const redirectedPorts = namesPort === undefined ? [] : ports;
     return [
-      ...[...Map.groupBy(served, ({ isUdp }) => (isUdp ? 'udp' : 'tcp'))].map(
+      ...[...Map.groupBy(redirectedPorts, ({ isUdp }) => (isUdp ? 'udp' : 'tcp'))].map(
         ([protocol, all]) =>
-          `${calls} dnat ip to ${protocol} dport map ${list(all.map(({ port, to }) => `${port} : ${to}`))}:${namesPort}`,
+          `${match} dnat ip to ${protocol} dport map ${list(all.map(({ port, to }) => `${port} : ${to}`))}:${namesPort}`,
       ),
       ...(refusedAt === undefined
         ? []
-        : [`${calls} meta l4proto { tcp, udp } dnat ip to ${refusedAt}:0`, `${calls} dnat ip to ${refusedAt}`]),
+        : [`${match} meta l4proto { tcp, udp } dnat ip to ${refusedAt}:0`, `${match} dnat ip to ${refusedAt}`]),
     ];
   });
 }

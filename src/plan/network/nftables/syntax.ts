@@ -6,6 +6,7 @@ export const quoted = (name: string): string => `"${name}"`;
 /** Renders the elements of a set, each once and in order. */
 export const list = (elements: readonly string[]): string => `{ ${[...new Set(elements)].sort().join(', ')} }`;
 
+/** Renders a named set on one line. `flags` is inserted as it is, such as ` flags interval;`. */
 export function set(name: string, type: string, elements: readonly string[], flags = ''): string {
   return `  set ${name} { type ${type};${flags}${elements.length === 0 ? '' : ` elements = ${list(elements)};`} }`;
 }
@@ -21,8 +22,14 @@ export function replacement(table: string, body: readonly string[]): string {
   return `add table inet ${table}\ndelete table inet ${table}\ntable inet ${table} {\n${body.join('\n')}\n}\n`;
 }
 
-/** Renders a rule for IPv4 and for IPv6. `v` ends the names of sets: those for IPv6 end in 6. */
-export const bothFamilies = (rule: (ip: string, v: string) => string): string[] => [rule('ip', ''), rule('ip6', '6')];
+/**
+ * Renders a rule twice, for IPv4 and for IPv6. The callback gets the keyword `ip` or `ip6`, and the suffix of the names
+ * of that family's sets: empty, or `6`.
+ */
+export const bothFamilies = (rule: (ip: string, setSuffix: string) => string): string[] => [
+  rule('ip', ''),
+  rule('ip6', '6'),
+];
 
 /** Renders the condition for TCP packets to a port. */
 export const toPort = ({ address, port }: Port): string =>

@@ -55,6 +55,7 @@ export function tableScript(table: string, rules: FirewallRules): string {
   return replacement(table, body) + (localCalls ? localCallsScript(table, localCalls, rules.bridges) : '');
 }
 
+/** Returns all ports at which sidecars accept DNS queries and calls to virtual addresses, sorted, each once. */
 function namesPortsOf({ bridges, callers, hostServices = [], namesPort }: FirewallRules): number[] {
   const all = [...bridges, ...callers, ...hostServices.flatMap(({ caller }) => caller ?? []), { namesPort }];
   return [...new Set(all.flatMap((rule) => rule.namesPort ?? []))].sort((a, b) => a - b);
@@ -62,45 +63,56 @@ function namesPortsOf({ bridges, callers, hostServices = [], namesPort }: Firewa
 
 /** Returns the nftables sets of the bridges, their subnets and their gateways. */
 function bridgeSets(bridges: readonly BridgeRule[]): string[] {
-  const each = (element: (name: string, rule: BridgeRule) => string | string[]): string[] =>
+  const perBridge = (element: (name: string, rule: BridgeRule) => string | string[]): string[] =>
     bridges.flatMap((rule) => element(quoted(rule.bridge), rule));
   const interval = ' flags interval;';
   const sets: Parameters<typeof set>[] = [
-    ['bridges', 'ifname', each((name) => name)],
-    ['same_bridge', 'ifname . ifname', each((name) => `${name} . ${name}`)],
-    ['sources', 'ifname . ipv4_addr', each((name, { subnet }) => `${name} . ${subnet}`), interval],
-    ['subnets', 'ipv4_addr', each((_name, { subnet }) => subnet), interval],
-    ['gateways', 'ipv4_addr', each((_name, { gateway }) => gateway)],
+    ['bridges', 'ifname', perBridge((name) => name)],
+    ['same_bridge', 'ifname . ifname', perBridge((name) => `${name} . ${name}`)],
+    ['sources', 'ifname . ipv4_addr', perBridge((name, { subnet }) => `${name} . ${subnet}`), interval],
+    ['subnets', 'ipv4_addr', perBridge((_name, { subnet }) => subnet), interval],
+    ['gateways', 'ipv4_addr', perBridge((_name, { gateway }) => gateway)],
     [
       'own_gateway',
       'ifname . ipv4_addr',
-      each((name, { gateway, sidecar = gateway }) => [`${name} . ${gateway}`, `${name} . ${sidecar}`]),
+      perBridge((name, { gateway, sidecar = gateway }) => [`${name} . ${gateway}`, `${name} . ${sidecar}`]),
     ],
-    ['sources6', 'ifname . ipv6_addr', each((name, { ipv6 }) => (ipv6 ? `${name} . ${ipv6.subnet}` : [])), interval],
-    ['subnets6', 'ipv6_addr', each((_name, { ipv6 }) => ipv6?.subnet ?? []), interval],
-    ['gateways6', 'ipv6_addr', each((_name, { ipv6 }) => ipv6?.gateway ?? [])],
-    ['own_gateway6', 'ifname . ipv6_addr', each((name, { ipv6 }) => (ipv6 ? `${name} . ${ipv6.gateway}` : []))],
+    [
+      'sources6',
+      'ifname . ipv6_addr',
+      perBridge((name, { ipv6 }) => (ipv6 ? `${name} . ${ipv6.subnet}` : [])),
+      interval,
+    ],
+    ['subnets6', 'ipv6_addr', perBridge((_name, { ipv6 }) => ipv6?.subnet ?? []), interval],
+    ['gateways6', 'ipv6_addr', perBridge((_name, { ipv6 }) => ipv6?.gateway ?? [])],
+    ['own_gateway6', 'ifname . ipv6_addr', perBridge((name, { ipv6 }) => (ipv6 ? `${name} . ${ipv6.gateway}` : []))],
   ];
   return sets.map((definition) => set(...definition));
 }
 
-/** Renders the sets `NAME` for IPv4 and `NAME6` for IPv6. With `uidOf`, each element begins with that user. */
+/**
+ * Renders two sets of `ADDRESS . PORT` for these ports: `NAME` for IPv4 and `NAME6` for IPv6. With `uidOf`, each
+ * element begins with that user.
+ */
 function addressSets(
   name: string,
   ports: readonly PortRule[],
   uidOf?: (rule: PortRule) => number | undefined,
 ): string[] {
   const element = (rule: PortRule): string => `${uidOf ? `${uidOf(rule)} . ` : ''}${rule.address} . ${rule.port}`;
-  const elementsOf = (isSix: boolean): string[] =>
-    ports.filter(({ address }) => address.includes(':') === isSix).map(element);
+  const ipv4Elements = ports.filter(({ address }) => !address.includes(':')).map(element);
+  const ipv6Elements = ports.filter(({ address }) => address.includes(':')).map(element);
   const user = uidOf ? 'uid . ' : '';
   return [
-    set(name, `${user}ipv4_addr . inet_service`, elementsOf(false)),
-    set(`${name}6`, `${user}ipv6_addr . inet_service`, elementsOf(true)),
+    set(name, `${user}ipv4_addr . inet_service`, ipv4Elements),
+    set(`${name}6`, `${user}ipv6_addr . inet_service`, ipv6Elements),
   ];
 }
 
-/** Renders the sets that the chains look up. */
+/**
+ * Renders the sets and maps that the chains look up: the trusted users, the bridges, the ports of apps and sidecars
+ * with the users that may connect or listen there, and the extra ports of virtual addresses.
+ */
 function setsOf(rules: FirewallRules): string[] {
   const { agentUid, ports, sidecarUid = agentUid } = rules;
   const sidecarPorts = ports.filter(({ listener }) => listener === 'sidecar');
@@ -135,22 +147,23 @@ function setsOf(rules: FirewallRules): string[] {
   ];
 }
 
-/** Returns one map for each protocol that has ports. */
+/** Groups the extra ports of services into a named nftables map for TCP and one for UDP; omits an empty one. */
 function portMaps(ports: readonly ExtraPort[]): { name: string; protocol: string; ports: ExtraPort[] }[] {
   const tcp = { name: 'extra_ports', protocol: 'tcp', ports: ports.filter(({ isUdp }) => !isUdp) };
   const udp = { name: 'udp_ports', protocol: 'udp', ports: ports.filter(({ isUdp }) => isUdp) };
   return [tcp, udp].filter((map) => map.ports.length > 0);
 }
 
+/** Renders the map from a service's virtual address and an extra port to that port's own virtual address. */
 function extraPortsMap({ name, ports }: { name: string; ports: readonly ExtraPort[] }): string {
   const elements = ports.map(({ address, port, to }) => `${address} . ${port} : ${to}`);
   return `  map ${name} { type ipv4_addr . inet_service : ipv4_addr; elements = ${list(elements)}; }`;
 }
 
 /**
- * Renders the limits for one caller. Each query takes an entry of the machine's table of connections, and the sidecar's
- * time.
- * A set with a rate per caller would always list as changed.
+ * Renders the rate limits for the UDP queries and the TCP connections of one caller to the DNS server `dns`. `caller`
+ * matches its packets. Each query takes an entry of the machine's conntrack table, and the sidecar's time. Each caller
+ * has its own rules, because a set with a rate per caller would always be listed as changed.
  */
 function queryLimits(caller: string, dns: string): string[] {
   const excess = (perSecond: number, burst: number): string =>
@@ -168,19 +181,19 @@ interface LocalSender {
 }
 
 /**
- * Renders the zones for the machine's own DNS queries and datagrams, and the limits for the queries. All users without
- * a service share one of each.
- * Local senders have the same source address and reuse each other's ports: without a zone of its own, a packet would
- * follow the tracked connection of an earlier sender, and arrive as that sender.
+ * Renders output rules that give each of the `senders` on the host network its own DNS rate limit, and its own
+ * conntrack zone for DNS queries and UDP to virtual addresses. All users without a service share one limit and the
+ * default zone. Local senders have the same source address and reuse each other's ports: without its own zone, a packet
+ * would follow the tracked connection of an earlier sender, and arrive as that sender.
  */
-function localQueryRules(known: readonly LocalSender[], range: string): string[] {
+function localQueryRules(senders: readonly LocalSender[], range: string): string[] {
   const dns = dnsAddressOf(range);
   const zoneOf = (address: string): number => (numberOfAddress(address) % 65_535) + 1;
   return [
     'meta nfproto ipv6 accept',
     `ip daddr != ${range} accept`,
     `ip daddr != ${dns} meta l4proto != udp accept`,
-    ...known.flatMap(({ address, from }) => [
+    ...senders.flatMap(({ address, from }) => [
       ...queryLimits(from, dns),
       `${from} ct original zone set ${zoneOf(address)}`,
       `${from} accept`,
@@ -190,13 +203,14 @@ function localQueryRules(known: readonly LocalSender[], range: string): string[]
 }
 
 /**
- * Renders the rules that refuse a SYN which the kernel takes for a part of another sender's connection. TCP can't have
- * zones: the last packets of a closed socket have no user.
+ * Renders the rules that reset a local connection to a virtual address if conntrack takes its SYN for a part of another
+ * sender's earlier connection, as after the reuse of a port: it would arrive with that sender's identity. Conntrack
+ * zones can't separate TCP, because the last packets of a closed socket have no user.
  */
-function reusedPortRules(known: readonly LocalSender[], range: string): string[] {
+function reusedPortRules(senders: readonly LocalSender[], range: string): string[] {
   const tracked = `${opening} ct status confirmed ct original ip daddr ${range} tcp dport @names_ports`;
   return [
-    ...known.flatMap(({ address, from }) => [
+    ...senders.flatMap(({ address, from }) => [
       `${tracked} ${from} ct reply ip daddr ${address} accept`,
       `${tracked} ${from} ${reset}`,
     ]),
@@ -205,58 +219,61 @@ function reusedPortRules(known: readonly LocalSender[], range: string): string[]
 }
 
 /**
- * Drops the answers of impostors, so that no caller sends them anything: any user can listen at the port of a sidecar
- * or an app that is not running, or at a virtual address.
+ * Renders output rules that drop the replies (SYN-ACK, or UDP) of a listener that runs as the wrong user, so that no
+ * caller sends it anything. Any user can listen at the port of a sidecar or an app that is not running, or at a virtual
+ * address. `range` has the virtual addresses; it is undefined if names are off.
  */
 function impostorRules(range: string | undefined): string[] {
-  const accepts = 'tcp flags & (syn | ack) == syn | ack';
-  const isImpostor = `meta skuid != @${trustedUsers} drop`;
-  const from = (set: string): string[] => bothFamilies((ip, v) => `${accepts} ${ip} saddr . tcp sport @${set}${v}`);
+  const synAck = 'tcp flags & (syn | ack) == syn | ack';
+  const dropUntrusted = `meta skuid != @${trustedUsers} drop`;
+  const synAcksFrom = (setName: string): string[] =>
+    bothFamilies((ip, suffix) => `${synAck} ${ip} saddr . tcp sport @${setName}${suffix}`);
   // A listener with a full queue answers with a SYN cookie. That has no user, and so matches no condition on users.
-  const onlyTrusted = (answers: string): string[] => [
-    `${answers} meta skuid @${trustedUsers} accept`,
-    `${answers} drop`,
-  ];
+  const onlyTrusted = (match: string): string[] => [`${match} meta skuid @${trustedUsers} accept`, `${match} drop`];
   return [
     // Also of root: otherwise the sidecar would publish a program of the machine that took the port after the app had
     // started.
-    ...from('fixed_ports').map((answers) => `${answers} meta skuid . tcp sport != @fixed_users drop`),
-    ...from('sidecar_ports').flatMap(onlyTrusted),
-    ...from('owned_apps').flatMap((answers) => [
-      `${answers} meta skuid . tcp sport @app_users accept`,
-      ...onlyTrusted(answers),
+    ...synAcksFrom('fixed_ports').map((match) => `${match} meta skuid . tcp sport != @fixed_users drop`),
+    ...synAcksFrom('sidecar_ports').flatMap(onlyTrusted),
+    ...synAcksFrom('owned_apps').flatMap((match) => [
+      `${match} meta skuid . tcp sport @app_users accept`,
+      ...onlyTrusted(match),
     ]),
     ...(range === undefined
       ? []
       : [
-          ...onlyTrusted(`${accepts} ip saddr ${range} tcp sport != @names_ports`),
-          `ct direction reply ip saddr ${range} meta l4proto udp ${isImpostor}`,
-          `ct direction reply udp sport @names_ports ${isImpostor}`,
+          ...onlyTrusted(`${synAck} ip saddr ${range} tcp sport != @names_ports`),
+          `ct direction reply ip saddr ${range} meta l4proto udp ${dropUntrusted}`,
+          `ct direction reply udp sport @names_ports ${dropUntrusted}`,
           // Cookies pass: services share this port, and a SYN flood of one would end the calls of all.
-          `${accepts} meta nfproto ipv4 tcp sport @names_ports ${isImpostor}`,
+          `${synAck} meta nfproto ipv4 tcp sport @names_ports ${dropUntrusted}`,
         ]),
     // Only cookies are left to drop. Those for other machines pass, so that an app keeps its clients during a SYN
     // flood.
-    ...from('fixed_ports').flatMap((answers) => [
-      `${answers} meta skuid . tcp sport @fixed_users accept`,
-      `oifname "lo" ${answers} drop`,
+    ...synAcksFrom('fixed_ports').flatMap((match) => [
+      `${match} meta skuid . tcp sport @fixed_users accept`,
+      `oifname "lo" ${match} drop`,
     ]),
   ];
 }
 
 /** Renders the conditions for TCP packets to the ports of `addressSets`. */
-const toSet = (name: string): string[] => bothFamilies((ip, v) => `${ip} daddr . tcp dport @${name}${v}`);
+const toSet = (name: string): string[] => bothFamilies((ip, suffix) => `${ip} daddr . tcp dport @${name}${suffix}`);
 const strangers = 'strangers';
 /** A socket that is bound to the interface of a container sends past its bridge. */
 const toInterface = 'oifname "veth*" fib daddr type { broadcast, multicast }';
 
-/** Renders a chain that refuses to any user what the output chain refuses to a user without a service. */
+/**
+ * Renders the chain for callers without a service: they reach neither the bridges, except through published ports, nor
+ * their gateways, nor private ports. It refuses what the output chain refuses to such a caller, but ignores the user,
+ * so it also applies to root in a container on the host network.
+ */
 function strangersChain(): string {
   return chain(strangers, undefined, [
     'oifname @bridges ct status dnat accept',
     'oifname @bridges reject',
     `${toInterface} reject`,
-    ...bothFamilies((ip, v) => `${ip} daddr @gateways${v} reject`),
+    ...bothFamilies((ip, suffix) => `${ip} daddr @gateways${suffix} reject`),
     ...toSet('private_ports').map((to) => `${to} ${reset}`),
     `oifname "lo" tcp dport @app_ports meta mark set meta mark | ${strangerMark}`,
   ]);
@@ -270,8 +287,8 @@ function guardedPorts(range: string | undefined): string[] {
 }
 
 /**
- * Checks frames before the kernel joins fragments: the result has the Ethernet header of the first one, and the
- * interface of the last one.
+ * Renders the chain that drops packets with a forged source address. It runs before the kernel joins fragments, because
+ * the joined packet has the Ethernet header of the first one, and the interface of the last one.
  */
 function framesChain({ range, routedRange }: FirewallRules): string {
   const fromOutside = 'iifname != @bridges iifname != "lo" drop';
@@ -284,7 +301,7 @@ function framesChain({ range, routedRange }: FirewallRules): string {
     // IPv6 neighbours find each other with link-local addresses, or without one.
     'ip6 saddr != { ::, fe80::/10 } iifname @bridges iifname . ip6 saddr != @sources6 drop',
     // With a container's address, a packet of a neighbour would count as part of that container's connection.
-    ...bothFamilies((ip, v) => `${ip} saddr @subnets${v} ${fromOutside}`),
+    ...bothFamilies((ip, suffix) => `${ip} saddr @subnets${suffix} ${fromOutside}`),
     ...(routedRange ? [`ip saddr ${routedRange.range}${except} ${fromOutside}`] : []),
     // The same holds for the virtual address of a process, if the machine has `accept_local`.
     ...(range === undefined ? [] : [`ip saddr ${range} iifname != "lo" fib daddr type local drop`]),
@@ -302,14 +319,14 @@ function masqueradeChains(): string[] {
       'misrouted',
       `filter hook prerouting priority ${afterNatPriority}`,
       bothFamilies(
-        (ip, v) =>
-          `ct status dnat ${ip} daddr @subnets${v} iifname != @bridges ${isMisrouted} meta mark set meta mark | ${misroutedMark}`,
+        (ip, suffix) =>
+          `ct status dnat ${ip} daddr @subnets${suffix} iifname != @bridges ${isMisrouted} meta mark set meta mark | ${misroutedMark}`,
       ),
     ),
     chain(
       'masqueraded',
       `filter hook postrouting priority ${afterNatPriority}`,
-      bothFamilies((ip, v) => `meta mark & ${misroutedMark} != 0 ${ip} saddr @gateways${v} drop`),
+      bothFamilies((ip, suffix) => `meta mark & ${misroutedMark} != 0 ${ip} saddr @gateways${suffix} drop`),
     ),
   ];
 }
@@ -324,12 +341,12 @@ function errorsChain(): string {
     'ct state != related accept',
     'meta l4proto != { icmp, ipv6-icmp } accept',
     ...['original', 'reply'].flatMap((direction) =>
-      bothFamilies((ip, v) => `iifname . ct ${direction} ${ip} saddr @sources${v} accept`),
+      bothFamilies((ip, suffix) => `iifname . ct ${direction} ${ip} saddr @sources${suffix} accept`),
     ),
     'iifname @bridges drop',
     `iifname ${tunnel} ct original ip saddr @subnets ct reply ip saddr @subnets drop`,
     // Other networks know a container only by an address of the machine.
-    ...bothFamilies((ip, v) => `${ip} daddr @subnets${v} iifname != { "lo", ${tunnel} } drop`),
+    ...bothFamilies((ip, suffix) => `${ip} daddr @subnets${suffix} iifname != { "lo", ${tunnel} } drop`),
   ]);
 }
 
@@ -376,14 +393,17 @@ function sourcesChain(bridges: readonly BridgeRule[], range: string | undefined)
   ]);
 }
 
-/** Renders the condition for packets to a bridge that has only containers and virtual machines of this machine. */
+/**
+ * Renders the match for packets to any bridge except `uplinks`, which lead to other machines. Such a bridge has only
+ * containers and virtual machines of this machine.
+ */
 function toLocalBridge(uplinks: readonly string[] = []): string {
   return `meta oifkind "bridge"${uplinks.length === 0 ? '' : ` oifname != ${list(uplinks.map(quoted))}`}`;
 }
 
 /**
- * Renders the chain that isolates internal bridges. Replies pass, and so do calls to other services, which the policies
- * decide.
+ * Renders the chain that keeps the containers of internal bridges from all other networks; none if there is no such
+ * bridge. Replies pass, and so do calls to other services, which the policies decide.
  */
 function internalChains({ bridges, localCalls }: FirewallRules): string[] {
   const internal = bridges.flatMap(({ bridge, isInternal }) => (isInternal ? [quoted(bridge)] : []));
@@ -414,8 +434,8 @@ function metadataChains({ bridges }: FirewallRules): string[] {
 function isolationChains(rules: FirewallRules): string[] {
   const { agentUid, bridges, hostServices = [], processUids, range, sidecarUid = agentUid } = rules;
   // A SYN is always checked: any user can take the port of a closed socket, whose connection the kernel still tracks.
-  const continued = ['ct state established tcp flags & (syn | ack) != syn accept', 'ct state related accept'];
-  const open = [...continued, 'ct state established meta l4proto != tcp accept'];
+  const acceptTracked = ['ct state established tcp flags & (syn | ack) != syn accept', 'ct state related accept'];
+  const acceptTrackedInput = [...acceptTracked, 'ct state established meta l4proto != tcp accept'];
   return [
     ...closedChains(rules),
     ...internalChains(rules),
@@ -426,7 +446,7 @@ function isolationChains(rules: FirewallRules): string[] {
     ...uplinkChains(rules),
     sourcesChain(bridges, range),
     chain('input', 'filter hook input priority -1', [
-      ...open,
+      ...acceptTrackedInput,
       // Translated connections are those to names and to the DNS server.
       ...bridges.flatMap(({ bridge, onlyPorts }) =>
         onlyPorts
@@ -446,7 +466,9 @@ function isolationChains(rules: FirewallRules): string[] {
       ...(range === undefined
         ? []
         : [`iifname != @bridges ip daddr ${range} meta l4proto { tcp, udp } th dport @names_ports drop`]),
-      ...bothFamilies((ip, v) => `${ip} daddr @gateways${v} iifname . ${ip} daddr != @own_gateway${v} drop`),
+      ...bothFamilies(
+        (ip, suffix) => `${ip} daddr @gateways${suffix} iifname . ${ip} daddr != @own_gateway${suffix} drop`,
+      ),
       ...toSet('private_ports').map((to) => `${to} drop`),
       'tcp dport @app_ports socket wildcard 1 drop',
     ]),
@@ -455,7 +477,7 @@ function isolationChains(rules: FirewallRules): string[] {
       : [
           strangersChain(),
           chain('host_input', 'filter hook input priority -2', [
-            ...open,
+            ...acceptTrackedInput,
             ...hostInputRules(hostServices, guardedPorts(range)),
           ]),
         ]),
@@ -482,7 +504,7 @@ function isolationChains(rules: FirewallRules): string[] {
     ]),
     chain('output', 'filter hook output priority -1', [
       ...impostorRules(range),
-      ...continued,
+      ...acceptTracked,
       // Like a SYN, each datagram of a local caller is checked.
       'ct direction reply meta l4proto != tcp accept',
       ...hostOutputRules(hostServices, sidecarUid, strangers),
@@ -491,27 +513,31 @@ function isolationChains(rules: FirewallRules): string[] {
       // Packets of the kernel itself have no user, and match none of these.
       `oifname @bridges meta skuid != @${trustedUsers} reject`,
       `${toInterface} meta skuid != @${trustedUsers} reject`,
-      ...bothFamilies((ip, v) => `${ip} daddr @gateways${v} meta skuid != @${trustedUsers} reject`),
+      ...bothFamilies((ip, suffix) => `${ip} daddr @gateways${suffix} meta skuid != @${trustedUsers} reject`),
       ...toSet('registered_ports').map((to) => `${to} meta skuid != ${processUids.from}-${processUids.to} accept`),
-      ...bothFamilies(
-        (ip, v) =>
-          `${ip} daddr . tcp dport @private_ports${v} meta skuid . ${ip} daddr . tcp dport != @port_users${v} ${reset}`,
-      ),
+      ...bothFamilies((ip, suffix) => {
+        const destination = `${ip} daddr . tcp dport`;
+        return `${destination} @private_ports${suffix} meta skuid . ${destination} != @port_users${suffix} ${reset}`;
+      }),
       // Only the input chain knows whether an app listens on all addresses, but not the user.
       `oifname "lo" tcp dport @app_ports meta skuid . tcp dport != @app_users meta mark set meta mark | ${strangerMark}`,
     ]),
   ];
 }
 
-/** Returns the chains that redirect DNS queries and calls to virtual addresses to the sidecar. */
+/**
+ * Renders the NAT chains that redirect DNS queries and calls to virtual addresses (`range`) to the caller's sidecar. A
+ * caller is recognized by its bridge, its cgroup or its user. Callers on the host network also get their service's
+ * virtual address as the source, by which the sidecar identifies them.
+ */
 function nameChains(rules: FirewallRules, range: string): string[] {
   const { bridges, callers, extraPorts, hostServices = [], namesPort } = rules;
   const dns = dnsAddressOf(range);
   // DNS queries go to the caller's own sockets in the sidecar, so that its flood fills no queue of others.
   const bridgeActions = { udp: 'redirect to ', tcp: 'redirect to ' };
-  const towards = (port: number, from = '', queues = { udp: 'dnat to ', tcp: 'dnat to ' }): string[] => [
-    `${from}ip daddr ${dns} udp dport 53 ${queues.udp}:${port}`,
-    `${from}ip daddr ${dns} meta l4proto tcp ${queues.tcp}:${port}`,
+  const redirectToSidecar = (port: number, from = '', dnsActions = { udp: 'dnat to ', tcp: 'dnat to ' }): string[] => [
+    `${from}ip daddr ${dns} udp dport 53 ${dnsActions.udp}:${port}`,
+    `${from}ip daddr ${dns} meta l4proto tcp ${dnsActions.tcp}:${port}`,
     ...portMaps(extraPorts).map(
       ({ name, protocol }) => `${from}dnat ip to ip daddr . ${protocol} dport map @${name}:${port}`,
     ),
@@ -531,13 +557,13 @@ function nameChains(rules: FirewallRules, range: string): string[] {
     ...byUser,
   ];
   const serviceRules = ({ address, from, namesPort: port }: (typeof byCgroup)[number]): string[] =>
-    towards(port, `${from} `, { udp: `dnat ip to ${address}`, tcp: `dnat ip to ${dnsQueueOf(address)}` });
+    redirectToSidecar(port, `${from} `, { udp: `dnat ip to ${address}`, tcp: `dnat ip to ${dnsQueueOf(address)}` });
   const containerRules = namesPortsOf(rules).flatMap((port) => {
     const names = bridges.filter((bridge) => bridge.namesPort === port).map(({ bridge }) => quoted(bridge));
-    return names.length === 0 ? [] : towards(port, `iifname ${list(names)} `, bridgeActions);
+    return names.length === 0 ? [] : redirectToSidecar(port, `iifname ${list(names)} `, bridgeActions);
   });
-  const sources = callers.map(({ uid, address }) => `${uid} : ${address}`).join(', ');
-  const accepted = `oifname "lo" meta nfproto ipv4 ct original ip daddr ${range} meta l4proto { tcp, udp } th dport @names_ports`;
+  const addressByUid = callers.map(({ uid, address }) => `${uid} : ${address}`).join(', ');
+  const toSidecar = `oifname "lo" meta nfproto ipv4 ct original ip daddr ${range} meta l4proto { tcp, udp } th dport @names_ports`;
   return [
     chain('local_queries', 'filter hook output priority raw', localQueryRules(senders, range)),
     chain('reused_ports', 'filter hook output priority -2', reusedPortRules(senders, range)),
@@ -550,7 +576,7 @@ function nameChains(rules: FirewallRules, range: string): string[] {
     chain(
       'names_of_others',
       `nat hook output priority ${natPriority.others}`,
-      namesPort === undefined ? [] : towards(namesPort),
+      namesPort === undefined ? [] : redirectToSidecar(namesPort),
     ),
     // Docker would pass the rest to a container that publishes the port on all addresses. The first translation of a
     // connection counts.
@@ -559,9 +585,9 @@ function nameChains(rules: FirewallRules, range: string): string[] {
       `ip daddr ${range} meta l4proto { tcp, udp } th dport != @names_ports reject`,
     ]),
     chain('callers', `nat hook postrouting priority ${natPriority.source}`, [
-      ...hostSourceRules(hostServices, accepted),
-      ...(callers.length === 0 ? [] : [`${accepted} snat ip to meta skuid map { ${sources} }`]),
-      `${accepted} snat ip to ${strangerAddress}`,
+      ...hostSourceRules(hostServices, toSidecar),
+      ...(callers.length === 0 ? [] : [`${toSidecar} snat ip to meta skuid map { ${addressByUid} }`]),
+      `${toSidecar} snat ip to ${strangerAddress}`,
     ]),
   ];
 }

@@ -14,14 +14,16 @@ import { chain, quoted, replacement, set } from './syntax.ts';
 export const wireguardTable = 'photoncloud-wireguard';
 
 /**
- * Renders a script that replaces the whole table in one transaction. The chain `incoming` runs before Docker
- * translates published ports.
+ * Renders an nftables script that replaces the table of the node's WireGuard interface in one transaction. Other nodes
+ * reach this machine, and users' devices only its `open` ports; a mesh that is only for containers admits just ICMP.
+ * Calls between containers pass only if the agent's own table has marked them as allowed. Forged source addresses are
+ * dropped. The chain `incoming` runs before Docker translates published ports.
  */
 export function wireguardRules(state: WireguardState): string {
   const { address, containers, isForContainers, open, range } = state;
   const nodes = [address, ...otherPeersOf(state).flatMap((peer) => (peer.type === 'node' ? [peer.address] : []))];
-  const name = quoted(wireguardInterface);
-  const toOwn = containers ? [`ip daddr ${containers.own} fib daddr type unicast`] : [];
+  const tunnel = quoted(wireguardInterface);
+  const toLocalContainers = containers ? [`ip daddr ${containers.own} fib daddr type unicast`] : [];
   const toMachine = [
     `ip daddr ${address} ip saddr @nodes accept`,
     `ip daddr ${address} tcp dport @open_tcp accept`,
@@ -32,7 +34,7 @@ export function wireguardRules(state: WireguardState): string {
     set(
       'ranges',
       'ipv4_addr',
-      routedRanges(state).map((range) => range.range),
+      routedRanges(state).map((routed) => routed.range),
       ' flags interval;',
     ),
     set('error_senders', 'ipv4_addr . ipv4_addr', errorSendersOf(state), ' flags interval;'),
@@ -42,7 +44,7 @@ export function wireguardRules(state: WireguardState): string {
     chain('sources', 'filter hook prerouting priority -450', [
       'iifname "lo" accept',
       `ip saddr ${address} drop`,
-      `iifname ${name} accept`,
+      `iifname ${tunnel} accept`,
       'ip saddr @ranges drop',
       `ip saddr ${range} drop`,
       // Docker gives the node's address to all that has the source of one of its networks, wherever it comes from.
@@ -55,16 +57,16 @@ export function wireguardRules(state: WireguardState): string {
       'drop',
     ]),
     chain('incoming', 'filter hook prerouting priority mangle', [
-      `iifname ${name} meta l4proto icmp ct state related jump errors`,
-      `iifname ${name} ip saddr @ranges goto from_containers`,
-      `iifname ${name} goto from_peers`,
+      `iifname ${tunnel} meta l4proto icmp ct state related jump errors`,
+      `iifname ${tunnel} ip saddr @ranges goto from_containers`,
+      `iifname ${tunnel} goto from_peers`,
     ]),
     // The gateways of the bridges are addresses of the machine.
-    chain('from_containers', undefined, [...toOwn.map((to) => `${to} accept`), 'drop']),
+    chain('from_containers', undefined, [...toLocalContainers.map((to) => `${to} accept`), 'drop']),
     chain('from_peers', undefined, [
       `udp dport ${wireguardPort} drop`,
       // A node sends its errors about a call, such as for a packet that is too large, from its own address.
-      ...toOwn.map((to) => `${to} ip saddr @nodes meta l4proto icmp ct state related ${marked} accept`),
+      ...toLocalContainers.map((to) => `${to} ip saddr @nodes meta l4proto icmp ct state related ${marked} accept`),
       // A mesh for containers must not open a way around the firewalls between the machines.
       ...(isForContainers ? [`ip daddr ${address} ip saddr @nodes meta l4proto icmp accept`] : toMachine),
       `ip daddr ${address} meta l4proto icmp ct state related accept`,
@@ -74,19 +76,22 @@ export function wireguardRules(state: WireguardState): string {
     ]),
     // A machine that masquerades as a router would lend its address in the mesh to its neighbours.
     chain('into_tunnel', 'filter hook forward priority -5', [
-      `oifname != ${name} accept`,
-      `iifname ${name} accept`,
+      `oifname != ${tunnel} accept`,
+      `iifname ${tunnel} accept`,
       'meta iifkind "bridge" accept',
       'drop',
     ]),
     // After the agent's table, which refuses a call at once. That table may be missing.
-    chain('through', 'filter hook forward priority 10', [`${marked} accept`, `iifname ${name} ip saddr @ranges drop`]),
+    chain('through', 'filter hook forward priority 10', [
+      `${marked} accept`,
+      `iifname ${tunnel} ip saddr @ranges drop`,
+    ]),
     chain('outgoing', 'filter hook postrouting priority mangle', [
-      `oifname ${name} ip daddr @ranges goto to_containers`,
-      `oifname ${name} udp sport ${wireguardPort} drop`,
-      `oifname ${name} icmp type redirect drop`,
-      `oifname ${name} ip daddr != @nodes ct direction reply accept`,
-      `oifname ${name} ip daddr != @nodes drop`,
+      `oifname ${tunnel} ip daddr @ranges goto to_containers`,
+      `oifname ${tunnel} udp sport ${wireguardPort} drop`,
+      `oifname ${tunnel} icmp type redirect drop`,
+      `oifname ${tunnel} ip daddr != @nodes ct direction reply accept`,
+      `oifname ${tunnel} ip daddr != @nodes drop`,
     ]),
     // The refusal of a call has no mark.
     chain('to_containers', undefined, [`${marked} accept`, 'ct state related ct direction reply accept', 'drop']),
@@ -94,9 +99,9 @@ export function wireguardRules(state: WireguardState): string {
 }
 
 /**
- * Returns the pairs `SENDER . PARTY`: the source of an ICMP error, and a party of the connections that it may be about.
- * A peer speaks for itself, its containers and its devices. A member of the store also speaks for each address that it
- * may forward to.
+ * Returns the elements `SENDER . PARTY` of a set: the source of an ICMP error, and an end of the connections that it
+ * may report errors about. A peer may do so for itself, its containers and its devices, and a container for its node's
+ * containers. A relay (a member of the store) may also do so for the whole mesh, to which it forwards.
  */
 function errorSendersOf(state: WireguardState): string[] {
   const peers = otherPeersOf(state);

@@ -56,24 +56,30 @@ export function meshAccessOf(meta: Pick<ClusterMeta, 'mesh_access'> | undefined)
 }
 
 /**
- * Decides whether a caller may call the target. `source`: the service in its certificate; undefined if it has no
- * identity.
+ * Decides whether a caller may call the target, and returns the rule that decides. `source` is the service in the
+ * caller's certificate; undefined if it has no identity. Services on a common network, and the instances of one service
+ * with subsets, are allowed unless a policy for exactly this pair says otherwise. For all others, the policies and then
+ * the cluster's default decide.
  */
 export function decideAccess(query: AccessQuery, source: string | undefined): AccessDecision {
   if (source === undefined) return decideAnonymous(query);
   const network = commonNetwork(query.networksOf, source, query.target);
-  const isPeer =
+  const isOwnReplica =
     source === query.target && typeof query.targetService === 'object' && query.targetService.subsets !== undefined;
-  if (network === undefined && !isPeer) return decide(query, source);
+  if (network === undefined && !isOwnReplica) return decideByPolicies(query, source);
+
   // A `deny` with `*` closes a service to the rest of the cluster, and must not break its stack.
   const policy = mostSpecific(query, source, hasAccess);
   if (policy && namesBoth(policy)) return decisionOf(policy);
   return { allowed: true, rule: network === undefined ? { from: 'peers' } : { from: 'network', network } };
 }
 
-/** Decides whether a caller without an identity may call the target. It is on no network. */
+/**
+ * Decides whether a caller without an identity may call the target. It could be any service, so it is allowed only if
+ * the policies allow `*` and deny no named service. Networks do not count for it.
+ */
 export function decideAnonymous(query: AnonymousQuery): AccessDecision {
-  const decision = decide(query, anyService);
+  const decision = decideByPolicies(query, anyService);
   const denial = decision.allowed ? denialOfAnyService(query) : undefined;
   return denial ? decisionOf(denial) : decision;
 }
@@ -113,13 +119,15 @@ export function statedAccessOf(policy: MTLSPolicy): Access | undefined {
 }
 
 /**
- * Decides whether a source may call the target: by the most specific policy, or else by the cluster's `mesh_access`.
+ * Decides whether a source may call the target, ignoring networks: by the most specific policy, or else by the
+ * cluster's default `mesh_access`. Even if that is `deny`, the ingress may call a service with routes, and users may
+ * forward ports.
  */
-function decide(query: AnonymousQuery, source: string): AccessDecision {
+function decideByPolicies(query: AnonymousQuery, source: string): AccessDecision {
   // Even a wide `deny` wins over a policy that only implies its access.
   const policy = mostSpecific(query, source, hasAccess) ?? mostSpecific(query, source, statesAccess);
   if (policy) return decisionOf(policy);
-  if (query.meshAccess === 'deny' && source === reservedService && isPublished(query))
+  if (query.meshAccess === 'deny' && source === reservedService && hasRoutes(query))
     return { allowed: true, rule: { from: 'routes' } };
   if (query.meshAccess === 'deny' && source === portForwardCaller) return { allowed: true, rule: { from: 'role' } };
   return { allowed: query.meshAccess === 'allow', rule: { from: 'mesh_access', access: query.meshAccess } };
@@ -141,6 +149,6 @@ function statesAccess(policy: MTLSPolicy): policy is MTLSPolicy {
   return statedAccessOf(policy) !== undefined;
 }
 
-function isPublished({ targetService }: AnonymousQuery): boolean {
+function hasRoutes({ targetService }: AnonymousQuery): boolean {
   return typeof targetService === 'object' && targetService.has_routes === true;
 }

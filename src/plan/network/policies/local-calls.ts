@@ -6,7 +6,7 @@ import { trafficSettingsOf } from '#model/network/defaults.ts';
 import { decideAccess, type AccessQuery } from './access-policy.ts';
 import { type PolicyTarget, type Resolution, resolvePolicy } from './mtls-policy.ts';
 
-/** Checks whether the service asks for something that only sidecars do. */
+/** Checks whether a service asks for something that only sidecars do: subsets, mTLS, or its own limit of requests. */
 export function needsSidecars(service: Pick<Service | TargetSpec, 'mtls_required' | 'subsets' | 'traffic'>): boolean {
   if (service.subsets) return true;
   return (
@@ -20,7 +20,10 @@ export function asksForTls({ mode, rule }: Resolution, target: PolicyTarget): bo
   return mode === 'strict' && (rule.from === 'policy' || rule.from === 'config');
 }
 
-/** Checks whether the policies let `source` call the target without sidecars. */
+/**
+ * Checks whether the policies let `source` call the target without sidecars: they allow the call, and do not ask for
+ * TLS. As between sidecars, the caller has an identity only if the call would use mTLS.
+ */
 export function mayCallLocally(query: Omit<AccessQuery, 'targetService'>, source: string): boolean {
   const resolution = resolvePolicy({ ...query, source, targetService: undefined });
   if (asksForTls(resolution, undefined)) return false;

@@ -72,54 +72,63 @@ export interface Resolution {
   rule: PolicyRule;
 }
 
-type Row = Pick<Resolution, 'mode' | 'mtlsRequired'>;
+type Security = Pick<Resolution, 'mode' | 'mtlsRequired'>;
 
-const rowOfMode = {
+const securityByTransport = {
   mtls: { mode: 'strict', mtlsRequired: true },
   tls: { mode: 'strict', mtlsRequired: false },
   plain: { mode: 'disabled', mtlsRequired: false },
-} as const satisfies Record<Transport, Row>;
+} as const satisfies Record<Transport, Security>;
 
 const requiredByEnvironment = { dev: false, test: false, stg: true, prod: true } as const satisfies Record<
   Environment,
   boolean
 >;
 
-/** Resolves the policy for a pair of services. With source `*`, the result applies to callers without an identity. */
+/**
+ * Decides how calls from `query.source` to the target are secured: mTLS, TLS or plaintext. The first of these applies:
+ * the sidecar's own override; mTLS for a target with subsets; the most specific policy with a mode; mTLS for a target
+ * that is unreadable, requires it, or denies anonymous callers; the default. With the source `*`, the result applies to
+ * callers without an identity.
+ */
 export function resolvePolicy(query: PolicyQuery): Resolution {
   const { environment, targetService, settings } = query;
-  if (settings?.forceDisabled) return fill(rowOfMode.plain, environment, { from: 'forced' });
+  if (settings?.forceDisabled) return resolutionOf(securityByTransport.plain, environment, { from: 'forced' });
   if (settings && settings.config !== 'auto')
-    return fill(rowOfMode[settings.config], environment, { from: 'config', mode: settings.config });
+    return resolutionOf(securityByTransport[settings.config], environment, { from: 'config', mode: settings.config });
   // The handshake names the subset, and identifies the peers.
   if (typeof targetService === 'object' && targetService.subsets)
-    return fill(rowOfMode.mtls, environment, { from: 'subsets' });
+    return resolutionOf(securityByTransport.mtls, environment, { from: 'subsets' });
   const policy = mostSpecific(query, query.source, hasMode);
   if (policy)
-    return fill({ mode: policy.mode, mtlsRequired: policy.mtls_required }, environment, decidingPolicy(policy));
-  if (targetService === 'unknown') return fill(rowOfMode.mtls, environment, { from: 'service_unknown' });
-  if (targetService?.mtls_required) return fill(rowOfMode.mtls, environment, { from: 'service_flag' });
-  const standard = standardOf(environment, settings);
-  // With less, no caller would have an identity, and the target's sidecar would refuse all.
+    return resolutionOf({ mode: policy.mode, mtlsRequired: policy.mtls_required }, environment, decidingPolicy(policy));
+  if (targetService === 'unknown')
+    return resolutionOf(securityByTransport.mtls, environment, { from: 'service_unknown' });
+  if (targetService?.mtls_required)
+    return resolutionOf(securityByTransport.mtls, environment, { from: 'service_flag' });
+
+  const byDefault = defaultResolutionOf(environment, settings);
+  // If anonymous callers are denied, only mTLS gives a caller the identity that it needs to be allowed.
   const needsIdentity =
-    standard.speaks !== 'mtls' && targetService?.mesh_mode !== 'none' && !decideAnonymous(query).allowed;
-  return needsIdentity ? fill(rowOfMode.mtls, environment, { from: 'access' }) : standard;
+    byDefault.speaks !== 'mtls' && targetService?.mesh_mode !== 'none' && !decideAnonymous(query).allowed;
+  return needsIdentity ? resolutionOf(securityByTransport.mtls, environment, { from: 'access' }) : byDefault;
 }
 
 /** Returns the default resolution, which applies if neither a policy nor the target decides. */
-function standardOf(environment: Environment, settings: ModeSettings | undefined): Resolution {
+function defaultResolutionOf(environment: Environment, settings: ModeSettings | undefined): Resolution {
   if (settings && settings.fallback !== 'auto')
-    return fill(rowOfMode[settings.fallback], environment, { from: 'default_mode', mode: settings.fallback });
-  return fill(requiredByEnvironment[environment] ? rowOfMode.mtls : rowOfMode.plain, environment, {
-    from: 'environment',
-    environment,
-  });
+    return resolutionOf(securityByTransport[settings.fallback], environment, {
+      from: 'default_mode',
+      mode: settings.fallback,
+    });
+  const transport = requiredByEnvironment[environment] ? 'mtls' : 'plain';
+  return resolutionOf(securityByTransport[transport], environment, { from: 'environment', environment });
 }
 
 /** A caller as its handshake identified it. */
 export type Caller = { transport: 'mtls'; source: string } | { transport: 'tls' | 'plain' };
 
-/** Named sources with the same mode accept the same transports, so one represents all. */
+/** Returns one of the target's named callers for each mode: callers with the same mode accept the same transports. */
 const firstSourceOfEachMode = oncePerTarget((scope) => {
   const byMode = Map.groupBy(namedSources(scope, hasMode), (source) => {
     const policy = mostSpecific(scope, source, hasMode);
@@ -128,19 +137,21 @@ const firstSourceOfEachMode = oncePerTarget((scope) => {
   return [...byMode.values()].flatMap((sources) => sources.slice(0, 1));
 });
 
-/** Decides whether the target admits a caller, and returns the rule that decided. */
+/**
+ * Decides whether the target accepts the transport of a caller, and returns the rule that decided. A caller with mTLS
+ * is checked against the policy for its service. Any other could be any service, so it is admitted if the policy for
+ * `*` or for any named source accepts its transport.
+ */
 export function admits(query: Omit<PolicyQuery, 'source'>, caller: Caller): { admitted: boolean; rule: PolicyRule } {
   const sources = caller.transport === 'mtls' ? [caller.source] : [anyService, ...firstSourceOfEachMode(query)];
-  const rows = sources.map((source) => resolvePolicy({ ...query, source }));
-  const found = rows.find((row) => row.accepts.includes(caller.transport));
-  // `rows` is never empty: it starts with the caller's own row, or with the row for `*`.
-  return {
-    admitted: found !== undefined,
-    rule: (found ?? rows[0] ?? resolvePolicy({ ...query, source: anyService })).rule,
-  };
+  const resolutions = sources.map((source) => resolvePolicy({ ...query, source }));
+  const accepting = resolutions.find(({ accepts }) => accepts.includes(caller.transport));
+  // The last fallback is only for the type: the list starts with the resolution for the caller, or for `*`.
+  const { rule } = accepting ?? resolutions[0] ?? resolvePolicy({ ...query, source: anyService });
+  return { admitted: accepting !== undefined, rule };
 }
 
-/** A policy for one source that also admits callers without an identity, which the row for `*` refuses. */
+/** A policy for one source that also admits callers without an identity, which the policy for `*` refuses. */
 export interface AnonymousOpening {
   source: string;
   target: string;
@@ -154,18 +165,24 @@ export interface AnonymousOpening {
  * with mTLS required.
  */
 export function anonymousOpenings(query: Omit<PolicyQuery, 'source'>): AnonymousOpening[] {
-  const closed = resolvePolicy({ ...query, source: anyService }).accepts;
+  const acceptedFromAny = resolvePolicy({ ...query, source: anyService }).accepts;
   return namedSources(query, hasMode).flatMap((source) => {
-    const row = resolvePolicy({ ...query, source });
-    const transports = row.accepts.filter((transport) => transport !== 'mtls' && !closed.includes(transport));
-    return transports.length > 0 ? [{ source, target: query.target, transports, rule: row.rule }] : [];
+    const resolution = resolvePolicy({ ...query, source });
+    const transports = resolution.accepts.filter(
+      (transport) => transport !== 'mtls' && !acceptedFromAny.includes(transport),
+    );
+    return transports.length > 0 ? [{ source, target: query.target, transports, rule: resolution.rule }] : [];
   });
 }
 
 /** How to connect to one endpoint and to which of its ports, or why no connection is allowed. */
 export type Dial = { transport: Transport; at: 'mesh' | 'app' } | { refused: string };
 
-/** Applies a resolution to one endpoint. Uses plaintext to a target outside the mesh, unless the policy is strict. */
+/**
+ * Decides how a caller connects to one instance: at its sidecar's mesh port with the resolved transport, if it has that
+ * port. Otherwise it connects to the app in plaintext, or is refused: if the policy is strict, or asks for mTLS from a
+ * target that should have a sidecar (`meshMode` is `agent`).
+ */
 export function dialOf(resolution: Resolution, endpoint: { meshMode: 'agent' | 'none'; hasMeshPort: boolean }): Dial {
   // Even after a change to mesh_mode none: the app still listens on loopback, and another program may have its port at
   // the node's address.
@@ -207,16 +224,22 @@ function hasMode(policy: MTLSPolicy): policy is ModePolicy {
   return policy.mode !== undefined && policy.mtls_required !== undefined;
 }
 
-function fill(row: Row, environment: Environment, rule: PolicyRule): Resolution {
-  return { ...row, speaks: speaksOf(row), accepts: acceptsOf(row, environment), rule };
+function resolutionOf(security: Security, environment: Environment, rule: PolicyRule): Resolution {
+  return {
+    ...security,
+    speaks: callerTransportOf(security),
+    accepts: acceptedTransportsOf(security, environment),
+    rule,
+  };
 }
 
-function speaksOf({ mode, mtlsRequired }: Row): Transport {
+function callerTransportOf({ mode, mtlsRequired }: Security): Transport {
   if (mode === 'disabled') return 'plain';
   return mtlsRequired ? 'mtls' : 'tls';
 }
 
-function acceptsOf({ mode, mtlsRequired }: Row, environment: Environment): readonly Transport[] {
+/** Returns the transports that a callee accepts. `permissive` accepts plaintext only in `dev` and `test`. */
+function acceptedTransportsOf({ mode, mtlsRequired }: Security, environment: Environment): readonly Transport[] {
   switch (mode) {
     case 'strict':
       return mtlsRequired ? ['mtls'] : ['tls', 'mtls'];

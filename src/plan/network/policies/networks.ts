@@ -9,12 +9,16 @@ export type NetworksOf = (service: string) => readonly string[];
 /** The networks of each service that has any, by its name. */
 export type JoinedNetworks = ReadonlyMap<string, readonly string[]>;
 
-/** Returns the networks that are in effect: sidecars and agents read no services, only their addresses. */
+/**
+ * Returns the networks of each service according to the records of virtual addresses, which sidecars and agents read in
+ * place of services. Only the address in use of a service's plain name counts. If it has two, only the networks in both
+ * count.
+ */
 export function networksInAddresses(addresses: Iterable<ServiceAddress>): JoinedNetworks {
   const found = new Map<string, readonly string[]>();
   for (const address of addresses) {
     if (address.port !== undefined || address.part !== undefined || address.released_at !== undefined) continue;
-    // One of two addresses is outdated, such as the last valid version of an unreadable record.
+    // With two addresses, one is outdated, such as the last valid version of an unreadable record.
     const joined = joinedNetworksOf(address);
     const other = found.get(address.service);
     found.set(address.service, other?.filter((network) => joined.includes(network)) ?? joined);
@@ -22,7 +26,7 @@ export function networksInAddresses(addresses: Iterable<ServiceAddress>): Joined
   return new Map([...found].filter(([, networks]) => networks.length > 0));
 }
 
-/** Returns the networks that services ask for. An absent or invalid record is undefined. */
+/** Returns the networks that the services in stacks ask for. Skips `undefined`, an absent or invalid record. */
 export function networksInServices(services: Iterable<Service | undefined>): JoinedNetworks {
   return new Map(
     [...services].flatMap((service) =>

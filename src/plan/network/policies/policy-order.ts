@@ -27,7 +27,7 @@ export interface DecidingPolicy {
 
 type Selection<P extends MTLSPolicy> = (policy: MTLSPolicy) => policy is P;
 
-/** Returns a function that calls `derive` once for each target of a list of policies. */
+/** Memoizes `derive` by the list of policies (compared by identity), the environment and the target. */
 export function oncePerTarget<V>(derive: (scope: PolicyScope) => V): (scope: PolicyScope) => V {
   const derivedFrom = oncePer((_policies: readonly MTLSPolicy[]) => new Map<string, V>());
   return ({ environment, policies, target }) => {
@@ -38,7 +38,10 @@ export function oncePerTarget<V>(derive: (scope: PolicyScope) => V): (scope: Pol
   };
 }
 
-/** For each selection: the first of the target's policies, by the source that it names. */
+/**
+ * Returns, for a target, a function that takes a filter for policies and maps each source (or `*`) to its policy with
+ * the highest precedence. Both steps are memoized, the second by the identity of the filter.
+ */
 const firstBySource = oncePerTarget(({ environment, policies, target }) => {
   const applicable = policies.filter(
     (policy) =>
@@ -54,7 +57,10 @@ const firstBySource = oncePerTarget(({ environment, policies, target }) => {
   });
 });
 
-/** Returns the most specific of the selected policies that apply to calls from `source`. */
+/**
+ * Returns the policy with the highest precedence for calls from `source` to the scope's target, among those that
+ * `isSelected` accepts; undefined if none applies. A named target counts more than a named source.
+ */
 export function mostSpecific<P extends MTLSPolicy>(
   scope: PolicyScope,
   source: string,
@@ -87,7 +93,10 @@ function rankOf({ source_service: source, target_service: target }: MTLSPolicy):
   return (source === anyService ? 1 : 0) + (target === anyService ? 2 : 0);
 }
 
-/** Checks whether a policy precedes another: by rank, then the newest, those without updated_at last, then by policy_id. */
+/**
+ * Checks whether a policy takes precedence over another: the more specific one does, then the newer one (those without
+ * `updated_at` are oldest), then the lower `policy_id`.
+ */
 function precedes(policy: MTLSPolicy, other: MTLSPolicy): boolean {
   if (rankOf(policy) !== rankOf(other)) return rankOf(policy) < rankOf(other);
   const at = updatedAt(policy);

@@ -22,6 +22,7 @@ export class Refusals {
     return this.#rows.size;
   }
 
+  /** Counts refused handshakes. Once `maxPeers` rows exist, those of a further peer are counted without the peer. */
   note(service: string, peer: string | undefined, reason: string, count = 1): void {
     const key = JSON.stringify([service, peer, reason]);
     const row = this.#rows.get(key);
@@ -30,7 +31,7 @@ export class Refusals {
     else this.#rows.set(key, { service, ...(peer !== undefined && { peer }), reason, count });
   }
 
-  /** Returns the counts since the last call. */
+  /** Returns the counts since the last call, and resets them. */
   take(): Refusal[] {
     const rows = [...this.#rows.values()];
     this.#rows.clear();

@@ -15,7 +15,10 @@ export const reportEveryMs = 3 * 3_600_000;
 /** After this long without a report, calls may be missing. */
 export const silentMs = 2 * reportEveryMs;
 
-/** Returns the latest sighting of each pair of services, the latest first. */
+/**
+ * Returns the latest sighting of each pair of services, the latest first, at most `maxCalls`. Allowed and denied calls
+ * of a pair count separately.
+ */
 export function latestCalls(calls: readonly CallView[]): CallView[] {
   const latest = new Map<string, CallView>();
   for (const call of calls.toSorted((a, b) => b.last_seen - a.last_seen)) {
@@ -32,8 +35,10 @@ export type RefusedCall = NonNullable<SeenCalls['refused']>[number];
 const maxRefused = 100;
 
 /**
- * Returns the next report of a node; undefined if the previous one is recent, has all callers, and the same refused
- * calls.
+ * Returns the next report of a node about the calls of the last day: those of the previous report (`before`) and those
+ * `seen` since, with the calls that the firewall has refused. Returns undefined, for no write, if the previous report
+ * is recent, has all callers, and has the same refused calls. `since` is the start of the gapless record: it is reset
+ * after a long silence, or if the list is full.
  */
 export function nextReport(
   nodeId: string,
@@ -49,16 +54,17 @@ export function nextReport(
     .map(([, call]) => call);
   const reported = (before?.calls ?? []).map((call) => ({ ...call, last_seen: parseTimestamp(call.last_seen) ?? 0 }));
   const calls = latestCalls([...reported, ...seen]).filter((call) => nowMs - call.last_seen < dayMs);
-  const known = new Set(reported.map(pairOf));
+  const reportedPairs = new Set(reported.map(pairOf));
   // Negative if the clock was set back.
   const ageMs = nowMs - (parseTimestamp(before?.updated_at ?? '') ?? Number.NEGATIVE_INFINITY);
-  const isSame = calls.every((call) => known.has(pairOf(call))) && sameJson(refused, before?.refused ?? []);
+  const isSame = calls.every((call) => reportedPairs.has(pairOf(call))) && sameJson(refused, before?.refused ?? []);
   if (ageMs >= 0 && ageMs < reportEveryMs && isSame) return undefined;
+
   const now = timestamp(nowMs);
-  const isWhole = ageMs < silentMs && calls.length < maxCalls;
+  const isGapless = ageMs < silentMs && calls.length < maxCalls;
   return {
     node_id: nodeId,
-    since: (isWhole ? before?.since : undefined) ?? now,
+    since: (isGapless ? before?.since : undefined) ?? now,
     updated_at: now,
     calls: calls.map((call) => ({ ...call, last_seen: timestamp(call.last_seen) })),
     ...(refused.length > 0 && { refused }),

@@ -33,24 +33,28 @@ const maxIdLength = 63;
 
 /**
  * Suggests a policy for each recent call that `mesh_access: deny` would refuse. Calls that a policy denies get none.
+ * Callers without an identity can't get one either, and are listed in `anonymous`.
  */
 export function suggestPolicies(facts: SuggestionFacts): Suggestions {
-  const taken = new Set(facts.policies.map(({ policy_id: id }) => id));
-  const found: Suggestions = { policies: [], anonymous: [], incomplete: incompleteNodes(facts) };
+  const usedIds = new Set(facts.policies.map(({ policy_id: id }) => id));
+  const suggestions: Suggestions = { policies: [], anonymous: [], incomplete: incompleteNodes(facts) };
   for (const { source, target, nodes } of recentCalls(facts)) {
     const isAnonymous = source === anyService;
     const { allowed, rule } = decideAccess({ ...facts, target, meshAccess: 'deny' }, isAnonymous ? undefined : source);
     if (allowed || (!isAnonymous && rule.from === 'policy')) continue;
     if (isAnonymous) {
-      found.anonymous.push({ target, nodes });
+      suggestions.anonymous.push({ target, nodes });
       continue;
     }
-    const policy_id = freeId(source, target, taken);
-    taken.add(policy_id);
+    const policy_id = freeId(source, target, usedIds);
+    usedIds.add(policy_id);
     const pair = { source_service: source, target_service: target };
-    found.policies.push({ policy: { policy_id, environment: facts.environment, ...pair, access: 'allow' }, nodes });
+    suggestions.policies.push({
+      policy: { policy_id, environment: facts.environment, ...pair, access: 'allow' },
+      nodes,
+    });
   }
-  return found;
+  return suggestions;
 }
 
 interface Call {
@@ -59,7 +63,10 @@ interface Call {
   nodes: string[];
 }
 
-/** Returns the recent calls between existing services, sorted by target and source. */
+/**
+ * Returns the allowed calls of the last day between existing services, each with the nodes that have reported it,
+ * sorted by target and source. Anonymous callers (`*`) and the ingress count as existing.
+ */
 function recentCalls({ reports, services, nowMs }: SuggestionFacts): Call[] {
   const calls = new Map<string, Call>();
   for (const { node_id: node, calls: reported } of reports) {
@@ -78,9 +85,9 @@ function recentCalls({ reports, services, nowMs }: SuggestionFacts): Call[] {
   return [...calls].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, call]) => ({ ...call, nodes: call.nodes.toSorted() }));
 }
 
-/** Lists the nodes whose report of calls is silent or covers less than a day, with their services. */
+/** Lists the nodes whose report of calls is missing, outdated or covers less than a day, with their services. */
 function incompleteNodes({ reports, places, nowMs }: SuggestionFacts): Suggestions['incomplete'] {
-  const whole = new Set(
+  const completeNodes = new Set(
     reports
       .filter(
         ({ since, updated_at: last }) =>
@@ -90,13 +97,15 @@ function incompleteNodes({ reports, places, nowMs }: SuggestionFacts): Suggestio
   );
   const incomplete = new Map<string, string[]>();
   for (const [service, nodes] of places)
-    for (const node of nodes) if (!whole.has(node)) incomplete.set(node, [...(incomplete.get(node) ?? []), service]);
+    for (const node of nodes)
+      if (!completeNodes.has(node)) incomplete.set(node, [...(incomplete.get(node) ?? []), service]);
   return [...incomplete]
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([node, services]) => ({ node, services: services.toSorted() }));
 }
 
-function freeId(source: string, target: string, taken: ReadonlySet<string>): string {
+/** Returns the policy id `SOURCE-to-TARGET`, or one from a hash of the pair if that is too long or in use. */
+function freeId(source: string, target: string, usedIds: ReadonlySet<string>): string {
   const id = `${source}-to-${target}`;
-  return id.length <= maxIdLength && !taken.has(id) ? id : `access-${sha256Hex(`${source} ${target}`).slice(0, 16)}`;
+  return id.length <= maxIdLength && !usedIds.has(id) ? id : `access-${sha256Hex(`${source} ${target}`).slice(0, 16)}`;
 }

@@ -67,44 +67,63 @@ export interface NodePort extends Port {
 /** Returns a port as `ADDRESS:PORT`. */
 export const addressOf = ({ address, port }: Port): string => hostPort(address, port);
 
-/** Returns the table of the node's ports. Containers on a bridge have their own addresses, and so no rows. */
+/**
+ * Lists the ports of the machine that the node's apps, its sidecars and Caddy's admin API use, each with its owner, its
+ * access and its state. Containers on a bridge have their own addresses, so their apps have no rows.
+ */
 export function portTableOf(snapshot: NodeSnapshot): NodePort[] {
-  const users = ownUsersOf(snapshot);
+  const serviceByUid = ownUsersOf(snapshot);
   const assigned = [...snapshot.assignments, ...snapshot.leaving].flatMap((assignment) => [
-    ...appPortsOf(snapshot, assignment, users),
+    ...appPortsOf(snapshot, assignment, serviceByUid),
     ...sidecarPortsOf(snapshot, assignment),
   ]);
   return [...assigned, ...closingPortsOf(snapshot, assigned), ...caddyPortsOf(snapshot)];
 }
 
-/** Returns the ports of the machine that an app itself listens on, with who may reach them. */
-function appPortsOf(snapshot: NodeSnapshot, assignment: Assignment, users: ReadonlyMap<number, string>): NodePort[] {
+/**
+ * Returns the rows for the ports of the machine at which an app itself listens: a process, or a container on the host
+ * network. A port of a process is private if a sidecar serves it and no host port was chosen for it. `serviceByUid` has
+ * the users that belong to a single service.
+ */
+function appPortsOf(
+  snapshot: NodeSnapshot,
+  assignment: Assignment,
+  serviceByUid: ReadonlyMap<number, string>,
+): NodePort[] {
   const { app, extra_ports: extra = [], run } = assignment;
   const isOnHost = run?.network === 'host';
   // The port of a process without ports was never checked, and may be that of another program.
-  if (!isOnHost && !(app && listens(assignment) && appAbilitiesOf(assignment)?.usesMachineUsers)) return [];
+  const isListeningProcess = app && listens(assignment) && appAbilitiesOf(assignment)?.usesMachineUsers;
+  if (!isOnHost && !isListeningProcess) return [];
+
   const address = app?.addr ?? snapshot.appAddr;
   const started = startedUnitsOf(snapshot, assignment);
   const driver = driverOf(assignment);
   const mayHaveStarted = started.length > 0 || !driver || snapshot.engines[driver]?.known === false;
-  const state = started.some((unit) => unit.state === 'running') ? 'running' : mayHaveStarted ? 'claimed' : 'new';
+  const stateIfStopped = mayHaveStarted ? 'claimed' : 'new';
+  const state = started.some((unit) => unit.state === 'running') ? 'running' : stateIfStopped;
   const uid = uidOf(snapshot, assignment);
   const program = isOnHost ? 'host_container' : 'process';
-  const owner = { program, assignment, uid: uid !== undefined && users.has(uid) ? uid : undefined } as const;
+  const owner = { program, assignment, uid: uid !== undefined && serviceByUid.has(uid) ? uid : undefined } as const;
   if (isOnHost || !app)
     return hostPortsOf(assignment).map((port) => ({ address, port, owner, access: 'public', state }));
+
   const inUse = addressesInUse(snapshot, instanceKey(instanceName(assignment)));
-  return [{ host_port: run?.host_port, app_port: app.port }, ...extra].map(({ app_port: port, host_port: chosen }) => ({
+  const mainPort = { host_port: run?.host_port, app_port: app.port };
+  return [mainPort, ...extra].map(({ app_port: port, host_port: chosenHostPort }) => ({
     address,
     port,
     owner,
     // An operator who chose the port wants to reach it.
-    access: chosen === undefined && needsMesh(snapshot, assignment) ? 'private' : 'public',
+    access: chosenHostPort === undefined && needsMesh(snapshot, assignment) ? 'private' : 'public',
     state: inUse.includes(hostPort(address, port)) ? 'refused' : state,
   }));
 }
 
-/** Returns the ports at which an app reaches its sidecar, with who may reach them. */
+/**
+ * Returns the rows for the ports at which an app reaches its sidecar: the control port (its outbound proxy), and the
+ * local ports of its `upstreams`. Empty if it has no sidecar, or the address of those ports is not known yet.
+ */
 function sidecarPortsOf(snapshot: NodeSnapshot, assignment: Assignment): NodePort[] {
   const { mesh, run, service } = assignment;
   const address = needsMesh(snapshot, assignment) ? localAddress(snapshot, service) : undefined;
@@ -112,21 +131,23 @@ function sidecarPortsOf(snapshot: NodeSnapshot, assignment: Assignment): NodePor
   const abilities = appAbilitiesOf(assignment);
   const control = controlAddress(snapshot, service);
   const file = snapshot.mesh.files.get(service);
-  const binds = (mesh.upstreams ?? []).map(({ bind }) => bind);
+  const upstreamPorts = (mesh.upstreams ?? []).map(({ bind }) => bind);
   const configured = localAddressesIn(file?.config);
   const inUse = addressesInUse(snapshot, meshKey(service));
   const stateOf = (port: number): NodePort['state'] => {
     // The rules for a port of the sidecar would silence the cluster's program there.
     if (snapshot.ownPorts?.has(port) && portNeededByCluster(snapshot, assignment) !== undefined) return 'refused';
     if (inUse.includes(hostPort(address, port))) return 'refused';
+    // A file whose content is unknown may have any port.
     return (file && !file.config) || configured.includes(hostPort(address, port)) ? 'claimed' : 'new';
   };
   const accessOf = (port: number): NodePort['access'] => {
     // The `upstreams` of a container are ports of the machine if it has no bridge, or is on the host network.
     const lacksBridge = abilities?.hasOwnNetwork && !networkOf(snapshot, service);
-    const taken =
+    const usedByOthers =
       run?.network === 'host' && stateOf(port) === 'claimed' ? snapshot.mesh.served.get(service)?.taken : undefined;
-    if (binds.includes(port) && (lacksBridge || taken?.includes(hostPort(address, port)))) return 'shared';
+    if (upstreamPorts.includes(port) && (lacksBridge || usedByOthers?.includes(hostPort(address, port))))
+      return 'shared';
     // On a bridge, the rules for its gateway decide who connects.
     return abilities?.hasOwnNetwork ? 'public' : 'private';
   };
@@ -138,28 +159,30 @@ function sidecarPortsOf(snapshot: NodeSnapshot, assignment: Assignment): NodePor
     uid,
     isUserUnknown: !abilities && service !== reservedService,
   } as const;
-  const ports = control === undefined ? binds : [portOf(control), ...binds];
+  const ports = control === undefined ? upstreamPorts : [portOf(control), ...upstreamPorts];
   return ports.map((port) => ({ address, port, owner, access: accessOf(port), state: stateOf(port) }));
 }
 
 /**
- * Returns the private ports of the last rules that the assignments no longer protect, as long as a sidecar may listen
- * there.
+ * Returns rows for the private sidecar ports of the last written firewall rules that the `assigned` rows no longer
+ * protect. They keep their rule as long as a sidecar may listen there: a configuration still has the port, or it is
+ * unknown which configuration a sidecar has loaded.
  */
 function closingPortsOf(snapshot: NodeSnapshot, assigned: readonly NodePort[]): NodePort[] {
   const { files, served } = snapshot.mesh;
-  const kept = assigned.filter(
+  const protectedPorts = assigned.filter(
     ({ access, owner, state }) => owner.program === 'sidecar' && access !== 'public' && state !== 'refused',
   );
-  const addresses = new Set(kept.map(addressOf));
-  const unlisted = privateSidecarPortsOf(snapshot).filter((port) => !addresses.has(addressOf(port)));
+  const protectedAddresses = new Set(protectedPorts.map(addressOf));
+  const unlisted = privateSidecarPortsOf(snapshot).filter((port) => !protectedAddresses.has(addressOf(port)));
   if (unlisted.length === 0) return [];
-  const isUnknown =
+
+  const isLoadedConfigUnknown =
     [...files.values()].some(({ isIntact }) => !isIntact) ||
     [...served].some(([service, { configDigest }]) => configDigest !== files.get(service)?.digest);
   const configured = [...files.values()].flatMap(({ config }) => localAddressesIn(config));
   return unlisted
-    .filter((port) => isUnknown || configured.includes(addressOf(port)))
+    .filter((port) => isLoadedConfigUnknown || configured.includes(addressOf(port)))
     .map(({ address, port }) => ({
       address,
       port,
@@ -175,7 +198,8 @@ export function privateSidecarPortsOf(snapshot: NodeSnapshot): Port[] {
 }
 
 /**
- * Returns the admin API of an external Caddy: it asks for no password, and can add a route to any port of the sidecar.
+ * Returns private rows for the admin API of an external Caddy, which asks for no password, and can add a route to any
+ * port of the sidecar. Empty unless this is an ingress node, and the API is at `localhost` or an IP address.
  */
 function caddyPortsOf({ assignments, firewall }: NodeSnapshot): NodePort[] {
   const { admin = '', uid } = firewall?.caddy ?? {};
@@ -191,7 +215,11 @@ function caddyPortsOf({ assignments, firewall }: NodeSnapshot): NodePort[] {
   }));
 }
 
-/** Returns the ports that the agent must check for `portsInUse`. The start of an app checks its public ports itself. */
+/**
+ * Returns the ports that a sidecar or an app is about to take, each with the key of the actions that take it. The agent
+ * checks whether another program listens there, for `portsInUse`. An app's public ports are left out: its start checks
+ * those itself.
+ */
 export function newPortsOf(snapshot: NodeSnapshot): NewPort[] {
   const ports = portTableOf(snapshot).flatMap(({ access, address, owner: { assignment, program }, port, state }) => {
     if (state !== 'new' || !assignment) return [];
@@ -202,8 +230,8 @@ export function newPortsOf(snapshot: NodeSnapshot): NewPort[] {
 }
 
 /**
- * Returns the addresses that an instance or a sidecar does not get, because they are in use. `key`: that of its
- * actions.
+ * Returns each `ADDRESS:PORT` that an instance or a sidecar needs, but at which another program listens. `key` is the
+ * action key of that instance or sidecar.
  */
 export function addressesInUse({ portsInUse = [] }: Pick<NodeSnapshot, 'portsInUse'>, key: string): string[] {
   return portsInUse.filter((port) => port.key === key).map(addressOf);

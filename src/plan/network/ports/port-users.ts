@@ -15,26 +15,34 @@ export function startedUnitsOf(snapshot: NodeSnapshot, assignment: Assignment): 
 }
 
 /**
- * Returns the uid of an app's process, which it keeps until it is replaced. Undefined for other apps, and for a user
- * that this machine lacks.
+ * Returns the uid of an app that runs as a process. Without `run.user`, a process that has started keeps its uid until
+ * it is replaced. The default is the agent's own uid. Returns undefined for other apps, and for a user that this
+ * machine lacks.
  */
 export function uidOf(snapshot: NodeSnapshot, assignment: Assignment): number | undefined {
   if (!appAbilitiesOf(assignment)?.usesMachineUsers) return undefined;
-  const [unit] = assignment.run?.user === undefined ? startedUnitsOf(snapshot, assignment) : [];
-  const user = unit ? undefined : processUserOf(snapshot.processUsers, assignment);
-  return user === undefined ? (unit?.uid ?? snapshot.firewall?.agentUid) : snapshot.firewall?.users.get(user);
+
+  const { firewall, processUsers } = snapshot;
+  const [startedUnit] = assignment.run?.user === undefined ? startedUnitsOf(snapshot, assignment) : [];
+  if (startedUnit) return startedUnit.uid ?? firewall?.agentUid;
+
+  const user = processUserOf(processUsers, assignment);
+  return user === undefined ? firewall?.agentUid : firewall?.users.get(user);
 }
 
 /**
- * Returns the services of processes by uid, except those that share it with another service, the agent or the sidecars.
+ * Returns the service of each uid that only the processes of that one service use, so that the firewall can identify it
+ * by the uid. The uids of root, the agent and the sidecars are left out.
  */
 export function ownUsersOf(snapshot: NodeSnapshot): Map<number, string> {
-  const services = new Map<number, Set<string>>();
+  const servicesByUid = new Map<number, Set<string>>();
   for (const assignment of [...snapshot.assignments, ...snapshot.leaving]) {
     const uid = uidOf(snapshot, assignment);
-    if (uid !== undefined) services.set(uid, (services.get(uid) ?? new Set()).add(assignment.service));
+    if (uid !== undefined) servicesByUid.set(uid, (servicesByUid.get(uid) ?? new Set()).add(assignment.service));
   }
   const { agentUid, sidecarUid } = snapshot.firewall ?? {};
-  const alone = [...services].filter(([uid, names]) => names.size === 1 && ![0, agentUid, sidecarUid].includes(uid));
-  return new Map(alone.flatMap(([uid, names]) => [...names].map((service) => [uid, service])));
+  const exclusive = [...servicesByUid].filter(
+    ([uid, names]) => names.size === 1 && ![0, agentUid, sidecarUid].includes(uid),
+  );
+  return new Map(exclusive.flatMap(([uid, names]) => [...names].map((service) => [uid, service])));
 }

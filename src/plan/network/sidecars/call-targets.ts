@@ -14,8 +14,8 @@ import type { ClusterAction } from '#plan/core/cluster/actions.ts';
 import { indexInvalid, type InvalidIndex } from '#plan/core/cluster/invalid-records.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 
-/** The record that was found to match a service, as each pass asks about all services. */
-const matching = new WeakMap<Entry<Service>, { target: Entry<CallTarget>; basis: Basis }>();
+/** Caches which call target was found to be up to date for a service, as each pass checks all services. */
+const upToDateTargets = new WeakMap<Entry<Service>, { target: Entry<CallTarget>; basis: Basis }>();
 
 /** With sites, a record also depends on them, and on the other records of its service. */
 type Basis = { sites: ReadonlyMap<string, string>; touched: number | undefined } | undefined;
@@ -31,26 +31,37 @@ function currentSites(tables: ClusterTables): ReadonlyMap<string, string> {
   return sites;
 }
 
-function isMatching(tables: ClusterTables, sites: ReadonlyMap<string, string>, service: Entry<Service>): boolean {
+/**
+ * Checks whether an earlier pass found the call target of this service up to date, and nothing that it depends on has
+ * changed since: both records and, if the cluster has sites, those and the service's other records.
+ */
+function isCachedAsUpToDate(
+  tables: ClusterTables,
+  sites: ReadonlyMap<string, string>,
+  service: Entry<Service>,
+): boolean {
   const { name } = service.record;
-  const { basis, target } = matching.get(service) ?? {};
+  const { basis, target } = upToDateTargets.get(service) ?? {};
   if (!target || target !== tables.targets.get(name)) return false;
   return basis ? basis.sites === sites && basis.touched === tables.touched.get(name) : sites.size === 0;
 }
 
-/** Plans a write for each call target record that differs from its service. */
+/**
+ * Plans to write or delete each call target that differs from its service. A call target is the record with the part of
+ * a service that sidecars read.
+ */
 export function planCallTargets(tables: ClusterTables): ClusterAction[] {
   const invalid = indexInvalid(tables.invalid);
-  const asked = new Set(publishedAuth(tables).map(({ auth }) => auth.service));
-  const names = new Set(asked);
+  const authServices = new Set(publishedAuth(tables).map(({ auth }) => auth.service));
+  const names = new Set(authServices);
   const sites = currentSites(tables);
-  for (const [name, entry] of tables.services) if (!isMatching(tables, sites, entry)) names.add(name);
+  for (const [name, entry] of tables.services) if (!isCachedAsUpToDate(tables, sites, entry)) names.add(name);
   for (const table of [tables.targets, tables.instances, invalid.services, invalid.targets])
     for (const name of table.keys()) if (!tables.services.has(name)) names.add(name);
   names.delete(reservedService);
   const serviceTargets = [...names]
     .sort()
-    .flatMap((name) => planTarget({ tables, invalid, sites }, name, asked.has(name)));
+    .flatMap((name) => planTarget({ tables, invalid, sites }, name, authServices.has(name)));
   return [...serviceTargets, ...planIngressTarget({ tables, invalid, sites })];
 }
 
@@ -61,8 +72,8 @@ interface Facts {
 }
 
 /**
- * Plans the call target record of `ingress`: like any sidecar, that of routes finds its own site in the record of its
- * service.
+ * Plans the call target of the built-in service `ingress`, which holds only the sites of the ingress nodes, and is
+ * deleted if there are none. Like any sidecar, that of the routes finds its own site in the record of its service.
  */
 function planIngressTarget({ invalid, sites, tables }: Facts): ClusterAction[] {
   const current = tables.targets.get(reservedService);
@@ -75,36 +86,42 @@ function planIngressTarget({ invalid, sites, tables }: Facts): ClusterAction[] {
   return [{ kind: 'target_write', key, reason: 'the sites of ingress nodes changed', writes, guards: [] }];
 }
 
-/** Plans the call target record of one service. `isAsked`: a route has it in `forward_auth`. */
-function planTarget({ invalid, sites, tables }: Facts, name: string, isAsked: boolean): ClusterAction[] {
+/**
+ * Plans to write or delete the call target of one service: the record that sidecars read in its place. If the service
+ * is invalid, or deleted while instances or other records of it remain, the call target keeps its last spec.
+ * `isAuthService`: a route has the service in `forward_auth`, so it counts as having routes.
+ */
+function planTarget({ invalid, sites, tables }: Facts, name: string, isAuthService: boolean): ClusterAction[] {
   const service = tables.services.get(name);
   const current = tables.targets.get(name);
   const broken = invalid.targets.get(name);
   const isInvalid = invalid.services.has(name);
-  const remains = isInvalid || tables.instances.has(name) || tables.assignments.has(name) || invalid.partsOf.has(name);
+  const hasRemains =
+    isInvalid || tables.instances.has(name) || tables.assignments.has(name) || invalid.partsOf.has(name);
   // Sidecars remember the content of a record that became invalid, and nothing here can replace it.
-  if (!service && remains && (current?.record.spec || broken)) return [];
-  const bare = remains ? { service: name, ...(isInvalid && { invalid: true }) } : undefined;
-  const running = service && withRunningSubsets(tables, service.record);
-  const spec = running && { ...targetSpecOf(running), ...(isAsked && { has_routes: true }) };
+  if (!service && hasRemains && (current?.record.spec || broken)) return [];
+
+  const withoutSpec = hasRemains ? { service: name, ...(isInvalid && { invalid: true }) } : undefined;
+  const effectiveService = service && withRunningSubsets(tables, service.record);
+  const spec = effectiveService && { ...targetSpecOf(effectiveService), ...(isAuthService && { has_routes: true }) };
   const record: CallTarget | undefined = spec
     ? { service: name, spec, ...sitePartOf(tables, invalid, sites, name) }
-    : bare;
+    : withoutSpec;
   if (current && sameJson(current.record, record)) {
     const basis = sites.size > 0 ? { sites, touched: tables.touched.get(name) } : undefined;
-    // The site of a node with an invalid record is that of the previous record.
-    if (service && running === service.record && !isAsked && invalid.nodes.size === 0)
-      matching.set(service, { target: current, basis });
+    // Not cached if the result depends on more: on assignments, on routes, or on the previous site of an invalid node.
+    if (service && effectiveService === service.record && !isAuthService && invalid.nodes.size === 0)
+      upToDateTargets.set(service, { target: current, basis });
     return [];
   }
   const key = keyOf(tables.clusterId, 'call-target', name);
-  const source = {
+  const serviceGuard = {
     key: keyOf(tables.clusterId, 'service', name),
     modRevision: (service ?? invalid.services.get(name))?.modRevision ?? 0,
   };
   const writes = [{ key, ...(record && { record }), expect: (current ?? broken)?.modRevision ?? 0 }];
   // A newer service must not hold back its record: the instances of this plan are placed anyway.
-  const guards = service ? [] : [source];
+  const guards = service ? [] : [serviceGuard];
   return [
     { kind: 'target_write', key, reason: record ? 'its service changed' : 'its service is deleted', writes, guards },
   ];

@@ -14,7 +14,10 @@ const reasonsOfStart = [
   'verify_pending',
 ];
 
-/** Checks whether an instance makes way for its successor, or starts without having crashed or failed. */
+/**
+ * Checks whether an instance is in an ordinary replacement, so that callers should wait for it: it is being stopped, or
+ * is starting without having crashed or failed.
+ */
 export function isInReplacement({ desired = 'running', reason_code: code, restarts = 0, state }: Instance): boolean {
   if (desired !== 'running') return true;
   return state === 'starting' && restarts === 0 && reasonsOfStart.includes(code);

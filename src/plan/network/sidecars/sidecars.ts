@@ -58,59 +58,67 @@ import {
 const reloadAfterMs = 3000;
 
 /** Returns the instances that the sidecar must know, by service: running ones, and those that still drain or stop. */
-function meshWork(snapshot: NodeSnapshot, work: readonly LocalInstance[]): Map<string, LocalInstance[]> {
-  const known = work.filter(
+function meshInstancesByService(
+  snapshot: NodeSnapshot,
+  instances: readonly LocalInstance[],
+): Map<string, LocalInstance[]> {
+  const known = instances.filter(
     (instance) => needsMesh(snapshot, instance.assignment) && phaseOf(instance, snapshot.monotonicMs) !== 'gone',
   );
   return Map.groupBy(known, ({ assignment }) => assignment.service);
 }
 
 /**
- * Checks whether another process may have the app's port on the machine: the app never started, or can't start again.
+ * Checks whether another process may have the app's port on the machine, so that the sidecar must not send calls there:
+ * the app has never started, or has exited and will not or can't start again. While its engine does not respond, the
+ * sidecar's file decides. False for an app that the agent does not run.
  */
-function lacksPorts({ mesh, waits }: NodeSnapshot, work: LocalInstance): boolean {
-  const { assignment, name, refusal, unit } = work;
+function mayHaveLostPorts({ mesh, waits }: NodeSnapshot, instance: LocalInstance): boolean {
+  const { assignment, name, refusal, unit } = instance;
   if (!assignment.managed) return false;
   if (!unit.known) return !instanceIn(mesh.files.get(assignment.service), assignment.instance_id);
   // After a crash it stays listed: it may start again while the store is unreachable, when the file does not change.
   if (unit.value?.state === 'exited')
-    return isLeaving(work) || refusal !== undefined || waits.get(instanceKey(name))?.code === 'port_taken';
+    return isLeaving(instance) || refusal !== undefined || waits.get(instanceKey(name))?.code === 'port_taken';
   return unit.value?.state !== 'running';
 }
 
-function isCalled(assignment: Assignment): boolean {
+function acceptsCalls(assignment: Assignment): boolean {
   return listens(assignment) || assignment.mesh.every_port === true;
 }
 
-/** Returns the entry of an instance, or none if no calls can reach the app yet. */
+/**
+ * Returns the `[[instance]]` table for the sidecar's TOML configuration: where the app listens, where the sidecar
+ * accepts calls for it, and whether it drains. The list has that one table, or is empty if no calls may reach the app.
+ */
 function instanceTable(
   snapshot: NodeSnapshot,
-  work: LocalInstance,
+  instance: LocalInstance,
   network: UnitNetwork | undefined,
 ): SidecarInstance[] {
-  const { extra_ports: extra = [], mesh, instance_id, protocol = 'tcp', subsets } = work.assignment;
-  const app = appEndpoint(work, network);
+  const { extra_ports: extra = [], mesh, instance_id, protocol = 'tcp', subsets } = instance.assignment;
+  const app = appEndpoint(instance, network);
   // At the address of any other app, further ports are those of the machine.
   const hasEveryPort = mesh.every_port === true && app?.container === 'own';
-  if (!app || !mesh.bind || !(listens(work.assignment) || hasEveryPort)) return [];
-  if (app.container !== 'own' && lacksPorts(snapshot, work)) return [];
+  if (!app || !mesh.bind || !(listens(instance.assignment) || hasEveryPort)) return [];
+  if (app.container !== 'own' && mayHaveLostPorts(snapshot, instance)) return [];
   // Callers close idle HTTP and gRPC connections themselves.
   const protocols = [protocol, ...extra.map((port) => port.protocol)];
   // With subsets, the ports stay open until the app has exited: it may be the only primary, and its peers take over
   // from it.
-  const draining = isEnding(work) && !subsets;
-  const until = protocols.includes('tcp') && !subsets ? drainEndsAt(work) : undefined;
-  const { addr } = mesh.bind;
-  const ports = extra.flatMap((extraPort) => {
-    const { addr: host, port } = extraEndpoint(app, extraPort);
-    const bind = extraPort.mesh_port;
-    if (bind === undefined) return [];
+  const draining = isEnding(instance) && !subsets;
+  const drainUntilMs = protocols.includes('tcp') && !subsets ? drainEndsAt(instance) : undefined;
+  const { addr: meshAddr } = mesh.bind;
+  const extraPortTables = extra.flatMap((extraPort) => {
+    const { addr: appAddr, port: appPort } = extraEndpoint(app, extraPort);
+    const meshPort = extraPort.mesh_port;
+    if (meshPort === undefined) return [];
     return [
       {
         port: extraPort.port,
         protocol: extraPort.protocol,
-        app_addr: hostPort(host, port),
-        mesh_bind_addr: hostPort(addr, bind),
+        app_addr: hostPort(appAddr, appPort),
+        mesh_bind_addr: hostPort(meshAddr, meshPort),
       },
     ];
   });
@@ -121,69 +129,79 @@ function instanceTable(
       mesh_bind_addr: hostPort(mesh.bind.addr, mesh.bind.port),
       ...(hasEveryPort && { every_port: true }),
       // A deployer could turn off `traffic.peer_id`, and then forge the header for the operator's app.
-      ...(!work.assignment.managed && protocols.includes('grpc') && { peer_id: true }),
+      ...(!instance.assignment.managed && protocols.includes('grpc') && { peer_id: true }),
       draining,
-      ...(until !== undefined && { drain_until: timestamp(until) }),
+      ...(drainUntilMs !== undefined && { drain_until: timestamp(drainUntilMs) }),
       ...(subsets && { subset: subsets }),
-      ...(ports.length > 0 && { extra_port: ports }),
+      ...(extraPortTables.length > 0 && { extra_port: extraPortTables }),
     },
   ];
 }
 
+/** Returns the ports at which an instance's sidecar accepts calls from other sidecars, for main and extra ports. */
 function meshPortsOf({ extra_ports: extra = [], mesh }: Assignment): number[] {
   return [mesh.bind?.port, ...extra.map((port) => port.mesh_port)].filter((port) => port !== undefined);
 }
 
 /**
- * Lists the upstreams of all instances. Each port appears once, even during a change: the sidecar would refuse the
+ * Returns the `[[upstream]]` tables for the sidecar's configuration: the local ports at `address` through which the
+ * instances call other services. Leaves out ports that the sidecar needs otherwise, or that are `inUse` by another
+ * program. If two upstreams have one port, as during a change, the first by name wins: the sidecar would refuse the
  * whole file.
  */
 function upstreamTables(
-  list: readonly LocalInstance[],
+  instances: readonly LocalInstance[],
   address: string,
   inUse: readonly string[],
 ): NonNullable<SidecarConfig['upstream']> {
-  const binds = new Map<string, number>();
-  for (const work of list)
-    for (const { bind, ...called } of work.assignment.mesh.upstreams ?? []) binds.set(calledName(called), bind);
-  const others = list.flatMap(({ assignment }) => [
+  const portByUpstream = new Map<string, number>();
+  for (const instance of instances)
+    for (const { bind, ...called } of instance.assignment.mesh.upstreams ?? [])
+      portByUpstream.set(calledName(called), bind);
+  const reservedPorts = instances.flatMap(({ assignment }) => [
     assignment.mesh.control,
     ...(assignment.mesh.bind?.addr === address ? meshPortsOf(assignment) : []),
   ]);
-  const isFree = (port: number): boolean => !others.includes(port) && !inUse.includes(hostPort(address, port));
-  return [...binds]
+  const isFree = (port: number): boolean => !reservedPorts.includes(port) && !inUse.includes(hostPort(address, port));
+  return [...portByUpstream]
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .filter(([, port], at, all) => isFree(port) && all.findIndex(([, other]) => other === port) === at)
     .map(([called, port]) => ({ ...parseCalledName(called), bind: hostPort(address, port) }));
 }
 
-/** Returns the desired configuration of a service; undefined if an address or a valid certificate is missing. */
+/**
+ * Returns the desired sidecar configuration of a service on this node. Returns undefined, so that the file stays as it
+ * is, without a valid certificate, or while the address of the sidecar or of a possibly running app is unknown.
+ */
 function desiredConfigOf(
   snapshot: NodeSnapshot,
   service: string,
-  list: readonly LocalInstance[],
+  instances: readonly LocalInstance[],
 ): SidecarConfig | undefined {
   const address = localAddress(snapshot, service);
   const certificate = snapshot.mesh.certificates.get(service);
   if (address === undefined || !certificate || certificate.state === 'expired') return undefined;
   const control = controlAddress(snapshot, service);
-  const network = list.some((work) => appAbilitiesOf(work.assignment)?.hasOwnNetwork)
+  const network = instances.some((instance) => appAbilitiesOf(instance.assignment)?.hasOwnNetwork)
     ? networkOf(snapshot, service)
     : undefined;
-  const networks = [network, network && ipv6NetworkOf(snapshot, service)].filter((network) => network !== undefined);
+  const networks = [network, network && ipv6NetworkOf(snapshot, service)].filter((bridge) => bridge !== undefined);
   const inUse = addressesInUse(snapshot, meshKey(service));
-  const upstream = upstreamTables(list, address, inUse);
+  const upstream = upstreamTables(instances, address, inUse);
   const stream = streamTables(snapshot, service);
   // While the engine does not respond, the container may run: it must not lose its entry.
-  if (list.some((work) => !work.unit.known && work.assignment.app && isCalled(work.assignment) && !appEndpoint(work)))
-    return undefined;
-  const instance = list.flatMap((instance) => instanceTable(snapshot, instance, network));
-  const called = list.map((work) => work.assignment).filter(listens);
-  // A registration grants a port for one protocol, and a deployer can start an instance with another one.
-  const protocol = (called.find(({ managed }) => !managed) ?? called[0])?.protocol;
+  const hasUnknownEndpoint = (instance: LocalInstance) =>
+    !instance.unit.known && instance.assignment.app && acceptsCalls(instance.assignment) && !appEndpoint(instance);
+  if (instances.some(hasUnknownEndpoint)) return undefined;
+
+  const instanceTables = instances.flatMap((instance) => instanceTable(snapshot, instance, network));
+  const listening = instances.map((instance) => instance.assignment).filter(listens);
+  // An instance that an operator has registered wins: its port is granted for one protocol, and a deployer can start
+  // an instance with another one.
+  const protocol = (listening.find(({ managed }) => !managed) ?? listening[0])?.protocol;
   // During an update, instances without DNS servers of their own still need the machine's. A query of an internal one
   // could carry data out.
-  const runs = list.map((work) => work.assignment.run);
+  const runs = instances.map((instance) => instance.assignment.run);
   const forwardsDns = !runs.every((run) => run?.dns?.length) && !runs.some((run) => run?.internal);
   return {
     service: {
@@ -193,7 +211,7 @@ function desiredConfigOf(
       ...(!forwardsDns && { forward_dns: false }),
       ...(networks.length > 0 && { control_allow: networks.map(({ subnet }) => subnet) }),
     },
-    ...(instance.length > 0 && { instance }),
+    ...(instanceTables.length > 0 && { instance: instanceTables }),
     ...(upstream.length > 0 && { upstream }),
     ...(stream.length > 0 && { stream }),
     cluster: {
@@ -212,8 +230,8 @@ function desiredConfigOf(
 }
 
 /**
- * Checks whether the sidecar accepts calls for this instance. It may serve other instances of the service, but not this
- * one yet.
+ * Checks whether the sidecar serves this instance: it has loaded the service and, if the app listens, this instance
+ * too. It may serve other instances of the service, but not this one yet.
  */
 export function isServed({ mesh }: { mesh: Pick<NodeSnapshot['mesh'], 'served'> }, assignment: Assignment): boolean {
   const served = mesh.served.get(assignment.service);
@@ -228,14 +246,19 @@ export function hasMeshPorts(
   return served.get(service)?.instances.includes(id) === true;
 }
 
-/** Returns the subset of an instance, as its sidecar reports it; undefined if the sidecar does not respond. */
+/**
+ * Returns the subset (such as the primary) that an instance is in, as its sidecar reports it. The result is `{}` if it
+ * is in none that its assignment defines, and undefined if the sidecar has not reported on the service.
+ */
 export function servedSubset(
   served: NodeSnapshot['mesh']['served'],
   assignment: Assignment,
 ): { subset?: string } | undefined {
   const view = served.get(assignment.service);
-  const [, subset] = view?.subsets?.find(([id]) => id === assignment.instance_id) ?? [];
-  return view && (subset !== undefined && assignment.subsets?.some(({ name }) => name === subset) ? { subset } : {});
+  if (!view) return undefined;
+
+  const [, subset] = view.subsets?.find(([id]) => id === assignment.instance_id) ?? [];
+  return subset !== undefined && assignment.subsets?.some(({ name }) => name === subset) ? { subset } : {};
 }
 
 /**
@@ -248,7 +271,7 @@ export function isMeshPending(
   assignments: NodeSnapshot['assignments'],
   bundle: readonly string[],
 ): boolean {
-  const isOld = (service: string): boolean => {
+  const isOutdated = (service: string): boolean => {
     const view = served.get(service);
     return !view || view.configDigest !== files.get(service)?.digest || !hasBundle(view, bundle);
   };
@@ -258,14 +281,14 @@ export function isMeshPending(
     !isServed({ mesh: { served } }, assignment) ||
     (instanceIn(files.get(assignment.service), assignment.instance_id) !== undefined &&
       !hasMeshPorts(served, assignment));
-  const isAwaited = (assignment: Assignment): boolean =>
+  const waitsForSidecar = (assignment: Assignment): boolean =>
     assignment.desired === 'running' &&
     files.has(assignment.service) &&
     (lacksControl(assignment) || isUnserved(assignment));
   const lacksPort = [...served.values()].some(
     ({ closedStreams, taken }) => taken.length > 0 || closedStreams !== undefined,
   );
-  return [...files.keys()].some(isOld) || assignments.some(isAwaited) || lacksPort;
+  return [...files.keys()].some(isOutdated) || assignments.some(waitsForSidecar) || lacksPort;
 }
 
 /**
@@ -275,25 +298,32 @@ export function isMeshPending(
 export function takenPort(snapshot: Parameters<typeof takenAddresses>[0], assignment: Assignment): Reason | undefined {
   const taken = takenAddresses(snapshot, assignment.service);
   const { bind, control, upstreams = [] } = assignment.mesh;
-  const own = meshPortsOf(assignment).find((port) => taken.includes(hostPort(bind?.addr ?? '', port)));
-  if (own !== undefined) return reasonOf('port_taken', { address: hostPort(bind?.addr ?? '', own), port: own });
-  const ports = new Set([control, ...upstreams.map((upstream) => upstream.bind)]);
-  const local = taken.find((address) => ports.has(portOf(address)));
-  return local === undefined ? undefined : reasonOf('sidecar_pending', { address: local });
+  const meshPort = meshPortsOf(assignment).find((port) => taken.includes(hostPort(bind?.addr ?? '', port)));
+  if (meshPort !== undefined)
+    return reasonOf('port_taken', { address: hostPort(bind?.addr ?? '', meshPort), port: meshPort });
+
+  const outboundPorts = new Set([control, ...upstreams.map((upstream) => upstream.bind)]);
+  const outboundAddress = taken.find((address) => outboundPorts.has(portOf(address)));
+  return outboundAddress === undefined ? undefined : reasonOf('sidecar_pending', { address: outboundAddress });
 }
 
-/** Plans one bridge for each service with a container here, and another one if its containers need IPv6. */
-export function planNetworks(snapshot: NodeSnapshot, work: readonly LocalInstance[]): Steps {
+/**
+ * Plans one bridge network for each service with a container here, a second one if its containers need IPv6, and one
+ * for builds. Removes a network once nothing of its service is left, and its sidecar no longer listens on the gateway.
+ * Plans nothing without a trusted store.
+ */
+export function planNetworks(snapshot: NodeSnapshot, instances: readonly LocalInstance[]): Steps {
   const steps: Steps = { actions: [], blocked: [] };
   const driver = networkDriverOf(snapshot);
   // If the engine is unreachable, unknown units may still use a bridge: keep all.
   if (snapshot.trustLevel !== 'trusted' || !snapshot.networks.known || !driver || !snapshot.engines[driver]?.known)
     return steps;
-  const onBridges = work.filter((instance) => appAbilitiesOf(instance.assignment)?.hasOwnNetwork);
-  const desired = new Set<string>();
+
+  const onBridges = instances.filter((instance) => appAbilitiesOf(instance.assignment)?.hasOwnNetwork);
+  const servicesWithContainers = new Set<string>();
   for (const instance of onBridges)
     if (!isLeaving(instance) || phaseOf(instance, snapshot.monotonicMs) !== 'gone')
-      desired.add(instance.assignment.service);
+      servicesWithContainers.add(instance.assignment.service);
   const staying = onBridges.filter((instance) => !isLeaving(instance)).map((instance) => instance.assignment);
   const withIpv6 = new Set(staying.filter(({ run }) => run?.ipv6).map(({ service }) => service));
   const forBuilds = snapshot.hasBuilds ? [buildsService] : [];
@@ -304,24 +334,19 @@ export function planNetworks(snapshot: NodeSnapshot, work: readonly LocalInstanc
     if (withIpv6.has(service) && !ipv6NetworkOf(snapshot, service))
       steps.actions.push({ ...ensure, hasIpv6: true, reason: 'containers of the service need IPv6' });
   }
-  const broken = new Set([...snapshot.broken].map((name) => name.split('/')[0]));
+
+  const unreadableServices = new Set([...snapshot.broken].map((name) => name.split('/')[0]));
   for (const network of [...snapshot.networks.value].sort((a, b) => (a.name < b.name ? -1 : 1))) {
     const { service, name } = network;
-    if (
-      desired.has(service) ||
-      forBuilds.includes(service) ||
-      broken.has(service) ||
-      isOnTrial(service, snapshot.nowMs)
-    )
-      continue;
-    // Remove the sidecar's ports on the gateway first.
+    if (servicesWithContainers.has(service) || forBuilds.includes(service)) continue;
+    // A trial of `doctor` uses temporary services.
+    if (unreadableServices.has(service) || isOnTrial(service, snapshot.nowMs)) continue;
+
+    // Remove the sidecar's ports on the gateway first. A changed file may have any port.
     const file = snapshot.mesh.files.get(service);
-    if (
-      file &&
-      (!file.isIntact ||
-        localAddressesIn(file.config).some((address) => address === hostPort(network.gateway, portOf(address))))
-    )
-      continue;
+    const isOnGateway = (address: string): boolean => address === hostPort(network.gateway, portOf(address));
+    if (file && (!file.isIntact || localAddressesIn(file.config).some(isOnGateway))) continue;
+
     steps.actions.push({
       kind: 'remove_network',
       key: `network/${service}`,
@@ -333,37 +358,42 @@ export function planNetworks(snapshot: NodeSnapshot, work: readonly LocalInstanc
   return steps;
 }
 
-/** Plans certificates, configuration files and reloads, by service. */
-export function planMesh(snapshot: NodeSnapshot, work: readonly LocalInstance[]): Steps {
+/**
+ * Plans the certificate, the configuration file and the reload of the sidecar for each service with instances here.
+ * With a trusted store, it also removes the files of services of which certainly nothing is left. A job keeps a good
+ * certificate for its next run.
+ */
+export function planMesh(snapshot: NodeSnapshot, instances: readonly LocalInstance[]): Steps {
   const steps: Steps = { actions: [], blocked: [] };
   if (!snapshot.mesh.enabled || snapshot.trustLevel === 'waiting') return steps;
-  const services = meshWork(snapshot, work);
-  for (const [service, list] of services) {
-    steps.actions.push(...stepsOfService(snapshot, service, list, steps.blocked));
+  const services = meshInstancesByService(snapshot, instances);
+  for (const [service, serviceInstances] of services) {
+    steps.actions.push(...planServiceSidecar(snapshot, service, serviceInstances, steps.blocked));
   }
-  const broken = new Set([...snapshot.broken].map((name) => name.split('/')[0]));
-  const unknown = new Set(
-    work
+  if (snapshot.trustLevel !== 'trusted') return steps;
+
+  const unreadableServices = new Set([...snapshot.broken].map((name) => name.split('/')[0]));
+  const servicesInUnknownPhase = new Set(
+    instances
       .filter((instance) => phaseOf(instance, snapshot.monotonicMs) === 'unknown')
       .map((instance) => instance.assignment.service),
   );
   const { files, certificates, previousCertificates, keptCertificates } = snapshot.mesh;
   // An incomplete certificate is listed only in `previousCertificates`, but its key is on disk and must be removed too.
-  for (const service of [
-    ...new Set([...files.keys(), ...certificates.keys(), ...previousCertificates.keys()]),
-  ].sort()) {
-    if (services.has(service) || broken.has(service) || unknown.has(service) || snapshot.trustLevel !== 'trusted')
-      continue;
+  const servicesOnDisk = new Set([...files.keys(), ...certificates.keys(), ...previousCertificates.keys()]);
+  for (const service of [...servicesOnDisk].sort()) {
+    if (services.has(service) || unreadableServices.has(service) || servicesInUnknownPhase.has(service)) continue;
+
     const certificate = certificates.get(service);
     const isGood = certificate?.state === 'good' && !certificate.revoked;
     if (isGood && keptCertificates.has(service) && !files.has(service)) continue;
-    const keeps =
-      isGood && work.some(({ assignment }) => assignment.service === service && assignment.job !== undefined);
+    const keepsCertificate =
+      isGood && instances.some(({ assignment }) => assignment.service === service && assignment.job !== undefined);
     steps.actions.push({
       kind: 'remove_mesh_config',
       key: meshKey(service),
       service,
-      keeps,
+      keeps: keepsCertificate,
       reason: 'the service needs no sidecar here',
     });
   }
@@ -371,18 +401,20 @@ export function planMesh(snapshot: NodeSnapshot, work: readonly LocalInstance[])
 }
 
 /**
- * Checks whether to request a certificate. Controllers sign only for services that are assigned here; a service that
- * only drains gets no first one.
+ * Checks whether to request a certificate for a service: it has none, or one that is old, expired, revoked or from a
+ * previous CA. Not if an operator has excluded it here (`barred`), or all its assignments are deleted: controllers sign
+ * only for assigned services. A service that only drains gets no first certificate.
  */
-function isCertificateDue(snapshot: NodeSnapshot, service: string, list: readonly LocalInstance[]): boolean {
+function isCertificateDue(snapshot: NodeSnapshot, service: string, instances: readonly LocalInstance[]): boolean {
   const certificate = snapshot.mesh.certificates.get(service);
   // Controllers refuse to sign for a deleted node.
   if (snapshot.trustLevel !== 'trusted' && snapshot.identity?.certificate?.revoked?.reissue === false) return false;
-  if (snapshot.mesh.barred.has(service) || list.every((work) => work.origin === 'leaving')) return false;
+  if (snapshot.mesh.barred.has(service) || instances.every((instance) => instance.origin === 'leaving')) return false;
   if (certificate?.state === 'good' && !isReplaceDue(certificate, snapshot.monotonicMs)) return false;
-  return certificate !== undefined || list.some((work) => !isEnding(work));
+  return certificate !== undefined || instances.some((instance) => !isEnding(instance));
 }
 
+/** Returns why a service's certificate is requested. One that is still `good` is being replaced early. */
 function whyDue(certificate: CertificateView | undefined): string {
   if (!certificate) return 'the service needs a certificate on this node';
   if (certificate.state === 'good' || certificate.revoked) return whyReplaced(certificate);
@@ -390,20 +422,22 @@ function whyDue(certificate: CertificateView | undefined): string {
 }
 
 /**
- * Removes ended instances from a file whose other changes must wait: another program may take their ports. Also undoes
- * a foreign change.
+ * Plans to rewrite a sidecar's configuration without the instances that are gone, while its other changes must wait:
+ * another program may take their ports. Also restores the file if another program has changed it.
  */
-function removeEnded(
+function planRemovalOfGoneInstances(
   { mesh, trustLevel }: NodeSnapshot,
   service: string,
-  list: readonly LocalInstance[],
+  instances: readonly LocalInstance[],
 ): NodeAction[] {
   const file = mesh.files.get(service);
   if (trustLevel !== 'trusted' || !file?.config) return [];
-  const { instance: before = [], ...rest } = file.config;
-  const instance = before.filter(({ id }) => list.some((work) => work.assignment.instance_id === id));
-  if (file.isIntact && instance.length === before.length) return [];
-  const config = instance.length > 0 ? { ...file.config, instance } : rest;
+
+  const { instance: listed = [], ...withoutInstances } = file.config;
+  const remaining = listed.filter(({ id }) => instances.some((instance) => instance.assignment.instance_id === id));
+  if (file.isIntact && remaining.length === listed.length) return [];
+
+  const config = remaining.length > 0 ? { ...file.config, instance: remaining } : withoutInstances;
   const reason = file.isIntact ? 'an instance has ended' : 'another program changed the file';
   return [{ kind: 'write_mesh_config', key: meshKey(service), service, config, reason }];
 }
@@ -412,7 +446,7 @@ function removeEnded(
  * Plans the certificate and the configuration file with which a sidecar serves one service. Adds to `blocked` if the
  * service cannot get its first file yet.
  */
-function stepsOfService(
+function planServiceSidecar(
   snapshot: NodeSnapshot,
   service: string,
   instances: readonly LocalInstance[],
@@ -426,7 +460,7 @@ function stepsOfService(
   const renewal: NodeAction[] = [];
   if (isCertificateDue(snapshot, service, instances))
     renewal.push({ kind: 'issue_certificate', key, service, first: !certificate, reason: whyDue(certificate) });
-  const whileFileWaits = (): NodeAction[] => [...removeEnded(snapshot, service, instances), ...renewal];
+  const whileFileWaits = (): NodeAction[] => [...planRemovalOfGoneInstances(snapshot, service, instances), ...renewal];
   if (!certificate || certificate.state === 'expired') return whileFileWaits();
 
   const mayWrite = mayChangeConfig(snapshot, instances);
@@ -479,13 +513,18 @@ function planPrune({ mesh }: NodeSnapshot, service: string, fingerprint: string)
   ];
 }
 
+/** Returns why a sidecar process is started, or replaced if it runs. */
 function whyStarted(view: ProcessView | undefined): string {
   if (view?.state === 'running')
     return view.isLeaving ? 'it is shutting down' : 'its program or its settings have changed';
   return view?.state === 'exited' ? 'it exited' : 'this node needs it';
 }
 
-/** Plans sidecar processes: one per node, or one per service. */
+/**
+ * Plans the sidecar processes: one for the node, or one for each service with a configuration file. Starts those that
+ * do not run, once the firewall exists and their backoff has ended. Replaces one that is shutting down. With a trusted
+ * store, also replaces outdated ones, and stops those that no service needs.
+ */
 export function planSidecars(snapshot: NodeSnapshot): Steps {
   const { mesh } = snapshot;
   const steps: Steps = { actions: [], blocked: [] };
@@ -505,10 +544,12 @@ export function planSidecars(snapshot: NodeSnapshot): Steps {
   for (const [process, service] of desired) {
     const view = mesh.processes.value.get(process);
     const key = `process/${process}`;
-    const replaces = view?.state === 'running';
-    if (replaces && !view.isLeaving && (!view.isOutdated || snapshot.trustLevel !== 'trusted')) continue;
-    if (!replaces && isTablePending(snapshot)) continue;
-    if (replaces && view.hasOtherUser) {
+    const isRunning = view?.state === 'running';
+    const needsReplacement = view?.isLeaving || (view?.isOutdated && snapshot.trustLevel === 'trusted');
+    if (isRunning && !needsReplacement) continue;
+    if (!isRunning && isTablePending(snapshot)) continue;
+
+    if (isRunning && view.hasOtherUser) {
       steps.actions.push({ kind: 'stop_sidecar', key, process, reason: 'it must start again as another user' });
       continue;
     }
@@ -521,13 +562,13 @@ export function planSidecars(snapshot: NodeSnapshot): Steps {
       });
       continue;
     }
-    const how = { replaces, restart: view?.state === 'exited', reason: whyStarted(view) };
+    const startDetails = { replaces: isRunning, restart: view?.state === 'exited', reason: whyStarted(view) };
     steps.actions.push({
       kind: 'start_sidecar',
       key,
       process,
       ...(mesh.isolation === 'service' && { service }),
-      ...how,
+      ...startDetails,
     });
   }
   if (snapshot.trustLevel !== 'trusted') return steps;

@@ -25,22 +25,24 @@ export function sitesOf({ invalid, nodes }: ClusterTables): Map<string, string> 
 }
 
 /**
- * Returns the fields of a call target with which the sidecars of a service and of its callers prefer their own site.
+ * Returns the fields of a call target with which the sidecars of a service and of its callers prefer their own site:
+ * the site of each node with an instance of the service, and the revision of a canary, if any. Empty if none of those
+ * nodes has a site. A node with an invalid record keeps its site from the stored call target.
  */
 export function sitePartOf(
   tables: ClusterTables,
   invalid: InvalidIndex,
-  known: ReadonlyMap<string, string>,
+  siteByNode: ReadonlyMap<string, string>,
   service: string,
 ): Pick<CallTarget, 'canary' | 'sites'> {
-  const before = new Map(Object.entries(tables.targets.get(service)?.record.sites ?? {}));
-  if (known.size + before.size === 0) return {};
+  const storedSites = new Map(Object.entries(tables.targets.get(service)?.record.sites ?? {}));
+  if (siteByNode.size + storedSites.size === 0) return {};
   const placed = [
     ...(tables.instances.get(service)?.values() ?? []),
     ...(tables.assignments.get(service)?.values() ?? []),
   ];
   const sites = [...new Set(placed.map(({ record }) => record.node_id))].sort().flatMap((id) => {
-    const site = (invalid.nodes.has(id) ? before : known).get(id);
+    const site = (invalid.nodes.has(id) ? storedSites : siteByNode).get(id);
     return site === undefined ? [] : [[id, site] as const];
   });
   if (sites.length === 0) return {};

@@ -21,6 +21,9 @@ interface Obstacle {
 /** A deployer can close any number of routes, and must not push other conditions out of the report. */
 const maxReasons = 8;
 
+/**
+ * Returns the TCP and UDP routes in the node's ingress assignment, or in its last valid version if it is unreadable.
+ */
 function routesOf({ assignments, broken, leaving }: NodeSnapshot): StreamRoute[] {
   const unreadable = leaving.filter((assignment) => broken.has(instanceName(assignment)));
   return [...assignments, ...unreadable].flatMap(({ mesh, service }) =>
@@ -44,10 +47,11 @@ function obstacleOf({ grants, ownPorts, policy }: NodeSnapshot, route: StreamRou
 }
 
 /**
- * Returns the addresses where Caddy listens; empty for all addresses. A host name counts as loopback: the sidecar
+ * Returns the IP addresses at which Caddy listens; empty for all addresses. A host name counts as loopback: the sidecar
  * resolves none.
  */
 function listenAddressesOf({ caddy }: NodeSnapshot): string[] {
+  // Caddy's addresses have the form `[NETWORK/]HOST:PORT`, with brackets around an IPv6 host.
   const hosts = caddy.listen.map((address) =>
     address.slice(0, address.lastIndexOf(':')).replace(/^([a-z0-9]+\/)?\[?|\]$/g, ''),
   );
@@ -55,6 +59,7 @@ function listenAddressesOf({ caddy }: NodeSnapshot): string[] {
   return [...new Set(hosts.map((host) => (isIp(host) ? host : '127.0.0.1')))];
 }
 
+/** Returns the `[[stream]]` table of the sidecar's configuration for one TCP or UDP route. */
 function tableOf(snapshot: NodeSnapshot, { listen, port, protocol, service }: StreamRoute): StreamTable {
   return { listen, protocol, service, ...(port !== undefined && { port }), addresses: listenAddressesOf(snapshot) };
 }
@@ -64,14 +69,15 @@ function allowedStreams(snapshot: NodeSnapshot): StreamRoute[] {
   return routesOf(snapshot).filter((route) => !obstacleOf(snapshot, route));
 }
 
-/** Returns the `[[stream]]` tables in the sidecar's configuration of a service. */
+/** Returns the `[[stream]]` tables (TCP and UDP routes) of a sidecar's configuration. Only the ingress has any. */
 export function streamTables(snapshot: NodeSnapshot, service: string): StreamTable[] {
   return service === reservedService ? allowedStreams(snapshot).map((route) => tableOf(snapshot, route)) : [];
 }
 
 /**
- * Returns the service at each port where the sidecar listens. While the sidecar loads a change, the `previous` result
- * holds.
+ * Returns the service behind each TCP or UDP route at which the ingress sidecar listens, by names such as `5432/tcp`;
+ * undefined if there is none. While the sidecar responds but has not loaded the current configuration, the `previous`
+ * result holds.
  */
 export function servedStreams(
   snapshot: NodeSnapshot,
@@ -79,19 +85,23 @@ export function servedStreams(
 ): Record<string, string> | undefined {
   const routes = routesOf(snapshot);
   const loaded = loadedConfigOf(snapshot.mesh, reservedService);
-  const answer = snapshot.mesh.served.get(reservedService);
-  const isServed = (route: StreamRoute): boolean =>
-    loaded
-      ? answer?.closedStreams?.[streamName(route)] === undefined &&
-        (loaded.stream ?? []).some((loadedStream) => sameJson(loadedStream, tableOf(snapshot, route)))
-      : answer !== undefined && previous[streamName(route)] === route.service;
+  const sidecarStatus = snapshot.mesh.served.get(reservedService);
+  const isServed = (route: StreamRoute): boolean => {
+    if (!loaded) return sidecarStatus !== undefined && previous[streamName(route)] === route.service;
+
+    const isClosed = sidecarStatus?.closedStreams?.[streamName(route)] !== undefined;
+    return !isClosed && (loaded.stream ?? []).some((loadedStream) => sameJson(loadedStream, tableOf(snapshot, route)));
+  };
   const served = routes
     .filter((route) => !obstacleOf(snapshot, route) && isServed(route))
     .map((route) => [streamName(route), route.service] as const);
   return served.length > 0 ? Object.fromEntries(served) : undefined;
 }
 
-/** Returns the routes on which the sidecar listens, as in `servedStreams`. `wasServed`: the previous result. */
+/**
+ * Returns the TCP and UDP routes at which the ingress sidecar listens. While it loads a change, `wasServed` decides,
+ * which says whether a route was in the previous result.
+ */
 export function listeningStreams(snapshot: NodeSnapshot, wasServed: (route: StreamRoute) => boolean): StreamRoute[] {
   const routes = allowedStreams(snapshot);
   const served = servedStreams(
@@ -101,12 +111,12 @@ export function listeningStreams(snapshot: NodeSnapshot, wasServed: (route: Stre
   return routes.filter((route) => served?.[streamName(route)] !== undefined);
 }
 
-/** Returns why routes are closed on this node. */
+/** Returns a reason for each TCP or UDP route that this node may not or could not open, at most `maxReasons`. */
 export function closedStreams(snapshot: NodeSnapshot): Reason[] {
   const closed = snapshot.mesh.served.get(reservedService)?.closedStreams ?? {};
   const reasons = routesOf(snapshot).flatMap((route) => {
     const { listen, protocol, service } = route;
-    const obstacle = obstacleOf(snapshot, route) ?? obstacleFor(closed[streamName(route)]);
+    const obstacle = obstacleOf(snapshot, route) ?? listenErrorObstacle(closed[streamName(route)]);
     return obstacle
       ? [reasonOf('route_closed', { listen, protocol, service, node: snapshot.nodeId, ...obstacle })]
       : [];
@@ -114,7 +124,8 @@ export function closedStreams(snapshot: NodeSnapshot): Reason[] {
   return reasons.slice(0, maxReasons);
 }
 
-function obstacleFor(code: string | undefined): Obstacle | undefined {
+/** Explains the error code with which the sidecar failed to listen; undefined without one, or while `pending`. */
+function listenErrorObstacle(code: string | undefined): Obstacle | undefined {
   if (code === undefined || code === 'pending') return undefined;
   if (code === 'EADDRINUSE') return { cause: 'program', problem: 'the port is in use by another process' };
   return { cause: 'sidecar', problem: `the sidecar could not listen (${code})` };

@@ -2,7 +2,10 @@
 import type { Service } from '#model/core/generated.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 
-/** Returns the service with the subsets of a remaining instance, if its record has none; otherwise the same object. */
+/**
+ * Returns the service with the subsets (such as its primary) that are in effect. If its record has none, but an
+ * assignment of an earlier revision still does, those count. Otherwise returns the same object.
+ */
 export function withRunningSubsets({ assignments }: ClusterTables, service: Service): Service {
   if (service.subsets) return service;
   for (const { record } of assignments.get(service.name)?.values() ?? [])
@@ -11,8 +14,9 @@ export function withRunningSubsets({ assignments }: ClusterTables, service: Serv
 }
 
 /**
- * Returns the names of a service's subsets, and the numbers of its slots, also of those that still stop; none without
- * subsets.
+ * Returns the parts of a service that have a name of their own, such as `db.primary` and `db.0`: its subsets, the slot
+ * numbers of its replicas, and those of all its assignments, which may still be stopping. The list may have duplicates,
+ * and is empty for a service without subsets.
  */
 export function partsOf({ assignments }: ClusterTables, { name, replicas = 1, subsets }: Service): string[] {
   if (!subsets) return [];

@@ -13,24 +13,28 @@ export interface TunnelTarget {
 const wildcards: readonly string[] = ['0.0.0.0', '::'];
 
 /**
- * Returns the address that a tunnel connects to; undefined if the instance does not have the port. `port`: undefined
- * for the main port. `listeners`: of the app's process.
+ * Returns the address to which a user's tunnel connects for a `port` of an instance; undefined if the instance does not
+ * have that port. Without `port`, the main port is meant. An undeclared port is allowed at a container's own address.
+ * For a process or a container on the host network, it must be among `listeners`, the sockets of the app's process, so
+ * that no other program of the machine is reached.
  */
 export function tunnelTarget(
-  work: ReachedApp,
+  instance: ReachedApp,
   port: number | undefined,
   listeners: () => readonly Listener[],
 ): TunnelTarget | undefined {
-  const app = appEndpoint(work);
+  const app = appEndpoint(instance);
   if (!app) return undefined;
   const { addr: host, container } = app;
-  const isMain = port === undefined || port === work.assignment.app?.container_port;
+  const isMain = port === undefined || port === instance.assignment.app?.container_port;
   // Nothing keeps other programs from the port of an app that does not listen.
-  if (isMain && (container === 'own' || listens(work.assignment))) return { host, port: app.port };
+  if (isMain && (container === 'own' || listens(instance.assignment))) return { host, port: app.port };
   if (port === undefined) return undefined;
-  const extra = work.assignment.extra_ports?.find((candidate) => candidate.port === port);
-  if (extra && listens(work.assignment)) return { host, port: extraEndpoint(app, extra).port };
-  if (container !== undefined && container !== 'host') return container === 'own' ? { host, port } : undefined;
+  const extra = instance.assignment.extra_ports?.find((candidate) => candidate.port === port);
+  if (extra && listens(instance.assignment)) return { host, port: extraEndpoint(app, extra).port };
+  if (container === 'own') return { host, port };
+  if (container === 'published') return undefined;
+
   const found = listeners().find((listener) => listener.port === port);
   return found && { host: wildcards.includes(found.address) ? host : found.address, port };
 }
@@ -56,15 +60,18 @@ export function isReady({ desired = 'running', state }: Candidate): boolean {
 }
 
 /**
- * Chooses an instance that is not yet `tried` for this connection: first the one that worked last, and failed ones
- * last.
+ * Chooses an instance that is not yet `tried` for this connection; undefined if none is left. Prefers the one that
+ * worked last, and takes those that failed earlier connections only as the last choice.
  */
 export function chooseInstance<C extends Candidate>(
   candidates: readonly C[],
   { failed, worked }: ConnectionHistory,
   tried: ReadonlySet<string>,
 ): C | undefined {
-  const rank = ({ instance_id: id }: C): number => (failed.has(id) ? 2 : id === worked ? 0 : 1);
+  const rank = ({ instance_id: id }: C): number => {
+    if (failed.has(id)) return 2;
+    return id === worked ? 0 : 1;
+  };
   return candidates
     .filter(({ instance_id: id }) => !tried.has(id))
     .sort((candidate, other) => rank(candidate) - rank(other))[0];

@@ -36,20 +36,22 @@ export function firstAddressOf(range: string): string {
 }
 
 /**
- * Assigns an address to a peer, and returns its record and the revision that it replaces. A name keeps its address. A
- * new node gets the lowest free one, and a device the highest: a node with an outdated list must not mistake it for a
- * deleted node. Throws `invalid_argument` if another peer has the key, or the range is full.
+ * Assigns a WireGuard address to a peer. Returns its record, and the mod_revision that the write must expect: 0 for a
+ * new one. A peer with a known name keeps its address. A new node gets the lowest free one, and a device the highest: a
+ * node with an outdated list must not mistake it for a deleted node. Throws `invalid_argument` if another peer has the
+ * key, or the range is full.
  */
 export function assignAddress(
   range: string,
   { unreadable, valid }: Peers,
   peer: Omit<Peer, 'address'>,
 ): { record: Peer; expect: number } {
-  const own = valid.find(({ record }) => record.type === peer.type && record.name === peer.name);
+  const existing = valid.find(({ record }) => record.type === peer.type && record.name === peer.name);
   // WireGuard knows a peer only by its key, and would give it the packets of both.
-  if (valid.some((entry) => entry !== own && entry.record.public_key === peer.public_key))
+  if (valid.some((entry) => entry !== existing && entry.record.public_key === peer.public_key))
     throw new PhotonError('invalid_argument', 'another peer has this WireGuard key', { next: 'Create a new key' });
-  if (own) return { record: { address: own.record.address, ...peer }, expect: own.modRevision };
+  if (existing) return { record: { address: existing.record.address, ...peer }, expect: existing.modRevision };
+
   const taken = new Set(
     [...unreadable, ...valid.flatMap(({ record }) => [record.address, record.via ?? record.address])].map(
       numberOfAddress,

@@ -13,34 +13,48 @@ import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { assignAddress, byAddress, type Peers } from './addresses.ts';
 import { firstWireguardState, type WireguardState } from './peers.ts';
 
-/** Plans the writes of the peers of existing nodes. */
+/**
+ * Plans the peer records of a WireGuard mesh that was turned on later, only for calls between containers. Each node
+ * that reports a key gets exactly one peer. A node loses its peer if the mesh is off, if it has no key, or if its
+ * address is outside the range. Plans nothing in a cluster that uses WireGuard for all its traffic.
+ */
 export function planContainerMesh({ clusterId, invalid, meta, nodes, peers }: ClusterTables): ClusterAction[] {
   if (meta?.record.container_network === undefined || meta.record.network === 'wireguard') return [];
   const range = containerMeshOf(meta.record);
   const unreadable = [...invalid.values()].flatMap(({ ids, kind }) => (kind === 'peer' ? (ids['address'] ?? []) : []));
-  const known: Peers = { valid: [...peers.values()].sort((a, b) => byAddress(a.record, b.record)), unreadable };
+  const knownPeers: Peers = { valid: [...peers.values()].sort((a, b) => byAddress(a.record, b.record)), unreadable };
   const actions: ClusterAction[] = [];
-  const plan = (reason: string, write: RecordWrite): void =>
-    void actions.push({ kind: 'peer_write', key: write.key, reason, writes: [write], guards: [] });
+  const planWrite = (reason: string, write: RecordWrite): void => {
+    actions.push({ kind: 'peer_write', key: write.key, reason, writes: [write], guards: [] });
+  };
+
   for (const { record: node } of [...nodes.values()].sort((a, b) => (a.key < b.key ? -1 : 1))) {
-    const [own, ...more] = known.valid.filter(({ record }) => record.type === 'node' && record.name === node.node_id);
-    for (const entry of more) plan(`the node ${node.node_id} has another peer`, remove(entry));
-    const key = node.joined_from === undefined ? node.wireguard?.public_key : undefined;
+    const [peer, ...duplicates] = knownPeers.valid.filter(
+      ({ record }) => record.type === 'node' && record.name === node.node_id,
+    );
+    for (const duplicate of duplicates) planWrite(`the node ${node.node_id} has another peer`, remove(duplicate));
+
+    const publicKey = node.joined_from === undefined ? node.wireguard?.public_key : undefined;
     // Without a key, another machine may have replaced the one that had it.
-    if (range === undefined || key === undefined || (own && !isInRange(range, own.record.address))) {
-      if (own) plan(`the node ${node.node_id} has no place in the mesh`, remove(own));
+    if (range === undefined || publicKey === undefined || (peer && !isInRange(range, peer.record.address))) {
+      if (peer) planWrite(`the node ${node.node_id} has no place in the mesh`, remove(peer));
       continue;
     }
-    const placed = tryToPlace(range, known, node, key);
-    if (!placed || sameJson(placed.record, own?.record)) continue;
+
+    const placed = tryToPlace(range, knownPeers, node, publicKey);
+    if (!placed || sameJson(placed.record, peer?.record)) continue;
     const write = { key: keyOf(clusterId, 'peer', placed.record.address), ...placed };
-    plan(`the node ${node.node_id} has a new key or address`, write);
-    known.valid.push({ ...write, modRevision: 0, createRevision: 0, lease: '0', unknown: [] });
+    planWrite(`the node ${node.node_id} has a new key or address`, write);
+    // The following nodes must get neither this address nor this key.
+    knownPeers.valid.push({ ...write, modRevision: 0, createRevision: 0, lease: '0', unknown: [] });
   }
   return actions;
 }
 
-/** Returns the record of a node's peer; undefined if another peer has its key, or if the range is full. */
+/**
+ * Returns the peer record for a node with this public key, and the mod_revision that its write expects. Returns
+ * undefined if another peer has the key, or if the range is full.
+ */
 function tryToPlace(
   range: string,
   known: Peers,
@@ -56,8 +70,9 @@ function tryToPlace(
 }
 
 /**
- * Returns the first state of a node in such a mesh; undefined until the controller has accepted its key. `taken`:
- * another peer has the key, as one may after a restore that has lost this node's record. The node then needs a new one.
+ * Returns the first WireGuard state of a node in a mesh that carries only calls between containers; undefined until the
+ * controller has accepted its key. Returns 'taken' if another peer has the key, as one may after a restore that has
+ * lost this node's record. The node then needs a new key.
  */
 export function stateInContainerMesh(
   range: string,

@@ -3,6 +3,10 @@
 import { planAction, type CoreContext, remove } from '#plan/core/cluster/context.ts';
 import { hostsOfUrls } from './addresses.ts';
 
+/**
+ * Plans to delete the WireGuard peers of deleted nodes. A peer stays while a controller runs at its address, as all
+ * nodes may need it to reach the store, and while its node's record is only unreadable.
+ */
 export function forgetPeers(context: CoreContext): void {
   const { controllers, nodes, peers } = context.snapshot.tables;
   const orphans = [...peers.values()].filter(({ record: { name, type } }) => type === 'node' && !nodes.has(name));

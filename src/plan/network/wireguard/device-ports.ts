@@ -16,10 +16,13 @@ export interface Served {
   apis: readonly string[];
 }
 
-/** Returns the ports of routes, and that of a controller on this node. */
+/**
+ * Returns the TCP and UDP ports of this node that users' devices may reach over WireGuard, sorted: those of its routes,
+ * and that of a controller at its address.
+ */
 export function openPorts({ address, apis, listen, streams, table }: Served): WireguardState['open'] {
-  const caddyPorts = (table ? caddyAddressesOf(table, { listen }) : []).map((address) =>
-    Number(address.slice(address.lastIndexOf(':') + 1)),
+  const caddyPorts = (table ? caddyAddressesOf(table, { listen }) : []).map((hostAndPort) =>
+    Number(hostAndPort.slice(hostAndPort.lastIndexOf(':') + 1)),
   );
   const apiPorts = apis
     .flatMap((api) => URL.parse(api) ?? [])

@@ -16,14 +16,15 @@ export function routingConditionsOf({ conditions = [] }: Node): Condition[] {
 }
 
 /**
- * Returns, as a sentence, the first setting or condition of either node that concerns this call; undefined if there is
- * none.
+ * Returns, as a sentence, why a call between the containers of two nodes does not use WireGuard: the first setting or
+ * condition that concerns it, of the caller's node, then of the callee's. Returns undefined if there is none.
  */
 export function obstacleOnNodes(caller: CallEnd, callee: CallEnd): string | undefined {
-  const names = (list: unknown, name: string): boolean => !Array.isArray(list) || list.includes(name);
+  // A condition without a list of nodes or services applies to all.
+  const appliesTo = (list: unknown, name: string): boolean => !Array.isArray(list) || list.includes(name);
   const obstacleOn = ({ node, service }: CallEnd, other: CallEnd): string | undefined => {
     const found = routingConditionsOf(node).find(
-      ({ details = {} }) => names(details['nodes'], other.node.node_id) && names(details['services'], service),
+      ({ details = {} }) => appliesTo(details['nodes'], other.node.node_id) && appliesTo(details['services'], service),
     );
     const message = node.policy?.local_calls === false ? 'it has policy.local_calls = false' : found?.message;
     return message && `node ${node.node_id}: ${message}`;

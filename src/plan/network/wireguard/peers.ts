@@ -52,24 +52,30 @@ export function firstWireguardState(range: string, address: string, peers: Peer[
 }
 
 /**
- * Returns the other peers. Skips handwritten records that are outside the range or repeat a key: the lower address
- * keeps that key.
+ * Returns the peers except this node. Skips handwritten records that are outside the range or repeat a public key: the
+ * lower address keeps that key.
  */
 export function otherPeersOf({ address, peers, range }: WireguardState): Peer[] {
-  const keys = new Set(peers.flatMap((peer) => (peer.address === address ? [peer.public_key] : [])));
-  return peers.filter(
-    (peer) => isInRange(range, peer.address) && !keys.has(peer.public_key) && keys.add(peer.public_key),
-  );
+  // Starting with this node's key leaves the node itself out.
+  const seenKeys = new Set(peers.flatMap((peer) => (peer.address === address ? [peer.public_key] : [])));
+  const others: Peer[] = [];
+  for (const peer of peers) {
+    if (!isInRange(range, peer.address) || seenKeys.has(peer.public_key)) continue;
+    seenKeys.add(peer.public_key);
+    others.push(peer);
+  }
+  return others;
 }
 
-/** Returns the ranges of containers that belong to a peer, with its key. */
+/** Returns the container ranges of the other nodes that are WireGuard peers, each with that peer's public key. */
 export function routedRanges(state: WireguardState): (NodeRange & { key: string })[] {
-  const keys = new Map(
+  const keyByNode = new Map(
     otherPeersOf(state).flatMap(({ name, public_key: key, type }) => (type === 'node' ? [[name, key]] : [])),
   );
-  return (state.containers?.others ?? []).flatMap((range) =>
-    [keys.get(range.node) ?? []].flat().map((key) => ({ ...range, key })),
-  );
+  return (state.containers?.others ?? []).flatMap((range) => {
+    const key = keyByNode.get(range.node);
+    return key === undefined ? [] : [{ ...range, key }];
+  });
 }
 
 /** Returns the ids of the nodes with a current handshake, sorted. */
@@ -81,7 +87,8 @@ export function connectedNodes(state: WireguardState, observed: ObservedPeers, n
 }
 
 /**
- * Updates the state with the ranges of a pass. A node whose own containers are not routed has no use for the others.
+ * Returns the state with these container ranges in place of the previous ones. If this node has no range of its own,
+ * its containers are not routed, and it keeps none of the others either.
  */
 export function withRanges(
   { containers: _containers, ...state }: WireguardState,
@@ -94,7 +101,7 @@ export function withRanges(
   };
 }
 
-/** Checks whether this node passes on packets of others. */
+/** Checks whether this node forwards packets of other peers: it is a relay, or a device connects through it. */
 export function isForwarding({ address, peers, relays }: WireguardState): boolean {
   return relays.includes(address) || peers.some(({ via }) => via === address);
 }
@@ -104,8 +111,8 @@ export const otherMembers = (state: WireguardState): Peer[] =>
   otherPeersOf(state).filter(({ address }) => state.relays.includes(address));
 
 /**
- * Returns the message and advice for users if none of these members responds. WireGuard is silent to a key that it does
- * not know.
+ * Returns the message and advice for users if none of these members of the store responds over WireGuard. WireGuard
+ * gives no error, even for a key that it does not know.
  */
 export function cutOffFrom(members: readonly Peer[]): { message: string; advice: string } {
   const places = members.map(({ address, endpoint }) => endpointAt(endpoint ?? address)).join(', ');
@@ -116,21 +123,23 @@ export function cutOffFrom(members: readonly Peer[]): { message: string; advice:
 }
 
 /**
- * Returns the first connected member of the store, as the relay. A member uses only those before it, so that no packet
- * loops.
+ * Returns the relay for peers that this node can't reach directly: the first connected member of the store; undefined
+ * if there is none. A member uses only the members before it, so that no packet loops.
  */
 function relayOf(state: WireguardState, observed: ObservedPeers, nowMs: number): Peer | undefined {
   const members = state.peers.filter(({ address, type }) => type === 'node' && state.relays.includes(address));
-  const own = members.findIndex(({ address }) => address === state.address);
+  const ownIndex = members.findIndex(({ address }) => address === state.address);
   return members
-    .slice(0, own < 0 ? undefined : own)
+    .slice(0, ownIndex < 0 ? undefined : ownIndex)
     .find(({ public_key: key }) => isConnected(observed.get(key), nowMs));
 }
 
 /**
- * Returns the addresses of each peer, by its key. Both ends of a path see its handshake, so they agree whether it is
- * direct. The relay has the whole range, and so gets the packets for all others. The containers of a node are always
- * behind its own key: their calls have no other proof of their source.
+ * Returns WireGuard's `allowed-ips` for each peer, by its public key: for all other nodes, and for the devices that
+ * connect through this one. A node gets its address and those of its devices, unless it is disconnected and there is a
+ * relay. The relay has the whole range, and so gets the packets for such nodes; both ends of a path see its handshake,
+ * so they agree whether it is direct. The containers of a node are always behind its own key: their calls have no other
+ * proof of their source.
  */
 export function allowedAddresses(state: WireguardState, observed: ObservedPeers, nowMs: number): Map<string, string[]> {
   const relay = relayOf(state, observed, nowMs);
@@ -139,18 +148,18 @@ export function allowedAddresses(state: WireguardState, observed: ObservedPeers,
     others.filter(({ type }) => type === 'device'),
     ({ via }) => via,
   );
-  const addressesOf = (peer: Peer): string[] => {
+  const meshAddressesOf = (peer: Peer): string[] => {
     if (peer.address === relay?.address) return [state.range];
     if (relay && !isConnected(observed.get(peer.public_key), nowMs)) return [];
     return [peer, ...(devices.get(peer.address) ?? [])].map(({ address }) => `${address}/32`);
   };
   const ranges = Map.groupBy(routedRanges(state), ({ key }) => key);
-  const allOf = (peer: Peer): string[] => [
-    ...addressesOf(peer),
+  const allowedIpsOf = (peer: Peer): string[] => [
+    ...meshAddressesOf(peer),
     ...(ranges.get(peer.public_key) ?? []).map(({ range }) => range),
   ];
   return new Map([
-    ...others.filter(({ type }) => type === 'node').map((peer) => [peer.public_key, allOf(peer)] as const),
+    ...others.filter(({ type }) => type === 'node').map((peer) => [peer.public_key, allowedIpsOf(peer)] as const),
     ...(devices.get(state.address) ?? []).map(
       ({ address, public_key: key }) => [key, [`${address}/32`]] as [string, string[]],
     ),
@@ -158,26 +167,29 @@ export function allowedAddresses(state: WireguardState, observed: ObservedPeers,
 }
 
 /**
- * Returns the arguments of `wg set`, a list for each peer that must change. Every node dials every other one: if either
- * direction works, WireGuard learns the other. `redial`: peers without a connection change between the endpoint of
- * their record and the last seen one.
+ * Returns the arguments of `wg set`, one list for each peer that must be removed, added or changed. Every node dials
+ * every other one: if either direction works, WireGuard learns the other. A new peer starts with its last seen
+ * endpoint, else that of its record. With `redial`, a peer without a connection alternates between these two.
  */
 export function planPeers(state: WireguardState, observed: ObservedPeers, nowMs: number, redial: boolean): string[][] {
   const allowed = allowedAddresses(state, observed, nowMs);
   const removals = [...observed.keys()].filter((key) => !allowed.has(key)).map((key) => ['peer', key, 'remove']);
   const changes = otherPeersOf(state).flatMap(({ endpoint: ip, public_key: key, type }) => {
     const addresses = allowed.get(key);
-    const found = observed.get(key);
+    const actual = observed.get(key);
     if (!addresses) return [];
-    const recorded = ip === undefined ? undefined : endpointAt(ip);
-    const next = !found || found.endpoint === recorded ? (state.seen[key] ?? recorded) : recorded;
-    const endpoint = !found || (redial && !isConnected(found, nowMs)) ? next : undefined;
-    const isSame = found && addresses.toSorted().join() === found.allowed.toSorted().join();
-    const args = [
-      ...(endpoint === undefined || endpoint === found?.endpoint ? [] : ['endpoint', endpoint]),
-      ...(isSame ? [] : ['allowed-ips', addresses.join()]),
-      ...(found || type === 'device' ? [] : ['persistent-keepalive', String(keepaliveS)]),
-    ];
+
+    const recordedEndpoint = ip === undefined ? undefined : endpointAt(ip);
+    const triesLastSeen = !actual || actual.endpoint === recordedEndpoint;
+    const nextEndpoint = triesLastSeen ? (state.seen[key] ?? recordedEndpoint) : recordedEndpoint;
+    const needsEndpoint = !actual || (redial && !isConnected(actual, nowMs));
+    const hasSameAddresses = actual && addresses.toSorted().join() === actual.allowed.toSorted().join();
+
+    const args: string[] = [];
+    if (needsEndpoint && nextEndpoint !== undefined && nextEndpoint !== actual?.endpoint)
+      args.push('endpoint', nextEndpoint);
+    if (!hasSameAddresses) args.push('allowed-ips', addresses.join());
+    if (!actual && type !== 'device') args.push('persistent-keepalive', String(keepaliveS));
     return args.length === 0 ? [] : [['peer', key, ...args]];
   });
   return [...removals, ...changes];
@@ -194,8 +206,10 @@ export function seenEndpoints(state: WireguardState, observed: ObservedPeers, no
 }
 
 /**
- * Updates the state with the store's peers. A list without this node is of an emptied or a foreign store, and would cut
- * the way to the right one. A member of the store stays without its record too: no later change could reach this node.
+ * Returns the state with the `peers` that the store lists. A previous peer stays if its record is `unreadable` (a list
+ * of addresses), or if it is a member of the store: without it, no later change could reach this node. The state stays
+ * unchanged if the list lacks this node with its key, unless its record is unreadable: such a list is from an emptied
+ * or a foreign store, and would cut the way to the right one.
  */
 export function withPeers(
   state: WireguardState,
@@ -203,9 +217,11 @@ export function withPeers(
   unreadable: readonly string[],
   ownKey: string,
 ): WireguardState {
-  const unlisted = state.relays.filter((relay) => !peers.some(({ address }) => address === relay));
-  const kept = state.peers.filter(({ address }) => unreadable.includes(address) || unlisted.includes(address));
-  const all = [...peers, ...kept].sort(byAddress);
-  const isListed = peers.some(({ address, public_key: key }) => address === state.address && key === ownKey);
-  return isListed || unreadable.includes(state.address) ? { ...state, peers: all } : state;
+  const unlistedRelays = state.relays.filter((relay) => !peers.some(({ address }) => address === relay));
+  const retained = state.peers.filter(
+    ({ address }) => unreadable.includes(address) || unlistedRelays.includes(address),
+  );
+  const all = [...peers, ...retained].sort(byAddress);
+  const isThisNodeListed = peers.some(({ address, public_key: key }) => address === state.address && key === ownKey);
+  return isThisNodeListed || unreadable.includes(state.address) ? { ...state, peers: all } : state;
 }

@@ -181,7 +181,7 @@ class Transfer {
     return this.#whileAnswering(async () => {
       const tookMs: number[] = [];
       for (let failed = 0; !isCopiedEnough(tookMs); ) {
-        await this.#pass(false);
+        await this.#pass({ isRepair: false });
         const ms = this.#options.clock.monotonic() - this.#passBeganMs;
         // Files that an app changes during a pass cause errors too, but not each time.
         if (this.#unwritten !== undefined && ++failed >= maxFailedPasses) throw this.#failure(this.#unwritten);
@@ -194,8 +194,8 @@ class Transfer {
   }
 
   /**
-   * Marks the volumes as leaving, waits until no instance uses them, and makes the last pass. Throws if the copies
-   * differ.
+   * Marks the volumes as leaving, waits until no instance uses them, and makes the last pass. If the copies
+   * differ after it, one more pass repairs them. Throws if they still differ.
    */
   async finish(): Promise<Progress> {
     const { copies, marks } = this.#options;
@@ -204,7 +204,8 @@ class Transfer {
     for (const { source } of volumes) await marks.set({ source, state: 'leaving', order });
     await copies.unused(this.#run, volumes);
     await this.#whileAnswering(async () => {
-      const difference = (await this.#pass(false)) && (await this.#pass(true));
+      let difference = await this.#pass({ isRepair: false });
+      if (difference) difference = await this.#pass({ isRepair: true });
       if (difference)
         throw new PhotonError('conflict', `the copy on ${this.#peer.name} differs after the last pass: ${difference}`);
     });
@@ -240,10 +241,10 @@ class Transfer {
   }
 
   /**
-   * Copies all volumes once. The last pass compares them, and returns a difference. `repairs`: the pass follows a
-   * difference.
+   * Copies all volumes once. The last pass compares them, and returns a difference. `isRepair`: the pass follows
+   * a difference, so it also sends the files that have not changed.
    */
-  async #pass(repairs: boolean): Promise<string | undefined> {
+  async #pass({ isRepair }: { isRepair: boolean }): Promise<string | undefined> {
     const { clock, copies, directory, files } = this.#options;
     const { order_id: id, volumes } = this.#run.order;
     const save = (state: PassState): Promise<void> => files.write(`${directory}/${id}`, JSON.stringify(state), 0o600);
@@ -272,8 +273,13 @@ class Transfer {
         state.found = [...new Set([...state.found, volume.source])];
         if (found.hasLinks) state.linked = [...new Set([...state.linked, volume.source])];
         await save(state);
-        const changed = found.files.filter(({ changedMs }) => repairs || changedMs >= state.sinceMs);
-        await this.#send(volume, copy, { ...found, files: changed }, !repairs && !state.linked.includes(volume.source));
+        const changed = found.files.filter(({ changedMs }) => isRepair || changedMs >= state.sinceMs);
+        await this.#send(
+          volume,
+          copy,
+          { ...found, files: changed },
+          !isRepair && !state.linked.includes(volume.source),
+        );
         const touched = found.files.filter(({ changedMs }) => changedMs >= state.firstMs);
         this.#compareMs += sumOf(touched) / checksumBytesPerMs;
         if (!this.#isLive) difference ??= await this.#compare(volume, copy, touched);

@@ -235,6 +235,7 @@ export class HeaderWriter {
     this.#resized = { smallest: Math.min(last, this.#resized?.smallest ?? last), last };
   }
 
+  /** Encodes a header block. The next call overwrites the returned bytes. */
   write(fields: readonly Field[]): Buffer {
     this.#length = 0;
     if (this.#resized) this.#writeSizes(this.#resized);

@@ -110,7 +110,10 @@ export class Claimants {
     return this.#has(type === 'volume' && !isReadOnly ? `writable ${value}` : `${type} ${value}`, claim, isSelected);
   }
 
-  /** Checks whether a selected service would share something with a stack that has the claim. */
+  /**
+   * Checks whether a selected service has the same claim, or a host name that overlaps with it: the wildcard that
+   * covers the name, or a name below the claimed wildcard.
+   */
   hasRival(claim: Claim, isSelected: (service: Service) => boolean): boolean {
     const { type, value } = claim;
     const overlapping = type === 'host name' ? [`host name ${wildcardOf(value)}`, `below ${value}`] : [];

@@ -160,8 +160,8 @@ export function registeredAccessOf(service: Service, { instance, node }: Registe
 const workloads = new WeakMap<Assignment, { reserved: Reserved; workload: Workload }>();
 
 /**
- * Returns what an instance runs, or what it needs beyond its registration. The caller must not change the assignment
- * later.
+ * Returns what a grant must cover for an instance: its access to the machine and, unless it was registered by hand,
+ * its spec and image. The result is cached, so the caller must not change the assignment later.
  */
 export function workloadOfAssignment(assignment: Assignment, reserved: Reserved): Workload {
   const known = workloads.get(assignment);

@@ -159,7 +159,6 @@ test('a mistyped tag is refused, and nothing changes', async () => {
   assert.equal(occurrences(output, 'no such image'), 1);
   assert.doesNotMatch(output, /retries|is at/);
   assert.deepEqual(await lifeOf(engine, cluster, 'shop-web'), running);
-  assert.match(await deploy(0, 'shop', '2'), /^= web unchanged\n/);
 });
 
 test('an app that crashes is rolled back, and the cause and its last lines are shown once', async () => {
@@ -184,6 +183,17 @@ test('the history, the events, the status and why have each outcome with its dur
     /deployment 2 by admin \(files\) succeeded in \d+s\n[^]*deployment 4 .* failed after \w+: .*rolled back/;
   const listEvents = () => ctl(0, ['events', '--for', 'stack/shop']);
   await eventually(scene.cluster, 'the events of the outcomes', async () => outcomes.test(await listEvents()));
+});
+
+test('a deployment of the earlier files changes no service, and ends the failure', async () => {
+  const { cluster, engine } = scene;
+  const running = await lifeOf(engine, cluster, 'shop-web');
+
+  assert.match(await deploy(0, 'shop', '2'), /^= web unchanged\n/);
+
+  assert.deepEqual(await lifeOf(engine, cluster, 'shop-web'), running);
+  await ctl(0, ['rollout', 'status', 'stack/shop']);
+  assert.doesNotMatch(await ctl(0, ['why', 'shop']), /deployment_failed/);
 });
 
 test('a variable with which the app responds with 500 is rolled back too', async () => {

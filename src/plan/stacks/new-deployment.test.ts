@@ -87,6 +87,17 @@ test('the same files are deployed again after a failure', () => {
   assert.ok(deploy([web], [web], { state: stateWith([web], { status: { state: 'failed' } }) }));
 });
 
+test('the files from before a mistake are deployed again, so that the latest deployment is no longer a failure', () => {
+  const state = stateWith([web]);
+  const failed = stateWith([newWeb], { status: { state: 'failed', failure: { message: 'could not pull web:2' } } });
+  const mistakes = failed.history.map((kept) => ({ ...kept, number: 2 }));
+
+  const deployment = deploy([web], [web], { state: { ...state, history: [...mistakes, ...state.history] } });
+
+  assert.equal(deployment?.number, 3);
+  assert.equal(deployment.changed, undefined);
+});
+
 test('a deployment that is under way is not repeated, even before it has written its services', () => {
   const state = stateWith([newWeb], { status: { state: 'preparing' } });
   assert.equal(deploy([newWeb], [web], { state }), undefined);

@@ -180,14 +180,16 @@ function previousImages(draft: Draft, { revisions }: RecordFacts): Record<string
 
 /** Checks whether a new deployment would repeat the current one, so that it need not be stored. */
 function changesNothing({ changes, files, grants, state }: Draft, deployment: Deployment): boolean {
-  const { lineage, record } = state;
+  const { history, lineage, record } = state;
   const [current] = lineage;
   const hasWork = [deployment.changed, deployment.jobs, deployment.dropped_policies].some(
     (names) => names !== undefined,
   );
   const isApplied = !hasWork && grants.length === 0 && changes.every(({ verdict }) => verdict === 'unchanged');
   if (!files) return isApplied;
-  if (!current || files.takeover || current.status?.failure || current.number <= (record.cancelled ?? 0)) return false;
+  if (!current || files.takeover || current.number <= (record.cancelled ?? 0)) return false;
+  // A stack counts as failed until a later deployment succeeds, even after it has returned to the one before.
+  if (current.status?.failure || history[0]?.status?.failure) return false;
 
   const hasSameInput =
     (deployment.version ?? current.version) === current.version &&

@@ -8,6 +8,8 @@ import { deleteCommand, uncordonCommand, lostMachineAdvice } from '#model/core/c
 
 const checkEngine = "check that the engine runs on the node (systemctl status docker), and the agent's socket setting";
 
+const checkMachine = 'check the machine, its network and its agent (systemctl status photoncloud-agent)';
+
 export const enableDriver = "set enabled = true for the driver in the agent's configuration and restart the agent";
 
 const fixedRunc = '1.2.8, 1.3.3, 1.4.0 or a later release of these series';
@@ -51,7 +53,7 @@ export const nodeReasons = {
   node_doubt: row(
     { node: 'text' },
     ({ node }) => `node ${node} does not respond, but does not count as lost yet`,
-    'check the machine, its network and its agent; a new leader waits before it counts a node as lost',
+    `${checkMachine}; a new leader waits before it counts a node as lost`,
     'critical',
   ),
   /** `replace_after_s`: how long the service waits for the node; absent: until the node counts as failed. */
@@ -63,14 +65,15 @@ export const nodeReasons = {
         ? `${instance} is on node ${node}, which has stopped responding; it is replaced if the node counts as failed`
         : `${instance} is on node ${node}, which is lost; if another node fits, it is replaced once the node has been lost for ${afterS} s (disconnect.replace_after_s), or at once if you delete it`;
     },
-    'check the machine, its network and its agent; if the agent returns in time, nothing is replaced',
+    `${checkMachine}; if the agent returns in time, nothing is replaced`,
     'critical',
   ),
   liveness_absent: fact({ node: 'text' }, ({ node }) => `node ${node} has stopped responding`),
   node_failed: row(
     { node: 'text' },
     ({ node }) => `node ${node} has not responded for so long that it counts as failed`,
-    ({ node }) => advise`repair the machine or its agent. ${lostMachineAdvice(node)}`,
+    ({ node }) =>
+      advise`repair the machine, or start its agent (systemctl start photoncloud-agent). ${lostMachineAdvice(node)}`,
     'critical',
   ),
   node_deleted: row(

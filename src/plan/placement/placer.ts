@@ -9,7 +9,7 @@
 import { routePorts } from '#model/install/installation.ts';
 import { addressKindOf, normalizedIp } from '#model/core/address.ts';
 import { ingressRole } from '#model/ingress/routes.ts';
-import { isFaulty } from '#plan/nodes/node-health.ts';
+import { isAbsent, isFaulty } from '#plan/nodes/node-health.ts';
 import { hostPortsOf } from '#model/network/ports.ts';
 import { machinePortsOf } from '#model/network/publish.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
@@ -348,7 +348,10 @@ export class Placer {
         ? [`${nodes.length} ${nodes.length === 1 ? 'does' : 'do'} not ${filters[name].lack(request, nodes)}`]
         : [];
     });
-    const faulty = refused.get('active')?.find(({ view }) => isFaulty(view, request.driver))?.view.id;
+    const inactive = refused.get('active')?.map(({ view }) => view) ?? [];
+    // While other nodes work, the advice is about what those lack.
+    const absent = inactive.length === this.#fleet.uses.length ? inactive.find(isAbsent) : undefined;
+    const faulty = (inactive.find((node) => isFaulty(node, request.driver)) ?? absent)?.id;
     const rule = refusingRule(request, refused);
     const reason = explain('no_node', { nodes: this.#fleet.uses.length, lacks, faulty, rule });
     return { ok: false, reason, lacksPorts: refused.has('ports') };

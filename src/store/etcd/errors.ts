@@ -179,7 +179,7 @@ export function storeError(thrown: unknown, what: string, where: string, endpoin
     cause: thrown,
     next:
       next ??
-      advise`Check that the store runs there (etcd, or ${commandFor('dev')}), and that host, port and scheme (http or https) are right`,
+      advise`Check that the store runs there (the unit photoncloud-chainfire or etcd, or ${commandFor('dev')}), and that host, port and scheme (http or https) are right`,
   });
 }
 

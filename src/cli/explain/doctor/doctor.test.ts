@@ -119,6 +119,8 @@ async function records(node: IssuedLeaf, web: IssuedLeaf): Promise<void> {
     version: '1',
   };
   await putWithLease(context.store, keyOf('demo', 'liveness', 'node-1'), alive);
+  const lists = { api: [], master_key_ids: [], endpoints: [], node_addresses: [], ca_ids: [] };
+  await put('controller', ['c-1'], { controller_id: 'c-1', version: '1', ...lists });
   await put('node-certificate', ['node-1'], { ...named(node), last_rotated_at: timestamp(now) });
   await put('issued-certificate', ['web', 'node-1'], {
     ...named(web),

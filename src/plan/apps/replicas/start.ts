@@ -8,7 +8,7 @@ import { claimedPortsOf } from '#model/network/ports.ts';
 import { planAction } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { faultsOf, isUnfit } from '#plan/nodes/unfit.ts';
-import { isFaulty, isPlaceable, whyNotPlaceable } from '#plan/nodes/node-health.ts';
+import { isAbsent, isFaulty, isPlaceable, whyNotPlaceable } from '#plan/nodes/node-health.ts';
 import { lackText, portUser } from '#plan/placement/explain.ts';
 import { lacksImage, missingPort, refusingRule, unmetAffinity } from '#plan/placement/filters.ts';
 import { lacksArchitecture } from '#model/nodes/architecture.ts';
@@ -412,7 +412,8 @@ function whyNotThere(managed: ManagedService, request: PlacementRequest, tie: Ti
     return explain('data_on_deleted_node', { volume: tie.volume, node: tie.node, slots });
   }
   if (!tie) return undefined;
-  const faulty = isFaulty(managed.context.nodes.get(tie.node), request.driver) ? tie.node : undefined;
+  const tiedNode = managed.context.nodes.get(tie.node);
+  const faulty = isAbsent(tiedNode) || isFaulty(tiedNode, request.driver) ? tie.node : undefined;
   const use = managed.context.fleet().use(tie.node);
   const rule = use && refusingRule(request, new Map([[managed.placer().refusals(request).get(tie.node), [use]]]));
   return explain('no_node', { ...tie, lacks: [describeLack(managed, tie.node, request)], faulty, rule });

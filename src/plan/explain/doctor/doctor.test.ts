@@ -401,6 +401,7 @@ describe('doctor', () => {
     [
       'no live node to compare the clock with',
       ({ store }) => set(store.alive, new Set<string>()),
+      ['daemons', 'fail', /^node node-1 has stopped responding/, /photoncloud-agent/],
       ['clock', 'warn', /^not checked: no live node/, /NTP/],
     ],
     [
@@ -645,6 +646,19 @@ describe('doctor', () => {
     assert.deepEqual(withFullDisk('node-1', ['node-1']), ['node_faults fail disk_full']);
     assert.deepEqual(withFullDisk('node-2', ['node-1', 'node-2']), []);
     assert.deepEqual(withFullDisk('node-1', []), []);
+  });
+
+  test('a stopped agent of this machine fails, and so does a cluster without a controller', () => {
+    const facts = well();
+    set(facts.store.alive, new Set(['node-2']));
+    set(facts.store.controllers, []);
+
+    const findings = diagnose(facts, ['cert', 'store', 'machine']).filter(({ check }) => check === 'daemons');
+
+    assert.deepEqual(
+      findings.map(({ advice = '', result }) => `${result} ${/photoncloud-\w+/.exec(advice)?.[0]}`),
+      ['fail photoncloud-controller', 'fail photoncloud-agent'],
+    );
   });
 
   test('without a store no check that needs it passes', () => {

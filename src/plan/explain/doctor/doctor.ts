@@ -15,7 +15,7 @@ import { type Finding, isKnown, type Known } from '#plan/core/finding.ts';
 import { checkCertificatesInUse } from './certificates.ts';
 import { checkHolders } from './own-certificates.ts';
 import { checkCaddyVersions, checkIngress } from './ingress.ts';
-import { checkFaults } from './faults.ts';
+import { checkDaemons, checkFaults } from './faults.ts';
 import { checkMachine } from './machine.ts';
 import { checkNetwork } from './network.ts';
 import { checkOs } from './os.ts';
@@ -60,14 +60,16 @@ const beyondNode = {
 export function diagnose(facts: DoctorFacts, asked: readonly Topic[]): Finding[] {
   const { agent, store } = facts;
   const unreadableRecords = store.broken.map((key) => troubleOf(reasonOf('record_skipped', { key })));
+  const isPlainDoctor = usualTopics.every((topic) => asked.includes(topic));
   // This part of `ingress` sends no request, so a plain `doctor` has it too.
-  const checksCaddy = asked.includes('ingress') || usualTopics.every((topic) => asked.includes(topic));
+  const checksCaddy = isPlainDoctor || asked.includes('ingress');
   const needsAgent = usualTopics.some((topic) => asked.includes(topic));
   const agentUnknown = needsAgent ? troublesOf(agent, () => []) : [];
 
   return [
     ...checkFindings('agent', agentUnknown, 0, ''),
     ...checkFindings('records', unreadableRecords, 0, ''),
+    ...(isPlainDoctor ? checkDaemons(store, isKnown(agent) ? agent.value.nodeId : undefined) : []),
     ...asked.flatMap((topic) => checksByTopic[topic](facts)),
     ...(checksCaddy ? checkCaddyVersions(store.nodes) : []),
     ...checkFindings(

@@ -1,9 +1,19 @@
-// Selects the findings with which this machine's node cannot do its work, such as a full disk.
-import { type Finding, isKnown } from '#plan/core/finding.ts';
+// Selects the findings with which this machine's node cannot do its work, such as a full disk or a stopped daemon.
+import { reasonOf } from '#model/explain/reasons.ts';
+import { type Finding, isKnown, type Trouble } from '#plan/core/finding.ts';
 import { conditionFinding } from '#plan/explain/findings/nodes.ts';
 import { faultsOf } from '#plan/nodes/unfit.ts';
 import type { StoreFacts } from './facts.ts';
-import { checkFindings, troubleOfFinding } from './finding.ts';
+import { checkFindings, troubleOf, troubleOfFinding } from './finding.ts';
+
+/** Fails if no controller runs, or the agent of this machine's node does not report. `nodeId`: undefined if it has none. */
+export function checkDaemons({ alive, controllers }: StoreFacts, nodeId: string | undefined): Finding[] {
+  const troubles: Trouble[] = [];
+  if (isKnown(controllers) && controllers.value.length === 0) troubles.push(troubleOf(reasonOf('no_leader', {})));
+  if (nodeId !== undefined && isKnown(alive) && !alive.value.has(nodeId))
+    troubles.push(troubleOf(reasonOf('node_lost', { node: nodeId })));
+  return checkFindings('daemons', troubles, 0, '');
+}
 
 /** Returns the critical faults that the agent of a node reports. Other checks say if the records are unreadable. */
 export function checkFaults({ alive, nodes }: StoreFacts, nodeId: string): Finding[] {

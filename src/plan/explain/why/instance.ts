@@ -110,6 +110,7 @@ export function blockInstance(why: Why, record: ServiceInstance): void {
   if (isAbsent(node)) return blockAbsentNode(why, record);
   if (node.health === 'unknown') blockInvalidNode(why, record);
   if (node.health === 'doubt') blockDoubtfulNode(why, nodeId, id);
+  if (node.health === 'alive' && record.state === 'ready') blockUnreachableEngine(why, record);
 
   if (!instanceFinding || blockNodeFault(why, record)) return;
   why.block(instanceFinding, {
@@ -154,6 +155,15 @@ export function blockDoubtfulNode(why: Why, node: string, subject: string): void
   const massLoss = why.findings.find((finding) => finding.subject === 'cluster' && finding.reason === 'mass_loss');
   const finding = massLoss ?? absenceOf(why, node);
   if (finding) why.block(finding, { subject, about: { node } });
+}
+
+/** Adds that the engine of a ready instance does not respond. Its app may still run, but nothing would restart it. */
+function blockUnreachableEngine(why: Why, { instance_id: id, node_id: node, service }: ServiceInstance): void {
+  const { run } = assignmentOfInstance(why, service, id) ?? {};
+  const finding = why
+    .findingsOf(`node/${node}`)
+    .find(({ details, reason }) => reason === 'engine_unreachable' && run && details?.['driver'] === driverOfRun(run));
+  if (finding) why.block(finding);
 }
 
 /** These reasons only say that the instance waits for its node. */

@@ -6,7 +6,8 @@ import { timestamp } from '#model/core/time.ts';
 import { agentConditions } from '#plan/apps/instances/report.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { adviceOn } from '#model/explain/advice.ts';
-import { askWhy, whyInputFor } from '#plan/explain/testing/ask.ts';
+import { explain } from '#model/explain/reasons.ts';
+import { askProblems, askWhy, whyInputFor } from '#plan/explain/testing/ask.ts';
 import { explainStack } from './stack.ts';
 import type { Explanation, Obstacle, WhySubject } from './parts.ts';
 
@@ -242,6 +243,30 @@ test('a stack names a missing image, even while the previous revision serves', (
   const answer = explainStack(whyInputFor(cluster), 'shop') ?? assert.fail();
   assert.deepEqual(answer.actual, ['shop-web: 1/1 ready']);
   assert.equal(obstacle(answer, 'image_missing').subject, starting.instance_id);
+});
+
+test('a stack and its service name a stopped engine, although their instances still count as ready', () => {
+  const cluster = new ModelCluster();
+  cluster.addNode('node-1');
+  cluster.put('service', serviceOf('shop-web', { stack: 'shop' }));
+  cluster.settle();
+  const stopped = explain('engine_unreachable', { problem: 'Docker does not respond', driver: 'docker' });
+  const conditions = [{ type: 'engine_unreachable', ...stopped, since: timestamp(cluster.nowMs) }];
+  cluster.put('node', { ...(cluster.tables.nodes.get('node-1')?.record ?? assert.fail()), conditions });
+
+  for (const answer of [ask(cluster, 'service', ['shop-web']), explainStack(whyInputFor(cluster), 'shop')]) {
+    assert.equal(obstacle(answer ?? assert.fail(), 'engine_unreachable').severity, 'critical');
+    assert.doesNotMatch(JSON.stringify(answer?.next), /nothing to do/);
+  }
+});
+
+test('a stack does not match its desired state while an instance is missing', () => {
+  const cluster = three();
+  cluster.becomesReady = () => false;
+  cluster.put('service', serviceOf('shop-web', { stack: 'shop' }));
+  cluster.settle();
+
+  assert.deepEqual(explainStack(whyInputFor(cluster), 'shop')?.next, [{ action: 'see its services', when: 'now' }]);
 });
 
 test('a missing image is named, with its time and advice', () => {
@@ -613,6 +638,22 @@ test('a failed node and the instances bound to it are explained', () => {
   assert.deepEqual(failed.actual, ['failed; its agent is missing; 1 instance on it']);
   const answer = ask(cluster, 'service', ['web']);
   assert.match(obstacle(answer, 'local_volume').message, /stays with node node-2/);
+});
+
+test('if the only agent has stopped, the advice is to start it, and not to free capacity', () => {
+  const cluster = new ModelCluster();
+  cluster.addNode('node-1');
+  cluster.put('service', serviceOf('web'));
+  cluster.settle();
+  cluster.die('node-1');
+  cluster.settle();
+  cluster.pass(31);
+  cluster.settle();
+
+  const adviceByReason = new Map(askProblems(cluster).map(({ advice, reason }) => [reason, advice]));
+
+  assert.match(adviceByReason.get('node_failed') ?? '', /systemctl start photoncloud-agent/);
+  assert.match(adviceByReason.get('no_node') ?? '', /^repair node-1/);
 });
 
 test('a service that waits for a failed node shows until when', () => {

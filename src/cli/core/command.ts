@@ -5,6 +5,7 @@ import type { Kind } from '#model/core/kinds.ts';
 import type { Context, DirectContext, StoreContext } from './context.ts';
 import { parseDuration } from '#model/core/duration.ts';
 import { idOf } from '#ops/store/kinds.ts';
+import { explainWrongName } from './wrong-name.ts';
 
 export const defaultWait = '5m';
 
@@ -45,12 +46,22 @@ declare module '@commander-js/extra-typings' {
 export function createCommand(name: string | undefined, runners: Runners): Command {
   const command = new Command(name);
   command.createCommand = (subcommand) => createCommand(subcommand, runners);
-  command.run = (run, storeOf) => command.action(runners.anywhere(run, storeOf));
+  command.run = (run, storeOf) => command.action(runners.anywhere(withNamesExplained(command, run), storeOf));
   command.runOnService = (run) => command.run(withFullName(run as Run<Context, unknown[]>));
   command.runDirect = (run, storeOf) => command.action(runners.direct(run, storeOf));
   command.runOnStore = (run) => command.action(runners.onStore(run));
   command.runAlone = (run) => command.action(async (...args) => runners.ran(await run(...args)));
   return command;
+}
+
+function withNamesExplained<A extends unknown[]>(command: Command, run: Run<Context, A>): Run<Context, A> {
+  return async (context, ...args) => {
+    try {
+      return await run(context, ...args);
+    } catch (thrown) {
+      throw await explainWrongName(context, command, thrown);
+    }
+  };
 }
 
 function withFullName(run: Run<Context, unknown[]>): Run<Context, unknown[]> {

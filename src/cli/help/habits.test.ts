@@ -28,6 +28,8 @@ test('harmless habits become our commands, and keep their arguments and options'
     'exec -it deploy/web -- ls deploy/x': 'exec -it web -- ls deploy/x',
     'exec -w deploy/x pod/web-0 sh': 'exec -w deploy/x web-0 sh',
     'logs -f -n5 --since 1h deployment/web': 'logs -f -n5 --since 1h web',
+    'status -o json shop': 'stack status shop -o json',
+    'events --since 1h shop': 'events --for=shop --since 1h',
     'cordon node-1': 'node cordon node-1',
     'help cron': 'explain cron',
     'help ps': 'get --help',
@@ -88,6 +90,11 @@ test('a habit that would stop or delete something, or an option from elsewhere, 
     'get pods -n shop': /no namespaces/,
     'scale deployment/web --replicas=3': /scale SERVICE=NUMBER/,
     'user audit list --user carl': /Use --actor/,
+    'history shop': /rollout history STACK/,
+    'undo shop': /rollout undo STACK/,
+    'top shop': /top \| grep shop-/,
+    'volume list shop': /get volumes NAME/,
+    'secret list shop': /use --stack NAME/,
   })) {
     const { ended, printed } = runHere(line.split(' '), { env: {} });
     assert.equal(await ended, 2, line);

@@ -8,8 +8,8 @@ import { commandOf, readCommandLine, replaceWords, subcommand } from '#cli/core/
 import { expandAliases, findAlias } from './aliases.ts';
 
 /**
- * `runs`: our words, which replace the habit's. `ignores`: options that would change nothing. `use`: the commands to
- * name instead.
+ * `runs`: our words, which replace the habit's; a `*` in them is the habit's last word. `ignores`: options that would
+ * change nothing. `use`: the commands to name instead.
  */
 export type Habit = { runs: string; ignores?: readonly string[] } | { use: readonly string[] };
 
@@ -23,6 +23,10 @@ const deployments = 'deployment|deployments|deploy|statefulset|statefulsets|daem
 
 /** By their first words. `|` separates the alternatives of a word, and `*` is any word. The longest match counts. */
 export const habits: Readonly<Record<string, Habit>> = {
+  // Guesses from our own commands
+  'status *': { runs: 'stack status *' },
+  'events *': { runs: 'events --for=*' },
+  history: use('rollout history STACK', 'rollout history SERVICE'),
   // Docker and Docker Compose
   ps: instances,
   'container ls|list|ps': instances,
@@ -39,7 +43,7 @@ export const habits: Readonly<Record<string, Habit>> = {
   'stop|kill|pause': use('stack stop STACK [SERVICE]', 'scale SERVICE=0'),
   'start|unpause': use('stack start STACK [SERVICE]', 'scale SERVICE=1'),
   update,
-  rollback: use('rollout undo STACK', 'rollout undo SERVICE'),
+  'rollback|undo': use('rollout undo STACK', 'rollout undo SERVICE'),
   restore: use('backup restore SERVICE', 'db restore SERVER --at TIME'),
   import: use('exec -T SERVICE COMMAND < DUMP', 'cp PATH SERVICE:PATH'),
   pull: use('stack pull STACK [SERVICE]'),
@@ -235,9 +239,8 @@ export function translateHabits(program: Command, typedArgs: readonly string[]):
       next: `Use${habit.use.length > 1 ? ' one of:' : ':'}${lines.join('')}`,
     });
   }
-  return replaceWords(args, places.slice(0, length), habit.runs.split(' ')).filter(
-    (word) => !habit.ignores?.includes(word),
-  );
+  const ours = habit.runs.split(' ').map((word) => word.replace('*', () => words[length - 1] ?? ''));
+  return replaceWords(args, places.slice(0, length), ours).filter((word) => !habit.ignores?.includes(word));
 }
 
 const noNamespaces = 'There are no namespaces: the service web of the stack shop is named shop-web.';
@@ -257,6 +260,21 @@ const optionHints: Readonly<Record<string, string>> = {
   'logs -p': 'Use --previous.',
   'user audit list --user': 'Use --actor.',
 };
+
+/** By a command that lists all it knows, and so takes no name: how to see the part of one stack or service. */
+const nameHints: Readonly<Record<string, string>> = {
+  top: `It takes no name. For the services of the stack shop: ${programName} top | grep shop-`,
+  problems: `For one stack or service: ${programName} why NAME`,
+  'volume list': `For one stack or service: ${programName} get volumes NAME`,
+};
+
+/** Returns a line of advice if the parser has refused an argument that may be a stack's name; otherwise nothing. */
+export function nameHint(command: Command, words: string, error: string): string {
+  if (!/^error: (too many arguments|command-argument value)/.test(error)) return '';
+  const hasStackOption = command.options.some(({ long }) => long === '--stack');
+  const hint = nameHints[words] ?? (hasStackOption ? 'To name a stack, use --stack NAME.' : undefined);
+  return hint === undefined ? '' : `${hint}\n`;
+}
 
 /**
  * Returns a line of advice if an error of the parser is about an option that users know from elsewhere; otherwise

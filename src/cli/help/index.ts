@@ -12,7 +12,7 @@ import { observeTexts } from './commands/observe.ts';
 import { recordTexts } from './commands/records.ts';
 import { stackTexts } from './commands/stacks.ts';
 import { type CommandTexts, commonArguments } from './commands/text.ts';
-import { optionHint } from './habits.ts';
+import { nameHint, optionHint } from './habits.ts';
 import { layouts } from './layout.ts';
 import { docsDirectory } from '#model/install/installation.ts';
 import { exampleLine, guidePath } from './texts.ts';
@@ -121,7 +121,9 @@ export function addHelp(command: Command): void {
     argument.description ||= own?.args?.[argument.name()] ?? commonArguments[argument.name()] ?? '';
   command
     .configureHelp(form)
-    .configureOutput({ outputError: (text, write) => write(text + optionHint(command, words, text)) })
+    .configureOutput({
+      outputError: (text, write) => write(text + optionHint(command, words, text) + nameHint(command, words, text)),
+    })
     .showHelpAfterError(`(for usage and examples: ${[programName, words, '--help'].filter(Boolean).join(' ')})`);
   if (command.commands.length === 0) return;
   command.helpCommand(false);

@@ -99,6 +99,7 @@ export const operationCommands = {
 
   // Records
   deleteRecords: ['delete', { kind: arg, ids: optionalArgs, force, wait }],
+  describeRecords: ['describe', { kind: arg, ids: optionalArgs }],
   getRecords: ['get', { kind: arg, ids: optionalArgs, output: cliOnly(option('-o')) }],
   readForEdit: ['edit', { kind: arg, id: optionalArg, force }],
 

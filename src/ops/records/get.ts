@@ -7,6 +7,7 @@ import type { UnknownField } from '#model/core/problem.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { isJobName, kindOf, parseIds } from '#ops/store/kinds.ts';
 import { checkExists, findRecords, type Found, listKind, printable } from '#ops/store/read.ts';
+import { servicesOfStack } from '#ops/store/short-names.ts';
 import { keyAndRevisionOf, entryIn, entryKindOf, keyIdsOf, recordIn } from '#plan/core/entries.ts';
 
 /**
@@ -72,8 +73,9 @@ export interface Listing {
 }
 
 /**
- * Returns records as `listRecords` does, for what a user typed: the last part of an id is enough. Throws `not_found` if
- * an id matches no record, and `invalid_argument` if the cluster does not exist.
+ * Returns records as `listRecords` does, for what a user typed: the last part of an id is enough, and a stack
+ * selects the instances, volumes or other records of its services. Throws `not_found` if an id matches no record,
+ * and `invalid_argument` if the cluster does not exist.
  * @role viewer for stacks
  */
 export async function getRecords(context: OpContext, { kind: name, ids = [] }: Selection): Promise<Listing> {
@@ -92,7 +94,19 @@ export async function getRecords(context: OpContext, { kind: name, ids = [] }: S
   };
 }
 
-/** Finds records as `findRecords` does, and those of a volume also by the name or the path that `volume list` shows. */
+/**
+ * Returns the services of the stack that a text means, if a service has several records of this kind, such as
+ * instances. Otherwise returns none.
+ */
+export async function servicesSelectedBy(context: OpContext, kind: Kind, text: string): Promise<string[]> {
+  const [first, ...others] = idFields(kind);
+  return first === 'service' && others.length > 0 ? servicesOfStack(context, text) : [];
+}
+
+/**
+ * Finds records as `findRecords` does. Also finds those of a volume by the name or the path that `volume list` shows,
+ * and those of the services of a stack.
+ */
 export async function findNamed(
   context: OpContext,
   kind: Kind,
@@ -101,16 +115,32 @@ export async function findNamed(
   try {
     return await findRecords(context, kind, parseIds(kind, text));
   } catch (thrown) {
-    if (
-      kind !== 'volume' ||
-      !(thrown instanceof PhotonError) ||
-      !['not_found', 'invalid_argument'].includes(thrown.code)
-    )
-      throw thrown;
-    const found = (await listKind(context, kind)).filter((entry) => recordIn(entry)?.sources.includes(text));
+    if (!(thrown instanceof PhotonError) || !['not_found', 'invalid_argument'].includes(thrown.code)) throw thrown;
+
+    const volumes = kind === 'volume' ? await listKind(context, kind) : [];
+    const found = volumes.filter((entry) => recordIn(entry)?.sources.includes(text));
     if (found.length > 0) return { found, isSingle: found.length === 1 };
+
+    const services = await servicesSelectedBy(context, kind, text);
+    if (services.length > 0) return { found: await findOfStack(context, kind, text, services), isSingle: false };
+
+    if (kind !== 'volume') throw thrown;
     throw new PhotonError(thrown.code, thrown.message, {
       next: advise`For a volume without a record: ${commandFor('showVolume', { name: text })}`,
     });
   }
+}
+
+/** Returns the records of the services of the stack `subject`. Throws `not_found` if there are none. */
+async function findOfStack(
+  context: OpContext,
+  kind: Kind,
+  subject: string,
+  services: readonly string[],
+): Promise<Found[]> {
+  const found = (await Promise.all(services.map((service) => listKind(context, kind, [service])))).flat();
+  if (found.length > 0) return found;
+  throw new PhotonError('not_found', `${subject} has no ${kind}s`, {
+    next: kind === 'instance' ? advise`To see why: ${commandFor('explainSubject', { subject })}` : undefined,
+  });
 }

@@ -26,14 +26,13 @@ export function kindOf(name: string, where?: string): Kind {
   const kind = findKind(name);
   if (kind) return kind;
   const near = nearest(name, byName.keys());
-  throw new PhotonError(
-    'invalid_argument',
-    `${JSON.stringify(name)} is not a kind of record${near ? `; did you mean ${near}?` : ''}`,
-    {
-      where,
-      ...(near === undefined && { expected: `one of ${allKinds.join(', ')}` }),
-    },
-  );
+  const problem = `${JSON.stringify(name)} is not a kind of record`;
+  if (near !== undefined) throw new PhotonError('invalid_argument', `${problem}; did you mean ${near}?`, { where });
+  throw new PhotonError('invalid_argument', problem, {
+    where,
+    expected: `one of ${allKinds.filter(isOperatorKind).join(', ')}`,
+    next: advise`To list the other kinds: ${commandName('explainTopic')}`,
+  });
 }
 
 /** Returns the `kind` of a document: the schema title if it is unique, else the name of the kind. */

@@ -38,6 +38,19 @@ export async function resolveName(context: OpContext, input: { name: string; orN
   return { ...(service !== undefined && { service }), ...(isStack && { stack: name }) };
 }
 
+/**
+ * Returns the full names of the services of the stack that a text means: `stack/NAME`, or a name that is not the full
+ * name of a service. Returns none for any other text.
+ */
+export async function servicesOfStack(context: OpContext, text: string): Promise<string[]> {
+  const name = text.replace(/^stack\//, '');
+  if (!isPlainName(name)) return [];
+  if (name === text && (await readOne(context, 'service', [name]))) return [];
+
+  const services = recordsIn(await listKind(context, 'service'));
+  return services.filter(({ stack }) => stack === name).map((service) => service.name);
+}
+
 const isPlainName = (name: string): boolean => /^[\w.-]+$/.test(name);
 
 async function findService(

@@ -24,6 +24,7 @@ import { noDirectories } from '#ops/testing/directories.ts';
 import type { OperationName } from '#ops/types.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
 import { firstAdminName } from '#plan/access/users.ts';
+import { serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 
 let api: TestApi;
 let scratch: Scratch;
@@ -352,4 +353,33 @@ test('edit writes no file at a path that a controller chooses', async () => {
   addEditCommand(program, { EDITOR: 'true' });
   await program.parseAsync(['edit', 'cluster'], { from: 'user' });
   assert.equal(existsSync(join(scratch.dir, 'planted.yaml')), false);
+});
+
+test('a user of one stack learns from no error which stacks and services the others have', async () => {
+  for (const stack of ['mine', 'theirs']) {
+    const name = `${stack}-web`;
+    await api.put(keyOf('demo', 'service', name), serviceOf(name, { stack }));
+    await api.put(keyOf('demo', 'stack', stack), { stack });
+  }
+  const env = {
+    HOME: join(scratch.dir, 'names'),
+    PHOTONCLOUD_URL: api.url(),
+    PHOTONCLOUD_TOKEN: (await api.token([{ role: 'deployer', stack: 'mine' }])).authorization.replace('Bearer ', ''),
+    PHOTONCLOUD_CA_FINGERPRINT: fingerprint(),
+    PHOTONCLOUD_TIMEOUT: '5m',
+  };
+  const outputFor = async (line: string, stack: string): Promise<string> => {
+    const { ended, printed } = runHere(line.replace('NAME', stack).split(' '), { env });
+    return `${await ended} ${printed.out}${printed.err}`.replaceAll(stack, 'NAME');
+  };
+
+  for (const [line, own] of Object.entries({
+    'scale NAME=2': /NAME is a stack; its services are NAME-web/,
+    'stack status NAME-web': /NAME-web is a service of the stack NAME/,
+    'delete NAME': /stack delete NAME/,
+    'ps NAME': /NAME has no instances/,
+  })) {
+    assert.match(await outputFor(line, 'mine'), own);
+    assert.equal(await outputFor(line, 'theirs'), await outputFor(line, 'absent'), line);
+  }
 });

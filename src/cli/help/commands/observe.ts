@@ -11,6 +11,7 @@ const activity = {
 export const observeTexts: CommandTexts = {
   status: {
     summary: 'show the nodes, services and problems of the cluster',
+    text: 'Show the nodes, services and problems of the cluster. `status STACK` runs `stack status STACK`.',
     examples: { 'See whether all is well': 'status' },
     guides: ['troubleshooting'],
   },

@@ -20,6 +20,7 @@ export const recordTexts: CommandTexts = {
     examples: {
       'List all services': 'get services',
       'List the containers of a service, with their nodes': 'get instances shop-web',
+      'List those of a stack': 'get instances shop',
       'Print all settings of a service': 'get service shop-web -o yaml',
       'Watch the instances during an update': 'get instances shop-web --watch',
     },

@@ -360,6 +360,20 @@ test('scaling does not end a deployment that is under way, and is not what a rol
   await expect(stack(['rollout undo']), 0, /rolls back to deployment 1\n/);
 });
 
+test('if only scalings follow the first deployment, a rollback says why it has no target', async (t) => {
+  const { context, deploy, service, stack } = await stackProject(t);
+  await deploy(web());
+  await expect(run(context, ['scale', 'shop-web=2']), 0);
+  await expect(
+    stack(['rollout undo']),
+    1,
+    /deployment 1 is the last change of its files.*scaling does not count.*--to/,
+  );
+
+  await expect(stack(['rollout undo', '--to', '1']), 0);
+  assert.equal((await service()).replicas ?? 1, 1);
+});
+
 test('a controller that comes late to a scaling does not undo a stop', async (t) => {
   const { context, deploy, service, stack } = await stackProject(t);
   await deploy(web());

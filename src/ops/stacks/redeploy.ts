@@ -235,10 +235,7 @@ export async function* rollbackStack(
   const { history: deployments, lineage, record } = await readStackState(context, stack);
   if (to === undefined) yield* findStack(context, stack);
   const number = to ?? rollbackTarget(deployments)?.number;
-  if (number === undefined)
-    throw new PhotonError('not_found', `the stack ${stack} has no previous deployment that has succeeded`, {
-      next: advise`Choose one of ${commandFor('stackHistory', { stack })} with --to, or roll back one service: ${commandFor('undoRollout', { service: 'SERVICE' })}`,
-    });
+  if (number === undefined) throw noRollbackTarget(stack, lastChange(deployments)?.number);
   const { content, deployment } = await readContent(context, record, number);
   const { bundle, source, variables } = content;
   const isRepeated = to === undefined && number === lastChange(deployments)?.number;
@@ -298,4 +295,15 @@ export async function* rollbackStack(
     images: imagesAfter(lineage, number),
   });
   return yield* isRepeated ? rollingBack : warnIfUnchanged(rollingBack, 'The rollback changes no service');
+}
+
+/** Returns the error for a rollback without a default target. `changeNumber`: the deployment that it would undo. */
+function noRollbackTarget(stack: string, changeNumber: number | undefined): PhotonError {
+  const why =
+    changeNumber === undefined
+      ? 'no kept deployment has changed its files, variables or images'
+      : `deployment ${changeNumber} is the last change of its files, variables or images, and no kept deployment before it has succeeded`;
+  return new PhotonError('not_found', `could not roll back the stack ${stack}: ${why}`, {
+    next: advise`A scaling does not count as such a change. Choose one of ${commandFor('stackHistory', { stack })} with --to, or roll back one service: ${commandFor('undoRollout', { service: 'SERVICE' })}`,
+  });
 }

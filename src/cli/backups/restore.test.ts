@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { keyOf } from '#model/core/keys.ts';
+import { readValid } from '#ops/store/change.ts';
 import { MemoryAgents } from '#ops/testing/agents.ts';
 import { putAs, settle } from '#ops/testing/context.ts';
 import { putUpdatedService, restoreReaches } from '#ops/testing/restores.ts';
@@ -19,6 +20,22 @@ test('backup restore waits for its move, and its exit code says how that has end
       assert.equal(await settle(context, running), code);
       assert.equal(context.printed.out.includes('notes has rolled back to revision 1'), code === 0 && flags.length > 0);
     }
+});
+
+test('a restore starts nothing if its revision has no HTTP port for a domain of the service', async () => {
+  const context = testContext();
+  await putUpdatedService(context);
+  const { record } = await readValid(context, 'service', ['notes']);
+  const published = {
+    protocol: 'http',
+    ports: { http: 80 },
+    extra_ports: [{ port: 9443, protocol: 'http' }],
+    routes: [{ host: 'a.example', port: 9443 }],
+  };
+  await putAs(context, keyOf('demo', 'service', 'notes'), { ...record, ...published });
+
+  const restoring = ctl(context, 'backup', 'restore', 'notes', '--to-revision=1');
+  await assert.rejects(restoring, { code: 'invalid_record', next: /domain delete notes a\.example/ });
 });
 
 test('without a terminal or --yes, a restore that replaces data starts nothing', async () => {

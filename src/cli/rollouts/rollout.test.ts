@@ -7,6 +7,8 @@ import { reasonFields, reasonOf } from '#model/explain/reasons.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import { ctl, type TestContext, testContext } from '#cli/testing/context.ts';
+import { stackProject } from '#cli/testing/stack-project.ts';
+import { expect, run } from '#cli/testing/users.ts';
 import { putAs } from '#ops/testing/context.ts';
 
 const web = (image: string, change: Partial<Service> = {}): Service => ({
@@ -149,7 +151,25 @@ test('undo removes the extra ports that the revision did not have', async () => 
   assert.equal(revisionOf(await recordOf(context)), first);
   const routes = [{ host: 'a.example', port: 9443 }];
   await putAs(context, serviceKey, web('app:2', { extra_ports: [{ port: 9443, protocol: 'http' }], routes }));
-  await assert.rejects(ctl(context, 'rollout', 'undo', 'web'), /routes\[0\].port must be one of extra_ports/);
+  await assert.rejects(ctl(context, 'rollout', 'undo', 'web'), /revision 1: it has no HTTP port for a\.example/);
+});
+
+test('undo to a revision from before domain add advises to delete the domain, and works after that', async (t) => {
+  const { context, deploy, service } = await stackProject(t);
+  await deploy({ 'compose.yaml': 'services: { web: { image: localhost/web, expose: [80] } }' });
+  const first = await service();
+  const { ports, protocol, run: firstRun } = first;
+  const revision = revisionOf(first) ?? '';
+  const spec = { run: firstRun, ports, protocol };
+  const record = { service: 'shop-web', revision, number: 1, created_at: '2026-12-01T00:00:00Z', spec };
+  await putAs(context, keyOf('demo', 'revision', 'shop-web', revision), record);
+  await expect(run(context, ['domain', 'add', 'shop-web', 'shop.example']), 0);
+
+  const undo = ['rollout', 'undo', 'shop-web', '--to-revision', '1'];
+  const refusal = await expect(run(context, undo), 2, /revision 1: it has no HTTP port for shop\.example/);
+  const [, advised = ''] = /First run: photoncloud-ctl (.*?)\. /.exec(refusal) ?? [];
+  await expect(run(context, advised.split(' ')), 0);
+  await expect(run(context, undo), 0);
 });
 
 test('undo accepts a revision by number, id or unique prefix, and restores its resources and restart counter', async () => {

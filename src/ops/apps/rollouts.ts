@@ -1,11 +1,12 @@
 // Shows and controls the rollouts of a service.
 // Each operation throws `not_found`, `invalid_record`, and `unsupported` for a job or a service without `run`.
-import { advise, commandFor } from '#model/core/advice.ts';
+import { advise, commandFor, joinAdvice } from '#model/core/advice.ts';
 import { healthOfRevision, updateSettingsOf } from '#model/apps/defaults.ts';
 import { type ServiceRequest, requestIn } from '#plan/apps/rollouts/replaced-change.ts';
 import { massLossRefusal } from '#plan/nodes/refusal-in-mass-loss.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Service, ServiceRevision, ServiceStatus } from '#model/core/generated.ts';
+import { checkRoutes } from '#model/ingress/rules.ts';
 import { runOfRevision } from '#plan/grants/authors.ts';
 import { isPromoted, nextOrder, requestedRevision, withPromotion } from '#plan/apps/rollouts/requested-revision.ts';
 import { previousRevision } from '#plan/apps/rollouts/rollback-target.ts';
@@ -276,6 +277,32 @@ export function withRevision(
     : next;
 }
 
+/**
+ * Throws `invalid_record` if a service that `withRevision` has returned has domains without an HTTP port. Its ports are
+ * part of a revision, and its routes are not.
+ */
+export function checkDomains(service: Service, target: ServiceRevision): void {
+  const { name, routes = [], stack } = service;
+  const hosts = new Set<string>();
+  for (const route of routes) {
+    const { host } = route;
+    if (host !== undefined) checkRoutes({ ...service, routes: [route] }, () => hosts.add(host));
+  }
+  if (hosts.size === 0) return;
+
+  const removals = [...hosts].map((host) => commandFor('removeDomain', { service: name, host }));
+  const choices = [advise`First run: ${joinAdvice(removals, ' and ')}`];
+  if (stack !== undefined)
+    choices.push(
+      advise`To keep added domains, roll back the stack instead, to one of ${commandFor('stackHistory', { stack })}`,
+    );
+  throw new PhotonError(
+    'invalid_record',
+    `could not roll back to revision ${target.number ?? target.revision}: it has no HTTP port for ${[...hosts].join(', ')}`,
+    { where: `service/${name}`, next: joinAdvice(choices, '. ') },
+  );
+}
+
 /** The result of `writeUndo`. */
 export interface Undone extends Changed {
   /** The revision that the service returns to. */
@@ -300,7 +327,7 @@ export interface UndoInput extends OfService, Consent {
 export interface Undo {
   stored: Service;
   target: ServiceRevision;
-  /** Returns a record of the service with the spec of the target, and without a pause. Throws as `checkVersions`. */
+  /** Returns a record of the service with the spec of the target, and without a pause. Throws as its checks. */
   restore: (service: Service) => Service;
   /** Describes the rollback that has written this record. */
   describe: (restored: Service) => Omit<Undone, keyof Changed>;
@@ -319,6 +346,7 @@ export async function readUndo(context: OpContext, { service: name, toRevision }
     target,
     restore(service) {
       const next = withRevision(service, target, revisions);
+      checkDomains(next, target);
       checkVersions(next, versionsOf, target);
       // A rollback must not wait for a promotion.
       return updateSettingsOf(next).canary > 0 && changesRevision

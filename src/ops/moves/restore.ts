@@ -15,7 +15,7 @@ import { forEverMs } from '#ops/jobs/runs.ts';
 import { createMove, moveRows, type MoveStarted, refuseUnconfirmed, startedOf } from './moves.ts';
 import { readValid, validated } from '#ops/store/change.ts';
 import { readSnapshot } from '#ops/store/snapshot.ts';
-import { readUndo, undoTarget, withRevision, writeUndo } from '#ops/apps/rollouts.ts';
+import { checkDomains, readUndo, undoTarget, withRevision, writeUndo } from '#ops/apps/rollouts.ts';
 import { checkVersions, readVersions } from '#ops/write/secret-versions.ts';
 import { type Wait, waitRows } from '#ops/store/wait-rows.ts';
 import { pointAfterDump } from '#plan/backups/archives.ts';
@@ -97,6 +97,7 @@ async function checkUndo(context: OpContext, tables: ClusterTables, before: Serv
   const revisions = recordedRevisions(tables, before.name);
   const target = undoTarget(before, revisions, undefined, undo.toRevision);
   const record = withRevision(before, target, revisions);
+  checkDomains(record, target);
   checkVersions(record, await readVersions(context, [record]), target);
   const key = keyOf(context.clusterId, 'service', before.name);
   await confirmedGrants(context, [{ kind: 'service', key, record, before }], { ...undo, hasUntrustedInput: true });

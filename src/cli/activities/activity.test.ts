@@ -1,10 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { exitCodes } from '#model/core/errors.ts';
+import { activityKinds } from '#model/activities/activity.ts';
+import { asPhotonError, exitCodes } from '#model/core/errors.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { dayMs, timestamp } from '#model/core/time.ts';
 import { readValid } from '#ops/store/change.ts';
 import { putAs, settle } from '#ops/testing/context.ts';
+import { commandTexts } from '#cli/help/index.ts';
 import { ctl, type TestContext, testContext } from '#cli/testing/context.ts';
 
 /** A cluster with one record of each kind, as release 2.0.0 writes them. */
@@ -123,6 +125,64 @@ test('follow waits for a request that is under way, although an earlier one has 
 
   context.clock.after(1000, () => void putQueued({ results: [{ problem: 'full' }], ...ended }));
   assert.equal(await run(context, 'activity follow backup-request'), exitCodes.failed);
+});
+
+test('a stack selects the activities of its services, and follow fails if that of any service has failed', async () => {
+  const { context, since } = await start();
+  const saved = { snapshot: '4bba301e' };
+  const ended = { created_at: since, ended_at: since };
+  for (const [service, result] of Object.entries({
+    'shop-web': { problem: 'full' },
+    'shop-db': saved,
+    'blog-db': saved,
+  })) {
+    const [stack] = service.split('-');
+    const record = { name: service, stack, protocol: 'tcp', ports: { tcp: 5432 }, run: { image: 'app:1' } };
+    const request = { service, request_id: 'r1', task: 'backup', results: [result], ...ended };
+    const move = {
+      service,
+      move_id: 'm1',
+      slot: 0,
+      from: 'n1',
+      to: 'n2',
+      trigger: 'operator',
+      phase: 'done',
+      ...ended,
+    };
+    await putAs(context, keyOf('demo', 'service', service), record);
+    await putAs(context, keyOf('demo', 'backup-request', service, 'r1'), request);
+    await putAs(context, keyOf('demo', 'move', service, 'm1'), move);
+  }
+
+  const listed = await context.ops.listActivities({ kind: 'backup-request', name: 'shop' });
+  assert.deepEqual(
+    listed.map(({ name }) => name),
+    ['shop-db/r1', 'shop-web/r1'],
+  );
+  for (const id of ['backup-request shop', 'backup stack/shop'])
+    assert.equal(await run(context, `activity follow ${id}`), exitCodes.failed, id);
+  for (const id of ['backup blog', 'move shop']) assert.equal(await run(context, `activity follow ${id}`), 0, id);
+});
+
+test('a restore and a deployment are no kinds, and the error names their commands', async () => {
+  const { context } = await start();
+  await assert.rejects(run(context, 'activity follow restore notes'), { next: /activity follow move notes/ });
+  for (const verb of ['follow', 'cancel'])
+    await assert.rejects(run(context, `activity ${verb} deployment shop`), {
+      next: /rollout status shop --wait.*rollout undo shop/,
+    });
+});
+
+test('the help of cancel lists exactly the kinds that can be cancelled', async () => {
+  const { context } = await start();
+  const listed = commandTexts['activity cancel']?.args?.['kind']?.split(/[,;] /);
+  for (const kind of activityKinds) {
+    const isRefused = await context.ops.cancelActivity({ kind }).then(
+      () => false,
+      (thrown: unknown) => asPhotonError(thrown).code === 'unsupported',
+    );
+    assert.equal(listed?.includes(kind), !isRefused, kind);
+  }
 });
 
 test('a deletion of backups without a name does not count as succeeded', async () => {

@@ -1,12 +1,19 @@
 // activity list|follow|cancel: the long work of the controller, such as moves, reboots and database upgrades.
 import type { Command } from '@commander-js/extra-typings';
-import { commandLine } from '#model/core/advice.ts';
-import { type ActivityId, activityIdText, type ActivityKind, activityKinds } from '#model/activities/activity.ts';
+import { type Advice, advise, commandFor, commandLine } from '#model/core/advice.ts';
+import {
+  type ActivityId,
+  activityIdText,
+  type ActivityKind,
+  activityKinds,
+  kindsOfServices,
+} from '#model/activities/activity.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { hasOutcome } from '#model/stacks/deployments.ts';
 import { splitKind } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
-import { showActivity } from './show.ts';
+import { findStack } from '#cli/core/service-or-stack.ts';
+import { showActivities } from './show.ts';
 import { ageOf } from '#cli/output/columns.ts';
 import { printTable, printText } from '#cli/output/result.ts';
 
@@ -22,12 +29,26 @@ export function addActivityCommands(program: Command): void {
 /** Parses `KIND [NAME]`, or `KIND/NAME` as the list prints it. */
 function parseId(first: string, second: string | undefined): ActivityId {
   const { kind: word, ids } = splitKind(first, second === undefined ? [] : [second]);
-  const kind = activityKinds.find((known) => known === word);
-  if (kind === undefined)
-    throw new PhotonError('invalid_argument', `${JSON.stringify(word)} is not a kind of activity`, {
-      expected: `one of ${activityKinds.join(', ')}`,
-    });
-  return { kind, name: ids.length === 0 ? undefined : ids.join('/') };
+  const name = ids.length === 0 ? undefined : ids.join('/');
+  const kind = word === 'backup' ? 'backup-request' : activityKinds.find((known) => known === word);
+  if (kind !== undefined) return { kind, name };
+
+  const next = adviceOnOtherWork(word, name);
+  throw new PhotonError('invalid_argument', `${JSON.stringify(word)} is not a kind of activity`, {
+    expected: next ? undefined : `one of ${activityKinds.join(', ')}`,
+    next,
+  });
+}
+
+/** Returns the advice for long work that users know by a word that is no kind; undefined for any other word. */
+function adviceOnOtherWork(word: string, name: string | undefined): Advice | undefined {
+  // It is no alias of `move`: `cancel restore` would also cancel a move that restores nothing.
+  if (word === 'restore')
+    return advise`A restore of a backup is a move: ${commandFor('followActivity', { kind: 'move', name })}. A restore to a point in time is a database-change`;
+  if (!['deploy', 'deployment', 'rollout'].includes(word)) return undefined;
+
+  const service = name ?? 'STACK';
+  return advise`To follow a deployment or a rollout: ${commandFor('rolloutStatus', { service, wait: true })}. To roll it back: ${commandFor('undoRollout', { service })}`;
 }
 
 async function list(context: Context, filter: ActivityId | undefined): Promise<void> {
@@ -40,17 +61,23 @@ async function list(context: Context, filter: ActivityId | undefined): Promise<v
   ]);
 }
 
-/** Follows the newest matching activity that is under way, or else the one that has ended last. */
+/**
+ * Follows the newest matching activity that is under way, or else the one that has ended last. For a stack, follows
+ * that of each service.
+ */
 async function follow(context: Context, id: ActivityId): Promise<number> {
   const matching = await context.ops.listActivities(id);
-  const activity = matching.find((candidate) => !hasOutcome(candidate)) ?? matching[0];
-  if (!activity)
+  if (matching.length === 0)
     throw new PhotonError('not_found', `there is no ${activityIdText(id)} to follow`, {
       next: `To list all activities: ${commandLine('listActivities')}`,
     });
 
-  const { kind, name, timeout_s: timeoutS } = activity;
-  return showActivity(context, { kind, name }, timeoutS === undefined ? undefined : 1000 * timeoutS);
+  const { kind, name } = id;
+  const stack =
+    name !== undefined && kindsOfServices.includes(kind) ? await findStack(context, name, 'read') : undefined;
+  const groups = stack === undefined ? [matching] : [...Map.groupBy(matching, ({ service }) => service).values()];
+  const newest = groups.flatMap((group) => group.find((activity) => !hasOutcome(activity)) ?? group.slice(0, 1));
+  return showActivities(context, newest);
 }
 
 const effects: Partial<Record<ActivityKind, string>> = {

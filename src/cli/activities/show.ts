@@ -1,6 +1,6 @@
 // Shows an activity until its outcome, for `activity follow` and for each command that starts one.
 import { commandLine } from '#model/core/advice.ts';
-import { type ActivityId, activityIdText } from '#model/activities/activity.ts';
+import { type Activity, type ActivityId, activityIdText } from '#model/activities/activity.ts';
 import { exitCodes } from '#model/core/errors.ts';
 import { forEverMs } from '#ops/jobs/runs.ts';
 import { visible } from '#platform/terminal.ts';
@@ -35,4 +35,19 @@ export async function showActivity(context: Context, id: ActivityId, timeoutMs?:
       `${machinesStoppedText}. If one is still off, check its console. To continue, name the same nodes again.\n`,
     );
   return result.code;
+}
+
+/** Shows activities in turn, until the user interrupts. Returns the exit code of the first one that has failed. */
+export async function showActivities(
+  context: Context,
+  activities: readonly (ActivityId & Pick<Activity, 'timeout_s'>)[],
+): Promise<number> {
+  let code: number = exitCodes.done;
+  for (const { kind, name, timeout_s: timeoutS } of activities) {
+    const timeoutMs = timeoutS === undefined ? undefined : 1000 * timeoutS;
+    const activityCode = await showActivity(context, { kind, name }, timeoutMs);
+    if (activityCode === exitCodes.interrupted) return activityCode;
+    code ||= activityCode;
+  }
+  return code;
 }

@@ -1,6 +1,6 @@
 // backup run|verify|list|delete|access: backs up the volumes of services, and shows their backups.
 import type { Command } from '@commander-js/extra-typings';
-import { commandLine } from '#model/core/advice.ts';
+import { advise, commandFor, commandLine } from '#model/core/advice.ts';
 import { changingFilesNote, contentWords } from '#model/backups/words.ts';
 import { bytesText } from '#model/core/bytes.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
@@ -18,7 +18,7 @@ import { renderTable } from '#cli/output/table.ts';
 import { paint, visible } from '#platform/terminal.ts';
 import { addRestoreCommand } from './restore.ts';
 import { addTargetCommands } from './target.ts';
-import { showActivity } from '#cli/activities/show.ts';
+import { showActivities, showActivity } from '#cli/activities/show.ts';
 
 export function addBackupCommands(program: Command, stdin: () => Promise<Uint8Array>): void {
   const group = program.command('backup');
@@ -71,8 +71,16 @@ async function run(context: Context, input: BackupRun): Promise<number> {
 async function listOfStack({ ops, terminal }: Context, stack: string): Promise<ListedBackups[]> {
   const services = await followStack(terminal, ops.selectServices({ stack }));
   const found = (await ops.listBackups({})).filter(({ service }) => services.some(({ name }) => name === service));
-  if (found.length === 0) throw new PhotonError('not_found', `there are no backups of the stack ${stack}`);
-  return found;
+  if (found.length > 0) return found;
+
+  const problem = `there are no backups of the stack ${stack}`;
+  if ((await ops.listBackupTargets()).length === 0)
+    throw new PhotonError('not_found', `${problem}: the cluster has no backup target`, {
+      next: advise`Add one: ${commandFor('addBackupTarget', { name: 'NAME', location: 'LOCATION' })}`,
+    });
+  throw new PhotonError('not_found', problem, {
+    next: advise`To see whether it has volumes, and whether they are backed up: ${commandFor('listVolumes')}`,
+  });
 }
 
 /** Backs up or verifies each service of a stack that has backups, even if one of them fails. Returns the exit code. */
@@ -81,26 +89,8 @@ async function runForStack(context: Context, stack: string, options: Pick<Backup
   const requests = await Promise.all([...services].map((slots) => context.ops.runBackup({ slots, ...options })));
   printResult(context, requests, () => undefined);
 
-  return showEach(
-    context,
-    'backup-request',
-    requests.map(({ request }) => request),
-  );
-}
-
-/** Follows activities in turn, until the user interrupts. Returns the exit code of the first one that has failed. */
-async function showEach(
-  context: Context,
-  kind: 'backup-request' | 'backup-deletion',
-  names: readonly string[],
-): Promise<number> {
-  let code: number = exitCodes.done;
-  for (const name of names) {
-    const activityCode = await showActivity(context, { kind, name });
-    if (activityCode === exitCodes.interrupted) return activityCode;
-    code ||= activityCode;
-  }
-  return code;
+  const ids = requests.map(({ request }) => ({ kind: 'backup-request', name: request }) as const);
+  return showActivities(context, ids);
 }
 
 /** Deletes backups after a confirmation, and waits for the deletion unless their files stay. */
@@ -116,7 +106,8 @@ async function deleteBackups(context: Context, input: BackupDeletion, yes: boole
   });
   if (input.keepFiles) return exitCodes.done;
 
-  return showEach(context, 'backup-deletion', started.repositories);
+  const ids = started.repositories.map((name) => ({ kind: 'backup-deletion', name }) as const);
+  return showActivities(context, ids);
 }
 
 async function include(context: Context, name: string, isIncluded: boolean): Promise<void> {

@@ -1,6 +1,6 @@
 // Finds what can continue an incomplete command line, from the definitions of the commands.
 import type { Argument, CommandUnknownOpts as Command, Option } from '@commander-js/extra-typings';
-import { activityKinds } from '#model/activities/activity.ts';
+import { activityKinds, cancellableKinds } from '#model/activities/activity.ts';
 import type { Kind } from '#model/core/kinds.ts';
 import { allKinds, findKind, isJobName } from '#ops/store/kinds.ts';
 import { topics } from '#cli/help/topics.ts';
@@ -85,7 +85,8 @@ export function continuationOf(program: Command, line: readonly string[]): Conti
   if (!argument) return { start: '', words: [] };
   if (/^ids?$/.test(argument.name())) return referenceTo(referenceToKind(operands[0]), word);
   const isActivityKind = command.parent?.name() === 'activity' && argument.name() === 'kind';
-  return valueOf(argument.name(), isActivityKind ? activityKinds : argument.argChoices, word);
+  const kinds = command.name() === 'cancel' ? cancellableKinds : activityKinds;
+  return valueOf(argument.name(), isActivityKind ? kinds : argument.argChoices, word);
 }
 
 /** Parses the words as commander does, and returns the deepest subcommand that they name, with its operands. */

@@ -35,6 +35,7 @@ test('a command that needs a service and gets a stack lists the services of that
     'backup restore shop',
     'backup access shop/0',
     'db rotate shop',
+    'activity cancel move shop',
     'network port-forward shop',
     'get service shop',
     'describe service/shop',
@@ -102,4 +103,6 @@ test('status and ps take a stack', async (t) => {
     assert.match(output, /shop-web-0-a[^]*shop-worker-0-a/);
     assert.doesNotMatch(output, /shop-other/);
   }
+  // A resumed watch reports each record that this list lacks as deleted.
+  assert.equal((await context.ops.listRecords({ kind: 'instance', ids: ['shop'] })).length, 2);
 });

@@ -2,6 +2,7 @@
 // Guarantees: acts only after a command has failed. It looks names up with the user's own operations, so it shows none
 // that the user's roles hide.
 import type { CommandUnknownOpts as Command } from '@commander-js/extra-typings';
+import { kindsOfServices } from '#model/activities/activity.ts';
 import { type Advice, advise, commandFor, joinAdvice } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { idFields } from '#model/core/keys.ts';
@@ -85,7 +86,7 @@ async function findNameAsKind({ ops }: Context, command: Command): Promise<Photo
 
 /** Returns the error for the first argument that names a stack instead of a service, or the reverse. */
 async function findSwappedName(context: Context, command: Command): Promise<PhotonError | undefined> {
-  for (const { name, takes } of formsOf(command) ? recordNamesIn(command) : argumentNamesIn(command)) {
+  for (const { name, takes } of namesIn(command)) {
     const { service, stack } = await context.ops.resolveName({ name });
     if (takes === 'service' && service === undefined && stack !== undefined) return stackError(context, stack);
     if (takes === 'stack' && stack === undefined && service !== undefined)
@@ -94,12 +95,22 @@ async function findSwappedName(context: Context, command: Command): Promise<Phot
   return undefined;
 }
 
-/** Returns the names in those arguments that the command defines as a service or a stack. */
-function argumentNamesIn(command: Command): NameUse[] {
+/** Returns the names in a command line that must be those of an existing service or stack. */
+function namesIn(command: Command): NameUse[] {
   // It creates its stack, which may get the name of a service.
   if (command.name() === 'deploy') return [];
+  if (command.name() === 'cancel') return activityNamesIn(command);
+  return formsOf(command) ? recordNamesIn(command) : argumentNamesIn(command);
+}
 
-  const { args, registeredArguments } = command;
+/** Returns the name in `KIND NAME` or `KIND/NAME`, if the activities of that kind belong to a service. */
+function activityNamesIn({ args }: Command): NameUse[] {
+  const [word, name] = args.flatMap((text) => text.split('/'));
+  return name !== undefined && kindsOfServices.some((kind) => kind === word) ? [{ name, takes: 'service' }] : [];
+}
+
+/** Returns the names in those arguments that the command defines as a service or a stack. */
+function argumentNamesIn({ args, registeredArguments }: Command): NameUse[] {
   return args.flatMap((text, at): NameUse[] => {
     const argument = (registeredArguments[at] ?? registeredArguments.at(-1))?.name() ?? '';
     if (argument === 'stack') return [{ name: text, takes: 'stack' }];

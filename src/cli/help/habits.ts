@@ -27,6 +27,7 @@ export const habits: Readonly<Record<string, Habit>> = {
   'status *': { runs: 'stack status *' },
   'events *': { runs: 'events --for=*' },
   history: use('rollout history STACK', 'rollout history SERVICE'),
+  'stack|rollout cancel|abort': use('rollout status STACK', 'rollout undo STACK'),
   // Docker and Docker Compose
   ps: instances,
   'container ls|list|ps': instances,

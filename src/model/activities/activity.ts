@@ -18,6 +18,19 @@ export const activityKinds = [
 /** A restore of volumes is a `move`. A verification of a backup is a `backup-request`. */
 export type ActivityKind = (typeof activityKinds)[number];
 
+/** The kinds that `cancelActivity` does not refuse. */
+export const cancellableKinds: readonly ActivityKind[] = [
+  'move',
+  'rebalance',
+  'reboot',
+  'os-update',
+  'database-change',
+  'takeover',
+];
+
+/** The kinds whose activities belong to a service, so that the name of a stack selects those of its services. */
+export const kindsOfServices: readonly ActivityKind[] = ['move', 'database-change', 'backup-request'];
+
 /** Identifies an activity. */
 export interface ActivityId {
   kind: ActivityKind;

@@ -84,7 +84,7 @@ export const operationCommands = {
   restartService: ['rollout restart', { service: arg, keepsPin: toggle('--keep-image'), wait }],
   resumeRollout: ['rollout resume', { service: arg }],
   rolloutHistory: ['rollout history', { service: arg }],
-  rolloutStatus: ['rollout status', { service: arg }],
+  rolloutStatus: ['rollout status', { service: arg, wait }],
   runJob: ['job run', { job: arg }],
   scaleServices: ['scale', { replicas: pairs }],
   stopRun: ['job stop', { run: arg }],

@@ -23,8 +23,9 @@ export interface Cancellation {
 
 /**
  * Cancels an activity, or acknowledges its failure, so that it is no longer a problem. `name`: as for
- * `listActivities`. A deployer of its stack may cancel a database change; each other kind needs the role `operator`
- * for the cluster. Throws `api_denied`, `not_found`, and `unsupported` if it can't be cancelled.
+ * `listActivities`, but a stack selects none of its services. A deployer of its stack may cancel a database change; each
+ * other kind needs the role `operator` for the cluster. Throws `api_denied`, `not_found`, and `unsupported` if it can't
+ * be cancelled.
  * @role deployer for stacks, changes
  */
 export async function cancelActivity(context: OpContext, id: ActivityId): Promise<Cancellation> {

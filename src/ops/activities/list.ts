@@ -1,12 +1,12 @@
 // Lists activities. Changes nothing.
-import { type Activity, type ActivityKind, activityKinds } from '#model/activities/activity.ts';
+import { type Activity, type ActivityKind, activityKinds, kindsOfServices } from '#model/activities/activity.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { prefixOf } from '#model/core/keys.ts';
 import { dayMs, parseTimestamp } from '#model/core/time.ts';
 import { hasOutcome } from '#model/stacks/deployments.ts';
 import { compute, holdCluster, type OpContext } from '#ops/core/context.ts';
-import { checkExists } from '#ops/store/read.ts';
-import { completeName } from '#ops/store/short-names.ts';
+import { checkExists, readRecords } from '#ops/store/read.ts';
+import { completeName, servicesOfStack } from '#ops/store/short-names.ts';
 import { readSnapshot, tableReader } from '#ops/store/snapshot.ts';
 import { activitySources } from '#plan/activities/kinds.ts';
 import { moveActivity } from '#plan/activities/moves.ts';
@@ -17,7 +17,10 @@ import { whyHidden, whyNotCancelled } from './access.ts';
 export interface ActivityFilter {
   /** Absent: all kinds, without the activities that ended more than a day ago. */
   kind?: ActivityKind | undefined;
-  /** With `kind`: a name, or its first part, such as the service. For moves also a volume, or `SERVICE/SLOT`. */
+  /**
+   * With `kind`: a name, or its first part, such as the service. A stack selects the activities of its services. For
+   * moves also a volume, or `SERVICE/SLOT`.
+   */
   name?: string | undefined;
 }
 
@@ -49,9 +52,14 @@ async function readRecent(context: OpContext): Promise<Activity[]> {
   );
 }
 
-/** Reads the activities of a kind: all of them, or those that a name or its first parts select. */
+/** Reads the activities of a kind: all of them, or those that a name, its first parts or a stack select. */
 async function readNamed(context: OpContext, kind: ActivityKind, name: string | undefined): Promise<Activity[]> {
   if (name === undefined) return readKinds(context, [kind]);
+
+  const services = kindsOfServices.includes(kind) ? await stackServicesNamed(context, kind, name) : [];
+  if (services.length > 0)
+    return (await readKinds(context, [kind])).filter(({ service = '' }) => services.includes(service));
+
   if (kind === 'move') {
     const { tables } = (await readSnapshot(context)).snapshot;
     return movesNamed(tables, name).map((move) => moveActivity(tables, move));
@@ -61,6 +69,16 @@ async function readNamed(context: OpContext, kind: ActivityKind, name: string | 
   const namePrefix = isService ? await completeName(context, { name }) : name;
   const all = await readKinds(context, [kind]);
   return all.filter((activity) => `${activity.name}/`.startsWith(`${namePrefix}/`));
+}
+
+/** Returns the services of the stack that a name means; none if a service has the name, or for moves a volume. */
+async function stackServicesNamed(context: OpContext, kind: ActivityKind, name: string): Promise<string[]> {
+  const services = await servicesOfStack(context, name);
+  if (services.length === 0) return [];
+
+  const isServiceName = (await completeName(context, { name })) !== name;
+  const volumes = kind === 'move' ? await readRecords(context, 'volume') : [];
+  return isServiceName || volumes.some(({ sources }) => sources.includes(name)) ? [] : services;
 }
 
 /** Reads the activities of those of these kinds that the caller may see. */

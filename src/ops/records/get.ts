@@ -12,7 +12,7 @@ import { keyAndRevisionOf, entryIn, entryKindOf, keyIdsOf, recordIn } from '#pla
 
 /**
  * `kind`: a name or alias of a kind. Each of `ids` is a whole id, or its first parts; without any, all records are
- * selected.
+ * selected. For instances, volumes and other records of which a service has several, a stack selects its services.
  */
 export interface Selection {
   kind: string;
@@ -55,9 +55,20 @@ export function listed(found: Found): ListedRecord {
  */
 export async function listRecords(context: OpContext, { kind: name, ids = [] }: Selection): Promise<ListedRecord[]> {
   const kind = kindOf(name);
-  const selected = ids.length === 0 ? [[]] : [...new Set(ids)].map((id) => parseIds(kind, id));
+  const selected = await parseSelection(context, kind, ids);
   const found = (await Promise.all(selected.map((idParts) => listKind(context, kind, idParts)))).flat();
   return (isJobName(name) ? found.filter(isJob) : found).map(listed);
+}
+
+/** Returns the parts of each id; without ids, one entry without parts. A stack selects its present services. */
+export async function parseSelection(context: OpContext, kind: Kind, ids: readonly string[]): Promise<string[][]> {
+  if (ids.length === 0) return [[]];
+
+  const selections = [...new Set(ids)].map(async (id) => {
+    const services = await servicesSelectedBy(context, kind, id);
+    return services.length === 0 ? [parseIds(kind, id)] : services.map((service) => [service]);
+  });
+  return (await Promise.all(selections)).flat();
 }
 
 function isJob(found: Found): boolean {
@@ -73,9 +84,8 @@ export interface Listing {
 }
 
 /**
- * Returns records as `listRecords` does, for what a user typed: the last part of an id is enough, and a stack
- * selects the instances, volumes or other records of its services. Throws `not_found` if an id matches no record,
- * and `invalid_argument` if the cluster does not exist.
+ * Returns records as `listRecords` does, for what a user typed: the last part of an id is enough. Throws `not_found` if
+ * an id matches no record, and `invalid_argument` if the cluster does not exist.
  * @role viewer for stacks
  */
 export async function getRecords(context: OpContext, { kind: name, ids = [] }: Selection): Promise<Listing> {
@@ -98,7 +108,7 @@ export async function getRecords(context: OpContext, { kind: name, ids = [] }: S
  * Returns the services of the stack that a text means, if a service has several records of this kind, such as
  * instances. Otherwise returns none.
  */
-export async function servicesSelectedBy(context: OpContext, kind: Kind, text: string): Promise<string[]> {
+async function servicesSelectedBy(context: OpContext, kind: Kind, text: string): Promise<string[]> {
   const [first, ...others] = idFields(kind);
   return first === 'service' && others.length > 0 ? servicesOfStack(context, text) : [];
 }

@@ -6,8 +6,8 @@ import type { OpContext } from '#ops/core/context.ts';
 import { type StoreEvent, stream, withMirror } from '#ops/core/stream.ts';
 import type { Change } from '#store/follow.ts';
 import type { Mirror } from '#store/mirror.ts';
-import { listed, type ListedRecord, type Selection, servicesSelectedBy } from './get.ts';
-import { documentKind, kindOf, parseIds } from '#ops/store/kinds.ts';
+import { listed, type ListedRecord, parseSelection, type Selection } from './get.ts';
+import { documentKind, kindOf } from '#ops/store/kinds.ts';
 
 /** Turns the first content of a mirror, and then each set of changes, into events. */
 interface EventSource<E> {
@@ -55,17 +55,6 @@ export interface RecordChange extends Partial<Omit<ListedRecord, 'kind'>> {
 
 const statusKinds: Partial<Record<Kind, Kind>> = { service: 'service-status', node: 'liveness' };
 
-/** Parses each id. A stack stands for the services that it has now. */
-async function parseSelection(context: OpContext, kind: Kind, ids: readonly string[]): Promise<string[][]> {
-  const selected: string[][] = [];
-  for (const id of ids) {
-    const services = await servicesSelectedBy(context, kind, id);
-    if (services.length === 0) selected.push(parseIds(kind, id));
-    else selected.push(...services.map((service) => [service]));
-  }
-  return selected;
-}
-
 /**
  * Yields the selected records as `present`, then each change. `withStatus`: a change of a service's status or a node's
  * liveness counts as a change of its record. Throws `invalid_argument` for an unknown kind or a malformed id.
@@ -78,7 +67,7 @@ export async function* watchRecords(
   const { clusterId } = context;
   const kind = kindOf(name);
   const statusKind = withStatus ? statusKinds[kind] : undefined;
-  const selected = ids.length === 0 ? [[]] : await parseSelection(context, kind, ids);
+  const selected = await parseSelection(context, kind, ids);
   const prefixesOf = (watchedKind: Kind): string[] => [
     ...new Set(
       selected.map((idParts) =>

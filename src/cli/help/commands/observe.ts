@@ -1,10 +1,12 @@
 // Help of the commands that show the state of a cluster and the causes of problems.
 import type { CommandTexts } from './text.ts';
-import { activityKinds } from '#model/activities/activity.ts';
+import { activityKinds, cancellableKinds } from '#model/activities/activity.ts';
 
 const channel = { name: 'name of the channel' };
+const kindText = (kinds: readonly string[]): string =>
+  `${kinds.join(', ')}; or an id from \`activity list\`. A restore of a backup is a move`;
 const activity = {
-  kind: `${activityKinds.join(', ')}; or an id from \`activity list\``,
+  kind: kindText(activityKinds),
   name: 'the service, server, stack or node; for a move also a volume, or SERVICE/SLOT',
 };
 
@@ -35,17 +37,18 @@ export const observeTexts: CommandTexts = {
   },
   'activity follow': {
     summary: 'show the progress of an activity until it ends',
-    text: 'Show the progress of the newest activity that matches, until it ends. The exit code is 0 only if it has succeeded.',
+    text: 'Show the progress of the newest activity that matches, until it ends; for a stack, that of each service. The exit code is 0 only if it has succeeded.',
     args: activity,
     examples: {
       'Follow the move of a volume': 'activity follow move shop_data',
+      'Follow the backups of a stack': 'activity follow backup-request shop',
       'Show the result after your machine has rebooted': 'activity follow os-update',
     },
   },
   'activity cancel': {
     summary: 'cancel an activity, or acknowledge its failure',
     text: 'Cancel a move, a restore, a rebalance, a reboot, an update of the operating system, a database change or a takeover. If it has failed, acknowledge that, so that it is no longer a problem.',
-    args: activity,
+    args: { ...activity, kind: kindText(cancellableKinds) },
     examples: {
       'Cancel the move of a volume': 'activity cancel move shop_data',
       'Cancel the upgrade of a database server': 'activity cancel database-change main',

@@ -7,11 +7,12 @@ import type { UnknownField } from '#model/core/problem.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { isJobName, kindOf, parseIds } from '#ops/store/kinds.ts';
 import { checkExists, findRecords, type Found, listKind, printable } from '#ops/store/read.ts';
+import { servicesOfStack } from '#ops/store/short-names.ts';
 import { keyAndRevisionOf, entryIn, entryKindOf, keyIdsOf, recordIn } from '#plan/core/entries.ts';
 
 /**
  * `kind`: a name or alias of a kind. Each of `ids` is a whole id, or its first parts; without any, all records are
- * selected.
+ * selected. For instances, volumes and other records of which a service has several, a stack selects its services.
  */
 export interface Selection {
   kind: string;
@@ -54,9 +55,20 @@ export function listed(found: Found): ListedRecord {
  */
 export async function listRecords(context: OpContext, { kind: name, ids = [] }: Selection): Promise<ListedRecord[]> {
   const kind = kindOf(name);
-  const selected = ids.length === 0 ? [[]] : [...new Set(ids)].map((id) => parseIds(kind, id));
+  const selected = await parseSelection(context, kind, ids);
   const found = (await Promise.all(selected.map((idParts) => listKind(context, kind, idParts)))).flat();
   return (isJobName(name) ? found.filter(isJob) : found).map(listed);
+}
+
+/** Returns the parts of each id; without ids, one entry without parts. A stack selects its present services. */
+export async function parseSelection(context: OpContext, kind: Kind, ids: readonly string[]): Promise<string[][]> {
+  if (ids.length === 0) return [[]];
+
+  const selections = [...new Set(ids)].map(async (id) => {
+    const services = await servicesSelectedBy(context, kind, id);
+    return services.length === 0 ? [parseIds(kind, id)] : services.map((service) => [service]);
+  });
+  return (await Promise.all(selections)).flat();
 }
 
 function isJob(found: Found): boolean {
@@ -92,7 +104,19 @@ export async function getRecords(context: OpContext, { kind: name, ids = [] }: S
   };
 }
 
-/** Finds records as `findRecords` does, and those of a volume also by the name or the path that `volume list` shows. */
+/**
+ * Returns the services of the stack that a text means, if a service has several records of this kind, such as
+ * instances. Otherwise returns none.
+ */
+async function servicesSelectedBy(context: OpContext, kind: Kind, text: string): Promise<string[]> {
+  const [first, ...others] = idFields(kind);
+  return first === 'service' && others.length > 0 ? servicesOfStack(context, text) : [];
+}
+
+/**
+ * Finds records as `findRecords` does. Also finds those of a volume by the name or the path that `volume list` shows,
+ * and those of the services of a stack.
+ */
 export async function findNamed(
   context: OpContext,
   kind: Kind,
@@ -101,16 +125,32 @@ export async function findNamed(
   try {
     return await findRecords(context, kind, parseIds(kind, text));
   } catch (thrown) {
-    if (
-      kind !== 'volume' ||
-      !(thrown instanceof PhotonError) ||
-      !['not_found', 'invalid_argument'].includes(thrown.code)
-    )
-      throw thrown;
-    const found = (await listKind(context, kind)).filter((entry) => recordIn(entry)?.sources.includes(text));
+    if (!(thrown instanceof PhotonError) || !['not_found', 'invalid_argument'].includes(thrown.code)) throw thrown;
+
+    const volumes = kind === 'volume' ? await listKind(context, kind) : [];
+    const found = volumes.filter((entry) => recordIn(entry)?.sources.includes(text));
     if (found.length > 0) return { found, isSingle: found.length === 1 };
+
+    const services = await servicesSelectedBy(context, kind, text);
+    if (services.length > 0) return { found: await findOfStack(context, kind, text, services), isSingle: false };
+
+    if (kind !== 'volume') throw thrown;
     throw new PhotonError(thrown.code, thrown.message, {
       next: advise`For a volume without a record: ${commandFor('showVolume', { name: text })}`,
     });
   }
+}
+
+/** Returns the records of the services of the stack `subject`. Throws `not_found` if there are none. */
+async function findOfStack(
+  context: OpContext,
+  kind: Kind,
+  subject: string,
+  services: readonly string[],
+): Promise<Found[]> {
+  const found = (await Promise.all(services.map((service) => listKind(context, kind, [service])))).flat();
+  if (found.length > 0) return found;
+  throw new PhotonError('not_found', `${subject} has no ${kind}s`, {
+    next: kind === 'instance' ? advise`To see why: ${commandFor('explainSubject', { subject })}` : undefined,
+  });
 }

@@ -6,8 +6,8 @@ import type { OpContext } from '#ops/core/context.ts';
 import { type StoreEvent, stream, withMirror } from '#ops/core/stream.ts';
 import type { Change } from '#store/follow.ts';
 import type { Mirror } from '#store/mirror.ts';
-import { listed, type ListedRecord, type Selection } from './get.ts';
-import { documentKind, kindOf, parseIds } from '#ops/store/kinds.ts';
+import { listed, type ListedRecord, parseSelection, type Selection } from './get.ts';
+import { documentKind, kindOf } from '#ops/store/kinds.ts';
 
 /** Turns the first content of a mirror, and then each set of changes, into events. */
 interface EventSource<E> {
@@ -67,7 +67,7 @@ export async function* watchRecords(
   const { clusterId } = context;
   const kind = kindOf(name);
   const statusKind = withStatus ? statusKinds[kind] : undefined;
-  const selected = ids.length === 0 ? [[]] : ids.map((id) => parseIds(kind, id));
+  const selected = await parseSelection(context, kind, ids);
   const prefixesOf = (watchedKind: Kind): string[] => [
     ...new Set(
       selected.map((idParts) =>

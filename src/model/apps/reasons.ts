@@ -287,7 +287,7 @@ export const appReasons = {
     ({ revision, previous = 'before', secrets }) =>
       `the new revision ${revision} was not ready in time; the service rolls back to revision ${previous}${secrets ? `, with ${secrets}` : ''}`,
     ({ service }) =>
-      advise`read the output of the instances that failed: ${commandFor('readLogs', { subjects: [service], previous: true })}; then apply a fixed revision`,
+      advise`read the output of the instances that failed: ${commandFor('readLogs', { subjects: [service], previous: true })}; then deploy or apply a fixed version`,
   ),
   // Events of instances.
   placed: fact(

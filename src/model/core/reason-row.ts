@@ -48,7 +48,7 @@ export const unnamed: About = {
   release: commandFor('releaseVolumes', { slots: ['SERVICE/SLOT'] }),
   run: 'SERVICE/RUN',
   output: advise`its output: ${commandFor('readLogs', { subjects: ['INSTANCE'] })}`,
-  replace: 'apply a fixed revision',
+  replace: 'deploy or apply a fixed version',
 };
 
 /** What the operator can do: an imperative phrase in lower case, without a full stop. */

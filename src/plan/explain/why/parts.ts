@@ -187,7 +187,7 @@ export function replaceAdvice({ tables }: Why, name: string): string | Advice {
     previousRevision(service, revisions, tables.statuses.get(name)?.record);
   if (previous && service.stack !== undefined)
     return advise`${rollbackAdvice(service.stack)}. For this service alone: ${commandFor('undoRollout', { service: name })}`;
-  return advise`apply a fixed revision${previous ? advise`, or run ${commandFor('undoRollout', { service: name })}` : ''}`;
+  return advise`deploy or apply a fixed version${previous ? advise`, or run ${commandFor('undoRollout', { service: name })}` : ''}`;
 }
 
 function awaitedDependencies(context: Why['context'], service: Service): string[] {

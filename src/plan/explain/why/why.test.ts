@@ -896,7 +896,7 @@ test('a retry without a known time shows the latest one', () => {
 test('a crashed app shows where its output is; undo is advised only if there is a previous revision', () => {
   const { cluster, id } = ailing('exited');
   const advice = (): string => obstacle(ask(cluster, 'service', ['web']), 'exited').advice;
-  assert.equal(advice(), `read its output: photoncloud-ctl logs ${id}; then apply a fixed revision`);
+  assert.equal(advice(), `read its output: photoncloud-ctl logs ${id}; then deploy or apply a fixed version`);
   cluster.put('service', serviceOf('web', { run: { image: 'app:2' } }));
   cluster.settle();
   const [fresh] = cluster.instances('web');

@@ -107,6 +107,9 @@ test("doctor fails if Docker's rules are flushed while no agent runs, and if a c
   assert.match((await doctor(worker)).text, /"containers","result":"fail".*restart dockerd/);
   await worker.must('systemctl restart docker');
   const { results, text } = await doctor(worker);
+  await waitFor('doctor to name the stopped agent', async () =>
+    /^FAIL +daemons +node \S+ has stopped responding/m.test((await worker.run('photoncloud-ctl doctor')).stdout),
+  );
   await worker.must('systemctl start photoncloud-agent');
   assert.equal(results, 'isolation fail,names fail,way_out pass', text);
   assert.match(text, /another user of this machine reached a container/);

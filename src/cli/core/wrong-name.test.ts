@@ -64,6 +64,12 @@ test('a failure with another cause keeps its message', async (t) => {
 
   await putAs(context, keyOf('demo', 'stack', 'web'), { stack: 'web' });
   await ctl('exec web ls', 1, /shop-web has no instances/);
+
+  await putAs(context, keyOf('demo', 'stack', 'db'), { stack: 'db' });
+  for (const command of ['stack stop', 'rollout restart', 'env list'])
+    await ctl(`${command} shop db`, 1, /the stack shop has no service db/);
+  await ctl('db allow nosuch shop-web', 1, /nosuch/);
+  await ctl('events --for shop-web shop', 1, /too many arguments/);
 });
 
 test('a name in the place of a kind gets the command for that service or stack', async (t) => {

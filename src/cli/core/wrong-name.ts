@@ -84,10 +84,14 @@ async function findNameAsKind({ ops }: Context, command: Command): Promise<Photo
   });
 }
 
-/** Returns the error for the first argument that names a stack instead of a service, or the reverse. */
+/**
+ * Returns the error for the first argument that names a stack instead of a service, or the reverse. Undefined if an
+ * earlier one names nothing: that is the likely cause.
+ */
 async function findSwappedName(context: Context, command: Command): Promise<PhotonError | undefined> {
   for (const { name, takes } of namesIn(command)) {
     const { service, stack } = await context.ops.resolveName({ name });
+    if (service === undefined && stack === undefined) return undefined;
     if (takes === 'service' && service === undefined && stack !== undefined) return stackError(context, stack);
     if (takes === 'stack' && stack === undefined && service !== undefined)
       return serviceError(context, command, name, service);
@@ -111,9 +115,12 @@ function activityNamesIn({ args }: Command): NameUse[] {
 
 /** Returns the names in those arguments that the command defines as a service or a stack. */
 function argumentNamesIn({ args, registeredArguments }: Command): NameUse[] {
+  // In `STACK SERVICE`, the service is one of that stack, so other stacks say nothing about it.
+  const beginsWithStack = registeredArguments[0]?.name().split('|').includes('stack') === true;
   return args.flatMap((text, at): NameUse[] => {
     const argument = (registeredArguments[at] ?? registeredArguments.at(-1))?.name() ?? '';
     if (argument === 'stack') return [{ name: text, takes: 'stack' }];
+    if (beginsWithStack) return [];
     const name = serviceArguments[argument]?.exec(text)?.[1];
     return name === undefined ? [] : [{ name, takes: 'service' }];
   });

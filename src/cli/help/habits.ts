@@ -241,7 +241,15 @@ export function translateHabits(program: Command, typedArgs: readonly string[]):
     });
   }
   const ours = habit.runs.split(' ').map((word) => word.replace('*', () => words[length - 1] ?? ''));
+  // The later option would replace ours silently. Unchanged, the parser refuses the line.
+  const givenOptions = args.filter((word) => word.startsWith('--')).map(withoutValue);
+  if (ours.some((word) => word.includes('=') && givenOptions.includes(withoutValue(word)))) return args;
+
   return replaceWords(args, places.slice(0, length), ours).filter((word) => !habit.ignores?.includes(word));
+}
+
+function withoutValue(option: string): string {
+  return option.replace(/=.*/s, '');
 }
 
 const noNamespaces = 'There are no namespaces: the service web of the stack shop is named shop-web.';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { revisionOf } from '#model/apps/revision.ts';
-import type { Deployment, JobRun, Service } from '#model/core/generated.ts';
+import type { Deployment, GitSource, JobRun, Service } from '#model/core/generated.ts';
 import type { DeploymentPlan } from './deployment-plan.ts';
 import { textsOf } from './deployment-records.ts';
 import { type Draft, type DraftFiles, newDeployment, type RecordFacts } from './new-deployment.ts';
@@ -92,10 +92,16 @@ test('the files from before a mistake are deployed again, so that the latest dep
   const failed = stateWith([newWeb], { status: { state: 'failed', failure: { message: 'could not pull web:2' } } });
   const mistakes = failed.history.map((kept) => ({ ...kept, number: 2 }));
 
-  const deployment = deploy([web], [web], { state: { ...state, history: [...mistakes, ...state.history] } });
+  const history = [...mistakes, ...state.history];
+
+  const deployment = deploy([web], [web], { state: { ...state, history } });
 
   assert.equal(deployment?.number, 3);
   assert.equal(deployment.changed, undefined);
+
+  const git = { url: 'https://git.example/shop.git', ref: 'main' } as GitSource;
+  const record = { ...state.record, source: { git } };
+  assert.equal(deploy([web], [web], { state: { ...state, history, record } }), undefined, 'it would pause the commits');
 });
 
 test('a deployment that is under way is not repeated, even before it has written its services', () => {

@@ -187,9 +187,12 @@ function changesNothing({ changes, files, grants, state }: Draft, deployment: De
   );
   const isApplied = !hasWork && grants.length === 0 && changes.every(({ verdict }) => verdict === 'unchanged');
   if (!files) return isApplied;
-  if (!current || files.takeover || current.number <= (record.cancelled ?? 0)) return false;
-  // A stack counts as failed until a later deployment succeeds, even after it has returned to the one before.
-  if (current.status?.failure || history[0]?.status?.failure) return false;
+  if (!current || files.takeover || current.status?.failure || current.number <= (record.cancelled ?? 0)) return false;
+
+  // A stack counts as failed until a later deployment succeeds, even after it has returned to the one before. If it
+  // follows git, that is left to the next commit: a user's deployment would pause the commits.
+  const followsGit = record.source?.git !== undefined && !record.source.git.paused;
+  if (history[0]?.status?.failure && !followsGit) return false;
 
   const hasSameInput =
     (deployment.version ?? current.version) === current.version &&

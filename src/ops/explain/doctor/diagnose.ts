@@ -157,8 +157,11 @@ async function gatherStore(context: OpContext, nodeId: string | undefined): Prom
     isKnown(allNodes) || nodeId === undefined ? undefined : await known(() => recordOf(context, 'node', nodeId));
   const isNode = ownNode !== undefined && isKnown(ownNode);
   const nodes = isNode ? { value: ownNode.value ? [ownNode.value] : [] } : allNodes;
+  const isOwnAgentAlive =
+    nodeId === undefined ? undefined : await known(async () => Boolean(await readOne(context, 'liveness', [nodeId])));
   const records = {
     isNode,
+    isOwnAgentAlive,
     meta,
     authorities,
     revoked,

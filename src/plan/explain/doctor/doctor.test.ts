@@ -401,7 +401,6 @@ describe('doctor', () => {
     [
       'no live node to compare the clock with',
       ({ store }) => set(store.alive, new Set<string>()),
-      ['daemons', 'fail', /^node node-1 has stopped responding/, /photoncloud-agent/],
       ['clock', 'warn', /^not checked: no live node/, /NTP/],
     ],
     [
@@ -650,7 +649,7 @@ describe('doctor', () => {
 
   test('a stopped agent of this machine fails, and so does a cluster without a controller', () => {
     const facts = well();
-    set(facts.store.alive, new Set(['node-2']));
+    facts.store.isOwnAgentAlive = { value: false };
     set(facts.store.controllers, []);
 
     const findings = diagnose(facts, ['cert', 'store', 'machine']).filter(({ check }) => check === 'daemons');

@@ -102,6 +102,8 @@ export interface StoreFacts {
   controllers: Known<readonly Controller[]>;
   /** Nodes with living agents. */
   alive: Known<ReadonlySet<string>>;
+  /** Whether the agent of this machine's node lives, which even that node may read. Absent without a node. */
+  isOwnAgentAlive?: Known<boolean> | undefined;
   issued: Known<readonly IssuedCertificate[]>;
   nodeCertificates: Known<readonly CertificateBinding[]>;
   /** `NODE/SERVICE` of assignments, at least those of this node. */

@@ -7,10 +7,17 @@ import type { StoreFacts } from './facts.ts';
 import { checkFindings, troubleOf, troubleOfFinding } from './finding.ts';
 
 /** Fails if no controller runs, or the agent of this machine's node does not report. `nodeId`: undefined if it has none. */
-export function checkDaemons({ alive, controllers }: StoreFacts, nodeId: string | undefined): Finding[] {
+export function checkDaemons(
+  { controllers, isOwnAgentAlive, meta }: StoreFacts,
+  nodeId: string | undefined,
+): Finding[] {
   const troubles: Trouble[] = [];
   if (isKnown(controllers) && controllers.value.length === 0) troubles.push(troubleOf(reasonOf('no_leader', {})));
-  if (nodeId !== undefined && isKnown(alive) && !alive.value.has(nodeId))
+
+  const isAgentSilent = isOwnAgentAlive !== undefined && isKnown(isOwnAgentAlive) && !isOwnAgentAlive.value;
+  // No agent reports to a restored cluster until an operator has confirmed it.
+  const isFrozen = isKnown(meta) && meta.value?.restore?.confirmed === false;
+  if (nodeId !== undefined && isAgentSilent && !isFrozen)
     troubles.push(troubleOf(reasonOf('node_lost', { node: nodeId })));
   return checkFindings('daemons', troubles, 0, '');
 }

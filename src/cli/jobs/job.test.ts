@@ -10,7 +10,7 @@ import { parseManifests } from '#ops/write/manifest.ts';
 import { printable } from '#ops/store/read.ts';
 import { renderData } from '#cli/output/result.ts';
 import { ctl, type TestContext, testContext } from '#cli/testing/context.ts';
-import { putAs } from '#ops/testing/context.ts';
+import { putAs, settle } from '#ops/testing/context.ts';
 import { exitCodeOfRun } from './job.ts';
 import { planChanges, writeChanges } from '#ops/write/write.ts';
 
@@ -35,14 +35,6 @@ async function advance(context: TestContext, change: Partial<JobRun>): Promise<v
   const record = { ...first.run, ...change };
   assert.ok(validateRecord('job-run', record, { unknownFields: 'refuse' }).ok);
   await putAs(context, first.key, encodeRecord(record));
-}
-
-/** Advances the clock until the promise resolves; returns the exit code. */
-async function settle(context: TestContext, waiting: Promise<number>): Promise<number> {
-  const codes: number[] = [];
-  void waiting.then((code) => codes.push(code));
-  for (let turn = 0; turn < 1000 && codes.length === 0; turn++) await context.clock.advance(100);
-  return codes[0] ?? assert.fail('it never ended');
 }
 
 const tasks: JobRun['tasks'] = [{ index: 0, state: 'running', attempts: 1, instance_id: 'report-0-a', node_id: 'n1' }];

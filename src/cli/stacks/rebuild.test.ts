@@ -12,6 +12,7 @@ import { readVariables } from '#ops/stacks/record.ts';
 import { collect, putAs, settle } from '#ops/testing/context.ts';
 import { noDirectories } from '#ops/testing/directories.ts';
 import { MemoryGit, putBuilder } from '#ops/testing/git.ts';
+import { waitFor } from '#testing/scratch.ts';
 
 const compose = `services:
   web: { build: { context: ., args: { API: "\${API:-one}" } }, environment: { COLOR: "\${COLOR:-red}" } }`;
@@ -115,7 +116,7 @@ test('set-env --wait fails if the requested build does', async (t) => {
   const { context, request, stack } = await following(t);
   const before = await request();
   const running = stack(['env set', 'API', '--wait'], input('two'));
-  for (let turn = 0; turn < 1000 && (await request()) === before; turn++) await context.clock.advance(10);
+  await waitFor('the request for a build', async () => (await request()) !== before);
   const failed = { commit: 'a'.repeat(40), since: '2026-12-01T00:00:00Z', state: 'failed', message: 'no compiler' };
   const status = { stack: 'shop', attempt: { ...failed, request: await request() } };
   await putAs(context, keyOf('demo', 'stack-status', 'shop'), status);

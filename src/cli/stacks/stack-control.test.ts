@@ -87,7 +87,7 @@ test('if one rollout of a stack is paused, restart changes no service', async ()
 
 test('rollback undoes only the last deployment that updated a service, and only once', async () => {
   const context = await shop();
-  await assert.rejects(ctl(context, 'rollout', 'undo', 'stack/shop'), /has no previous deployment/);
+  await assert.rejects(ctl(context, 'rollout', 'undo', 'stack/shop'), /no kept deployment before it has succeeded/);
   await deploy(context, { db: 2 });
   await deploy(context, { db: 2, web: 2 });
   await deploy(context, { db: 2, web: 2 });

@@ -8,6 +8,7 @@ import { generateKey } from '#pki/x509/keys.ts';
 import { parseKey } from '#model/core/keys.ts';
 import { type AuditChain, openAuditChain } from '#store/audit/chain.ts';
 import { MemoryStore } from '#store/testing/memory-store.ts';
+import { waitFor } from '#testing/scratch.ts';
 import { carryOutDeployments, type Verdict } from './deployments.ts';
 import { memorySecrets } from './secrets.ts';
 
@@ -53,12 +54,21 @@ export async function putAs(context: OpContext, key: string, value: unknown): Pr
   return (await context.store.transact([], [{ type: 'put', key, value: text }])).revision;
 }
 
-/** Advances the clock until the promise settles. */
+/**
+ * Advances the clock until the promise settles, and fails after 100 simulated seconds. The clock advances only while a
+ * timer is pending: a real file or socket takes more time on a busy machine, which must not count.
+ */
 export async function settle<T>({ clock }: TestOpContext, waiting: Promise<T>): Promise<T> {
-  const state = { isSettled: false };
-  void Promise.allSettled([waiting]).then(() => (state.isSettled = true));
-  for (let turn = 0; turn < 1000 && !state.isSettled; turn++) await clock.advance(100);
-  return state.isSettled ? waiting : assert.fail('it never ended');
+  let isSettled = false;
+  void Promise.allSettled([waiting]).then(() => (isSettled = true));
+
+  const endMs = clock.monotonic() + 100_000;
+  while (clock.monotonic() < endMs) {
+    await waitFor('the promise to settle or start a timer', () => isSettled || clock.pending > 0);
+    if (isSettled) return waiting;
+    await clock.advance(100);
+  }
+  return assert.fail('it never ended');
 }
 
 /** Runs an operation with progress to its end. */

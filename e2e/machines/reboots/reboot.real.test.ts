@@ -170,7 +170,7 @@ test('the dashboard shows a pending reboot, and reboots the machine', async (t) 
   await checkAccessible(page);
   const off = two.untilOff();
   await dialog.getByRole('button', { name: 'Reboot', exact: true }).click();
-  await dialog.getByText('rebooting', { exact: true }).waitFor();
+  await dialog.getByText('node-2: rebooting', { exact: true }).waitFor();
   await off;
   await two.boot();
   await dialog.getByText('node-2 has rebooted').waitFor();

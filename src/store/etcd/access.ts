@@ -32,12 +32,11 @@ import {
   stepsToRestore,
   stepsToRevoke,
 } from '#plan/access/user-changes.ts';
-import { type Call, EtcdConnection, servesReads } from './connection.ts';
+import { type Call, EtcdConnection, servesReads, shortCallMs } from './connection.ts';
 import { rangeRequest } from './convert.ts';
 import { readStatus } from './status.ts';
 import type { StoreOptions } from '#store/options.ts';
 
-const callMs = { attemptMs: 5_000, totalMs: 10_000 };
 /** Parallel reads. */
 const readsAtOnce = 16;
 
@@ -184,7 +183,7 @@ export class StoreAccess {
   async #askMember(endpoints: string[]): Promise<Omit<Voter, 'hosts'>> {
     const { contact: _contact, currentEndpoints: _current, ...options } = this.#options;
     const member = new EtcdConnection({ ...options, endpoints });
-    const call = { what: 'check a member', where: '', attemptMs: callMs.attemptMs };
+    const call = { what: 'check a member', where: '', attemptMs: shortCallMs.attemptMs };
     const key = Buffer.from(keyOf(this.#clusterId, 'cluster'));
     const check: Call<Omit<Voter, 'hosts'>> = async (client, limit, endpoint) => {
       const { leader, version } = await readStatus(client, limit, endpoint);
@@ -198,7 +197,7 @@ export class StoreAccess {
   }
 
   #call<T>(what: string, where: string, call: Call<T>): Promise<T> {
-    return this.#connection.call({ what, where, ...callMs }, call);
+    return this.#connection.call({ what, where, ...shortCallMs }, call);
   }
 
   /** Reads all names, and the permissions of these clients' users and roles. */

@@ -4,7 +4,7 @@
 // Callers must: call `close`, which also cancels open watches.
 import type { Guard, KeyValue, Operation, Store, TransactionResult, WatchHandlers } from '#platform/ports.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
-import { type CallOptions, EtcdConnection } from './connection.ts';
+import { type CallOptions, EtcdConnection, shortCallMs } from './connection.ts';
 import type { StoreOptions } from '#store/options.ts';
 import { compareOf, keyValue, rangeRequest, requestOf, revisionNumber } from './convert.ts';
 import { EtcdWatch } from './watch.ts';
@@ -13,8 +13,6 @@ import { readPages } from './pages.ts';
 
 export type { StoreOptions } from '#store/options.ts';
 
-const attemptMs = 5_000;
-const totalMs = 10_000;
 /** Records are small, and over a slow network each page costs a round trip. */
 const firstKeys = 2_000;
 /** How often a list starts again because its revision was compacted. */
@@ -171,7 +169,7 @@ class EtcdStore implements Store {
   }
 
   #retriedCall(what: string, where: string): CallOptions {
-    return { what, where, attemptMs, totalMs };
+    return { what, where, ...shortCallMs };
   }
 }
 

@@ -32,6 +32,9 @@ export type Call<T> = (
   member: { endpoint: string; secrets: Secrets },
 ) => Promise<T>;
 
+/** The time limits of a call with a small response. */
+export const shortCallMs = { attemptMs: 5_000, totalMs: 10_000 };
+
 const grpcOptions = {
   'grpc.max_receive_message_length': 256 * 1024 * 1024,
   'grpc.max_send_message_length': 16 * 1024 * 1024,
@@ -82,6 +85,8 @@ export class EtcdConnection {
   /** Cancels the deadline for the first response; set while calls wait and none has succeeded. */
   #cancelWait: (() => void) | undefined;
   #silent = false;
+  /** Whether the current endpoint has responded since it became the current one. */
+  #hasResponded = false;
   /** By endpoint: the last check, which its streams share. */
   readonly #memberChecks = new Map<string, { atMs: number; isLeftBehind: Promise<boolean> }>();
 
@@ -112,6 +117,15 @@ export class EtcdConnection {
         await systemClock.sleep(pause, this.#closed.signal).catch(() => undefined);
       }
     }
+  }
+
+  /**
+   * Moves to a member that serves a short read of `key`, unless the current one has responded or is the only one. A
+   * call with a long deadline needs this first: at a member that hangs, it would outlast the timeout of a command.
+   */
+  async findServingMember(key: Buffer, { what, where }: Pick<CallOptions, 'what' | 'where'>): Promise<void> {
+    if (this.#hasResponded || this.#clients.length === 1) return;
+    await this.call({ what, where, ...shortCallMs }, ({ kv }, limit) => kv.range({ key, count_only: true }, limit));
   }
 
   /** Returns the source of a stream, which reports its state: an idle program has only streams to notice an outage. */
@@ -245,6 +259,7 @@ export class EtcdConnection {
   }
 
   #noteResponse(): void {
+    this.#hasResponded = true;
     this.#cancelWait?.();
     this.#cancelWait = undefined;
     this.#failure = undefined;
@@ -262,7 +277,9 @@ export class EtcdConnection {
   /** Switches to the next endpoint, and checks for renewed files and endpoints at once, as they may be the cause. */
   #switchEndpoint(at: number): void {
     this.#checkedMs = Number.NEGATIVE_INFINITY;
-    if (this.#endpointIndex === at) this.#endpointIndex = (at + 1) % this.#clients.length;
+    if (this.#endpointIndex !== at) return;
+    this.#endpointIndex = (at + 1) % this.#clients.length;
+    this.#hasResponded = false;
   }
 
   #checkOpen(): void {

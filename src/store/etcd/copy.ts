@@ -6,7 +6,7 @@
 import { createHash, type Hash } from 'node:crypto';
 import { PhotonError } from '#model/core/errors.ts';
 import { compareLateRecords, isWrittenLast, kindOfKey, type LateRecord } from '#plan/store/copy-order.ts';
-import { EtcdConnection } from './connection.ts';
+import { EtcdConnection, shortCallMs } from './connection.ts';
 import { revisionNumber } from './convert.ts';
 import type { StoreOptions } from '#store/options.ts';
 import type { IRangeRequest, IRangeResponse } from 'etcd3';
@@ -33,7 +33,6 @@ const firstKeys = 20;
 const maxPuts = 100;
 const maxBytes = 1_000_000;
 const zero = Buffer.from([0]);
-const readMs = { attemptMs: 5_000, totalMs: 10_000 };
 const writeMs = { attemptMs: 15_000, totalMs: 60_000 };
 
 /** Computes a `Sum`. The order of the items matters; their creation revisions do not. */
@@ -104,7 +103,7 @@ export class Transfer {
   }
 
   #range(what: string, request: IRangeRequest): Promise<IRangeResponse> {
-    return this.#connection.call({ what, where: this.#where, ...readMs }, (client, limit) =>
+    return this.#connection.call({ what, where: this.#where, ...shortCallMs }, (client, limit) =>
       client.kv.range(request, limit),
     );
   }

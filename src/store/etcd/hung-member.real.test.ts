@@ -43,12 +43,16 @@ for (const [name, { begin, end }] of Object.entries(hangs))
     const endpoints = members.flatMap((member) => member.endpoints);
     const watcher = openEtcd({ endpoints });
     const caller = openEtcd({ endpoints });
+    // Like a command: it begins with a list, and stops its retries before the deadline of a page. With another name
+    // for the members, gRPC does not share the connections of the clients that have noticed the hang.
+    const byName = endpoints.map((endpoint) => endpoint.replace('127.0.0.1', 'localhost'));
+    const command = openEtcd({ endpoints: byName, retryTimeoutMs: 8000 });
     const access = new StoreAccess('demo', { endpoints });
     const mirror = openMirror(watcher, ['k/'], { clock: systemClock, random: systemRandom, log: new TestLog() });
     t.after(async () => {
       mirror.close();
       access.close();
-      await Promise.all([watcher.close(), caller.close()]);
+      await Promise.all([watcher.close(), caller.close(), command.close()]);
     });
     const unhealthy = async (): Promise<number> => (await access.voters()).filter(({ isHealthy }) => !isHealthy).length;
     await waitFor('three healthy members', async () => (await unhealthy()) === 0);
@@ -60,6 +64,7 @@ for (const [name, { begin, end }] of Object.entries(hangs))
       await waitFor('a write', () => caller.transact([], [{ type: 'put', key: 'k/1', value: name }]));
       await waitFor('the change', () => mirror.get('k/1')?.value === name);
       t.diagnostic(`the mirror had the change after ${((performance.now() - beganMs) / 1000).toFixed(0)} s`);
+      assert.equal((await command.list('k/')).kvs[0]?.value, name);
       assert.equal(await unhealthy(), 1);
     } finally {
       await end();

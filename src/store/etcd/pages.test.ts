@@ -24,6 +24,7 @@ function storeOf(sizes: readonly number[], asked: number[]): EtcdConnection {
     return Promise.resolve({ header: { revision: '7' }, kvs, more: from + limit < all.length });
   };
   const connection = {
+    findServingMember: () => Promise.resolve(),
     call: (_: object, run: (client: object, limit: object) => Promise<object>) => run({ kv: { range } }, {}),
   };
   return connection as unknown as EtcdConnection;

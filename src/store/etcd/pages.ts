@@ -37,6 +37,8 @@ export async function* readPages(
   range: { key: Buffer; range_end?: Buffer },
   { what, where, firstKeys, keysOnly = false, revision }: PageOptions,
 ): AsyncGenerator<Page> {
+  await connection.findServingMember(range.key, { what, where });
+
   let { key } = range;
   let pageRevision = revision;
   let pageSize = firstKeys;

@@ -6,7 +6,7 @@
 import type { IEvent, IWatchRequest, IWatchResponse } from 'etcd3';
 import type { WatchEvent, WatchHandlers } from '#platform/ports.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
-import type { EtcdConnection } from './connection.ts';
+import { type EtcdConnection, shortCallMs } from './connection.ts';
 import { keyValue, rangeRequest, revisionNumber } from './convert.ts';
 import { storeError } from './errors.ts';
 
@@ -203,7 +203,7 @@ export class EtcdWatch {
   }
 
   async #readRevision(): Promise<number> {
-    const options = { what: 'watch', where: this.#prefix, attemptMs: 5_000, totalMs: 10_000 };
+    const options = { what: 'watch', where: this.#prefix, ...shortCallMs };
     const answer = await this.#connection.call(options, (client, limit) =>
       client.kv.range({ ...rangeRequest(this.#prefix), limit: 1, keys_only: true }, limit),
     );

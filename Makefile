@@ -30,7 +30,7 @@ setup: $(validators) ## Install npm packages and, as root on Debian, etcd, Docke
 	@[[ $$(id -u) != 0 ]] || node e2e/machines/systems.ts
 
 node_modules/.setup: package-lock.json
-	@command -v npm >/dev/null || { echo 'npm is missing: install Node.js with npm (any version from 20 on; the project brings its own Node 24)' >&2; exit 1; }
+	@command -v npm >/dev/null || { echo 'npm is missing: install Node.js with npm (version 26 or newer)' >&2; exit 1; }
 	npm ci --no-fund --no-audit --loglevel=error
 	@touch $@
 

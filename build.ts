@@ -1,4 +1,4 @@
-// Builds the programs in dist/ as single files that need only Node 24, each with a source map for its stack traces. The
+// Builds the programs in dist/ as single files that need only Node 26, each with a source map for its stack traces. The
 // store also needs LMDB's native part, built for one platform.
 // Guarantees: the same sources give the same bytes, and no program loads code from other files, except the starter that
 // packages put before the CLI. Each program is valid as a script and as an ES module, so that it runs from any

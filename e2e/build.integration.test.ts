@@ -159,7 +159,7 @@ describe('built programs', () => {
     );
     for (const name of Object.keys(programs)) {
       const ran = await run(process.execPath, '--require', old, join(dist, name), '--version');
-      const stderr = `${name} needs Node.js 24 or newer; ${process.execPath} is version 18.20.8\n`;
+      const stderr = `${name} needs Node.js 26 or newer; ${process.execPath} is version 18.20.8\n`;
       assert.deepEqual(ran, { code: 2, stdout: '', stderr });
     }
   });

@@ -33,6 +33,7 @@ if [[ ${1:-} == all ]]; then
   package_of+=([mariadb-dump]=mariadb-client [rsync]=rsync [restic]=restic [getfattr]=attr [setfacl]=acl [sqlite3]=sqlite3)
   package_of+=([rpmbuild]=rpm [qemu-aarch64-static]=qemu-user-static [man]=man-db [dpkg-scanpackages]=dpkg-dev)
   file_of+=([libstdc++6-arm64-cross]=/usr/aarch64-linux-gnu/lib/libstdc++.so.6)
+  file_of+=([libatomic1-arm64-cross]=/usr/aarch64-linux-gnu/lib/libatomic.so.1)
   file_of+=([wordpress]=/usr/share/wordpress/index.php [php-mysql]=/usr/share/php8.2-mysql/mysql/mysqli.ini)
 fi
 if [[ ${1:-} == bench-mesh ]]; then

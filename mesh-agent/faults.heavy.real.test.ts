@@ -4,7 +4,12 @@
 import assert from 'node:assert/strict';
 import { existsSync, readFileSync } from 'node:fs';
 import { Agent, createServer as createHttp1, request as requestHttp1 } from 'node:http';
-import { type ClientHttp2Session, connect as connectHttp2, createServer as createHttp2 } from 'node:http2';
+import {
+  type ClientHttp2Session,
+  connect as connectHttp2,
+  createServer as createHttp2,
+  type ServerHttp2Stream,
+} from 'node:http2';
 import { connect as connectTcp, createServer as createTcp, type Server } from 'node:net';
 import { join } from 'node:path';
 import { after, before, test, type TestContext } from 'node:test';
@@ -57,7 +62,7 @@ function echoHttp1(): Server {
 
 function echoHttp2(): Server {
   const server = createHttp2();
-  server.on('stream', (stream) => {
+  server.on('stream', (stream: ServerHttp2Stream) => {
     stream.on('error', () => undefined);
     stream.respond();
     stream.pipe(stream);

@@ -107,7 +107,7 @@ async function startApp(): Promise<number> {
         for (const stream of together.splice(0)) stream.end('ok');
     },
   };
-  server.on('stream', (stream, { ':path': path = '' }) => {
+  server.on('stream', (stream: ServerHttp2Stream, { ':path': path = '' }) => {
     stream.on('error', () => undefined);
     if (path !== '/never') stream.respond();
     const answer = answers[path];
@@ -150,7 +150,7 @@ async function rush(open: Open, make: (at: number) => Buffer): Promise<Fate> {
     late.addEventListener('abort', () => resolve());
   });
   socket.write(preface);
-  for (let [at, bytes] = [0, 0]; at < flood.frames && bytes < flood.bytes && !socket.destroyed && !late.aborted; ) {
+  for (let [at, bytes] = [0, 0]; at < flood.frames && bytes < flood.bytes && !socket.destroyed && !late.aborted;) {
     const frames = Buffer.concat(Array.from({ length: 200 }, () => make(at++)));
     bytes += frames.length;
     if (!socket.write(frames)) await Promise.race([over, new Promise((resolve) => socket.once('drain', resolve))]);

@@ -171,7 +171,7 @@ async function serveAsWorker(settings: Settings, signal: AbortSignal, log: Log):
   await Promise.race([whenAborted(signal), orphaned]);
 
   await agent.stop();
-  if (process.connected) process.disconnect();
+  if (process.connected) process.disconnect?.();
 }
 
 interface StatusServers {

@@ -30,7 +30,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v4
         with:
-          node-version: 24
+          node-version: 26
       - if: matrix.target == 'check'
         run: sudo e2e/setup.sh check
       - run: make ${{ matrix.target }}

@@ -41,7 +41,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v4
         with:
-          node-version: 24
+          node-version: 26
       - if: inputs.needs-micromamba
         uses: mamba-org/setup-micromamba@v2
         with:

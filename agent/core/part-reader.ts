@@ -13,7 +13,7 @@ export class PartReader {
 
   /** Yields exactly the next `size` bytes. Throws if the source ends before. */
   async *chunks(size: number): AsyncGenerator<Buffer> {
-    for (let remainingBytes = size; remainingBytes > 0; ) {
+    for (let remainingBytes = size; remainingBytes > 0;) {
       if (this.#rest.length === 0) {
         const next = await this.#source.next();
         if (next.done) throw this.#endsEarly();

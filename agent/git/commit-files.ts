@@ -168,11 +168,18 @@ export class CommitFiles {
         top.kind === 'file'
           ? `/${singleFile}`
           : `${entry.path.slice(top.path.length)}${kind === 'directory' ? '/' : ''}`;
-      const linkname = kind === 'symlink' ? await blobs.targetOf(entry) : null;
+      const linkname = kind === 'symlink' ? await blobs.targetOf(entry) : '';
       if (top.kind === 'file')
-        yield headerOf({ name: `${root}/`, type: 'directory', mode: 0o755, mtime: timeOf(entry) });
+        yield await headerOf({ name: `${root}/`, type: 'directory', mode: 0o755, mtime: timeOf(entry) });
       const mode = kind === 'file' && !isExecutable ? 0o644 : 0o755;
-      yield headerOf({ name: root + pathBelowRoot, type: kind, mode, mtime: timeOf(entry), size, linkname });
+      yield await headerOf({
+        name: root + pathBelowRoot,
+        type: kind as Header['type'],
+        mode,
+        mtime: timeOf(entry),
+        size,
+        linkname,
+      });
       if (kind !== 'file') continue;
       yield* blobs.chunks(entry);
       yield Buffer.alloc((block - (size % block)) % block);
@@ -189,8 +196,13 @@ export class CommitFiles {
  * Returns only the header of an entry: the library's stream can end early without an error, and buffers entries without
  * content.
  */
-function headerOf(header: Header): Buffer {
+async function headerOf(header: Partial<Header> & Pick<Header, 'name'>): Promise<Buffer> {
   const archive = tar.pack();
   archive.entry(header);
-  return archive.read() as Buffer;
+  await new Promise<void>((resolve, reject) => archive.once('readable', resolve).once('error', reject));
+
+  // The header of a long name has several chunks, which the library adds at once.
+  const chunks: Buffer[] = [];
+  for (let chunk = archive.read(); chunk; chunk = archive.read()) chunks.push(chunk as Buffer);
+  return Buffer.concat(chunks);
 }

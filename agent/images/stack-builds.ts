@@ -208,7 +208,7 @@ export class StackBuilds {
       if (!record) throw missing;
       return yield record.lines;
     }
-    for (let next = 0, isLast = false; !isLast; ) {
+    for (let next = 0, isLast = false; !isLast;) {
       isLast = follow !== true || job.isOver;
       const lines = job.linesFrom(next);
       next = job.count;

@@ -2,6 +2,7 @@
 import { lookup } from 'node:dns/promises';
 import { connect } from 'node:tls';
 import type { HostChecks } from '#agent/core/interfaces.ts';
+import { isIp } from '#model/core/address.ts';
 import { installPorts } from '#model/install/installation.ts';
 import { issuerName } from '#plan/ingress/node/tls-report.ts';
 
@@ -11,7 +12,7 @@ export const hostChecks: HostChecks = {
   certificate: (listen, host) =>
     new Promise((resolve) => {
       const address = listen.replace(/:\d+$|[[\]]/g, '') || '127.0.0.1';
-      const servername = host.replace('*', 'photoncloud-check');
+      const servername = isIp(host) ? '' : host.replace('*', 'photoncloud-check');
       const socket = connect({
         host: address,
         port: installPorts.secureRoutes,

@@ -52,10 +52,10 @@ test('each kind of key that Caddy supports is read, in each of its formats', () 
     generateKeyPairSync('ed25519').privateKey.export({ type: 'pkcs8', format: 'pem' }),
   ];
   for (const key of others)
-    assert.throws(() => readRouteCertificate(leaf + String(key), ''), { message: /does not belong to its key/ });
+    assert.throws(() => readRouteCertificate(leaf + key, ''), { message: /does not belong to its key/ });
 
   const parameters = writePem(der.encodeDer(der.oid('1.2.840.10045.3.1.7')), 'EC PARAMETERS');
-  const text = `Bag Attributes\n${parameters}${String(privateKey.export({ type: 'sec1', format: 'pem' }))}${leaf}`;
+  const text = `Bag Attributes\n${parameters}${privateKey.export({ type: 'sec1', format: 'pem' })}${leaf}`;
   assert.equal(readRouteCertificate(text.replaceAll('\n', '\r\n'), '').key, privateKeyPem);
 });
 

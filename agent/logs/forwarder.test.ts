@@ -33,7 +33,7 @@ function createNode() {
     policy: {} as NodePolicy,
   };
   async function* output({ after, follow, sinceMs = 0 }: LogQuery, signal: AbortSignal): AsyncGenerator<LogItem[]> {
-    for (let at = Number(after ?? 0); !signal.aborted && state.hasFile; ) {
+    for (let at = Number(after ?? 0); !signal.aborted && state.hasFile;) {
       if (at < state.first) yield [{ dropped: true }];
       at = Math.max(at, state.first);
       const line = lines[at];

@@ -265,7 +265,7 @@ class Forwarder {
   async #readWhileDue(source: Source): Promise<void> {
     const { clock, log, random } = this.#options;
     const { signal } = this.#stop;
-    for (let failures = 0; source.isDue && !signal.aborted; ) {
+    for (let failures = 0; source.isDue && !signal.aborted;) {
       source.reader = new AbortController();
       source.isBehind ||= this.#isFull();
       source.waitsSinceMs = clock.now();

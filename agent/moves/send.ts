@@ -180,7 +180,7 @@ class Transfer {
   copy(): Promise<Progress> {
     return this.#whileAnswering(async () => {
       const tookMs: number[] = [];
-      for (let failed = 0; !isCopiedEnough(tookMs); ) {
+      for (let failed = 0; !isCopiedEnough(tookMs);) {
         await this.#pass({ isRepair: false });
         const ms = this.#options.clock.monotonic() - this.#passBeganMs;
         // Files that an app changes during a pass cause errors too, but not each time.

@@ -128,7 +128,7 @@ export class LogFiles {
           const ms = marks[0]?.[1] ?? writtenMs;
           return ms < (query.sinceMs ?? 0) ? [] : [{ time: timestamp(ms), ...line, at: `${ino}-${end}` }];
         });
-      for (let isLive = false; !signal.aborted; ) {
+      for (let isLive = false; !signal.aborted;) {
         // Asked first: a removed file gets no more output.
         const isRemoved = await this.#isRemoved(name, ino);
         const chunk = await this.#chunk(source, at);
@@ -173,12 +173,12 @@ export class LogFiles {
     if (tail === undefined) return first;
     // Count newlines backwards from the end, chunk by chunk. No chunk spans the rotated and the current file.
     let remainingLines = tail + 1;
-    for (let at = now; at > first.at; ) {
+    for (let at = now; at > first.at;) {
       const start = Math.max(first.at, at - chunkBytes, at > extent.from ? extent.from : 0);
       const part = (await this.#chunk(source, start)).bytes.subarray(0, at - start);
       // The last line has no newline yet.
       if (at === now && part.at(-1) !== newline) remainingLines = Math.max(1, tail);
-      for (let to = part.length; to > 0; ) {
+      for (let to = part.length; to > 0;) {
         to = part.lastIndexOf(newline, to - 1);
         if (to >= 0 && --remainingLines === 0) return { at: start + to, skips: true };
       }

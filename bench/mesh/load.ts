@@ -38,7 +38,7 @@ async function worksFor(proxy: Proxy, ms: number): Promise<void> {
 /** Waits until no new connections are opened, because opening one costs far more than a request. */
 async function settled(app: App): Promise<void> {
   const deadline = performance.now() + 10_000;
-  for (let before = -1; performance.now() < deadline; ) {
+  for (let before = -1; performance.now() < deadline;) {
     const { connections } = await app.counters();
     if (connections === before) return;
     before = connections;

@@ -213,7 +213,7 @@ test('a mail server that sends empty lines without end loses its connection, als
   for (const [scheme, server] of Object.entries(servers))
     assert.equal(
       await send('email', `${scheme}://0.0.0.0:${await portOf(t, server)}`),
-      'the connection failed (EMSGSIZE)',
+      'the connection failed (EPROTOCOL)',
     );
   await Promise.all(closed);
 });

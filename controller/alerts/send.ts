@@ -3,8 +3,7 @@
 // goes to another machine's mail server only over TLS.
 // The result has nothing of the URL or of the receiver's answer, which may repeat the URL.
 import { once } from 'node:events';
-import { connect, type Socket } from 'node:net';
-import { Duplex, Readable } from 'node:stream';
+import { connect } from 'node:net';
 import { urlToHttpOptions } from 'node:url';
 import { isLocalHost } from '#model/core/address.ts';
 import { count } from '#model/core/count.ts';
@@ -24,7 +23,7 @@ export interface Delivery {
 }
 
 const timeoutMs = 30_000;
-/** Of all responses of a mail server, with its TLS handshake. */
+/** Of one response of a mail server. nodemailer also limits empty lines, and responses that nothing has asked for. */
 const maxResponseBytes = 65_536;
 
 /** Sends an alert, and returns why it did not arrive; undefined if the receiver has confirmed it. Never rejects. */
@@ -46,7 +45,7 @@ export async function sendAlert(delivery: Delivery): Promise<string | undefined>
 
 /**
  * Sends an alert by SMTP. Returns a problem only if a test mail had refused recipients; other failures throw. Opens the
- * connection itself: nodemailer would keep it after the deadline, and queue any number of lines.
+ * connection itself: nodemailer would keep it after the deadline.
  */
 async function mail(url: URL, delivery: Delivery): Promise<string | undefined> {
   const { createTransport } = await import('nodemailer');
@@ -62,7 +61,8 @@ async function mail(url: URL, delivery: Delivery): Promise<string | undefined> {
     await Promise.race([once(socket, 'connect'), failed.promise]);
     // Never passes the URL itself: nodemailer reads options from its query, which can start a program.
     const transport = createTransport({
-      connection: bounded(socket, failed.reject),
+      connection: socket,
+      maxResponseSize: maxResponseBytes,
       host,
       secure,
       ignoreTLS: isLocal,
@@ -89,20 +89,4 @@ function messageOf({ alert, channel, clusterId }: Delivery) {
     messageId: `<${alert.id}@${clusterId}.photoncloud.invalid>`,
     headers: { 'auto-submitted': 'auto-generated' },
   };
-}
-
-/** Returns a stand-in for a socket, which fails after `maxResponseBytes`. TLS would read a real one past this check. */
-function bounded(socket: Socket, onError: (error: Error) => void): Socket {
-  async function* received(): AsyncGenerator<Buffer> {
-    for await (const chunk of socket as AsyncIterable<Buffer>) {
-      if (socket.bytesRead > maxResponseBytes)
-        return onError(Object.assign(new Error('the responses are too long'), { code: 'EMSGSIZE' }));
-      yield chunk;
-    }
-  }
-  const readable = Readable.from(received(), { objectMode: false });
-  const connection = Duplex.from({ readable, writable: socket }).on('error', onError) as Socket;
-  // The deadline replaces nodemailer's timeout.
-  connection.setTimeout = () => connection;
-  return connection;
 }

@@ -158,7 +158,7 @@ async function bed(t: TestContext, controllers = 1) {
   const status = (name = stack) => readRecord(api, 'stack-status', [name]);
   async function until<T>(look: () => Promise<T> | T): Promise<NonNullable<T>> {
     // Not a number of turns: a deployment loads modules and reads keys from the disk, which takes any number of them.
-    for (const endMs = performance.now() + patienceMs; performance.now() < endMs; ) {
+    for (const endMs = performance.now() + patienceMs; performance.now() < endMs;) {
       const found = await look();
       if (found) return found;
       await polls.advance(2000);

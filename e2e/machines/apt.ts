@@ -81,7 +81,7 @@ export async function aptPostgresImport({
   const root = join(await findFiles(), 'root.tar');
   const sources = tar.pack();
   const line = `deb [trusted=yes] ${url} ./\n`;
-  const header = { name: './etc/apt/sources.list', type: 'file', mode: 0o644, mtime: new Date(), size: line.length };
+  const header = { name: './etc/apt/sources.list', mode: 0o644, mtime: new Date(), size: line.length };
   await new Promise((resolve) => sources.entry(header, resolve).end(line));
   sources.finalize();
   async function* joined(): AsyncGenerator<Buffer> {

@@ -27,7 +27,7 @@ export function archivedOn(machine: Machine, time = new Date().toISOString()): P
 export async function archiveLagS(machine: Machine): Promise<number> {
   let end = endOf(await archivedOn(machine));
   let maxMs = 0;
-  for (const lastMs = Date.now() + 120_000; Date.now() < lastMs; ) {
+  for (const lastMs = Date.now() + 120_000; Date.now() < lastMs;) {
     const next = endOf(await archivedOn(machine, end));
     [end, maxMs] = [next, Math.max(maxMs, Date.now() - Date.parse(end))];
   }

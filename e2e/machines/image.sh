@@ -8,7 +8,8 @@ suite=$1
 
 packages=(systemd systemd-sysv dbus docker.io nftables iptables iproute2 openssh-server caddy curl ca-certificates procps rsync
   busybox-static sudo restic mergerfs attr acl sqlite3 openssh-sftp-server podman netavark aardvark-dns crun catatonit wireguard-go
-  wireguard-tools iputils-ping avahi-daemon avahi-utils ufw systemd-resolved openssh-client conntrack keepalived)
+  wireguard-tools iputils-ping avahi-daemon avahi-utils ufw systemd-resolved openssh-client conntrack keepalived
+  libatomic1)
 [[ $suite == bookworm ]] || packages+=(docker-cli docker-buildx)
 # Debian testing has no such package.
 [[ $suite == forky ]] || packages+=(rclone)

@@ -70,7 +70,7 @@ function work(): void {
   let current = 0;
   process.on('unhandledRejection', (thrown) => {
     process.exitCode = 1;
-    process.send?.(unhandled(current, thrown), () => process.disconnect());
+    process.send?.(unhandled(current, thrown), () => process.disconnect?.());
   });
   process.on('message', (seed: number) => {
     current = seed;

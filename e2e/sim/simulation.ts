@@ -190,7 +190,7 @@ class Simulation {
     const scene = this.#scene;
     const { clock } = scene.world;
     const startMs = clock.monotonic();
-    for (let unsettledMs = startMs; clock.monotonic() - unsettledMs < stayMs; ) {
+    for (let unsettledMs = startMs; clock.monotonic() - unsettledMs < stayMs;) {
       await answerMissing(scene);
       await this.#advance(5000);
       const reasons = unsettled(scene);

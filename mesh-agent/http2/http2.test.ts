@@ -48,7 +48,7 @@ before(async () => {
     socket.on('close', () => appSockets.delete(socket));
   });
   app.on('sessionError', () => undefined);
-  app.on('stream', (stream, headers) => {
+  app.on('stream', (stream: ServerHttp2Stream, headers) => {
     stream.on('error', () => undefined);
     if (headers[':path'] === '/barrier') stream.respond({ ':status': 200 }, { endStream: true });
     else handler(stream, headers);

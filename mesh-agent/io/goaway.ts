@@ -41,7 +41,7 @@ export class Goaway {
    * requested GOAWAY frame inserted at the first boundary that allows it.
    */
   pass(bytes: Buffer): Buffer {
-    for (let at = 0; at < bytes.length && !this.#isSent && this.#server !== 'other'; ) {
+    for (let at = 0; at < bytes.length && !this.#isSent && this.#server !== 'other';) {
       at += this.#read(bytes, at);
       const goaway = this.#takeFrameIfDue();
       if (goaway) return Buffer.concat([bytes.subarray(0, at), goaway, bytes.subarray(at)]);

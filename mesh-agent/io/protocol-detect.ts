@@ -94,7 +94,8 @@ function detectBy<T extends string>(
     const onReadable = contain('connection', owner, (): void => {
       // Putting bytes back emits the event again: only more bytes matter.
       if (seenBytes > 0 && stream.readableLength <= seenBytes) return;
-      const bytes = stream.read() as Buffer | null;
+      // Without a size, it would return only the first chunk. A size of 0 lets an empty stream end.
+      const bytes = stream.read(stream.readableLength) as Buffer | null;
       if (bytes === null) return;
       // Put back at once, as a stream with unread bytes cannot end.
       stream.unshift(bytes);

@@ -41,7 +41,7 @@ test('data that arrived while the process was blocked counts as in time', async 
   await nextTurn();
   alarm.set(10);
   port1.postMessage('a response');
-  for (const end = performance.now() + 20; performance.now() < end; );
+  for (const end = performance.now() + 20; performance.now() < end;);
   await new Promise((resolve) => port2.once('message', resolve));
   alarm.clear();
   await nextTurn();

@@ -389,8 +389,8 @@ test('a message of any content is harmless', async () => {
     broken,
     fc.uint8Array({ maxLength: 300 }).map((bytes) => Buffer.from(bytes)),
   );
-  for (const packet of fc.sample(any, 1000)) await client.send(packet);
-  for (const packet of fc.sample(any, 50)) await askOverTcp(dns, other, [packet, huge]);
+  for (const packet of await fc.sample(any, { numRuns: 1000 })) await client.send(packet);
+  for (const packet of await fc.sample(any, { numRuns: 50 })) await askOverTcp(dns, other, [packet, huge]);
   client.close();
   assert.equal(await lookUp(dns, other, 'db'), 'NOERROR A 127.211.0.10');
 });

@@ -1,7 +1,7 @@
 // The sidecars of a caller and of its callee restart at the same time, as after an upgrade of all machines.
 import assert from 'node:assert/strict';
 import { Agent, createServer, request } from 'node:http';
-import { createServer as createHttp2Server } from 'node:http2';
+import { createServer as createHttp2Server, type ServerHttp2Stream } from 'node:http2';
 import { type AddressInfo, connect, createServer as createTcpServer, type Server } from 'node:net';
 import { after, before, test } from 'node:test';
 import { Client, credentials, Metadata } from '@grpc/grpc-js';
@@ -45,7 +45,7 @@ before(async () => {
     createTcpServer({ allowHalfOpen: true }, (socket) => void socket.on('error', () => undefined).pipe(socket)),
   );
   // Sends each message back.
-  const echo = createHttp2Server().on('stream', (stream) => {
+  const echo = createHttp2Server().on('stream', (stream: ServerHttp2Stream) => {
     stream.respond({ 'content-type': 'application/grpc' }, { waitForTrailers: true });
     stream.on('error', () => undefined).on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': '0' }));
     stream.pipe(stream);

@@ -67,7 +67,7 @@ function client(port: number, localAddress = '127.0.0.1'): Socket {
 function echoes(socket: Socket, sent: Buffer = Buffer.from('hello')): Promise<boolean> {
   socket.write(sent);
   return new Promise((resolve) =>
-    socket.once('data', (found) => resolve(sent.equals(found))).once('close', () => resolve(false)),
+    socket.once('data', (found: Buffer) => resolve(sent.equals(found))).once('close', () => resolve(false)),
   );
 }
 

@@ -2,7 +2,7 @@
 // clients to clients.ts.
 import { EventEmitter, once } from 'node:events';
 import { createServer as createHttp1 } from 'node:http';
-import { createServer as createHttp2 } from 'node:http2';
+import { createServer as createHttp2, type ServerHttp2Stream } from 'node:http2';
 import { createServer as createTcp, type Server } from 'node:net';
 import {
   Server as GrpcServer,
@@ -68,7 +68,7 @@ function http1(): Promise<App> {
 
 function http2(): Promise<App> {
   const server = createHttp2();
-  server.on('stream', (stream, { ':path': path }) => {
+  server.on('stream', (stream: ServerHttp2Stream, { ':path': path }) => {
     seen.emit('http2 begun');
     const parts: Buffer[] = [];
     stream.on('data', (bytes: Buffer) => parts.push(bytes));

@@ -111,7 +111,7 @@ export class Peer {
 
   /** Sends a body as far as the other end's windows allow. */
   async sendBody(stream: number, body: Buffer, flags = endStream): Promise<void> {
-    for (let at = 0; at < body.length; ) {
+    for (let at = 0; at < body.length;) {
       const room = await this.hears('room for a body', () => {
         if (this.closed || this.messages.get(stream)?.reset !== undefined) return 'none';
         const left = Math.min(this.credit.left(0), this.credit.left(stream), 16_384);

@@ -28,7 +28,7 @@ const source = await compile(
     additionalProperties: false,
     properties: JSON.parse(JSON.stringify(properties)),
     $defs: local,
-  } as never,
+  },
   'Records',
   {
     bannerComment: '// Generated from schemas/ by `make generate`. Do not edit.',

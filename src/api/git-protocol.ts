@@ -30,8 +30,7 @@ export type GitQuestion =
 export type GitRequest = GitQuestion & { remote: GitRemote };
 
 export type GitEnd =
-  | { state: 'done' }
-  | { state: 'failed'; code: ErrorCode; message: string; next?: string | undefined };
+  { state: 'done' } | { state: 'failed'; code: ErrorCode; message: string; next?: string | undefined };
 
 /** Of the contents in one answer of JSON together, in bytes. */
 export const maxContent = 8 * 2 ** 20;

@@ -82,10 +82,7 @@ export function answerPath(id: string): string {
 
 /** The last line has `result` or `error`. Empty lines keep the connection open. */
 export type OperationLine<Progress = unknown, Result = unknown> =
-  | { progress: Progress }
-  | { result: Result }
-  | { error: ApiError }
-  | { question: Question; id: string };
+  { progress: Progress } | { result: Result } | { error: ApiError } | { question: Question; id: string };
 
 /**
  * A record that was written or deleted. The id of its event is the store's revision, and resumes the stream at any

@@ -67,7 +67,7 @@ test('reads and watches continue while the data file is rewritten', async () => 
       create_request: { key: Buffer.from('defrag/'), range_end: Buffer.from('defrag0'), start_revision: first },
     });
     await client.call('Maintenance/Defragment', wire.Nothing, wire.Done, {});
-    for (let seen = 0; seen < 4001; ) seen += (await behind.next()).events.length;
+    for (let seen = 0; seen < 4001;) seen += (await behind.next()).events.length;
     behind.end();
   }
   over.abort();

@@ -163,7 +163,7 @@ test('a thousand connections, ten thousand watches, and a client that never read
   assert.ok(memory() < 310, `${memory()} MiB`);
   // The client reads again: no event was lost in the meantime.
   unread.stream.resume();
-  for (let seen = 0; seen < 200; ) seen += (await unread.next()).events.length;
+  for (let seen = 0; seen < 200;) seen += (await unread.next()).events.length;
   for (const socket of idle) socket.destroy();
   watcher.close();
   deaf.close();

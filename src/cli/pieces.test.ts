@@ -63,7 +63,7 @@ test('durations', () => {
   assert.deepEqual([-5, 0, 119_999, 120_000, 7_200_000, 200_000_000].map(age), ['0s', '0s', '119s', '2m', '2h', '2d']);
 });
 
-test('table columns are aligned, and a record cannot move the cursor', () => {
+test('table columns are aligned, and a record cannot move the cursor', async () => {
   const text = renderTable(
     ['A', 'LONG'],
     [
@@ -73,12 +73,12 @@ test('table columns are aligned, and a record cannot move the cursor', () => {
     false,
   );
   assert.equal(text, 'A      LONG\nx      -\nyyyy   \\u001b[2Jz\\u000a\n');
-  fc.assert(fc.property(fc.string({ unit: 'binary' }), (value) => !/\p{Cc}/u.test(visible(value))));
+  await fc.assert(fc.property(fc.string({ unit: 'binary' }), (value) => !/\p{Cc}/u.test(visible(value))));
   const coloured = renderTable(['STATE', 'X'], [[{ text: 'ready', tone: 'good' }, { text: 'y' }]], true);
   assert.ok(coloured.includes('\u001b[32mready\u001b[39m   y'), coloured);
 });
 
-test('differences name each change, and are empty exactly if two values are equal', () => {
+test('differences name each change, and are empty exactly if two values are equal', async () => {
   assert.deepEqual(
     differences({ a: 1, b: [1, 2], c: { d: 1 } }, { a: 2, b: [1, 3], c: { d: 1, 'e f': 2 } }).map(describeDifference),
     ['$.a: 1 → 2', '$.b[1]: 2 → 3', '$.c["e f"]: 2 added'],
@@ -100,7 +100,7 @@ test('differences name each change, and are empty exactly if two values are equa
         .join(),
       /"DB_PASSWORD":"\(hidden\)","MODE":"a"/,
     );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.jsonValue(), fc.jsonValue(), (a, b) => {
       assert.equal(differences(a, b).length === 0, sameJson(a, b));
       assert.deepEqual(differences(a, structuredClone(a)), []);

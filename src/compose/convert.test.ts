@@ -844,7 +844,7 @@ services:
   });
 });
 
-test('any compose file is converted or refused', () => {
+test('any compose file is converted or refused', async () => {
   const keys = [
     'services:',
     '  a:',
@@ -868,7 +868,7 @@ test('any compose file is converted or refused', () => {
     '- 1',
   ];
   const piece = fc.oneof(fc.constantFrom(...keys, ...values), fc.string({ maxLength: 10 }));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(piece, { maxLength: 12 }), (lines) => {
       const { findings, services } = convert({
         'compose.yaml': ['services:', '  a:', '    image: b', ...lines].join('\n'),

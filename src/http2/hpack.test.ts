@@ -60,7 +60,7 @@ describe('header blocks', () => {
     assert.equal(writer.write(fields).toString('hex'), '00016101621001630164be');
   });
 
-  it('random fields with random table sizes arrive as sent', () => {
+  it('random fields with random table sizes arrive as sent', async () => {
     const text = fc.string({
       unit: fc.integer({ min: 0x20, max: 0xff }).map((code) => String.fromCharCode(code)),
       maxLength: 60,
@@ -77,7 +77,7 @@ describe('header blocks', () => {
       resized: fc.option(fc.integer({ min: 0, max: 8192 })),
       picks: fc.array(fc.nat(), { maxLength: 30 }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(pool, fc.array(step, { maxLength: 12 }), (fields, steps) => {
         const writer = new HeaderWriter();
         const reader = new HeaderReader(1_000_000);

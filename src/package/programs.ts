@@ -25,4 +25,4 @@ export const ctlCodeName = 'photoncloud-ctl.js';
 export const packageName = /^photoncloud(-ctl)?[-_]\d|^SHA256SUMS$/;
 
 /** The oldest major version of Node.js that runs them. */
-export const minNodeVersion = 24;
+export const minNodeVersion = 26;

@@ -1,6 +1,7 @@
 // Builds a release: one directory with the programs, their source maps and units, a private Node.js, completions, man
 // pages and the documentation.
-// Guarantees: the directory works at any place, and needs nothing of the machine but a shell and glibc.
+// Guarantees: the directory works at any place, and needs nothing of the machine but a shell, glibc, libstdc++
+// and libatomic.
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { copyFile, cp, mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';

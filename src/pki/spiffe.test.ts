@@ -17,8 +17,8 @@ const identity: fc.Arbitrary<SpiffeIdentity> = fc.oneof(
 );
 
 describe('SPIFFE ids', () => {
-  test('an id parses back to its identity, and different identities have different ids', () => {
-    fc.assert(
+  test('an id parses back to its identity, and different identities have different ids', async () => {
+    await fc.assert(
       fc.property(identity, identity, (a, b) => {
         assert.deepEqual(parseSpiffeId(spiffeId(a)), { ok: true, identity: a });
         assert.equal(
@@ -29,7 +29,7 @@ describe('SPIFFE ids', () => {
     );
   });
 
-  test('an identity has exactly one accepted form', () => {
+  test('an identity has exactly one accepted form', async () => {
     const pieces = fc.constantFrom(
       'spiffe://',
       'photoncloud',
@@ -51,7 +51,7 @@ describe('SPIFFE ids', () => {
       ' ',
       'é',
     );
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.oneof(
           fc.string(),

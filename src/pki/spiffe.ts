@@ -16,8 +16,7 @@ export interface SpiffeIdentity {
 export type SpiffeRefusal = 'not_a_spiffe_id' | 'wrong_trust_domain' | 'malformed_spiffe_id';
 
 export type ParsedSpiffeId =
-  | { ok: true; identity: SpiffeIdentity }
-  | { ok: false; reason: SpiffeRefusal; message: string };
+  { ok: true; identity: SpiffeIdentity } | { ok: false; reason: SpiffeRefusal; message: string };
 
 const label = /^[a-z0-9](?:[a-z0-9-]*[a-z0-9])?$/;
 const dottedLabels = /^[a-z0-9](?:[a-z0-9-]*[a-z0-9])?(?:\.[a-z0-9](?:[a-z0-9-]*[a-z0-9])?)*$/;

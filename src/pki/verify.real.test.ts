@@ -111,9 +111,9 @@ describe('peers with certificates made by OpenSSL', () => {
     assert.equal(reasonOf(verdictOf([leaf, ...rest])), 'issuer_missing');
   });
 
-  test('no changed byte of a leaf is accepted, and each is refused without an exception', () => {
+  test('no changed byte of a leaf is accepted, and each is refused without an exception', async () => {
     const [leaf = Buffer.alloc(0), ...rest] = goodChain();
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat({ max: leaf.length - 1 }), fc.integer({ min: 1, max: 255 }), (at, mask) => {
         const changed = Buffer.from(leaf);
         changed[at] = (changed[at] ?? 0) ^ mask;
@@ -123,8 +123,8 @@ describe('peers with certificates made by OpenSSL', () => {
     );
   });
 
-  test('random bytes as a chain are refused', () => {
-    fc.assert(
+  test('random bytes as a chain are refused', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 200 }), { maxLength: 4 }), (chain) => {
         assert.equal(verdictOf(chain).ok, false);
       }),

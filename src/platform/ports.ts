@@ -65,14 +65,11 @@ export interface KeyValue {
 
 /** A condition of a transaction. modRevision or createRevision 0: the key is absent. */
 export type Guard =
-  | { key: string; modRevision: number }
-  | { key: string; createRevision: number }
-  | { key: string; value: string };
+  { key: string; modRevision: number } | { key: string; createRevision: number } | { key: string; value: string };
 
 /** A deletion with `end` deletes all keys from `key` up to that key, which stays. */
 export type Operation =
-  | { type: 'put'; key: string; value: string; lease?: string }
-  | { type: 'delete'; key: string; end?: string };
+  { type: 'put'; key: string; value: string; lease?: string } | { type: 'delete'; key: string; end?: string };
 
 /** `succeeded` is false if a guard did not hold; then nothing was written. */
 export interface TransactionResult {

@@ -149,7 +149,7 @@ test('with any loss on the way, each outcome is correct', async () => {
     maxLength: 8,
   });
   await fc.assert(
-    fc.asyncProperty(groups, fault, fc.integer({ min: 1, max: 3 }), async (groups, fault, count) => {
+    fc.property(groups, fault, fc.integer({ min: 1, max: 3 }), async (groups, fault, count) => {
       const { store } = setUp();
       const seeds = Array.from({ length: 6 }, (_, at): Operation => ({ type: 'put', key: `k/${at}`, value: 'seed' }));
       const { revision } = await store.transact([], seeds);

@@ -19,8 +19,8 @@ const step = fc.oneof(
   fc.record({ type: fc.constant('read' as const), key: keys }),
 );
 
-test('returns the same keys below a prefix as a plain map, in order, after any changes', () => {
-  fc.assert(
+test('returns the same keys below a prefix as a plain map, in order, after any changes', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
       const map = new KeyMap();
       const model = new Map<string, number>();

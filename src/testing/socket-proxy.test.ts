@@ -14,6 +14,7 @@ import type { Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
+import { PassThrough } from 'node:stream';
 import { buffer, text } from 'node:stream/consumers';
 import { waitFor } from './scratch.ts';
 import { type SocketProxy, startSocketProxy } from './socket-proxy.ts';
@@ -36,7 +37,8 @@ before(async () => {
   engine.on('upgrade', (_: IncomingMessage, socket: Socket, head: Buffer) => {
     socket.write('HTTP/1.1 101 UPGRADED\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n\r\n');
     if (head.length > 0) socket.unshift(head);
-    void text(socket).then((input) => socket.end(input));
+    // Reading the socket itself to its end would destroy it.
+    void text(socket.pipe(new PassThrough())).then((input) => socket.end(input));
   });
   await new Promise<void>((resolve) => engine.listen(join(dir, 'docker.sock'), resolve));
   proxy = await startSocketProxy(join(dir, 'docker.sock'), join(dir, 'agent.sock'));
@@ -80,8 +82,9 @@ test('an engine with a slow reader has to wait', async () => {
 test('an attached client gets the output that follows the end of its input', async () => {
   const headers = { connection: 'Upgrade', upgrade: 'tcp' };
   const asked = request({ socketPath: join(dir, 'agent.sock'), method: 'POST', path: '/containers/1/attach', headers });
-  asked.end('first ');
+  asked.end();
   const [, socket] = (await once(asked, 'upgrade')) as [IncomingMessage, Socket];
+  socket.write('first ');
   socket.end('last');
   assert.equal(await text(socket), 'first last');
 });

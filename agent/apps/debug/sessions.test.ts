@@ -207,7 +207,7 @@ test('unread output, thousands of sizes and huge messages need little memory, an
   const anna = await principal('anna');
   await waitFor('the first output and size', () => seen.sent > 0 && seen.sizes.length > 0);
   // The output has stopped if there is none during a whole other terminal.
-  for (let before = 0; before < seen.sent; ) {
+  for (let before = 0; before < seen.sent;) {
     before = seen.sent;
     assert.equal(await converse(await open(anna), {}, streamsWith('hello')), 7);
     assert.ok(seen.sent < 50_000_000, `${seen.sent} bytes`);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { createServer as createHttpServer, type Server } from 'node:http';
-import { createServer as createHttp2Server } from 'node:http2';
+import { createServer as createHttp2Server, type ServerHttp2Stream } from 'node:http2';
 import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { after, describe, it } from 'node:test';
 import { patienceMs, waitFor } from '#testing/scratch.ts';
@@ -161,7 +161,7 @@ describe('grpc probe', () => {
   it('checks the service in health.path, or the whole server without one', async () => {
     const asked: string[] = [];
     const server = createHttp2Server();
-    server.on('stream', (stream) => {
+    server.on('stream', (stream: ServerHttp2Stream) => {
       void stream.toArray().then((parts) => asked.push(Buffer.concat(parts as Buffer[]).toString('latin1')));
       stream.respond({ ':status': 200, 'grpc-status': '0' }, { endStream: true });
     });
@@ -175,7 +175,7 @@ describe('grpc probe', () => {
     let status = '0';
     let httpStatus = 200;
     const server = createHttp2Server();
-    server.on('stream', (stream, headers) => {
+    server.on('stream', (stream: ServerHttp2Stream, headers) => {
       stream.on('error', () => undefined);
       if (headers[':path'] !== '/grpc.health.v1.Health/Check')
         return stream.respond({ ':status': 404 }, { endStream: true });

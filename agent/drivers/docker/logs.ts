@@ -66,7 +66,7 @@ export class DockerLogs {
     /** If the file is damaged: how many lines at its end the engine can read. */
     let readableTail: number | undefined;
 
-    for (let isFirst = true; !signal.aborted; ) {
+    for (let isFirst = true; !signal.aborted;) {
       const last = await this.#lastPosition(container, start, 1, signal);
       if (readableTail !== undefined && last !== undefined)
         readableTail = await this.#readableLines(container, last, readableTail, signal);

@@ -92,7 +92,7 @@ test('a container swaps a directory for a link in a tight loop while its neighbo
   });
 
   let links = 0;
-  for (let starts = 0; starts < 200; ) {
+  for (let starts = 0; starts < 200;) {
     try {
       await engine.start(neighbour);
       await docker.getContainer(neighbour).wait();

@@ -30,7 +30,7 @@ export function openLogs(
  */
 export function withoutHeads(stream: Buffer): Buffer {
   const pieces: Buffer[] = [];
-  for (let at = 0; at + 8 <= stream.length; ) {
+  for (let at = 0; at + 8 <= stream.length;) {
     const end = at + 8 + stream.readUInt32BE(at + 4);
     pieces.push(stream.subarray(at + 8, Math.min(end, stream.length)));
     at = end;

@@ -9,12 +9,12 @@ import { freeSubnets, ipv6SubnetOf, parsePool, subnetsForBridge } from './subnet
 const all = (pool: Subnet, prefix: number, used: Subnet[], seed = 's') => [...freeSubnets(pool, prefix, used, seed)];
 
 describe('subnets', () => {
-  it('assigns each free subnet of the pool once, and none that is in use', () => {
+  it('assigns each free subnet of the pool once, and none that is in use', async () => {
     const pool = parsePool('10.210.0.0/24', 28);
     const inUse = fc.array(fc.record({ host: fc.nat(255), prefix: fc.integer({ min: 22, max: 32 }) }), {
       maxLength: 6,
     });
-    fc.assert(
+    await fc.assert(
       fc.property(inUse, fc.string(), (taken, seed) => {
         const used = taken
           .map(({ host, prefix }) => parseSubnet(`10.210.0.${host}/${prefix}`))

@@ -139,7 +139,7 @@ test('a range of any age has each minute that was recorded in its steps, also at
     );
     steps.add(step);
   };
-  await fc.assert(fc.asyncProperty(ranges, check), { numRuns: roundsOf(20) });
+  await fc.assert(fc.property(ranges, check), { numRuns: roundsOf(20) });
   assert.deepEqual([...steps], [1], 'a young file has all minutes');
   for (const [days, step] of [
     [3, 1],
@@ -147,7 +147,7 @@ test('a range of any age has each minute that was recorded in its steps, also at
   ] as const)
     for (let at = 0; at < 80 / step; at++) {
       await file.add(startMs + days * dayMs + at * step * minuteMs, [node]);
-      if (at % (10 / step) === 0) await fc.assert(fc.asyncProperty(ranges, check), { numRuns: roundsOf(20) });
+      if (at % (10 / step) === 0) await fc.assert(fc.property(ranges, check), { numRuns: roundsOf(20) });
     }
   assert.deepEqual(steps, new Set([1, 10, 60]));
 });

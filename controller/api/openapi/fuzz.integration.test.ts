@@ -313,10 +313,10 @@ test('no input makes the controller fail, and each answer fits the document', as
         };
         const hasInput =
           Object.keys(document.components.schemas[schema?.$ref?.split('/').at(-1) ?? '']?.properties ?? [0]).length > 0;
-        await fc.assert(fc.asyncProperty(inputs, check), {
+        await fc.assert(fc.property(inputs, check), {
           numRuns: hasInput ? runs : 3,
           endOnFailure: true,
-          unbiased: true,
+          plugins: [fc.unbiased()],
         });
       });
   assert.ok(succeeded.size >= 40, `only ${succeeded.size} operations got input that works`);

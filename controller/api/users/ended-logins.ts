@@ -13,7 +13,7 @@ export function deleteEndedLogins(options: ClusterPorts & { credentials: Credent
 
   let changes = 0;
   const deleteUntilCurrent = async (): Promise<void> => {
-    for (let handled = 0; handled < changes; ) {
+    for (let handled = 0; handled < changes;) {
       handled = changes;
       await credentials.deleteEnded().catch((err: unknown) => log.warn({ err }, 'could not delete ended logins'));
     }

@@ -88,3 +88,14 @@ test('a release that an older upgrade has only unpacked installs its dependency 
   await second.must(`mv /srv/apt-get /usr/bin/; ${activate}`);
   assert.equal(await stateOf(second), `${next}\n/usr/bin/sqlite3\n`);
 });
+
+test('upgrade installs the library without which the Node.js of a release does not start', async () => {
+  await first.must(`${upgrade}; photoncloud-ctl cluster upgrade --rollback`);
+  await second.must('dpkg --purge --force-depends libatomic1');
+  await assertFails(second, 'photoncloud-ctl --version', /libatomic\.so\.1/);
+
+  const { code, stderr } = await first.run(upgrade);
+  assert.equal(code, 0, stderr);
+  assert.match(stderr, /node\/node-2: installing libatomic1/);
+  assert.equal(await stateOf(second), `${next}\n/usr/bin/sqlite3\n`);
+});

@@ -133,7 +133,7 @@ async function standBetween(machine: Machine, api: URL, more = ''): Promise<Buff
   const server = createServer(
     { key: privateKeyPem, cert: certPem + issuing.certPem + root.certPem + more },
     (socket) => {
-      socket.on('data', (data) => got.push(data)).on('error', () => undefined);
+      socket.on('data', (data: Buffer) => got.push(data)).on('error', () => undefined);
     },
   );
   await new Promise<void>((resolve) => server.unref().listen(0, cluster.net.gateway, resolve));

@@ -137,7 +137,7 @@ export async function startResolver(address: string, port: number, reply: Reply)
   });
   const server = createServer((socket) => {
     socket.on('error', () => undefined);
-    socket.on('data', (part) => {
+    socket.on('data', (part: Buffer) => {
       const packet = firstMessage(part);
       if (packet) for (const answer of repliesTo(packet, true)) socket.write(framed(answer));
     });

@@ -11,7 +11,7 @@ import {
   SymbolFlags,
   type Type,
   TypeFlags,
-} from 'typescript/unstable/sync';
+} from 'typescript/sync';
 import { boundsOf, maxEntries } from './bounds.ts';
 
 type Json = Record<string, unknown>;
@@ -212,7 +212,7 @@ export function describeOperations(
   const api = new API({ cwd: root });
   try {
     const project = found(
-      api.updateSnapshot({ openProjects: [join(import.meta.dirname, 'tsconfig.json')] }).getProjects()[0],
+      api.createSnapshot({ openProjects: [join(import.meta.dirname, 'tsconfig.json')] }).getProjects()[0],
     );
     const describer = new Describer(project, records);
     for (const [file, names] of Object.entries(protocol))

@@ -44,7 +44,7 @@ export function permitLease(
   access: Access = 'write',
 ): void {
   // The empty buffer sorts first. Each round finds a key of the lease, and skips the permitted range around it.
-  for (let from: Buffer | undefined = oneKey; from; ) {
+  for (let from: Buffer | undefined = oneKey; from;) {
     const [key] = leases.keysOf(lease, from);
     if (!key) return;
     const range = actor.rangeAround(access, key);

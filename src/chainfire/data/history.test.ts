@@ -43,7 +43,7 @@ function change(history: History, key: string, isPut: boolean): void {
 /** The keys and values at a revision, read `limit` keys at a time. */
 function read(history: History, revision: number, limit: number): Record<string, string> {
   const found: Record<string, string> = {};
-  for (let rest: KeyRange | undefined = everything; rest; ) {
+  for (let rest: KeyRange | undefined = everything; rest;) {
     const page = history.page(rest, { revision: revision + 1, sub: 0 }, limit);
     for (const { key, value } of page.found)
       found[key.toString()] = KeyValue.decode(history.kv(readPlace(value))).value.toString();
@@ -63,7 +63,7 @@ test('reads at a revision return the same with any page size, even after compact
       maxLength: 120,
     },
   );
-  const property = fc.asyncProperty(changes, fc.nat(120), fc.integer({ min: 1, max: 6 }), async (all, back, limit) => {
+  const property = fc.property(changes, fc.nat(120), fc.integer({ min: 1, max: 6 }), async (all, back, limit) => {
     const history = await empty();
     const states: Record<string, string>[] = [{}, {}];
     data.root.transactionSync(() => {
@@ -85,30 +85,25 @@ test('everything that an interrupted change has written is removed', async () =>
   const key = fc.constantFrom('a', 'b', 'c', 'd', 'e');
   const changes = fc.array(fc.record({ key, isPut: fc.boolean() }), { minLength: 1, maxLength: 40 });
   const stored = () => [data.history, data.live, data.gone].map((tree) => [...tree.getRange({})]);
-  const property = fc.asyncProperty(
-    changes,
-    changes,
-    fc.integer({ min: 1, max: 6 }),
-    async (all, interrupted, limit) => {
-      const history = await empty();
-      data.root.transactionSync(() => {
-        for (const step of all) change(history, step.key, step.isPut);
-        if (limit % 2 === 0) history.compactSome(history.revision, { revision: 0, sub: 0 }, 10_000);
-      });
-      const before = stored();
-      data.root.transactionSync(() => {
-        for (const [sub, step] of interrupted.entries()) {
-          const place = { revision: history.revision + 1, sub };
-          const head = history.head(bytes(step.key));
-          if (step.isPut) history.put(place, bytes(step.key), bytes('new'), 0n);
-          else if (head) history.delete(place, { key: bytes(step.key), ...head });
-        }
-      });
-      const again = new History(data, history.revision);
-      while (data.root.transactionSync(() => again.undoSome(limit, () => undefined)));
-      assert.deepEqual(stored(), before);
-    },
-  );
+  const property = fc.property(changes, changes, fc.integer({ min: 1, max: 6 }), async (all, interrupted, limit) => {
+    const history = await empty();
+    data.root.transactionSync(() => {
+      for (const step of all) change(history, step.key, step.isPut);
+      if (limit % 2 === 0) history.compactSome(history.revision, { revision: 0, sub: 0 }, 10_000);
+    });
+    const before = stored();
+    data.root.transactionSync(() => {
+      for (const [sub, step] of interrupted.entries()) {
+        const place = { revision: history.revision + 1, sub };
+        const head = history.head(bytes(step.key));
+        if (step.isPut) history.put(place, bytes(step.key), bytes('new'), 0n);
+        else if (head) history.delete(place, { key: bytes(step.key), ...head });
+      }
+    });
+    const again = new History(data, history.revision);
+    while (data.root.transactionSync(() => again.undoSome(limit, () => undefined)));
+    assert.deepEqual(stored(), before);
+  });
   await fc.assert(property, { numRuns: roundsOf(200) });
 });
 

@@ -203,7 +203,7 @@ export class History {
   *hash(upTo: number): Steps<number> {
     const pace = new Pace();
     let sum = 0;
-    for (let next: Place | undefined = noPlace; next; ) {
+    for (let next: Place | undefined = noPlace; next;) {
       const from: Place = next;
       next = undefined;
       for (const { revision, sub, kv } of this.entries(from.revision, upTo, from.sub)) {

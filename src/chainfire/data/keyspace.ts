@@ -140,7 +140,7 @@ export class Keyspace {
   /** Deletes the keys of a lease in one revision, page by page, and yields if a step has taken long enough. */
   *deleteKeysOf(lease: bigint): Steps<void> {
     const change = new Change(this.history);
-    for (let from: Buffer | undefined = noBytes; from; ) {
+    for (let from: Buffer | undefined = noBytes; from;) {
       const keys: Buffer[] = firstOf(this.#leases.keysOf(lease, from), pageKeys);
       for (const key of keys) {
         const head = this.history.head(key);
@@ -211,7 +211,7 @@ export class Keyspace {
     const previousKvs = request.prev_kv ? new Kvs(history, DeleteRangeResponse.fields.prev_kvs, pace) : undefined;
     let deleted = 0;
     let hasYielded = false;
-    for (let rest = keyRange(request.key, request.range_end); rest; ) {
+    for (let rest = keyRange(request.key, request.range_end); rest;) {
       const page: Page = history.page(rest, newest, pageKeys);
       for (const { key, value } of page.found) {
         const isStepOver = previousKvs?.add(placeOfHead(value));
@@ -247,7 +247,7 @@ export class Keyspace {
   /** Checks in steps whether a comparison holds for all keys of its range. */
   *#isTrue(compare: Compare, change: Change): Steps<boolean> {
     let found = 0;
-    for (let rest = keyRange(compare.key, compare.range_end); rest; ) {
+    for (let rest = keyRange(compare.key, compare.range_end); rest;) {
       const page: Page = this.history.page(rest, change.end(0), pageKeys);
       change.comparedKeys += page.entriesRead;
       if (change.comparedKeys > maxComparedKeys) throw refused('too_many_compared');

@@ -52,7 +52,7 @@ export function* readRange(
 
 function* countOf(history: History, range: KeyRange, end: Place): Steps<number> {
   let sum = 0;
-  for (let rest: KeyRange | undefined = range; rest; ) {
+  for (let rest: KeyRange | undefined = range; rest;) {
     const part: Count = history.count(rest, end);
     sum += part.count;
     rest = part.rest;
@@ -84,7 +84,7 @@ function* addSorted({ history, range, end, kvs, pace }: Reading, request: RangeR
   const maxSorted = order === sortOrders.none && !isFiltered(request) ? maxKeys + 1 : Number.POSITIVE_INFINITY;
   const candidates: Candidate[] = [];
   let count = 0;
-  for (let rest: KeyRange | undefined = range; rest; ) {
+  for (let rest: KeyRange | undefined = range; rest;) {
     const page: Page = history.page(rest, end, target === sortTargets.value ? pageValues : pageKeys);
     for (const { value } of page.found) {
       const head = readHead(value);

@@ -25,8 +25,8 @@ test('a KeyValue has the bytes that stores have on disk, without defaults', () =
   );
 });
 
-test('ids keep all 64 bits, and other numbers are refused beyond 53', () => {
-  fc.assert(
+test('ids keep all 64 bits, and other numbers are refused beyond 53', async () => {
+  await fc.assert(
     fc.property(
       fc.bigInt(-(2n ** 63n), 2n ** 63n - 1n),
       fc.bigInt(0n, 2n ** 64n - 1n),
@@ -80,9 +80,9 @@ test('transactions may be nested 256 deep; deeper ones and endless groups are re
   });
 });
 
-test('random bytes are a message or a WireError', () => {
+test('random bytes are a message or a WireError', async () => {
   const likely = fc.oneof(fc.nat(255), fc.constantFrom(0, 1, 2, 3, 0x08, 0x0a, 0x12, 0x1a, 0x22, 0x2a, 0xff));
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.constantFrom(wire.TxnRequest, wire.WatchRequest, wire.RangeRequest),
       fc.array(likely),

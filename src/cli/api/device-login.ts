@@ -29,7 +29,7 @@ export async function logInByDevice(
   } = await ask<DeviceLogin>(loginPaths.device, {});
   terminal.err(`Open ${visible(url)}\nand confirm the code ${visible(code)}. Waiting for your login.\n`);
   const untilMs = systemClock.monotonic() + lifetimeS * 1000;
-  for (let waitS = Math.max(1, interval_s); systemClock.monotonic() < untilMs; ) {
+  for (let waitS = Math.max(1, interval_s); systemClock.monotonic() < untilMs;) {
     await systemClock.sleep(waitS * 1000, signal);
     const answer = await ask<DeviceSession>(loginPaths.deviceSession, { device_code }).catch((thrown: unknown) => {
       // The controller or the provider may return while the user is still typing.

@@ -109,7 +109,7 @@ export async function withConfirmation<R>(
   yes: boolean,
   operation: (confirm: boolean) => Promise<R>,
 ): Promise<R> {
-  for (let accepted: string | undefined; ; ) {
+  for (let accepted: string | undefined; ;) {
     try {
       return await operation(yes);
     } catch (thrown) {

@@ -59,9 +59,9 @@ for (const [text, expected] of [
   });
 }
 
-test('any text is interpolated', () => {
+test('any text is interpolated', async () => {
   const piece = fc.constantFrom('$', '{', '}', 'A', 'NONE', ':-', '?', '+', ' ', '$$', '${A}');
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(piece, { maxLength: 40 }),
       (pieces) => typeof interpolate(pieces.join(''), context()) === 'string',

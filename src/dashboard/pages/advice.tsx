@@ -240,7 +240,7 @@ function Editor(props: {
           look="primary"
           title={`Save the ${kind} ${id}`}
           operation="writeEdit"
-          input={{ ...props.target, base, source: { file: 'record.json', text } }}
+          input={{ ...props.target, base: base && { ...base }, source: { file: 'record.json', text } }}
           stack={stack}
           changes={[{ subject: `${kind} ${id}`, action: differences.length > 0 ? 'update' : 'unchanged', differences }]}
           command={props.command}

@@ -59,7 +59,7 @@ export async function readMachine(): Promise<MachineFacts> {
   return {
     kernel: release(),
     missingTools: await select(
-      [...dependencies.map(({ tool }) => tool), 'caddy'],
+      [...dependencies.filter(({ isLibrary }) => !isLibrary).map(({ tool }) => tool), 'caddy'],
       async (tool) => !(await hasTool(tool)),
     ),
     ...(docker && { docker }),

@@ -2,10 +2,10 @@
 // Guarantees: installs nothing unless all machines can get their packages from apt.
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { ReleaseInfo } from '#model/install/installation.ts';
-import { requiredPackagesScript } from '#plan/install/node-add.ts';
+import { findToolsScript, requiredPackagesScript } from '#plan/install/node-add.ts';
 import { planPackages, toolsToFind } from '#plan/install/upgrade/dependencies.ts';
 import type { Terminal } from '#platform/terminal.ts';
-import { quote, type RootShell } from '#install/ssh/shell.ts';
+import type { RootShell } from '#install/ssh/shell.ts';
 
 interface Target {
   /** For messages. */
@@ -35,14 +35,15 @@ async function install(terminal: Terminal, target: Target, packages: readonly st
   // apt also succeeds for an installed package whose files were deleted.
   const damaged = (await findMissing(target)).join(' ');
   if (damaged !== '')
-    throw new PhotonError('process_failed', `${damaged} is installed, but its command is missing`, {
+    throw new PhotonError('process_failed', `${damaged} is installed, but its files are missing`, {
       where: name,
       next: `Run there as root: apt-get install --reinstall ${damaged}. Then upgrade again`,
     });
 }
 
 async function findMissing({ name, shell, release }: Target): Promise<string[]> {
-  const tools = toolsToFind(release).map(quote).join(' ');
-  const found = await shell.run(`for tool in ${tools}; do ! command -v "$tool" >/dev/null || echo "$tool"; done`);
-  return planPackages(release, found.split('\n'), name);
+  const tools = toolsToFind(release);
+  const lines = (await shell.run(findToolsScript(tools))).split('\n');
+  const found = tools.filter((tool) => lines.includes(`${tool}=yes`));
+  return planPackages(release, found, name);
 }

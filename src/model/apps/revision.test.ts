@@ -33,9 +33,9 @@ function shuffled(value: unknown, pick: (max: number) => number): unknown {
   return out;
 }
 
-test('canonicalJson gives equal values the same text, which parses to the same value', () => {
-  fc.assert(
-    fc.property(fc.jsonValue(), fc.infiniteStream(fc.nat()), (value, numbers) => {
+test('canonicalJson gives equal values the same text, which parses to the same value', async () => {
+  await fc.assert(
+    fc.property(fc.jsonValue(), fc.iterator(fc.nat()), (value, numbers) => {
       const pick = (max: number): number => (numbers.next().value as number) % max;
       assert.equal(canonicalJson(shuffled(value, pick)), canonicalJson(value));
       assert.equal(JSON.stringify(JSON.parse(canonicalJson(value))).length, JSON.stringify(value).length);
@@ -49,11 +49,11 @@ test('sha256Hex returns the digest of the FIPS 180 example', () => {
   assert.equal(sha256Hex('abc'), 'ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad');
 });
 
-test('key order, explicit defaults and unknown fields do not change a revision', () => {
+test('key order, explicit defaults and unknown fields do not change a revision', async () => {
   const expected = revisionOf(base);
   assert.match(expected ?? '', /^[0-9a-f]{16}$/);
-  fc.assert(
-    fc.property(fc.infiniteStream(fc.nat()), (numbers) => {
+  await fc.assert(
+    fc.property(fc.iterator(fc.nat()), (numbers) => {
       const pick = (max: number): number => (numbers.next().value as number) % max;
       assert.equal(revisionOf(shuffled(base, pick) as Service), expected);
     }),

@@ -2,39 +2,48 @@
 
 /**
  * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "dns_label".
  */
 export type DnsLabel = string;
 /**
+ * Version of a secret: a keyed hash of its scope, name and value.
+ */
+export type SecretVersion = string;
+/**
+ * RFC 3339 date and time with zone.
+ */
+export type Timestamp = string;
+/**
+ * A SHA-256 in lower-case hex.
+ */
+export type Sha256 = string;
+/**
  * Path of a repository in its target. Its password is derived from it.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "repository_path".
  */
 export type RepositoryPath = string;
 /**
  * The short id of a snapshot of restic.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "snapshot_id".
  */
 export type SnapshotId = string;
 /**
+ * The first 16 hex digits of the digest of run, ports, protocol, resources, restart and the command of health.
+ */
+export type RevisionId = string;
+/**
+ * The name of a file of WAL.
+ */
+export type WalSegment = string;
+/**
  * `repair` reads the whole repository, and repairs it if it is damaged. `recheck` finds the damaged backups that a later one has made whole. `list` finds inherited backups. Only a user requests the others.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "maintenance_work".
  */
 export type MaintenanceWork = 'repair' | 'recheck' | 'list' | 'delete_damaged' | 'delete_inherited';
+/**
+ * A node id: DNS labels joined by dots, 63 characters at most.
+ */
+export type NodeId = string;
 /**
  * Work on the repositories that has not succeeded yet, in order.
  *
  * @maxItems 32
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "maintenance".
  *
  * Items: One piece of work.
  */
@@ -45,11 +54,11 @@ export type Maintenance = {
   /**
    * The node that has met the damage. Each node may have a directory of its own.
    */
-  node_id?: string;
+  node_id?: NodeId;
   /**
    * From then on, no backup of that repository starts until the work has ended.
    */
-  due_at: string;
+  due_at: Timestamp;
   /**
    * Why the last attempt has failed. A deletion is not retried.
    */
@@ -64,9 +73,6 @@ export type Maintenance = {
  *
  * @maxItems 1000
  *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "damaged_snapshots".
- *
  * Items: One of them.
  */
 export type DamagedSnapshots = {
@@ -75,95 +81,66 @@ export type DamagedSnapshots = {
   repository: RepositoryPath;
 }[];
 /**
- * A node id: DNS labels joined by dots, 63 characters at most.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "node_id".
- */
-export type NodeId = string;
-/**
- * The first 16 hex digits of the digest of run, ports, protocol, resources, restart and the command of health.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "revision_id".
- */
-export type RevisionId = string;
-/**
  * Access to a machine: `read:PATH`, `write:PATH`, `relabel:PATH`, `volume:NAME`, `docker_network:NAME`, `device:PATH`, `device_rule:RULE`, `gpu:ID`, `capability:NAME`, `user:USER`, `unit:NAME`, `loopback:PORT`, `unconfined:PROFILE`, `privileged`, `network`, `pid`, `ipc`, `metadata`, `process` or `wasi`; or to what a grant reserves: `data:VOLUME`, `name:ALIAS`, `namespaces:SERVICE`.
  *
  * @maxItems 512
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "host_access".
  *
  * Items: One kind of access, with its value
  */
 export type HostAccess = string[];
 /**
  * Identity of a copy of a volume, as its agent finds it on the disk. `any`: the copy exists, and its identity is unknown. `unchecked`: it is in memory, or the agent does not see it.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "copy_id".
  */
 export type CopyId = string;
 /**
- * The databases of the slot. The app gets no calls if it uses another one in their place.
+ * The databases of the slot that the app uses, or that it has left for a new one. Observed by the agent.
  *
  * @maxItems 16
  */
 export type KnownDatabases = KnownDatabase[];
 /**
+ * A way to run an app.
+ */
+export type DriverName = 'docker' | 'process' | 'wasi';
+/**
+ * A TCP port.
+ */
+export type Port = number;
+/**
  * An IPv4 or IPv6 address, without port or zone.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "ip".
  */
 export type Ip = string;
 /**
- * A TCP port.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "port".
+ * The name of a container.
  */
-export type Port = number;
+export type ContainerName = string;
+/**
+ * Name of a subset.
+ */
+export type SubsetName = string;
 /**
  * Groups of instances, such as the primary and the standbys of a database. An instance is in the first subset whose check passes. The name of the service leads only to the first subset, and `SERVICE.NUMBER.mesh` to the instance of a slot. Only the service itself reaches its `extra_ports`.
  *
  * @minItems 1
  * @maxItems 4
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "subsets".
  */
 export type Subsets = Subset[];
 /**
  * A program and its arguments. It runs in a container of its own, with the image, network and secrets of the app.
  *
  * @maxItems 64
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "backup_command".
  */
 export type BackupCommand = string[];
 /**
  * A run of a job: a DNS label.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "run_id".
  */
 export type RunId = string;
 /**
  * `dump`: a database's dump, and the other files. `sqlite`: consistent copies of SQLite, and the other files. `stopped`: the files of a stopped app. `files`: a copy of changing files.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "backup_content".
  */
 export type BackupContent = 'files' | 'dump' | 'sqlite' | 'stopped';
 /**
  * If its dump lacks databases of the server: a digest of their names.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "missing_databases".
  */
 export type MissingDatabases = string;
 /**
@@ -171,35 +148,15 @@ export type MissingDatabases = string;
  *
  * @maxItems 100
  *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "database_names".
- *
  * Items: Its name in the server.
  */
 export type DatabaseNames = string[];
 /**
- * A SHA-256 in lower-case hex.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "sha256".
- */
-export type Sha256 = string;
-/**
- * Name of a subset.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "subset_name".
- */
-export type SubsetName = string;
-/**
  * The environment of the cluster. It decides whether calls between services use mTLS by default.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "environment".
  */
 export type Environment = 'dev' | 'stg' | 'prod' | 'test';
 /**
- * Addresses or networks that ufw admits to the store, the agents and the sidecars, besides the nodes. `install --allow-from` sets it.
+ * Addresses, or networks such as 10.0.0.0/8.
  *
  * @minItems 1
  * @maxItems 256
@@ -208,203 +165,91 @@ export type Environment = 'dev' | 'stg' | 'prod' | 'test';
  */
 export type AddressRanges = string[];
 /**
- * Their addresses or networks. Apps get their X-Forwarded-For, -Proto and -Host; those of other clients are replaced.
- *
- * @minItems 1
- * @maxItems 256
- *
- * Items: An IPv4 or IPv6 address or network.
+ * An IPv4 address without a prefix length, or a host name in lower case.
  */
-export type AddressRanges1 = string[];
-/**
- * A program and its arguments. It runs in a container of its own, with the image, network and secrets of the app.
- *
- * @maxItems 64
- */
-export type BackupCommand1 = string[];
-/**
- * A program and its arguments. It runs in a container of its own, with the image, network and secrets of the app.
- *
- * @maxItems 64
- */
-export type BackupCommand2 = string[];
-/**
- * A program and its arguments. It runs in a container of its own, with the image, network and secrets of the app.
- *
- * @maxItems 64
- */
-export type BackupCommand3 = string[];
-/**
- * A program and its arguments. It runs in a container of its own, with the image, network and secrets of the app.
- *
- * @maxItems 64
- */
-export type BackupCommand4 = string[];
+export type FloatingAddress = string;
 /**
  * Id of a master key: a hash of it.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "master_key_id".
  */
 export type MasterKeyId = string;
 /**
- * Version of a secret: a keyed hash of its scope, name and value.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "secret_version".
+ * A revision of the store.
  */
-export type SecretVersion = string;
+export type ModRevision = number;
 /**
  * A host name, lower case.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "hostname".
  */
 export type Hostname = string;
 /**
  * The stack of a secret; `_` for services without a stack, `_cluster` for the cluster's own keys.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "secret_scope".
  */
 export type SecretScope = string;
 /**
  * A secret of the service's stack; without a stack, a secret without one.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "route_secret".
  */
 export type RouteSecret = string;
 /**
- * An IPv4 address without a prefix length, or a host name in lower case.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "floating_address".
- */
-export type FloatingAddress = string;
-/**
  * Remove `path` from the path of the request, and send it in X-Forwarded-Prefix.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "route_strip_prefix".
  */
 export type RouteStripPrefix = boolean;
 /**
- * Addresses or networks of the clients; all others get the status 403.
- *
- * @minItems 1
- * @maxItems 256
- *
- * Items: An IPv4 or IPv6 address or network.
- */
-export type AddressRanges2 = string[];
-/**
  * Larger bodies of requests get the status 413.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "route_max_body".
  */
 export type RouteMaxBody = number;
 /**
  * Compresses text responses with zstd or gzip, if the client accepts that and the app has not compressed them.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "route_compress".
  */
 export type RouteCompress = boolean;
 /**
  * A cookie keeps each client at one instance while that instance is ready.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "route_sticky".
  */
 export type RouteSticky = boolean;
 /**
  * HTML for the status 503 while no instance is ready or reachable. Absent: a plain page.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "route_page".
  */
 export type RoutePage = string;
 /**
  * IPv4 address of its container on the bridge of its service, if other nodes can route calls to it. Observed by the agent.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "container_address".
  */
 export type ContainerAddress = string;
 /**
  * The TCP ports at which its container has listened so far, if it belongs to a stack. Observed by the agent.
  *
  * @maxItems 64
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "listening_ports".
  */
 export type ListeningPorts = Port[];
 /**
  * The versions that its app has of the files of `run.secrets` that change without a restart. Observed by the agent.
  *
  * @maxItems 64
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "secret_versions".
  */
 export type SecretVersions = SecretVersion[];
 /**
  * The result of the verify probe, while its assignment asks for it. `failing`: its failures do not count yet.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "verify_result".
  */
 export type VerifyResult = 'passed' | 'failing' | 'failed';
 /**
  * The text after `note: `, if the output of its passing health check begins with that, such as the lag of a standby. Observed by the agent, about every 30 seconds.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "health_note".
  */
 export type HealthNote = string;
 /**
  * Its container has volumes of `run.image_volumes`, so it ends before its successor starts. Observed by the agent.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "has_image_volumes".
  */
 export type HasImageVolumes = boolean;
-/**
- * The databases of the slot that the app uses, or that it has left for a new one. Observed by the agent.
- *
- * @maxItems 16
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "known_databases".
- */
-export type KnownDatabases1 = KnownDatabase[];
 /**
  * The volumes of `run.image_volumes` that have data. Observed by the agent.
  *
  * @maxItems 32
  *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "written_volumes".
- *
  * Items: Name of a volume.
  */
 export type WrittenVolumes = string[];
 /**
- * Databases of one server.
- *
- * @maxItems 100
- *
- * Items: Its name in the server.
+ * Architecture of a processor, as images name it: `amd64`, `arm64`, …
  */
-export type DatabaseNames1 = string[];
+export type Arch = string;
 /**
  * `ID` and `VERSION_ID` of /etc/os-release, as the agent reports them: `debian 12`.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "system".
  */
 export type System = string;
 /**
@@ -412,31 +257,15 @@ export type System = string;
  *
  * @maxItems 64
  *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "device_paths".
- *
  * Items: Path of a device.
  */
 export type DevicePaths = string[];
 /**
  * The engine that runs the driver `docker`, as the agent reports it, such as `podman`; absent: Docker.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "container_engine".
  */
 export type ContainerEngine = string;
 /**
- * A way to run an app.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "driver_name".
- */
-export type DriverName = 'docker' | 'process' | 'wasi';
-/**
  * `stream_close_delay`: websockets survive a change of routes. `proxy_protocol`: it reads that protocol. `trusted_proxies_strict`: it finds the client behind several proxies.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "caddy_feature".
  */
 export type CaddyFeature = 'stream_close_delay' | 'proxy_protocol' | 'trusted_proxies_strict';
 /**
@@ -444,16 +273,13 @@ export type CaddyFeature = 'stream_close_delay' | 'proxy_protocol' | 'trusted_pr
  *
  * @maxItems 17
  *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "pools".
- *
  * Items: One pool. Without sizes, its mount is missing.
  */
 export type Pools = {
   /**
-   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   * Name of the pool.
    */
-  name: string;
+  name: DnsLabel;
   /**
    * Size of its file system.
    */
@@ -468,48 +294,17 @@ export type Pools = {
  *
  * @maxItems 256
  *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "marked_volumes".
- *
  * Items: Name or path.
  */
 export type MarkedVolumes = string[];
 /**
- * RFC 3339 date and time with zone.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "timestamp".
- */
-export type Timestamp = string;
-/**
- * Architecture of a processor, as images name it: `amd64`, `arm64`, …
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "arch".
- */
-export type Arch = string;
-/**
  * The step of a task that has several. `send`: `prepare`, `copy`, `final`, then `commit` or `abort`. `receive` and `revert`: `prepare`, then `commit` or `abort`. `outdate`: `mark`, `delete`, or `commit`, which sets the copies aside. `backup`: none; with a stop `prepare`, `final`, `delete`. `restore`: `prepare`, then `commit` or `abort`.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "order_step".
  */
 export type OrderStep = 'prepare' | 'copy' | 'final' | 'commit' | 'abort' | 'mark' | 'delete';
-/**
- * Databases of one server.
- *
- * @maxItems 100
- *
- * Items: Its name in the server.
- */
-export type DatabaseNames2 = string[];
 /**
  * More names under which the services of the same `stack` reach this one. An underscore in a name is like a hyphen. In a stack with access to a machine, a name with a dot needs a grant.
  *
  * @maxItems 32
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "aliases".
  */
 export type Aliases = string[];
 /**
@@ -517,34 +312,12 @@ export type Aliases = string[];
  *
  * @minItems 1
  * @maxItems 32
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "networks".
  */
 export type Networks = string[];
-/**
- * Addresses or networks of the clients; all others get the status 403.
- *
- * @minItems 1
- * @maxItems 256
- *
- * Items: An IPv4 or IPv6 address or network.
- */
-export type AddressRanges3 = string[];
-/**
- * The name of a container.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "container_name".
- */
-export type ContainerName = string;
 /**
  * Containers of Docker Compose, as they were before a takeover.
  *
  * @maxItems 256
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "old_containers".
  *
  * Items: One container.
  */
@@ -555,9 +328,9 @@ export type OldContainers = {
   id: string;
   name: ContainerName;
   /**
-   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   * The service that replaces it.
    */
-  service?: string;
+  service?: DnsLabel;
   /**
    * It starts after the containers with a lower number, and stops before them.
    */
@@ -579,84 +352,6 @@ export type OldContainers = {
    */
   has_kept_hostname?: boolean;
 }[];
-/**
- * Databases of one server.
- *
- * @maxItems 100
- *
- * Items: Its name in the server.
- */
-export type DatabaseNames3 = string[];
-/**
- * Containers of Docker Compose, as they were before a takeover.
- *
- * @maxItems 256
- *
- * Items: One container.
- */
-export type OldContainers1 = {
-  /**
-   * Its id in the engine.
-   */
-  id: string;
-  name: ContainerName;
-  /**
-   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
-   */
-  service?: string;
-  /**
-   * It starts after the containers with a lower number, and stops before them.
-   */
-  stage: number;
-  /**
-   * Only such a container starts again.
-   */
-  is_running: boolean;
-  /**
-   * Its restart policy, as for `docker run --restart`.
-   */
-  restart: string;
-  /**
-   * The id of its image, if the service runs that as a pushed one.
-   */
-  image?: string;
-  /**
-   * The service has its host name, which is the start of its id.
-   */
-  has_kept_hostname?: boolean;
-}[];
-/**
- * The databases of the slot that the app uses, or that it has left for a new one. Observed by the agent.
- *
- * @maxItems 16
- */
-export type KnownDatabases2 = KnownDatabase[];
-/**
- * The name of a file of WAL.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "wal_segment".
- */
-export type WalSegment = string;
-/**
- * A revision of the store.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "mod_revision".
- */
-export type ModRevision = number;
-/**
- * Addresses, or networks such as 10.0.0.0/8.
- *
- * @minItems 1
- * @maxItems 256
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "address_ranges".
- *
- * Items: An IPv4 or IPv6 address or network.
- */
-export type AddressRanges4 = string[];
 
 export interface Records {
   AlertChannel?: AlertChannel;
@@ -724,9 +419,6 @@ export interface Records {
 }
 /**
  * A receiver of alerts: key `alerts/channels/{name}`. `cluster alert add` writes it, and stores its URL as a secret.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "AlertChannel".
  */
 export interface AlertChannel {
   name: DnsLabel;
@@ -741,7 +433,7 @@ export interface AlertChannel {
   /**
    * Of the secret with its URL.
    */
-  url_version: string;
+  url_version: SecretVersion;
   /**
    * Sender of e-mails.
    */
@@ -765,9 +457,6 @@ export interface AlertChannel {
 }
 /**
  * What a channel has received, and must still receive: key `alerts/state/{name}`. The leading controller writes it.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "AlertState".
  */
 export interface AlertState {
   name: DnsLabel;
@@ -807,7 +496,7 @@ export interface AlertState {
     /**
      * When it was created.
      */
-    at: string;
+    at: Timestamp;
     /**
      * New and worse problems, the most severe first.
      *
@@ -836,7 +525,7 @@ export interface AlertState {
       /**
        * Since when.
        */
-      since: string;
+      since: Timestamp;
       /**
        * For the operator.
        */
@@ -887,7 +576,7 @@ export interface AlertState {
     /**
      * The first failed attempt.
      */
-    since: string;
+    since: Timestamp;
     /**
      * Why the last one failed.
      */
@@ -900,23 +589,20 @@ export interface AlertState {
 }
 /**
  * A request to the API with an `Idempotency-Key`, kept for an hour: key `requests/{person_sha256}/{key_sha256}`.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "ApiRequest".
  */
 export interface ApiRequest {
   /**
    * Hash of the user's name, or of its subject at the OIDC provider.
    */
-  person_sha256: string;
+  person_sha256: Sha256;
   /**
    * Hash of the key.
    */
-  key_sha256: string;
+  key_sha256: Sha256;
   /**
    * Hash of the key, the user's roles, the operation and its input.
    */
-  request_sha256: string;
+  request_sha256: Sha256;
   /**
    * The record of a failed request is deleted.
    */
@@ -928,9 +614,6 @@ export interface ApiRequest {
 }
 /**
  * The base backups and the WAL of one slot of a PostgreSQL server: key `backups/archives/{service}/{slot}`. The controller writes it, and keeps it if the server is deleted.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "Archive".
  */
 export interface Archive {
   service: DnsLabel;
@@ -939,9 +622,9 @@ export interface Archive {
    */
   slot: string;
   /**
-   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   * The stack of the service.
    */
-  stack?: string;
+  stack?: DnsLabel;
   repository: RepositoryPath;
   /**
    * The base backups, newest first.
@@ -954,9 +637,9 @@ export interface Archive {
     id: SnapshotId;
     target: DnsLabel;
     /**
-     * Path of a repository in its target. Its password is derived from it.
+     * Its repository, if it is inherited from before a restore of the cluster.
      */
-    repository?: string;
+    repository?: RepositoryPath;
     /**
      * The image of the server at that time.
      */
@@ -964,15 +647,15 @@ export interface Archive {
     /**
      * The revision that ran.
      */
-    revision?: string;
+    revision?: RevisionId;
     /**
      * When it was saved.
      */
-    at: string;
+    at: Timestamp;
     /**
      * The first one that its replay needs. Absent once it gets no more WAL.
      */
-    segment?: string;
+    segment?: WalSegment;
     /**
      * The newest snapshot, and the first one of each hour.
      *
@@ -982,7 +665,7 @@ export interface Archive {
     /**
      * The time to which a verification has replayed it.
      */
-    verified_until?: string;
+    verified_until?: Timestamp;
     /**
      * Its last replay has failed, so it counts only up to `verified_until`.
      */
@@ -995,11 +678,11 @@ export interface Archive {
   /**
    * Since when the server needs its WAL archived.
    */
-  active_since?: string;
+  active_since?: Timestamp;
   /**
-   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   * The last order that has continued the WAL. The next one checks that it has the same data. Absent if the node has no spool.
    */
-  last_order?: string;
+  last_order?: DnsLabel;
   /**
    * The WAL since the base backup takes so much space on the node that the next one is due.
    */
@@ -1007,116 +690,60 @@ export interface Archive {
   /**
    * Since when old snapshots are being deleted. Other work waits for that.
    */
-  pruning_since?: string;
+  pruning_since?: Timestamp;
   /**
    * Why no WAL can be archived now.
    */
   obstacle?: string;
+  /**
+   * When and why WAL was last lost before it was archived.
+   */
   gap?: ArchiveAttempt;
-  wal?: ArchiveAttempt1;
-  base?: ArchiveAttempt2;
-  verify?: ArchiveAttempt3;
-  prune?: ArchiveAttempt4;
+  /**
+   * For the WAL.
+   */
+  wal?: ArchiveAttempt;
+  /**
+   * For a base backup, or the search of the repository.
+   */
+  base?: ArchiveAttempt;
+  /**
+   * For a verification.
+   */
+  verify?: ArchiveAttempt;
+  /**
+   * For the deletion of old snapshots.
+   */
+  prune?: ArchiveAttempt;
   maintenance?: Maintenance;
   damaged?: DamagedSnapshots;
   /**
    * When the repository last had a new snapshot of another cluster. Earlier snapshots stay for 90 days from then.
    */
-  second_writer_at?: string;
+  second_writer_at?: Timestamp;
   /**
    * When a repair last found no damage. The next one waits for an hour.
    */
-  intact_at?: string;
+  intact_at?: Timestamp;
 }
 /**
  * A snapshot with all WAL since a base backup.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "wal_snapshot".
  */
 export interface WalSnapshot {
   id: SnapshotId;
   /**
    * The last time that a replay of it reaches, by the server's clock.
    */
-  until: string;
+  until: Timestamp;
 }
 /**
- * When and why WAL was last lost before it was archived.
+ * The last attempt at one kind of work on an archive.
  */
 export interface ArchiveAttempt {
   /**
    * When it began, or failed.
    */
-  at: string;
-  /**
-   * Why it failed.
-   */
-  problem?: string;
-  /**
-   * Failed attempts in a row.
-   */
-  failures?: number;
-}
-/**
- * For the WAL.
- */
-export interface ArchiveAttempt1 {
-  /**
-   * When it began, or failed.
-   */
-  at: string;
-  /**
-   * Why it failed.
-   */
-  problem?: string;
-  /**
-   * Failed attempts in a row.
-   */
-  failures?: number;
-}
-/**
- * For a base backup, or the search of the repository.
- */
-export interface ArchiveAttempt2 {
-  /**
-   * When it began, or failed.
-   */
-  at: string;
-  /**
-   * Why it failed.
-   */
-  problem?: string;
-  /**
-   * Failed attempts in a row.
-   */
-  failures?: number;
-}
-/**
- * For a verification.
- */
-export interface ArchiveAttempt3 {
-  /**
-   * When it began, or failed.
-   */
-  at: string;
-  /**
-   * Why it failed.
-   */
-  problem?: string;
-  /**
-   * Failed attempts in a row.
-   */
-  failures?: number;
-}
-/**
- * For the deletion of old snapshots.
- */
-export interface ArchiveAttempt4 {
-  /**
-   * When it began, or failed.
-   */
-  at: string;
+  at: Timestamp;
   /**
    * Why it failed.
    */
@@ -1128,18 +755,15 @@ export interface ArchiveAttempt4 {
 }
 /**
  * With its RunSpec, everything that an agent needs to run one instance: key `assignments/{node_id}/{service}/{instance_id}`. The controller writes and deletes it in one transaction with its instance.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "Assignment".
  */
 export interface Assignment {
   instance_id: DnsLabel;
   service: DnsLabel;
   node_id: NodeId;
   /**
-   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   * The stack of its service.
    */
-  stack?: string;
+  stack?: DnsLabel;
   /**
    * Slot of the service.
    */
@@ -1158,16 +782,22 @@ export interface Assignment {
    * State that the controller wants.
    */
   desired: 'running' | 'draining' | 'stopped';
+  /**
+   * The copies without which the agent does not start the app, by name or path.
+   */
   copies?: Copies;
+  /**
+   * The databases of the slot. The app gets no calls if it uses another one in their place.
+   */
   databases?: KnownDatabases;
   /**
    * When the controller restored its instance's record after a manual deletion; another instance replaces it as `update` allows.
    */
-  restored_at?: string;
+  restored_at?: Timestamp;
   /**
    * Until when connections may stay open, by the controller's clock; the agent counts `drain_s` from the moment when it learns of the drain.
    */
-  drain_deadline?: string;
+  drain_deadline?: Timestamp;
   /**
    * Seconds that a draining instance may keep its connections.
    */
@@ -1176,6 +806,9 @@ export interface Assignment {
    * The RunSpec of this node and service that has its `run`.
    */
   spec_id?: string;
+  /**
+   * What it runs. With `spec_id`, the store omits it; `photoncloud-ctl get` shows that of the RunSpec.
+   */
   run?: Run;
   /**
    * Repository digest to run, if one is recorded.
@@ -1194,7 +827,7 @@ export interface Assignment {
     /**
      * One of its extra ports; absent: the main port.
      */
-    port?: number;
+    port?: Port;
     /**
      * Headers by name, in lower case.
      */
@@ -1222,14 +855,14 @@ export interface Assignment {
    */
   app?: {
     /**
-     * An IPv4 or IPv6 address, without port or zone.
+     * Address of a process, or of the published port of a container.
      */
-    addr: string;
+    addr: Ip;
     port: Port;
     /**
-     * A TCP port.
+     * Port inside the container; equal to port for a process.
      */
-    container_port: number;
+    container_port: Port;
   };
   /**
    * Its extra ports.
@@ -1262,9 +895,9 @@ export interface Assignment {
      */
     every_port?: boolean;
     /**
-     * A TCP port.
+     * Port of the sidecar's outbound proxy, one per service and node.
      */
-    control?: number;
+    control?: Port;
     /**
      * Fixed local ports of called services.
      *
@@ -1275,9 +908,9 @@ export interface Assignment {
     upstreams?: {
       service: DnsLabel;
       /**
-       * A TCP port.
+       * The called extra port; absent: the main port.
        */
-      port?: number;
+      port?: Port;
       bind: Port;
     }[];
     /**
@@ -1305,19 +938,19 @@ export interface Assignment {
    * Seconds without the store until the agent stops the instance; absent: never.
    */
   stop_after_s?: number;
+  /**
+   * The task that it runs: started once, never restarted.
+   */
   job?: JobTask;
 }
 /**
- * The copies without which the agent does not start the app, by name or path.
+ * The identity of each copy on which the app has started, by name or path. Observed by the agent.
  */
 export interface Copies {
   [k: string]: CopyId;
 }
 /**
  * A database in a volume, as its agent finds it on the disk.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "known_database".
  */
 export interface KnownDatabase {
   /**
@@ -1337,9 +970,9 @@ export interface KnownDatabase {
    */
   standby?: boolean;
   /**
-   * The first 16 hex digits of the digest of run, ports, protocol, resources, restart and the command of health.
+   * The revision of the service that last used it.
    */
-  revision?: string;
+  revision?: RevisionId;
   /**
    * The major version of PostgreSQL that its files have. Absent for other databases.
    */
@@ -1354,13 +987,15 @@ export interface KnownDatabase {
   start_unchecked?: boolean;
 }
 /**
- * What it runs. With `spec_id`, the store omits it; `photoncloud-ctl get` shows that of the RunSpec.
+ * What to run: the image or the program, with its environment variables, volumes and other options.
  */
 export interface Run {
   /**
    * How the app runs: as a container (`docker`), as a process of the machine (`process`), or as a WebAssembly module (`wasi`).
+   *
+   * @default "docker"
    */
-  driver?: 'docker' | 'process' | 'wasi';
+  driver?: DriverName;
   /**
    * The container image, such as `nginx:1.27`, or the id that `photoncloud-ctl cluster image push` prints. Only for the driver `docker`.
    */
@@ -1449,10 +1084,14 @@ export interface Run {
     target: string;
     /**
      * Mount read-only.
+     *
+     * @default false
      */
     read_only?: boolean;
     /**
      * Whether each node has its own data there. Set `false` if all nodes see the same data, as on NFS. The volume then ties no instance to a node.
+     *
+     * @default true
      */
     local?: boolean;
     /**
@@ -1480,9 +1119,9 @@ export interface Run {
      */
     replicated?: boolean;
     /**
-     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+     * The disk for a new named volume: a name of `[pools]` in the agent's configuration. Only nodes with that pool get the volume. A volume that exists stays in its pool until it moves.
      */
-    pool?: string;
+    pool?: DnsLabel;
     /**
      * The space that a named volume will need. Placement counts it; nothing limits the volume to it.
      */
@@ -1511,7 +1150,7 @@ export interface Run {
   /**
    * A fixed port on the node's `app_addr` for the main port. Without it, a process gets an allocated port, and a container with a sidecar publishes none.
    */
-  host_port?: number;
+  host_port?: Port;
   /**
    * Published ports, like `ports` in a compose file. They lead from the machine directly to the container, so no network policy applies. The app sees the address of each client.
    *
@@ -1524,6 +1163,8 @@ export interface Run {
   stop_signal?: string;
   /**
    * Seconds between the stop signal and SIGKILL.
+   *
+   * @default 10
    */
   stop_timeout_s?: number;
   /**
@@ -1586,6 +1227,8 @@ export interface Run {
     cap_drop?: string[];
     /**
      * Programs gain nothing from setuid bits and file capabilities, so `sudo` fails. Always on with `strict`.
+     *
+     * @default false
      */
     no_new_privileges?: boolean;
     /**
@@ -1594,6 +1237,8 @@ export interface Run {
     pids_limit?: number;
     /**
      * Mount the root file system read-only.
+     *
+     * @default false
      */
     read_only_root?: boolean;
     /**
@@ -1811,9 +1456,9 @@ export interface Run {
    */
   join?: {
     /**
-     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+     * The service whose container it joins.
      */
-    service: string;
+    service: DnsLabel;
     /**
      * It has the addresses, the names and the identity of that service. Needs `mesh_mode: none`, and no ports.
      */
@@ -1831,7 +1476,7 @@ export interface Run {
   /**
    * Name of the container in the engine, for the instance that started last on a node. Only an operator sets it. Default: `pc-CLUSTER-INSTANCE`.
    */
-  container_name?: string;
+  container_name?: ContainerName;
   /**
    * Host name of the container. Default: `SERVICE-SLOT`, such as `web-0`; in a stack, further replicas count from 2; on the host network, that of the machine.
    */
@@ -1897,9 +1542,6 @@ export interface Run {
 }
 /**
  * One secret, as a file or as a variable.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "secret_use".
  */
 export interface SecretUse {
   /**
@@ -1909,7 +1551,7 @@ export interface SecretUse {
   /**
    * The version to use. `secret set` writes the current one, and so does `apply` if it is absent.
    */
-  version?: string;
+  version?: SecretVersion;
   /**
    * The environment variable that gets the value. Without it, the secret is a file.
    */
@@ -1938,6 +1580,8 @@ export interface SecretUse {
   gid?: number;
   /**
    * What a new version of the secret does. `restart`: a rollout replaces the instances. `signal`: the file changes, and the app gets `signal`. `none`: the file changes, but an environment variable changes only in new instances.
+   *
+   * @default "restart"
    */
   on_change?: 'restart' | 'signal' | 'none';
   /**
@@ -1947,33 +1591,29 @@ export interface SecretUse {
 }
 /**
  * A published port.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "publication".
  */
 export interface Publication {
   /**
    * Address of the machine; absent: all addresses. A loopback address needs a grant.
    */
-  address?: string;
+  address?: Ip;
   /**
    * Port of the machine; absent: Docker chooses one at each start. Port 53 needs a grant.
    */
-  host_port?: number;
+  host_port?: Port;
   /**
    * Port in the container.
    */
-  port: number;
+  port: Port;
   /**
    * Protocol of both ports.
+   *
+   * @default "tcp"
    */
   protocol?: 'tcp' | 'udp';
 }
 /**
  * CPU and memory. For a service: the limits of each instance, which are also reserved on its node. For a node: its capacity.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "resources".
  */
 export interface Resources {
   /**
@@ -1987,9 +1627,6 @@ export interface Resources {
 }
 /**
  * The health check. An instance gets requests only while it passes.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "health".
  */
 export interface Health {
   /**
@@ -2005,6 +1642,8 @@ export interface Health {
   command?: string[];
   /**
    * Path of an http probe; service name of a grpc probe.
+   *
+   * @default "/"
    */
   path?: string;
   /**
@@ -2013,22 +1652,32 @@ export interface Health {
   max_status?: number;
   /**
    * Seconds between probes.
+   *
+   * @default 5
    */
   interval_s?: number;
   /**
    * Timeout of a probe, in seconds. Default for a command: 30.
+   *
+   * @default 2
    */
   timeout_s?: number;
   /**
    * Number of consecutive passes until the instance is ready.
+   *
+   * @default 1
    */
   healthy_after?: number;
   /**
    * Number of consecutive failures until the instance is unhealthy.
+   *
+   * @default 3
    */
   unhealthy_after?: number;
   /**
    * Seconds after the start in which failures do not count and probes run up to ten times as often.
+   *
+   * @default 30
    */
   start_period_s?: number;
   /**
@@ -2042,47 +1691,41 @@ export interface Health {
 }
 /**
  * An extra port of an instance.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "instance_port".
  */
 export interface InstancePort {
   /**
-   * A TCP port.
+   * Port of the service at which callers reach it.
    */
-  port: number;
+  port: Port;
   /**
    * Protocol of the port.
    */
   protocol: 'http' | 'grpc' | 'tcp';
   /**
-   * A TCP port.
+   * The port of the node, if the service fixes it.
    */
-  host_port?: number;
+  host_port?: Port;
   /**
-   * A TCP port.
+   * As `port` of the instance: port of the app on the node's app_addr, or on its ip with mesh_mode none.
    */
-  app_port: number;
+  app_port: Port;
   /**
-   * A TCP port.
+   * Port of the sidecar on the node's ip.
    */
-  mesh_port?: number;
+  mesh_port?: Port;
 }
 /**
  * A group of instances, and its check.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "subset".
  */
 export interface Subset {
   /**
    * `SERVICE.NAME.mesh` leads to its instances.
    */
-  name: string;
+  name: SubsetName;
   /**
-   * A TCP port.
+   * Port of the check: one of `extra_ports`; absent: the main port.
    */
-  port?: number;
+  port?: Port;
   /**
    * Path for an HTTP GET request; the status 200 passes.
    */
@@ -2098,9 +1741,6 @@ export interface Subset {
 }
 /**
  * A TCP or UDP route.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "stream_route".
  */
 export interface StreamRoute {
   listen: Port;
@@ -2110,9 +1750,9 @@ export interface StreamRoute {
   protocol: 'tcp' | 'udp';
   service: DnsLabel;
   /**
-   * A TCP port.
+   * The port of the service; absent: its main port.
    */
-  port?: number;
+  port?: Port;
   /**
    * Raised when another service gets the port. If nodes differ, the highest one shows which service has it.
    */
@@ -2120,9 +1760,6 @@ export interface StreamRoute {
 }
 /**
  * The commands of `backup`, which a grant covers.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "backup_commands".
  */
 export interface BackupCommands {
   dump?: BackupCommand;
@@ -2132,9 +1769,6 @@ export interface BackupCommands {
 }
 /**
  * An HTTP request to the app before an instance stops, after its connections have drained.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "pre_stop".
  */
 export interface PreStop {
   /**
@@ -2143,11 +1777,13 @@ export interface PreStop {
   path: string;
   /**
    * Timeout of the request, in seconds. The instance stops in any case.
+   *
+   * @default 10
    */
   timeout_s?: number;
 }
 /**
- * The task that it runs: started once, never restarted.
+ * The task and run of an instance.
  */
 export interface JobTask {
   run_id: RunId;
@@ -2162,9 +1798,6 @@ export interface JobTask {
 }
 /**
  * The end of a chain of audit records, signed by its writer: key `audit-heads/{writer}`.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "AuditHead".
  */
 export interface AuditHead {
   /**
@@ -2181,12 +1814,14 @@ export interface AuditHead {
   seq: string;
   /**
    * Number of the oldest record that is kept; older ones were removed by age.
+   *
+   * @default "0000000001"
    */
   first_seq?: string;
   /**
    * SHA-256 of the text of the last record.
    */
-  sha256: string;
+  sha256: Sha256;
   /**
    * SubjectPublicKeyInfo of the writer, P-256, base64url.
    */
@@ -2198,9 +1833,6 @@ export interface AuditHead {
 }
 /**
  * An audited act: key `audit/{writer}/{seq}`. Each record contains the digest of the previous one.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "AuditRecord".
  */
 export interface AuditRecord {
   /**
@@ -2214,7 +1846,7 @@ export interface AuditRecord {
   /**
    * Time by the writer's clock.
    */
-  at: string;
+  at: Timestamp;
   /**
    * The actor: a SPIFFE id, `token/ID`, the store's user of an operator, or `user@host` without one, or `anonymous`.
    */
@@ -2237,6 +1869,8 @@ export interface AuditRecord {
   reason?: string;
   /**
    * Number of acts that this record summarizes.
+   *
+   * @default 1
    */
   count?: number;
   /**
@@ -2267,13 +1901,10 @@ export interface AuditRecord {
   /**
    * SHA-256 of the text of the previous record, as stored; all zeros for the first.
    */
-  previous_sha256: string;
+  previous_sha256: Sha256;
 }
 /**
  * A request for a backup or a verification now: key `backups/requests/{service}/{request_id}`. The controller adds the results, and keeps the last 10 ended requests of a service.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "BackupRequest".
  */
 export interface BackupRequest {
   service: DnsLabel;
@@ -2287,13 +1918,13 @@ export interface BackupRequest {
    */
   slot?: string;
   /**
-   * The short id of a snapshot of restic.
+   * The backup to verify. Absent: the newest.
    */
-  snapshot?: string;
+  snapshot?: SnapshotId;
   /**
    * When it was requested.
    */
-  created_at: string;
+  created_at: Timestamp;
   /**
    * One for each slot that has ended.
    *
@@ -2307,9 +1938,9 @@ export interface BackupRequest {
      */
     slot?: string;
     /**
-     * The short id of a snapshot of restic.
+     * The backup that was made or verified.
      */
-    snapshot?: string;
+    snapshot?: SnapshotId;
     /**
      * Why it failed.
      */
@@ -2322,13 +1953,10 @@ export interface BackupRequest {
   /**
    * When the last slot ended.
    */
-  ended_at?: string;
+  ended_at?: Timestamp;
 }
 /**
  * A place for backups: key `backups/targets/{name}`. `backup target add` writes it, and stores its keys as a secret.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "BackupTarget".
  */
 export interface BackupTarget {
   name: DnsLabel;
@@ -2336,7 +1964,7 @@ export interface BackupTarget {
   /**
    * When it was first added.
    */
-  created_at: string;
+  created_at: Timestamp;
   /**
    * The first backup of each of so many days stays, whatever a service's `keep` says. Only days with a backup count. Default: 7.
    */
@@ -2344,9 +1972,6 @@ export interface BackupTarget {
 }
 /**
  * Where a target keeps its repositories.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "backup_storage".
  */
 export interface BackupStorage {
   /**
@@ -2368,9 +1993,6 @@ export interface BackupStorage {
 }
 /**
  * The backups of one slot of a service: key `backups/slots/{service}/{slot}`. The controller writes it, and keeps it if the service, its data or its node is deleted.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "Backup".
  */
 export interface Backup {
   service: DnsLabel;
@@ -2379,13 +2001,13 @@ export interface Backup {
    */
   slot: string;
   /**
-   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   * The stack of the service.
    */
-  stack?: string;
+  stack?: DnsLabel;
   /**
-   * A node id: DNS labels joined by dots, 63 characters at most.
+   * Node that had the data at the last attempt.
    */
-  node_id: string;
+  node_id: NodeId;
   /**
    * Names or paths of the volumes at that time.
    *
@@ -2394,13 +2016,13 @@ export interface Backup {
   sources: string[];
   repository: RepositoryPath;
   /**
-   * Path of a repository in its target. Its password is derived from it.
+   * After a restore of the cluster, until the next backup: the inherited repository, which may have backups that this record lacks.
    */
-  previous_repository?: string;
+  previous_repository?: RepositoryPath;
   /**
    * Since when the slot needs backups.
    */
-  created_at: string;
+  created_at: Timestamp;
   /**
    * The backups, newest first.
    *
@@ -2412,13 +2034,13 @@ export interface Backup {
     id: SnapshotId;
     target: DnsLabel;
     /**
-     * Path of a repository in its target. Its password is derived from it.
+     * Its repository, if it is inherited from before a restore of the cluster.
      */
-    repository?: string;
+    repository?: RepositoryPath;
     /**
      * When it was made.
      */
-    at: string;
+    at: Timestamp;
     content?: BackupContent;
     lacks?: MissingDatabases;
     /**
@@ -2426,25 +2048,25 @@ export interface Backup {
      */
     bytes?: number;
     /**
-     * The first 16 hex digits of the digest of run, ports, protocol, resources, restart and the command of health.
+     * The revision that ran.
      */
-    revision?: string;
+    revision?: RevisionId;
     /**
      * When a verification last opened its databases. Absent if it has only other files.
      */
-    verified_at?: string;
+    verified_at?: Timestamp;
     /**
      * When a verification last restored all its files.
      */
-    readable_at?: string;
+    readable_at?: Timestamp;
     /**
      * When its verification or its restore has failed, or a repair has found it damaged.
      */
-    failed_at?: string;
+    failed_at?: Timestamp;
     /**
      * When a node first listed it, if the controller did not record its creation. Its time is then unconfirmed.
      */
-    found_at?: string;
+    found_at?: Timestamp;
     /**
      * Its volumes that no later backup has. It stays as long as the slot has one of them.
      *
@@ -2457,7 +2079,7 @@ export interface Backup {
   /**
    * When the last successful backup started.
    */
-  saved_at?: string;
+  saved_at?: Timestamp;
   /**
    * The volumes of that backup. If the app gets another one, the next backup is due at once.
    *
@@ -2467,7 +2089,7 @@ export interface Backup {
   /**
    * When the next backup is due; absent without a schedule.
    */
-  due_at?: string;
+  due_at?: Timestamp;
   /**
    * A backup stops the app, so a failed one is not retried before `due_at`.
    */
@@ -2475,7 +2097,7 @@ export interface Backup {
   /**
    * When the next verification is due.
    */
-  verify_due_at?: string;
+  verify_due_at?: Timestamp;
   /**
    * Why an attempt that is due does not start.
    */
@@ -2493,11 +2115,11 @@ export interface Backup {
     /**
      * When it started.
      */
-    started_at: string;
+    started_at: Timestamp;
     /**
-     * The first 16 hex digits of the digest of run, ports, protocol, resources, restart and the command of health.
+     * The revision that runs; absent if the slot has no instance.
      */
-    revision?: string;
+    revision?: RevisionId;
     /**
      * The requests that it answers.
      *
@@ -2507,11 +2129,11 @@ export interface Backup {
     /**
      * Since when all users of the volumes are stopped for it.
      */
-    held_at?: string;
+    held_at?: Timestamp;
     /**
-     * The short id of a snapshot of restic.
+     * The backup that it has saved so far.
      */
-    snapshot?: string;
+    snapshot?: SnapshotId;
   };
   /**
    * The last attempt to make a backup.
@@ -2520,7 +2142,7 @@ export interface Backup {
     /**
      * When it ended.
      */
-    ended_at: string;
+    ended_at: Timestamp;
     /**
      * Why it failed.
      */
@@ -2541,7 +2163,7 @@ export interface Backup {
     /**
      * When it ended.
      */
-    ended_at: string;
+    ended_at: Timestamp;
     /**
      * Why it failed.
      */
@@ -2561,9 +2183,9 @@ export interface Backup {
   prune?: {
     target: DnsLabel;
     /**
-     * The short id of a snapshot of restic.
+     * The new backup. If the target lacks it, the old ones stay.
      */
-    saved: string;
+    saved: SnapshotId;
     /**
      * The backups to delete.
      *
@@ -2573,7 +2195,7 @@ export interface Backup {
     /**
      * When the new backup was saved.
      */
-    since: string;
+    since: Timestamp;
   };
   maintenance?: Maintenance;
   damaged?: DamagedSnapshots;
@@ -2589,26 +2211,23 @@ export interface Backup {
     /**
      * When the slot was restored.
      */
-    since: string;
+    since: Timestamp;
     /**
      * After several such restores: the time of the first one. Later backups lack some of the databases.
      */
-    first_at?: string;
+    first_at?: Timestamp;
   };
   /**
    * When the repository last had a new snapshot of another cluster. Earlier snapshots stay for 90 days from then.
    */
-  second_writer_at?: string;
+  second_writer_at?: Timestamp;
   /**
    * When a repair last found no damage. The next one waits for an hour.
    */
-  intact_at?: string;
+  intact_at?: Timestamp;
 }
 /**
  * CA ids, fingerprints and states: key `mtls/ca`. Never PEM.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "CertificateAuthorities".
  */
 export interface CertificateAuthorities {
   /**
@@ -2643,18 +2262,15 @@ export interface CertificateAuthorities {
     /**
      * Expiry.
      */
-    not_after: string;
+    not_after: Timestamp;
     /**
      * Start of this state.
      */
-    since: string;
+    since: Timestamp;
   }[];
 }
 /**
  * What sidecars read of a service: key `targets/{service}`. The controller derives it, and keeps it while the service has instances.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "CallTarget".
  */
 export interface CallTarget {
   service: DnsLabel;
@@ -2699,16 +2315,20 @@ export interface CallTarget {
     every_port?: boolean;
     /**
      * Whether callers must use mTLS if no policy applies.
+     *
+     * @default false
      */
     mtls_required?: boolean;
     /**
      * Whether each instance has a sidecar.
+     *
+     * @default "agent"
      */
     mesh_mode?: 'agent' | 'none';
     /**
-     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+     * Its stack.
      */
-    stack?: string;
+    stack?: DnsLabel;
     traffic?: Traffic;
     /**
      * It has routes, or is the `forward_auth` of one, so ingress nodes may call it unless a policy denies that.
@@ -2722,9 +2342,9 @@ export interface CallTarget {
     [k: string]: string;
   };
   /**
-   * The first 16 hex digits of the digest of run, ports, protocol, resources, restart and the command of health.
+   * With `sites`: the revision of the canaries, which get their share of the calls of every site.
    */
-  canary?: string;
+  canary?: RevisionId;
   /**
    * The record of the service was never valid. Its callers need mTLS unless a policy decides.
    */
@@ -2732,33 +2352,31 @@ export interface CallTarget {
 }
 /**
  * A further port of the app.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "extra_port".
  */
 export interface ExtraPort {
   /**
-   * A TCP port.
+   * Port at which callers reach it: `http://NAME:9443/`. A container listens there. A process gets its port in an environment variable with this number, such as `PORT_9443`.
    */
-  port: number;
+  port: Port;
   /**
    * Protocol of the port.
+   *
+   * @default "tcp"
    */
   protocol?: 'http' | 'grpc' | 'tcp';
   /**
-   * A TCP port.
+   * A fixed port on the node's `app_addr`, as `run.host_port` is for the main port.
    */
-  host_port?: number;
+  host_port?: Port;
 }
 /**
  * Timeouts, retries and limits for the calls that other services make to this one through the mesh.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "traffic".
  */
 export interface Traffic {
   /**
    * Timeout until the response must begin, in milliseconds, over all attempts. gRPC has its own deadlines.
+   *
+   * @default 60000
    */
   timeout_ms?: number;
   /**
@@ -2767,10 +2385,14 @@ export interface Traffic {
   try_timeout_ms?: number;
   /**
    * Retries of an idempotent request that an app may have received. It reaches at most one more instance.
+   *
+   * @default 1
    */
   retries?: number;
   /**
    * Maximum number of open calls from one caller to one instance; further calls wait. For protocol tcp, each open connection counts.
+   *
+   * @default 1024
    */
   max_requests?: number;
   /**
@@ -2779,18 +2401,19 @@ export interface Traffic {
   queue_ms?: number;
   /**
    * Call instances on the caller's own node first, while one of them is healthy.
+   *
+   * @default false
    */
   prefer_local?: boolean;
   /**
    * Protocol grpc only: send the caller's identity to the app in x-photoncloud-peer, which makes each call more expensive. HTTP services always get it.
+   *
+   * @default false
    */
   peer_id?: boolean;
 }
 /**
  * A git repository with templates of apps: key `catalogs/{name}`. `photoncloud-ctl app catalog add` writes it. The store has none of its templates.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "Catalog".
  */
 export interface Catalog {
   name: DnsLabel;
@@ -2821,13 +2444,10 @@ export interface Catalog {
   /**
    * When the commit was chosen.
    */
-  updated_at: string;
+  updated_at: Timestamp;
 }
 /**
  * The latest certificate of a service or node: key `mtls/certs/services/{service}` or `mtls/certs/nodes/{node_id}`. Contains no key and no PEM.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "CertificateBinding".
  */
 export interface CertificateBinding {
   /**
@@ -2841,11 +2461,11 @@ export interface CertificateBinding {
   /**
    * notAfter.
    */
-  expires_at: string;
+  expires_at: Timestamp;
   /**
    * When it was issued.
    */
-  last_rotated_at: string;
+  last_rotated_at: Timestamp;
   fingerprint_sha256: Sha256;
   /**
    * Previous certificates that have not expired; a revocation revokes all of them. For nodes only; those of services are under `mtls/issued`.
@@ -2859,7 +2479,7 @@ export interface CertificateBinding {
     /**
      * Expiry.
      */
-    expires_at: string;
+    expires_at: Timestamp;
     /**
      * Id of the issuing CA: its root stays trusted while one of these certificates exists.
      */
@@ -2868,9 +2488,6 @@ export interface CertificateBinding {
 }
 /**
  * An operator's certificate that the APIs of controllers and agents accept: key `mtls/clients/{fingerprint_sha256}`. Written by `cluster store credentials`, for the time of a command by `photoncloud-ctl` itself, and by a controller for the requests that it has allowed a user.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "ClientCertificate".
  */
 export interface ClientCertificate {
   fingerprint_sha256: Sha256;
@@ -2885,30 +2502,29 @@ export interface ClientCertificate {
   /**
    * The certificate is refused from then on.
    */
-  expires_at: string;
+  expires_at: Timestamp;
 }
 /**
  * The cluster itself: key `meta`. Written once by the operator; the controller adds `uid` if it is missing.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "ClusterMeta".
  */
 export interface ClusterMeta {
   /**
-   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   * Name of the cluster.
    */
-  cluster_id: string;
+  cluster_id: DnsLabel;
   environment: Environment;
   /**
    * When the cluster was created.
    */
-  created_at: string;
+  created_at: Timestamp;
   /**
    * Random, created once. A store with another uid belongs to another cluster.
    */
   uid?: string;
   /**
    * If this number is higher than the last known one, programs trust a store that is older than before, or another one. `cluster store import` and `cluster store copy` raise it; by hand: `edit cluster`.
+   *
+   * @default 0
    */
   epoch?: number;
   /**
@@ -2918,11 +2534,11 @@ export interface ClusterMeta {
     /**
      * When its backup was written.
      */
-    backup_at: string;
+    backup_at: Timestamp;
     /**
      * Agents replace the certificates that they got between the backup and this time.
      */
-    restored_at: string;
+    restored_at: Timestamp;
     /**
      * The lost node: the one that the new machine replaces, else the one that wrote the backup.
      */
@@ -2970,27 +2586,42 @@ export interface ClusterMeta {
   format?: number;
   /**
    * IPv4 network of the services' virtual addresses, with a prefix of 8 to 28 bits. No machine or network that the cluster reaches may use it. The first address is the DNS server's. After a change, services get new addresses.
+   *
+   * @default "10.211.0.0/16"
    */
   service_range?: string;
   /**
    * IPv4 network with a prefix of 8 to 18 bits. Each node gets 16,384 of its addresses for containers, apart from `service_range`, `wireguard_range` and `10.210.0.0/16`. After a change, a node keeps its range if that still lies in it.
+   *
+   * @default "10.208.0.0/12"
    */
   container_range?: string;
   /**
    * How nodes reach each other: at their own addresses, or in a WireGuard mesh. `install --network` sets it; `apply` and `edit` do not change it.
+   *
+   * @default "direct"
    */
   network?: 'direct' | 'wireguard';
   /**
    * Whether a cluster with the `network` `direct` has a WireGuard mesh for the calls between containers. `network enable` sets it. With `none`, the nodes remove that mesh again.
+   *
+   * @default "none"
    */
   container_network?: 'none' | 'wireguard';
   /**
    * IPv4 network of the WireGuard mesh, with a prefix of 8 to 28 bits. No machine may use it otherwise. `install` or `network enable` sets it; `apply` and `edit` do not change it.
+   *
+   * @default "10.212.0.0/16"
    */
   wireguard_range?: string;
+  /**
+   * Addresses or networks that ufw admits to the store, the agents and the sidecars, besides the nodes. `install --allow-from` sets it.
+   */
   operator_networks?: AddressRanges;
   /**
    * Whether a service may call another one if no policy with `access` applies. `init` sets `deny` if the store has TLS.
+   *
+   * @default "allow"
    */
   mesh_access?: 'allow' | 'deny';
   ingress?: IngressProxies;
@@ -3002,7 +2633,10 @@ export interface ClusterMeta {
   /**
    * A free IPv4 address in the subnet of the ingress nodes. One of them holds it, for routes, API and dashboard. With `floating.command` on the nodes, also any other address, or a host name.
    */
-  floating_address?: string;
+  floating_address?: FloatingAddress;
+  /**
+   * The default backup settings of all services with data. Commands, such as `dump`, can be set only for a service.
+   */
   backup?: BackupSettings;
   /**
    * The receiver of all logs. `cluster log-forwarding enable` sets it, and stores its URL and login as a secret.
@@ -3015,11 +2649,11 @@ export interface ClusterMeta {
     /**
      * The version of that secret.
      */
-    version: string;
+    version: SecretVersion;
     /**
      * Earlier lines are not sent.
      */
-    since: string;
+    since: Timestamp;
   };
   /**
    * How fast the cluster reacts to a lost or unfit node, and how long it keeps events.
@@ -3027,44 +2661,53 @@ export interface ClusterMeta {
   timings?: {
     /**
      * Duration of an agent's lease, in seconds. An agent that cannot reach the store for so long loses it.
+     *
+     * @default 15
      */
     lease_s?: number;
     /**
      * Seconds from the loss of the lease until the node counts as failed.
+     *
+     * @default 30
      */
     node_grace_s?: number;
     /**
      * Seconds from a node's report that it cannot do its work until its instances move. Must be longer than a restart of dockerd.
+     *
+     * @default 20
      */
     unfit_after_s?: number;
     /**
      * Seconds between heartbeats of a node.
+     *
+     * @default 30
      */
     heartbeat_s?: number;
     /**
      * Seconds to keep an event after its last occurrence; up to a quarter more.
+     *
+     * @default 10800
      */
     events_ttl_s?: number;
   };
 }
 /**
  * Load balancers in front of the ingress nodes.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "ingress_proxies".
  */
 export interface IngressProxies {
-  trusted_proxies: AddressRanges1;
+  /**
+   * Their addresses or networks. Apps get their X-Forwarded-For, -Proto and -Host; those of other clients are replaced.
+   */
+  trusted_proxies: AddressRanges;
   /**
    * They may state the address of the client with the PROXY protocol. Needs Caddy 2.7.
+   *
+   * @default false
    */
   proxy_protocol?: boolean;
 }
 /**
  * The ACME server for routes with `tls: acme`. Each ingress node has an account of its own there.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "acme".
  */
 export interface Acme {
   /**
@@ -3081,7 +2724,7 @@ export interface Acme {
   roots_pem?: string;
 }
 /**
- * The default backup settings of all services with data. Commands, such as `dump`, can be set only for a service.
+ * When and how the volumes are backed up. A field that a service sets overrides that of the cluster.
  */
 export interface BackupSettings {
   /**
@@ -3097,9 +2740,9 @@ export interface BackupSettings {
    */
   time_zone?: string;
   /**
-   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   * Name of the backup target. Default: the oldest S3 or SFTP target, else the oldest directory.
    */
-  target?: string;
+  target?: DnsLabel;
   /**
    * The retention: which backups are kept. The newest, the last readable and the last verified one always are, and so is the target's minimum retention. Default: last 3, daily 7, weekly 4, monthly 6.
    */
@@ -3137,10 +2780,22 @@ export interface BackupSettings {
    * Whether all services that use the volumes stop for the last pass of a backup.
    */
   stop?: boolean;
-  dump?: BackupCommand1;
-  load?: BackupCommand2;
-  before?: BackupCommand3;
-  after?: BackupCommand4;
+  /**
+   * A command whose output is saved instead of the files. If it fails, the backup fails. Default: the dump program of the database in the volumes, unless `stop` is set. An empty list saves the files.
+   */
+  dump?: BackupCommand;
+  /**
+   * A command that reads the output of `dump` from its input, in a restore and in a verification.
+   */
+  load?: BackupCommand;
+  /**
+   * A command that runs before a backup. If it fails, the backup fails.
+   */
+  before?: BackupCommand;
+  /**
+   * A command that runs after a backup, even after a failed one.
+   */
+  after?: BackupCommand;
   /**
    * Bind mounts to back up too. The lists of the cluster and the service add up, and `include` wins.
    *
@@ -3160,9 +2815,6 @@ export interface BackupSettings {
 }
 /**
  * The addresses of one node's containers: key `ranges/{address}`. The controller gives each node a part of the cluster's `container_range`, and deletes the record after the node. A WireGuard mesh accepts these addresses only from the key of that node.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "ContainerRange".
  */
 export interface ContainerRange {
   /**
@@ -3177,15 +2829,12 @@ export interface ContainerRange {
 }
 /**
  * A live controller: key `controllers/{controller_id}`, bound to its lease.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "Controller".
  */
 export interface Controller {
   /**
-   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   * Random, new at each start.
    */
-  controller_id: string;
+  controller_id: DnsLabel;
   /**
    * Host and process, for users.
    */
@@ -3270,7 +2919,7 @@ export interface Controller {
     /**
      * The frozen version.
      */
-    mod_revision: number;
+    mod_revision: ModRevision;
     /**
      * The stack that it belongs to.
      */
@@ -3305,7 +2954,7 @@ export interface Controller {
     /**
      * When it wrote its newest backup.
      */
-    at?: string;
+    at?: Timestamp;
     /**
      * The step that failed in the last attempt.
      */
@@ -3315,9 +2964,9 @@ export interface Controller {
      */
     copied?: {
       /**
-       * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+       * The target that has received it; absent if only `copy_command` has run.
        */
-      target?: string;
+      target?: DnsLabel;
     };
   };
   /**
@@ -3335,18 +2984,12 @@ export interface Controller {
 }
 /**
  * Details of a reason, by name: programs read these instead of the message.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "reason_details".
  */
 export interface ReasonDetails {
   [k: string]: string | number | string[];
 }
 /**
  * An API token, a session, a login link, an invitation, a passkey or a password: key `credentials/{type}/{id}`. Contains only a hash of its secret, or a public key.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "Credential".
  */
 export interface Credential {
   /**
@@ -3374,9 +3017,9 @@ export interface Credential {
      */
     role: 'viewer' | 'deployer' | 'operator' | 'admin';
     /**
-     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+     * The stack for which the role holds; absent: the whole cluster.
      */
-    stack?: string;
+    stack?: DnsLabel;
   }[];
   /**
    * The credentials that it came from. It ends with each of them.
@@ -3395,17 +3038,17 @@ export interface Credential {
    */
   groups?: string[];
   /**
-   * A SHA-256 in lower-case hex.
+   * For a user of the OIDC provider: the SHA-256 of the issuer and the claim `sub`. It identifies the user, whose name can change.
    */
-  oidc_subject?: string;
+  oidc_subject?: Sha256;
   /**
    * The name of a token, the device of a passkey, or how a session logged in.
    */
   name?: string;
   /**
-   * A SHA-256 in lower-case hex.
+   * SHA-256 of its secret. A passkey and a password have none.
    */
-  hash_sha256?: string;
+  hash_sha256?: Sha256;
   /**
    * The public half of a passkey.
    */
@@ -3429,7 +3072,7 @@ export interface Credential {
     /**
      * Time of the challenge of its last login. No older one is accepted.
      */
-    used_at?: string;
+    used_at?: Timestamp;
   };
   /**
    * What checks a password, together with a key that only controllers have.
@@ -3454,7 +3097,7 @@ export interface Credential {
     /**
      * From then on, earlier wrong codes no longer count.
      */
-    codes_full_at?: string;
+    codes_full_at?: Timestamp;
     /**
      * The browsers and command lines of the last logins. Attempts from others do not count against them.
      *
@@ -3467,7 +3110,7 @@ export interface Credential {
   /**
    * When it was created.
    */
-  created_at: string;
+  created_at: Timestamp;
   /**
    * The user or pipeline that created a token or an invitation.
    */
@@ -3512,27 +3155,24 @@ export interface Credential {
   /**
    * It is refused from then on. A passkey and a password do not expire.
    */
-  expires_at?: string;
+  expires_at?: Timestamp;
   /**
    * When the certificate or token expires that it came from.
    */
-  root_expires_at?: string;
+  root_expires_at?: Timestamp;
 }
 /**
  * The last `db upgrade`, `db rotate` or `db restore` of a database server: key `databases/{service}`. The command writes the request, and the controller carries it out.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "DatabaseChange".
  */
 export interface DatabaseChange {
   /**
-   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   * The server.
    */
-  service: string;
+  service: DnsLabel;
   /**
-   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   * The stack of the server. The controller changes no server of another stack.
    */
-  stack?: string;
+  stack?: DnsLabel;
   /**
    * Identifies the request, and ends the names of the jobs and the volume of an upgrade.
    */
@@ -3563,34 +3203,34 @@ export interface DatabaseChange {
      */
     databases: {
       /**
-       * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+       * As its apps name it.
        */
-      name: string;
+      name: DnsLabel;
       /**
-       * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+       * The stack of its apps.
        */
-      stack?: string;
+      stack?: DnsLabel;
       /**
        * The logins with both passwords.
        */
-      adding: string;
+      adding: SecretVersion;
       /**
        * The URL with the new password.
        */
-      switching: string;
+      switching: SecretVersion;
       /**
        * The logins with only the new password.
        */
-      removing: string;
+      removing: SecretVersion;
     }[];
     /**
      * Number of the databases that have only their new password.
      */
     done: number;
     /**
-     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+     * The last service, by name, that has the version of this phase.
      */
-    written_to?: string;
+    written_to?: DnsLabel;
     /**
      * The revision of the store at which all services had it.
      */
@@ -3603,15 +3243,15 @@ export interface DatabaseChange {
     /**
      * The time.
      */
-    at: string;
+    at: Timestamp;
     /**
-     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+     * The move that restores the whole server. Only an operator can write it.
      */
-    move_id?: string;
+    move_id?: DnsLabel;
     /**
-     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+     * The server with the archive, if this one is new. It is stopped until it has the data.
      */
-    from?: string;
+    from?: DnsLabel;
     /**
      * Instead of a move: the only database that is restored.
      */
@@ -3640,7 +3280,7 @@ export interface DatabaseChange {
   /**
    * When it was requested, entered its phase, or ended.
    */
-  since: string;
+  since: Timestamp;
   /**
    * What it waits for.
    */
@@ -3664,15 +3304,12 @@ export interface DatabaseChange {
 }
 /**
  * The progress and the outcome of a deployment: key `status/deployments/{stack}/{number}`. Only the controller writes it.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "DeploymentStatus".
  */
 export interface DeploymentStatus {
   /**
-   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   * Name of the stack.
    */
-  stack: string;
+  stack: DnsLabel;
   /**
    * Counts the deployments of the stack.
    */
@@ -3699,11 +3336,11 @@ export interface DeploymentStatus {
   /**
    * When the controller began.
    */
-  started_at: string;
+  started_at: Timestamp;
   /**
    * When it got this state.
    */
-  since: string;
+  since: Timestamp;
   /**
    * What it waits for, or how it has ended.
    */
@@ -3744,9 +3381,9 @@ export interface DeploymentStatus {
      */
     message: string;
     /**
-     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+     * The service that did not become ready.
      */
-    service?: string;
+    service?: DnsLabel;
   };
   /**
    * The services have its records, and no rollback has replaced them.
@@ -3800,7 +3437,7 @@ export interface DeploymentStatus {
   /**
    * When `message` or `pulled` last changed, if the status is so large that they change only rarely.
    */
-  progress_at?: string;
+  progress_at?: Timestamp;
   baseline?: DeploymentBaseline;
 }
 /**
@@ -3808,9 +3445,9 @@ export interface DeploymentStatus {
  */
 export interface DeploymentPull {
   /**
-   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   * A service that needs it.
    */
-  service: string;
+  service: DnsLabel;
   /**
    * As the service names it.
    */
@@ -3872,15 +3509,12 @@ export interface DeploymentBaseline {
 }
 /**
  * One change of a stack, with all that the controller needs to carry it out: key `deployments/{stack}/{number}`. It never changes. The last 20 are kept.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "Deployment".
  */
 export interface Deployment {
   /**
-   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   * Name of the stack.
    */
-  stack: string;
+  stack: DnsLabel;
   /**
    * Counts the deployments of the stack.
    */
@@ -3892,7 +3526,7 @@ export interface Deployment {
   /**
    * When it was stored.
    */
-  created_at: string;
+  created_at: Timestamp;
   /**
    * The user, who is also the actor of its writes in the audit log.
    */
@@ -3910,15 +3544,15 @@ export interface Deployment {
      */
     role: 'deployer' | 'operator';
     /**
-     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+     * Absent: for the whole cluster.
      */
-    stack?: string;
+    stack?: DnsLabel;
   }[];
   origin: DeploymentOrigin;
   /**
    * The version of the secret `stack:deployments` with its files and variables. Absent if they were not kept.
    */
-  version?: string;
+  version?: SecretVersion;
   /**
    * By name, the record of each service and job, as JSON.
    */
@@ -4039,9 +3673,6 @@ export interface Deployment {
 }
 /**
  * Where it came from, as its user has reported.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "deployment_origin".
  */
 export interface DeploymentOrigin {
   /**
@@ -4077,15 +3708,12 @@ export interface DeploymentOrigin {
    */
   to?: number;
   /**
-   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   * Only from format 3: the service whose `rollout undo` has made the deployment.
    */
-  rolled_back?: string;
+  rolled_back?: DnsLabel;
 }
 /**
  * Something that happened: key `events/{kind}/{id}/{reason}`, for agents below `reports/{node_id}/`, bound to a lease. A repeated reason raises the count instead of adding a record.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "Event".
  */
 export interface Event {
   /**
@@ -4097,9 +3725,9 @@ export interface Event {
    */
   id: string;
   /**
-   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   * The service concerned, if the subject is not a service itself: the event is listed for it too.
    */
-  service?: string;
+  service?: DnsLabel;
   /**
    * Code in snake_case.
    */
@@ -4120,11 +3748,11 @@ export interface Event {
   /**
    * First time.
    */
-  first_at: string;
+  first_at: Timestamp;
   /**
    * Last time.
    */
-  last_at: string;
+  last_at: Timestamp;
   /**
    * The program that wrote it.
    */
@@ -4132,20 +3760,17 @@ export interface Event {
 }
 /**
  * The access to machines that one service has: key `grants/{service}`. Only operators can write it. Without it, a service is confined. If it is deleted, the instances that use it stop.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "Grant".
  */
 export interface Grant {
   /**
-   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   * The service that gets the access.
    */
-  service: string;
+  service: DnsLabel;
   access: HostAccess;
   /**
-   * A SHA-256 in lower-case hex.
+   * Digest of what executes: `run`, the ports, the health check, `pre_stop` and `mesh_mode`. `photoncloud-ctl why SERVICE` shows it.
    */
-  spec_sha256?: string;
+  spec_sha256?: Sha256;
   /**
    * The image that runs under this digest: `NAME@sha256:…`, or the tag if its registry did not respond. If it is absent, the controller adds the registry's response.
    */
@@ -4181,9 +3806,9 @@ export interface Grant {
   previous?: {
     access: HostAccess;
     /**
-     * A SHA-256 in lower-case hex.
+     * Digest of what executes: `run`, the ports, the health check, `pre_stop` and `mesh_mode`. `photoncloud-ctl why SERVICE` shows it.
      */
-    spec_sha256: string;
+    spec_sha256: Sha256;
     /**
      * The image that runs under this digest.
      */
@@ -4202,13 +3827,10 @@ export interface Grant {
   /**
    * When the operator last granted or renewed it.
    */
-  granted_at?: string;
+  granted_at?: Timestamp;
 }
 /**
  * Routes of a node with the role ingress: key `ingress/{node_id}`.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "IngressTable".
  */
 export interface IngressTable {
   /**
@@ -4262,9 +3884,9 @@ export interface IngressTable {
     peers: Ip[];
     acme?: Acme;
     /**
-     * Version of a secret: a keyed hash of its scope, name and value.
+     * Version of the internal CA. After a change, the node replaces its certificates.
      */
-    internal_ca?: string;
+    internal_ca?: SecretVersion;
   };
   /**
    * Only on the machine of a controller.
@@ -4272,13 +3894,13 @@ export interface IngressTable {
   dashboard?: {
     host: Hostname;
     /**
-     * An IPv4 or IPv6 address, without port or zone.
+     * Address of this node and its controller.
      */
-    ip: string;
+    ip: Ip;
     /**
-     * A TCP port.
+     * Port of the controller's API.
      */
-    port: number;
+    port: Port;
     /**
      * The other nodes that serve it. Only they get its ACME challenges.
      *
@@ -4292,9 +3914,9 @@ export interface IngressTable {
   floating?: {
     address: FloatingAddress;
     /**
-     * An IPv4 or IPv6 address, without port or zone.
+     * Address of this node.
      */
-    ip: string;
+    ip: Ip;
     /**
      * Addresses of the other ingress nodes.
      *
@@ -4302,9 +3924,9 @@ export interface IngressTable {
      */
     peers: Ip[];
     /**
-     * A TCP port.
+     * Port of the API, on the machine of a controller. Such a node is preferred while that port is open.
      */
-    controller_port?: number;
+    controller_port?: Port;
     /**
      * The node holds the address only if no other can.
      */
@@ -4345,9 +3967,9 @@ export interface IngressTable {
     path: string;
     service: DnsLabel;
     /**
-     * A TCP port.
+     * Its extra port; absent: the main port.
      */
-    port?: number;
+    port?: Port;
     /**
      * host:port of the local mesh agent for this service.
      */
@@ -4359,24 +3981,42 @@ export interface IngressTable {
     /**
      * Create revision of the Service; the older service keeps a contested route.
      */
-    created_revision: number;
+    created_revision: ModRevision;
     redirect?: RouteRedirect;
+    /**
+     * @default false
+     */
     strip_prefix?: RouteStripPrefix;
+    /**
+     * Headers to set for the app; an empty value removes one.
+     */
     request_headers?: RouteHeaders;
-    response_headers?: RouteHeaders1;
+    /**
+     * Headers to set for the client; an empty value removes one.
+     */
+    response_headers?: RouteHeaders;
     hsts?: RouteHsts;
-    allow?: AddressRanges2;
     /**
-     * A secret of the service's stack; without a stack, a secret without one.
+     * Addresses or networks of the clients; all others get the status 403.
      */
-    basic_auth?: string;
+    allow?: AddressRanges;
     /**
-     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+     * The secret with its accounts.
      */
-    stack?: string;
+    basic_auth?: RouteSecret;
+    /**
+     * The stack of that secret.
+     */
+    stack?: DnsLabel;
     forward_auth?: RouteForwardAuth;
     max_body_bytes?: RouteMaxBody;
+    /**
+     * @default true
+     */
     compress?: RouteCompress;
+    /**
+     * @default false
+     */
     sticky?: RouteSticky;
     unavailable_page?: RoutePage;
     /**
@@ -4392,9 +4032,6 @@ export interface IngressTable {
 }
 /**
  * Respond with a redirect. The app gets no request.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "route_redirect".
  */
 export interface RouteRedirect {
   /**
@@ -4403,15 +4040,19 @@ export interface RouteRedirect {
   to: string;
   /**
    * Append the path and the query of the request.
+   *
+   * @default true
    */
   keep_path?: boolean;
   /**
    * Status 308, which browsers remember, instead of 307.
+   *
+   * @default false
    */
   permanent?: boolean;
 }
 /**
- * Headers to set for the app; an empty value removes one.
+ * Headers by name.
  */
 export interface RouteHeaders {
   /**
@@ -4420,19 +4061,7 @@ export interface RouteHeaders {
   [k: string]: string;
 }
 /**
- * Headers to set for the client; an empty value removes one.
- */
-export interface RouteHeaders1 {
-  /**
-   * Printable ASCII.
-   */
-  [k: string]: string;
-}
-/**
  * Send Strict-Transport-Security over HTTPS.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "route_hsts".
  */
 export interface RouteHsts {
   /**
@@ -4441,30 +4070,33 @@ export interface RouteHsts {
   max_age_s: number;
   /**
    * Also for all names below the host.
+   *
+   * @default false
    */
   include_subdomains?: boolean;
   /**
    * Let browsers ship with this rule.
+   *
+   * @default false
    */
   preload?: boolean;
 }
 /**
  * Ask another service, such as a single sign-on proxy, about each request. If it responds with a status 2xx, the request passes. Any other response goes to the client.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "route_forward_auth".
  */
 export interface RouteForwardAuth {
   /**
-   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   * A service that this one may call.
    */
-  service: string;
+  service: DnsLabel;
   /**
-   * A TCP port.
+   * One of its other ports; absent: its main port.
    */
-  port?: number;
+  port?: Port;
   /**
    * Path and query of the GET request, which has the headers of the client, X-Forwarded-Method and X-Forwarded-Uri.
+   *
+   * @default "/"
    */
   path?: string;
   /**
@@ -4478,9 +4110,6 @@ export interface RouteForwardAuth {
 }
 /**
  * What an agent observes of one instance: key `reports/{node_id}/instances/{service}/{instance_id}`. The controller copies it into the instance's record if the instance is assigned to this node, and deletes it after the instance.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "InstanceReport".
  */
 export interface InstanceReport {
   /**
@@ -4490,7 +4119,7 @@ export interface InstanceReport {
   /**
    * Time by the agent's clock.
    */
-  reported_at: string;
+  reported_at: Timestamp;
   /**
    * Why it is in this state, for users: code, then sentence.
    */
@@ -4519,15 +4148,15 @@ export interface InstanceReport {
   container_address?: ContainerAddress;
   listening_ports?: ListeningPorts;
   /**
-   * Name of a subset.
+   * The subset whose check passes; absent: none.
    */
-  subset?: string;
+  subset?: SubsetName;
   secret_versions?: SecretVersions;
   verify?: VerifyResult;
   health_note?: HealthNote;
   has_image_volumes?: HasImageVolumes;
-  copies?: Copies1;
-  databases?: KnownDatabases1;
+  copies?: Copies;
+  databases?: KnownDatabases;
   written_volumes?: WrittenVolumes;
   /**
    * Last exit code of its app, if it has ended.
@@ -4536,22 +4165,10 @@ export interface InstanceReport {
   /**
    * When its app last ended.
    */
-  ended_at?: string;
-}
-/**
- * The identity of each copy on which the app has started, by name or path. Observed by the agent.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "copies".
- */
-export interface Copies1 {
-  [k: string]: CopyId;
+  ended_at?: Timestamp;
 }
 /**
  * The latest certificate of a service on one node: key `mtls/issued/{service}/{node_id}`.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "IssuedCertificate".
  */
 export interface IssuedCertificate {
   /**
@@ -4570,11 +4187,11 @@ export interface IssuedCertificate {
   /**
    * notBefore.
    */
-  not_before: string;
+  not_before: Timestamp;
   /**
    * notAfter.
    */
-  expires_at: string;
+  expires_at: Timestamp;
   fingerprint_sha256: Sha256;
   /**
    * Previous certificates that have not expired; a revocation revokes all of them.
@@ -4588,7 +4205,7 @@ export interface IssuedCertificate {
     /**
      * Expiry.
      */
-    expires_at: string;
+    expires_at: Timestamp;
     /**
      * Id of the issuing CA: its root stays trusted while one of these certificates exists.
      */
@@ -4597,9 +4214,6 @@ export interface IssuedCertificate {
 }
 /**
  * The last output of a task of a run: key `reports/{node_id}/joboutput/{service}/{run_id}/{task}`. The agent writes it; the controller deletes it with its run.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "JobOutput".
  */
 export interface JobOutput {
   service: DnsLabel;
@@ -4625,19 +4239,16 @@ export interface JobOutput {
   /**
    * Time by the agent's clock.
    */
-  written_at: string;
+  written_at: Timestamp;
 }
 /**
  * One run of a job: key `jobs/{service}/{run_id}`. Created by the operator (`job run`) or, on schedule, by the controller, which then updates it; the operator sets `desired`.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "JobRun".
  */
 export interface JobRun {
   /**
-   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   * Name of the job.
    */
-  service: string;
+  service: DnsLabel;
   run_id: RunId;
   /**
    * What started the run.
@@ -4646,17 +4257,21 @@ export interface JobRun {
   /**
    * The scheduled time of the run.
    */
-  scheduled_at?: string;
+  scheduled_at?: Timestamp;
   /**
    * When the run was requested.
    */
-  created_at: string;
+  created_at: Timestamp;
   /**
    * The state that the operator requests. `job stop` sets it.
+   *
+   * @default "running"
    */
   desired?: 'running' | 'stopped';
   /**
    * Progress of the run. pending: nothing has started yet.
+   *
+   * @default "pending"
    */
   state?: 'pending' | 'running' | 'succeeded' | 'failed' | 'stopped';
   /**
@@ -4667,15 +4282,15 @@ export interface JobRun {
   /**
    * When its first task started.
    */
-  started_at?: string;
+  started_at?: Timestamp;
   /**
    * When the run fails if it has not ended; counted from when the controller accepted it.
    */
-  deadline?: string;
+  deadline?: Timestamp;
   /**
    * When its last task ended.
    */
-  ended_at?: string;
+  ended_at?: Timestamp;
   /**
    * 0 if every task succeeded, else the exit code of the task that finally failed; absent if unknown, or if the run was stopped or timed out.
    */
@@ -4705,13 +4320,13 @@ export interface JobRun {
      */
     attempts: number;
     /**
-     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+     * Instance of the last attempt.
      */
-    instance_id?: string;
+    instance_id?: DnsLabel;
     /**
-     * A node id: DNS labels joined by dots, 63 characters at most.
+     * Node of the last attempt.
      */
-    node_id?: string;
+    node_id?: NodeId;
     /**
      * Exit code of the last attempt.
      */
@@ -4728,14 +4343,11 @@ export interface JobRun {
     /**
      * When the task is retried.
      */
-    retry_at?: string;
+    retry_at?: Timestamp;
   }[];
 }
 /**
  * A token that lets machines join: key `tokens/{token_id}`. Contains only a hash of its secret.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "JoinToken".
  */
 export interface JoinToken {
   /**
@@ -4743,13 +4355,13 @@ export interface JoinToken {
    */
   token_id: string;
   /**
-   * A SHA-256 in lower-case hex.
+   * SHA-256 of the secret part of the token.
    */
-  hash_sha256: string;
+  hash_sha256: Sha256;
   /**
    * When the token was created.
    */
-  created_at: string;
+  created_at: Timestamp;
   /**
    * Operator that created the token.
    */
@@ -4757,42 +4369,45 @@ export interface JoinToken {
   /**
    * When the token expires.
    */
-  expires_at: string;
+  expires_at: Timestamp;
   /**
    * When the token was revoked; absent if it was not.
    */
-  revoked_at?: string;
+  revoked_at?: Timestamp;
   /**
    * How many machines may join with it.
+   *
+   * @default 1
    */
   uses?: number;
   /**
    * The machines that joined with it.
    *
    * @maxItems 1000
+   * @default []
    */
   used?: JoinUse[];
   /**
-   * A node id: DNS labels joined by dots, 63 characters at most.
+   * The only node id that it allows; absent: any free one.
    */
-  node_id?: string;
+  node_id?: NodeId;
   /**
    * Roles that the node gets.
    *
    * @maxItems 32
+   * @default []
    */
   roles?: DnsLabel[];
   labels?: Labels;
   /**
    * Whether the machine may take over the id of a node that joined before and is not alive.
+   *
+   * @default false
    */
   replace?: boolean;
 }
 /**
  * A machine that joined, and its key.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "join_use".
  */
 export interface JoinUse {
   node_id: NodeId;
@@ -4803,11 +4418,11 @@ export interface JoinUse {
   /**
    * When the machine joined.
    */
-  at: string;
+  at: Timestamp;
   /**
-   * A SHA-256 in lower-case hex.
+   * SHA-256 of the certified public key.
    */
-  key_sha256: string;
+  key_sha256: Sha256;
   /**
    * SHA-256 of the certificate requests: none is accepted twice.
    *
@@ -4817,18 +4432,12 @@ export interface JoinUse {
 }
 /**
  * Labels by name. Names and values are kept exactly as written; control characters are refused.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "labels".
  */
 export interface Labels {
   [k: string]: string;
 }
 /**
  * Proof that a node's agent is alive: key `liveness/{node_id}`, bound to the agent's lease, created and never overwritten.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "Liveness".
  */
 export interface Liveness {
   /**
@@ -4862,9 +4471,6 @@ export interface Liveness {
 }
 /**
  * Counts logins with a password for all controllers: key `login-budgets/{budget}`. Names and addresses share a fixed number of these records.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "LoginBudget".
  */
 export interface LoginBudget {
   /**
@@ -4874,27 +4480,24 @@ export interface LoginBudget {
   /**
    * From then on, earlier attempts no longer count.
    */
-  full_at: string;
+  full_at: Timestamp;
 }
 /**
  * Ids and states of the keys that encrypt secrets: key `master-keys`. Never a key itself.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "MasterKeys".
  */
 export interface MasterKeys {
   /**
-   * Id of a master key: a hash of it.
+   * Encrypts new values.
    */
-  current: string;
+  current: MasterKeyId;
   /**
-   * Id of a master key: a hash of it.
+   * Becomes the current key when all live controllers have it.
    */
-  next?: string;
+  next?: MasterKeyId;
   /**
-   * Id of a master key: a hash of it.
+   * Still decrypts values, until all are encrypted again.
    */
-  previous?: string;
+  previous?: MasterKeyId;
   /**
    * Those of these keys that controllers keep only in memory.
    *
@@ -4910,28 +4513,25 @@ export interface MasterKeys {
 }
 /**
  * A move of the data of a slot, and of all that shares it, to another node: key `moves/{service}/{move_id}`. Created by the operator (`volume move`) or, for a drain, by the controller, which then updates it; the operator sets `desired`. The controller deletes it a day after its end.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "Move".
  */
 export interface Move {
   service: DnsLabel;
   /**
-   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   * Unique in the cluster. Its orders have the same id.
    */
-  move_id: string;
+  move_id: DnsLabel;
   /**
    * Slot of the service.
    */
   slot: number;
   /**
-   * A node id: DNS labels joined by dots, 63 characters at most.
+   * Node that has the data before the move.
    */
-  from?: string;
+  from?: NodeId;
   /**
-   * A node id: DNS labels joined by dots, 63 characters at most.
+   * Node that gets the data.
    */
-  to: string;
+  to: NodeId;
   /**
    * What started the move. revert: an operator has confirmed that the machine of `from` is off; nothing is copied, and the outdated copy on `to` becomes current. choose: the same while `from` runs.
    */
@@ -4944,13 +4544,17 @@ export interface Move {
   /**
    * When the move was requested.
    */
-  created_at: string;
+  created_at: Timestamp;
   /**
    * State that the operator wants. After the switch, a move can't be cancelled.
+   *
+   * @default "moved"
    */
   desired?: 'moved' | 'cancelled';
   /**
    * Progress. preparing: the target checks its space and pulls the images. copying: the services still run. finishing: the last pass and the comparison. starting: the volume records are switched. After failed and cancelled, the data is where it was.
+   *
+   * @default "pending"
    */
   phase?: 'pending' | 'preparing' | 'copying' | 'stopping' | 'finishing' | 'starting' | 'done' | 'failed' | 'cancelled';
   /**
@@ -4994,23 +4598,23 @@ export interface Move {
   /**
    * When the services began to stop.
    */
-  stopped_at?: string;
+  stopped_at?: Timestamp;
   /**
    * When the volume records were switched.
    */
-  switched_at?: string;
+  switched_at?: Timestamp;
   /**
    * When the services were ready again.
    */
-  ready_at?: string;
+  ready_at?: Timestamp;
   /**
    * When it was done, failed or was cancelled.
    */
-  ended_at?: string;
+  ended_at?: Timestamp;
   /**
    * When the source got the order to delete the outdated copy.
    */
-  expired_at?: string;
+  expired_at?: Timestamp;
   /**
    * What its services wait for before they stop, why it failed or was cancelled, or which volumes a restored backup lacks.
    */
@@ -5042,13 +4646,13 @@ export interface Move {
        */
       sources: string[];
       /**
-       * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+       * The target with its repository.
        */
-      target: string;
+      target: DnsLabel;
       /**
-       * The short id of a snapshot of restic.
+       * Default: the newest one in the repository.
        */
-      snapshot?: string;
+      snapshot?: SnapshotId;
       /**
        * Names snapshots that no controller has recorded: the restored one, or newer ones.
        */
@@ -5057,7 +4661,7 @@ export interface Move {
     /**
      * Later backups are ignored.
      */
-    at?: string;
+    at?: Timestamp;
     /**
      * The data is that of the time `at`, from the archive of this slot.
      */
@@ -5080,15 +4684,18 @@ export interface Move {
      * Damaged files are left out.
      */
     skips_damaged?: boolean;
-    trusted_databases?: DatabaseNames1;
     /**
-     * The first 16 hex digits of the digest of run, ports, protocol, resources, restart and the command of health.
+     * The load may give the apps of these databases the rights of the administrator.
      */
-    revision?: string;
+    trusted_databases?: DatabaseNames;
     /**
-     * The first 16 hex digits of the digest of run, ports, protocol, resources, restart and the command of health.
+     * The revision that gets the data. Default: the current one.
      */
-    held_revision?: string;
+    revision?: RevisionId;
+    /**
+     * The revision that must not start on the restored data.
+     */
+    held_revision?: RevisionId;
     /**
      * An operator has confirmed that the machine of `from` is off, or its instances must have stopped. If the node returns before the switch, the restore is cancelled.
      */
@@ -5097,6 +4704,9 @@ export interface Move {
      * The users of the data are stopped for it.
      */
     holds?: boolean;
+    /**
+     * The backup that the agent has restored.
+     */
     snapshot?: SavedSnapshot;
     /**
      * The restore fails if a backup lacks a volume or a database. `install --restore` sets it.
@@ -5110,13 +4720,12 @@ export interface Move {
 }
 /**
  * How data moves.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "move_options".
  */
 export interface MoveOptions {
   /**
    * Also move bind mounts, and volumes that the cluster did not create.
+   *
+   * @default false
    */
   with_paths?: boolean;
   /**
@@ -5129,32 +4738,29 @@ export interface MoveOptions {
   delete_after_s?: number;
 }
 /**
- * The backup that the agent has restored.
+ * A snapshot in a repository.
  */
 export interface SavedSnapshot {
   id: SnapshotId;
   /**
    * When the backup began, by the node's clock.
    */
-  at: string;
+  at: Timestamp;
   content: BackupContent;
   lacks?: MissingDatabases;
 }
 /**
  * Whether a service may call another, and how its calls are secured: key `mtls/policies/{policy_id}`, written by the operator. A policy decides one of them, or both.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "MTLSPolicy".
  */
 export interface MTLSPolicy {
   /**
-   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   * Name of the policy: lower-case letters, digits and inner dashes.
    */
-  policy_id: string;
+  policy_id: DnsLabel;
   /**
-   * The environment of the cluster. It decides whether calls between services use mTLS by default.
+   * The policy applies only in a cluster with this environment.
    */
-  environment: 'dev' | 'stg' | 'prod' | 'test';
+  environment: Environment;
   /**
    * The calling service, or `*` for all. `ingress` makes the calls to `routes`, and `port-forward` those of users.
    */
@@ -5176,25 +4782,22 @@ export interface MTLSPolicy {
    */
   access?: 'allow' | 'deny';
   /**
-   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   * The stack that the policy was created for, and is deleted with.
    */
-  stack?: string;
+  stack?: DnsLabel;
   /**
    * Of policies with the same rank, the newest applies.
    */
-  updated_at?: string;
+  updated_at?: Timestamp;
 }
 /**
  * What an agent observes of its node: key `reports/{node_id}/node`. The controller copies it into the node's record. After the start of a session, the agent writes it last: it confirms the reports of all instances.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "NodeReport".
  */
 export interface NodeReport {
   /**
    * Time by the agent's clock.
    */
-  last_heartbeat: string;
+  last_heartbeat: Timestamp;
   /**
    * SHA-256 of /etc/machine-id. The controller copies it unless another node has it.
    */
@@ -5203,11 +4806,14 @@ export interface NodeReport {
    * Host name. The controller copies it only if the node's record has none.
    */
   hostname?: string;
-  capacity?: Resources1;
+  /**
+   * Resources of the machine. The controller copies them only if the node's record has none.
+   */
+  capacity?: Resources;
   /**
    * Architecture of the machine. The controller copies it only if the node's record has none.
    */
-  arch?: string;
+  arch?: Arch;
   system?: System;
   devices?: DevicePaths;
   /**
@@ -5215,13 +4821,13 @@ export interface NodeReport {
    */
   moved?: {
     /**
-     * An IPv4 or IPv6 address, without port or zone.
+     * Address in the record.
      */
-    from: string;
+    from: Ip;
     /**
-     * An IPv4 or IPv6 address, without port or zone.
+     * Current address.
      */
-    to: string;
+    to: Ip;
   };
   container_engine?: ContainerEngine;
   /**
@@ -5230,11 +4836,14 @@ export interface NodeReport {
    * @maxItems 16
    */
   drivers?: DriverName[];
+  /**
+   * What the node's own configuration allows; absent: everything.
+   */
   policy?: NodePolicy;
   /**
-   * A TCP port.
+   * Port of the agent's API; absent if it serves none.
    */
-  api_port?: number;
+  api_port?: Port;
   /**
    * Revision of the ingress table that the node's Caddy runs; absent if none is applied.
    */
@@ -5283,20 +4892,7 @@ export interface NodeReport {
   conditions?: Condition[];
 }
 /**
- * CPU and memory. For a service: the limits of each instance, which are also reserved on its node. For a node: its capacity.
- */
-export interface Resources1 {
-  /**
-   * CPU in thousandths of a core: 500 is half a core.
-   */
-  cpu_millicores?: number;
-  /**
-   * Memory in bytes.
-   */
-  memory_bytes?: number;
-}
-/**
- * What the node's own configuration allows; absent: everything.
+ * What `policy` in the configuration of a node's agent allows the cluster to run there. An absent rule allows everything.
  */
 export interface NodePolicy {
   /**
@@ -5382,9 +4978,6 @@ export interface NodePolicy {
 }
 /**
  * The node's Caddy; absent if it has no table of routes.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "node_caddy".
  */
 export interface NodeCaddy {
   /**
@@ -5426,9 +5019,6 @@ export interface NodeCaddy {
 }
 /**
  * What an ingress node reports while routes have `.local` names.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "local_names".
  */
 export interface LocalNames {
   /**
@@ -5436,9 +5026,9 @@ export interface LocalNames {
    */
   lan?: {
     /**
-     * An IPv4 or IPv6 address, without port or zone.
+     * Its address there.
      */
-    address: string;
+    address: Ip;
     /**
      * Such as `192.168.1.0/24`.
      */
@@ -5457,9 +5047,6 @@ export interface LocalNames {
 }
 /**
  * What an ingress node reports while the cluster has a floating address.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "node_floating".
  */
 export interface NodeFloating {
   address: FloatingAddress;
@@ -5470,13 +5057,10 @@ export interface NodeFloating {
   /**
    * When this state began, by the agent's clock.
    */
-  since: string;
+  since: Timestamp;
 }
 /**
  * The updater of the operating system that the node's own configuration names, and its last update. Absent if it names none.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "os_update".
  */
 export interface OsUpdate {
   /**
@@ -5486,7 +5070,7 @@ export interface OsUpdate {
   /**
    * The update that `state` is about, as `reboot.update` of the node has named it.
    */
-  update?: string;
+  update?: Timestamp;
   /**
    * `installed` waits until the node has stayed active.
    */
@@ -5502,9 +5086,6 @@ export interface OsUpdate {
 }
 /**
  * The node in the WireGuard mesh, as its agent reports.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "node_wireguard".
  */
 export interface NodeWireguard {
   /**
@@ -5520,18 +5101,12 @@ export interface NodeWireguard {
 }
 /**
  * The TCP and UDP routes at which the sidecar of the node listens: the service by port, such as `5432/tcp`.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "served_streams".
  */
 export interface ServedStreams {
   [k: string]: DnsLabel;
 }
 /**
  * A fact that an operator should know. Only conditions that hold are listed.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "condition".
  */
 export interface Condition {
   /**
@@ -5559,16 +5134,13 @@ export interface Condition {
 }
 /**
  * A machine: key `nodes/{node_id}`. The operator writes spec and intent. The controller writes the state, and copies what the agent reports (NodeReport).
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "Node".
  */
 export interface Node {
   node_id: NodeId;
   /**
-   * An IPv4 or IPv6 address, without port or zone.
+   * Address for other nodes; the mesh listens here.
    */
-  ip: string;
+  ip: Ip;
   /**
    * Host name.
    */
@@ -5577,30 +5149,40 @@ export interface Node {
    * Roles by which services choose their nodes. `ingress` makes the node serve routes, and `builder` fetch repositories and build images.
    *
    * @maxItems 32
+   * @default []
    */
   roles?: DnsLabel[];
   /**
    * The state of the node, as the controller sees it.
+   *
+   * @default "pending"
    */
   state?: 'pending' | 'provisioning' | 'active' | 'failed' | 'draining';
   labels?: Labels;
   /**
-   * RFC 3339 date and time with zone.
+   * Time by the agent's clock, for display only; copied every five minutes.
    */
-  last_heartbeat?: string;
+  last_heartbeat?: Timestamp;
   /**
    * SHA-256 of /etc/machine-id; ports are unique per machine.
    */
   machine_id?: string;
   /**
    * The state that the operator requests. `node cordon`, `node drain` and `node uncordon` set it.
+   *
+   * @default "active"
    */
   intent?: 'active' | 'cordoned' | 'draining';
   /**
    * Whether a drain leaves instances with data on the node, instead of moving their data.
+   *
+   * @default false
    */
   leave_data?: boolean;
-  move_options?: MoveOptions1;
+  /**
+   * How a drain moves data.
+   */
+  move_options?: MoveOptions;
   /**
    * The state of `node reboot` or `node update-os`. A change of `intent` cancels it.
    */
@@ -5618,13 +5200,13 @@ export interface Node {
      */
     intent: 'active' | 'cordoned' | 'draining';
     /**
-     * RFC 3339 date and time with zone.
+     * When the drain began.
      */
-    requested_at: string;
+    requested_at: Timestamp;
     /**
-     * RFC 3339 date and time with zone.
+     * Identifies an update of the operating system. Absent for a reboot alone.
      */
-    update?: string;
+    update?: Timestamp;
     /**
      * For each service that ran on the node: its ready instances in the cluster. The next machine waits for as many.
      */
@@ -5636,29 +5218,29 @@ export interface Node {
     };
   };
   /**
-   * An IPv4 or IPv6 address, without port or zone.
+   * Address from which the machine has joined, until the controller has verified the `ip` that the machine stated. Until then the node gets no instances. An operator accepts `ip` by removing this field.
    */
-  joined_from?: string;
+  joined_from?: Ip;
   /**
-   * An IPv4 or IPv6 address, without port or zone.
+   * Address from which the node has last asked a controller for the store, if that was not `ip`: behind NAT, or after a move. ufw on the nodes admits it too.
    */
-  source_ip?: string;
+  source_ip?: Ip;
   /**
-   * An IPv4 or IPv6 address, without port or zone.
+   * Listen address of apps on this node; default 127.0.0.1.
    */
-  app_addr?: string;
+  app_addr?: Ip;
   /**
    * Ports to allocate, including both ends; default 20000 to 29999.
    */
   port_range?: {
     /**
-     * A TCP port.
+     * The first port.
      */
-    from: number;
+    from: Port;
     /**
-     * A TCP port.
+     * The last port.
      */
-    to: number;
+    to: Port;
   };
   capacity?: Resources;
   arch?: Arch;
@@ -5671,11 +5253,14 @@ export interface Node {
    * @maxItems 16
    */
   drivers?: DriverName[];
-  policy?: NodePolicy1;
   /**
-   * A TCP port.
+   * What the node's own configuration allows, as its agent reports it; absent: everything.
    */
-  api_port?: number;
+  policy?: NodePolicy;
+  /**
+   * Port of the agent's API; absent if it serves none.
+   */
+  api_port?: Port;
   /**
    * Revision of the ingress table that this node's Caddy runs; absent if none is applied.
    */
@@ -5732,112 +5317,7 @@ export interface Node {
   conditions?: Condition[];
 }
 /**
- * How data moves.
- */
-export interface MoveOptions1 {
-  /**
-   * Also move bind mounts, and volumes that the cluster did not create.
-   */
-  with_paths?: boolean;
-  /**
-   * Limit of the bandwidth while the services run.
-   */
-  max_bytes_per_s?: number;
-  /**
-   * Delete the outdated copy this long after the move. By default it stays.
-   */
-  delete_after_s?: number;
-}
-/**
- * What the node's own configuration allows, as its agent reports it; absent: everything.
- */
-export interface NodePolicy1 {
-  /**
-   * The most that grants can give on this node. A path covers everything below it, `write` covers `read`, and a kind without a value covers every value.
-   *
-   * @maxItems 256
-   *
-   * Items: Access as a grant spells it, or only its kind.
-   */
-  host_access?: string[];
-  /**
-   * The stacks whose containers may run if they have `run.by_deployer`.
-   *
-   * @maxItems 256
-   *
-   * Items: A stack, or `*` for all services.
-   */
-  deployers?: string[];
-  /**
-   * Whether containers must have `sandbox.strict`.
-   */
-  strict?: boolean;
-  /**
-   * Registries whose images may run.
-   *
-   * @maxItems 256
-   *
-   * Items: Host of a registry.
-   */
-  registries?: string[];
-  /**
-   * Files on the node with public keys, one of which must have signed an image. Only the agent can check it.
-   *
-   * @maxItems 256
-   *
-   * Items: An absolute path.
-   */
-  signed_by?: string[];
-  /**
-   * Whether instances may have a host_port below 1024.
-   */
-  low_ports?: boolean;
-  /**
-   * Whether users may read the output of apps through the agent.
-   */
-  logs?: boolean;
-  /**
-   * Whether the agent may keep secrets on its disk, encrypted, for a boot without controllers.
-   */
-  keep_secrets?: boolean;
-  /**
-   * Whether calls from and to the containers of the node may stay in the kernel, without mTLS.
-   */
-  local_calls?: boolean;
-  /**
-   * Whether users may connect to apps through the agent.
-   */
-  tunnel?: boolean;
-  /**
-   * Whether users may read the usage of the node and its instances through the agent.
-   */
-  usage?: boolean;
-  /**
-   * Whether users may open terminals beside apps through the agent. `exec` and `cp` need it too.
-   */
-  debug?: boolean;
-  /**
-   * Whether users may run commands in the containers of apps through the agent.
-   */
-  exec?: boolean;
-  /**
-   * Whether users may delete volumes, and send files for new ones, through the agent.
-   */
-  volumes?: boolean;
-  /**
-   * Whether operators may reboot the machine through the agent.
-   */
-  reboot?: boolean;
-  /**
-   * Whether the node fetches git repositories and builds their images, if it has the role `builder`.
-   */
-  git?: boolean;
-}
-/**
  * The OpenID Connect provider at which users log in: key `oidc`.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "OidcSettings".
  */
 export interface OidcSettings {
   /**
@@ -5854,10 +5334,14 @@ export interface OidcSettings {
    * @maxItems 32
    *
    * Items: A scope.
+   *
+   * @default ["email","groups"]
    */
   scopes?: string[];
   /**
    * The claim with a user's groups, in the ID token or in the user info.
+   *
+   * @default "groups"
    */
   groups_claim?: string;
   /**
@@ -5877,16 +5361,13 @@ export interface OidcSettings {
      */
     role: 'viewer' | 'deployer' | 'operator' | 'admin';
     /**
-     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+     * The stack for which the role holds; absent: the whole cluster.
      */
-    stack?: string;
+    stack?: DnsLabel;
   }[];
 }
 /**
  * What an agent reports about an order: key `reports/{node_id}/orders/{order_id}`. The controller copies it into the order, and deletes it after the order.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "OrderReport".
  */
 export interface OrderReport {
   node_id: NodeId;
@@ -5895,9 +5376,6 @@ export interface OrderReport {
 }
 /**
  * How far the agent is with one step of an order.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "order_status".
  */
 export interface OrderStatus {
   step?: OrderStep;
@@ -5929,18 +5407,24 @@ export interface OrderStatus {
    * Seconds that the last pass and the comparison would take now.
    */
   expected_stop_s?: number;
-  snapshot?: SavedSnapshot1;
+  /**
+   * The snapshot that the agent has saved, verified or restored.
+   */
+  snapshot?: SavedSnapshot;
   /**
    * After a backup: the snapshots in the repository, the newest first. After a restore: some that are newer than the restored one.
    *
    * @maxItems 100
    */
-  snapshots?: SavedSnapshot2[];
+  snapshots?: SavedSnapshot[];
   /**
    * After a backup: an interrupted run of this order has saved a snapshot too.
    */
   was_repeated?: boolean;
-  missing_databases?: DatabaseNames2;
+  /**
+   * After a restore: the databases that the dump lacks, or that did not load.
+   */
+  missing_databases?: DatabaseNames;
   /**
    * After a verification: whether the backup has databases, and each has loaded or passed its check.
    */
@@ -5988,11 +5472,11 @@ export interface OrderStatus {
     /**
      * After `base`: the first one that its replay needs.
      */
-    segment?: string;
+    segment?: WalSegment;
     /**
-     * RFC 3339 date and time with zone.
+     * After `wal`: the last time that the snapshot reaches. Absent if the WAL does not continue.
      */
-    until?: string;
+    until?: Timestamp;
     /**
      * After `wal`: the WAL since the base backup takes a tenth of the free space.
      */
@@ -6022,37 +5506,7 @@ export interface OrderStatus {
   };
 }
 /**
- * The snapshot that the agent has saved, verified or restored.
- */
-export interface SavedSnapshot1 {
-  id: SnapshotId;
-  /**
-   * When the backup began, by the node's clock.
-   */
-  at: string;
-  content: BackupContent;
-  lacks?: MissingDatabases;
-}
-/**
- * A snapshot in a repository.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "saved_snapshot".
- */
-export interface SavedSnapshot2 {
-  id: SnapshotId;
-  /**
-   * When the backup began, by the node's clock.
-   */
-  at: string;
-  content: BackupContent;
-  lacks?: MissingDatabases;
-}
-/**
  * A node or a user's device in the WireGuard mesh: key `peers/{address}`. A controller writes it when a machine joins or, after `network enable`, when a node reports its key, and deletes it with the node. `network peer add` writes that of a device.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "Peer".
  */
 export interface Peer {
   /**
@@ -6064,33 +5518,30 @@ export interface Peer {
    */
   type: 'node' | 'device';
   /**
-   * A node id: DNS labels joined by dots, 63 characters at most.
+   * Id of the node, or name of the device.
    */
-  name: string;
+  name: NodeId;
   /**
    * As `wg pubkey` prints it.
    */
   public_key: string;
   /**
-   * An IPv4 or IPv6 address, without port or zone.
+   * Of a node: its address outside the mesh, which other peers dial. It may be unreachable for them.
    */
-  endpoint?: string;
+  endpoint?: Ip;
   /**
-   * An IPv4 or IPv6 address, without port or zone.
+   * Of a device: the `address` of the node that it dials.
    */
-  via?: string;
+  via?: Ip;
 }
 /**
  * The most that a stack may use: key `quotas/{stack}`. Only operators of the cluster can write it. With a limit of CPU or memory, each service of the stack needs these `resources`. The other fields replace the stack's default share of a shared pool. Nothing starts beyond it, and what runs stays.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "Quota".
  */
 export interface Quota {
   /**
-   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   * Name of the stack.
    */
-  stack: string;
+  stack: DnsLabel;
   /**
    * CPU in thousandths of a core; absent: no limit.
    */
@@ -6130,15 +5581,12 @@ export interface Quota {
 }
 /**
  * The last rebalance: key `rebalance`. `photoncloud-ctl cluster rebalance` writes its steps, and the controller carries them out.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "Rebalance".
  */
 export interface Rebalance {
   /**
-   * RFC 3339 date and time with zone.
+   * When it was requested.
    */
-  requested_at: string;
+  requested_at: Timestamp;
   /**
    * An operator has cancelled the steps that can still be cancelled.
    */
@@ -6170,17 +5618,17 @@ export interface Rebalance {
      */
     state?: 'waiting' | 'moving' | 'done' | 'skipped' | 'failed';
     /**
-     * RFC 3339 date and time with zone.
+     * Since when it has this state.
      */
-    since?: string;
+    since?: Timestamp;
     /**
-     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+     * The instance that it replaces.
      */
-    instance_id?: string;
+    instance_id?: DnsLabel;
     /**
-     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+     * The move of its data.
      */
-    move_id?: string;
+    move_id?: DnsLabel;
     /**
      * Why it waits, was skipped or has failed.
      */
@@ -6189,9 +5637,6 @@ export interface Rebalance {
 }
 /**
  * The last run of `node reboot` or `node update-os`: key `reboot`. The command writes its steps, and the controller carries them out.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "RollingReboot".
  */
 export interface RollingReboot {
   /**
@@ -6219,9 +5664,9 @@ export interface RollingReboot {
      */
     stops_store: boolean;
     /**
-     * RFC 3339 date and time with zone.
+     * The node updates its operating system, and reboots only if that needs it. The time of the request identifies the update.
      */
-    update?: string;
+    update?: Timestamp;
     /**
      * What the update has done, once the step is done.
      */
@@ -6240,9 +5685,9 @@ export interface RollingReboot {
    */
   done: number;
   /**
-   * RFC 3339 date and time with zone.
+   * When the current step began, or the run ended.
    */
-  since: string;
+  since: Timestamp;
   /**
    * The node of the current step has been drained for it.
    */
@@ -6262,9 +5707,6 @@ export interface RollingReboot {
 }
 /**
  * A revoked certificate: key `mtls/revoked/{fingerprint}`. With the SHA-256 of `user/NAME` as the fingerprint, it revokes all earlier certificates of that user of the store.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "RevokedCertificate".
  */
 export interface RevokedCertificate {
   fingerprint_sha256: Sha256;
@@ -6277,31 +5719,30 @@ export interface RevokedCertificate {
    */
   reason: string;
   /**
-   * RFC 3339 date and time with zone.
+   * When the revocation starts. If it is in the future, the owner replaces the certificate before.
    */
-  revoked_at: string;
+  revoked_at: Timestamp;
   /**
-   * RFC 3339 date and time with zone.
+   * Expiry of the certificate, after which this record is deleted.
    */
-  until: string;
+  until: Timestamp;
   /**
-   * A node id: DNS labels joined by dots, 63 characters at most.
+   * Node that held it.
    */
-  node_id?: string;
+  node_id?: NodeId;
   /**
    * Operator or program that revoked it.
    */
   revoked_by?: string;
   /**
    * Whether its owner gets a new certificate.
+   *
+   * @default true
    */
   reissue?: boolean;
 }
 /**
  * The `run` of a revision, once for all its instances on a node: key `assignments/{node_id}/_specs/{service}/{spec_id}`. The controller writes it before the first assignment that names it, and deletes it after the last. It never changes.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "RunSpec".
  */
 export interface RunSpec {
   node_id: NodeId;
@@ -6310,558 +5751,10 @@ export interface RunSpec {
    * The beginning of the SHA-256 of `run`, as JSON with sorted keys. Unlike the revision, it changes with each version of a secret.
    */
   spec_id: string;
-  run: Run1;
-}
-/**
- * What to run: the image or the program, with its environment variables, volumes and other options.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "run".
- */
-export interface Run1 {
-  /**
-   * How the app runs: as a container (`docker`), as a process of the machine (`process`), or as a WebAssembly module (`wasi`).
-   */
-  driver?: 'docker' | 'process' | 'wasi';
-  /**
-   * The container image, such as `nginx:1.27`, or the id that `photoncloud-ctl cluster image push` prints. Only for the driver `docker`.
-   */
-  image?: string;
-  /**
-   * A deployer, a commit or a template has decided what this container executes, so it runs only on nodes whose `policy.deployers` allows that. The controller sets it, and only an operator removes it.
-   */
-  by_deployer?: boolean;
-  /**
-   * The `image` with `@` and the digest that runs. `stack deploy`, `stack pull` and `rollout restart --keep-image` write it, and a plain `rollout restart` removes it. It is ignored if it names another image.
-   */
-  pinned_image?: string;
-  /**
-   * Adds packages or files to `image`. A node builds the result once. Not for a service with host access.
-   */
-  build?: {
-    /**
-     * Commands for `/bin/sh -e`, which run as root in a confined container of `image`. The files that they change become part of the image.
-     */
-    script: string;
-  };
-  /**
-   * Overrides the entrypoint of the image, and `[""]` removes it. For a process: the program and its first arguments. For the driver `wasi`: the path of the module on the node.
-   *
-   * @minItems 1
-   * @maxItems 64
-   */
-  command?: string[];
-  /**
-   * `sha256:` and the digest of the module's file; driver wasi only. A file with another digest does not run.
-   */
-  digest?: string;
-  /**
-   * An existing unit of systemd that the agent starts, stops and probes, in place of `command`; driver process only. Needs a grant.
-   */
-  unit?: string;
-  /**
-   * Arguments after the command or the entrypoint, like `command` in a compose file.
-   *
-   * @maxItems 256
-   */
-  args?: string[];
-  /**
-   * Environment variables. Never put secrets here: every reader of the store can see them.
-   */
-  env?: {
-    [k: string]: string;
-  };
-  /**
-   * Environment variables of the image that the container does not get. A value in `env` or in a secret has precedence.
-   *
-   * @maxItems 1024
-   *
-   * Items: A name of printable ASCII characters, without =
-   */
-  unset_env?: string[];
-  /**
-   * Absolute path of a file on the node with environment variables, as `KEY=VALUE` lines. It must have the mode 0600, and needs a grant. A change of its content starts no rollout.
-   */
-  env_file?: string;
-  /**
-   * Secrets that the app gets, as files or as environment variables.
-   *
-   * @maxItems 64
-   */
-  secrets?: SecretUse[];
-  /**
-   * User or uid[:gid] to run as. Default: the user of the image; for a process, a user of its service. For a process, it needs a grant.
-   */
-  user?: string;
-  /**
-   * Named volumes and bind mounts. An instance with data in a writable local volume stays on its node, and services with the same volume run there too.
-   *
-   * @maxItems 32
-   *
-   * Items: One volume.
-   */
-  volumes?: {
-    /**
-     * The name of a volume, or an absolute path on the node for a bind mount. A bind mount needs a grant.
-     */
-    source: string;
-    /**
-     * Absolute path inside the container or the module. For a process, the same as `source`.
-     */
-    target: string;
-    /**
-     * Mount read-only.
-     */
-    read_only?: boolean;
-    /**
-     * Whether each node has its own data there. Set `false` if all nodes see the same data, as on NFS. The volume then ties no instance to a node.
-     */
-    local?: boolean;
-    /**
-     * Whether the named volume already exists on the node, and was not created by the cluster. Needs a grant.
-     */
-    external?: boolean;
-    /**
-     * The instance waits if the path is missing. Otherwise the agent creates it as a directory, for a container.
-     */
-    must_exist?: boolean;
-    /**
-     * If the engine uses SELinux, the agent labels the path and all below it before each start: `shared` for all containers, `private` for only this one. With `read_only`, it needs a grant of its own.
-     */
-    relabel?: 'shared' | 'private';
-    /**
-     * The container sees only the file `file` of the named volume, at `target`. The agent must be root. For a path: it is a single file, which no backup contains.
-     */
-    file?: boolean;
-    /**
-     * Gives each replica a named volume of its own: slot 0 has `source`, slot 1 has `source.slot-1`, and so on.
-     */
-    per_slot?: boolean;
-    /**
-     * The instances replicate this data themselves; needs `per_slot` and `subsets`. A drain does not copy it, and only slot 0 is backed up. While an instance is ready in the first subset, a slot whose copy is missing, lost or drained starts empty. The instance that begins the data gets `PHOTONCLOUD_SEED`.
-     */
-    replicated?: boolean;
-    /**
-     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
-     */
-    pool?: string;
-    /**
-     * The space that a named volume will need. Placement counts it; nothing limits the volume to it.
-     */
-    size_bytes?: number;
-    /**
-     * The relative path of a compose file that this volume replaces, as `STACK:./data`. Later deployments find its place by it. A named volume with an origin hides the files of the image.
-     */
-    origin?: string;
-    /**
-     * SHA-256 of the archive that `stack deploy` has sent. The agent fills the named volume from it if the volume is new.
-     */
-    content?: string;
-  }[];
-  /**
-   * Keeps the data of each `VOLUME` that the image declares and that has no mount. The value is a prefix: the names of these volumes begin with it and `.at.`. Once the app has written to one, the replica stays on its node.
-   */
-  image_volumes?: string;
-  /**
-   * Further paths with a volume, as if the image declared each as a `VOLUME`. Only `image_volumes` keeps them for the next container.
-   *
-   * @maxItems 32
-   *
-   * Items: Absolute path inside the container.
-   */
-  volume_paths?: string[];
-  /**
-   * A fixed port on the node's `app_addr` for the main port. Without it, a process gets an allocated port, and a container with a sidecar publishes none.
-   */
-  host_port?: number;
-  /**
-   * Published ports, like `ports` in a compose file. They lead from the machine directly to the container, so no network policy applies. The app sees the address of each client.
-   *
-   * @maxItems 1024
-   */
-  publish?: Publication[];
-  /**
-   * Signal that asks the app to stop, such as `SIGINT` or `SIGRTMIN+3`. Default: the signal that a container's image declares, or else `SIGTERM`.
-   */
-  stop_signal?: string;
-  /**
-   * Seconds between the stop signal and SIGKILL.
-   */
-  stop_timeout_s?: number;
-  /**
-   * Commands that run in order after the start of each new container. The instance is ready only after all have succeeded. Each runs in a container beside the app, with its image, environment, mounts, network and processes.
-   *
-   * @maxItems 16
-   *
-   * Items: One command.
-   */
-  post_start?: {
-    /**
-     * A program and its arguments.
-     *
-     * @minItems 1
-     * @maxItems 256
-     */
-    command: string[];
-    /**
-     * User or uid[:gid] to run as. Default: that of the app.
-     */
-    user?: string;
-    /**
-     * Default: that of the app.
-     */
-    working_dir?: string;
-    /**
-     * Further environment variables. Never put secrets here: every reader of the store can see them.
-     */
-    env?: {
-      [k: string]: string;
-    };
-    /**
-     * Gives the command all capabilities and all devices of the machine. Needs a grant.
-     */
-    privileged?: boolean;
-  }[];
-  /**
-   * When the agent restarts a container that exits by itself. Default: always. An instance that is not restarted is `completed` after exit code 0, and `unhealthy` after another one.
-   */
-  restart_policy?: 'always' | 'on-failure' | 'never';
-  /**
-   * Relaxes or tightens the isolation of the container. Only for the driver `docker`.
-   */
-  sandbox?: {
-    /**
-     * Capabilities to add. Those that Docker does not give by default need a grant.
-     *
-     * @maxItems 41
-     *
-     * Items: Capability without the CAP_ prefix.
-     */
-    cap_add?: string[];
-    /**
-     * Capabilities to remove from Docker's default ones, or `ALL`. `cap_add` overrides it.
-     *
-     * @maxItems 41
-     *
-     * Items: Capability without the CAP_ prefix.
-     */
-    cap_drop?: string[];
-    /**
-     * Programs gain nothing from setuid bits and file capabilities, so `sudo` fails. Always on with `strict`.
-     */
-    no_new_privileges?: boolean;
-    /**
-     * Maximum number of processes and threads. Default: no limit; 512 with `strict`.
-     */
-    pids_limit?: number;
-    /**
-     * Mount the root file system read-only.
-     */
-    read_only_root?: boolean;
-    /**
-     * No capabilities but those of `cap_add`, no new privileges, and a limit of processes.
-     */
-    strict?: boolean;
-    /**
-     * Security profiles of the engine that do not apply to the container; `mounts` lets an old runc start it even if the agent can't check its mounts. They need a grant.
-     *
-     * @maxItems 4
-     */
-    unconfined?: ('seccomp' | 'apparmor' | 'selinux' | 'mounts')[];
-  };
-  /**
-   * Working directory in the container. Default: that of the image.
-   */
-  working_dir?: string;
-  /**
-   * Configuration files that the container gets read-only, with their content. Never put secrets here: every reader of the store can see them.
-   *
-   * @maxItems 64
-   *
-   * Items: One file.
-   */
-  files?: {
-    /**
-     * Absolute path inside the container.
-     */
-    path: string;
-    /**
-     * Text of the file.
-     */
-    content: string;
-    /**
-     * Octal permissions, as text. Default: 0444.
-     */
-    mode?: string;
-  }[];
-  /**
-   * Directories in memory, which are empty at each start. They count towards resources.memory_bytes.
-   *
-   * @maxItems 32
-   *
-   * Items: One directory.
-   */
-  tmpfs?: {
-    /**
-     * Absolute path inside the container.
-     */
-    path: string;
-    /**
-     * Maximum size in bytes. Default: half of the machine's memory.
-     */
-    size_bytes?: number;
-    /**
-     * Mount options, such as `exec`, `mode=1770` or `uid=1000`. Default: `noexec`, `nosuid` and `nodev`.
-     *
-     * @maxItems 16
-     *
-     * Items: A mount option of tmpfs
-     */
-    options?: string[];
-  }[];
-  /**
-   * Whether the container also gets an IPv6 address, for apps that listen on :: or ::1 and for calls to IPv6 hosts. Default: false.
-   */
-  ipv6?: boolean;
-  /**
-   * Whether the container reaches only services and its own machine, and resolves no other names. It starts only on a node whose agent manages the firewall. Default: false.
-   */
-  internal?: boolean;
-  /**
-   * Networks that exist in the node's Docker, and that no cluster has created. The container is on them besides its service's bridge; no policy applies there. Each needs a grant.
-   *
-   * @maxItems 32
-   *
-   * Items: One network.
-   */
-  external_networks?: {
-    /**
-     * Its name in Docker.
-     */
-    name: string;
-    /**
-     * Names of the container on that network, besides its host name.
-     *
-     * @maxItems 40
-     *
-     * Items: A host name
-     */
-    aliases?: string[];
-    /**
-     * Its IPv4 address there. Default: Docker chooses one.
-     */
-    address?: string;
-  }[];
-  /**
-   * Whether the container reaches a cloud's metadata service, such as 169.254.169.254, and other link-local addresses. Needs a grant. Default: false.
-   */
-  cloud_metadata?: boolean;
-  /**
-   * Size of /dev/shm in bytes. Default: that of the engine, usually 67108864.
-   */
-  shm_bytes?: number;
-  /**
-   * Resource limits (ulimits) of each process, such as the number of open files.
-   *
-   * @maxItems 12
-   *
-   * Items: One limit.
-   */
-  ulimits?: {
-    /**
-     * Name of the limit.
-     */
-    name:
-      | 'core'
-      | 'cpu'
-      | 'data'
-      | 'fsize'
-      | 'locks'
-      | 'memlock'
-      | 'msgqueue'
-      | 'nofile'
-      | 'nproc'
-      | 'rss'
-      | 'sigpending'
-      | 'stack';
-    /**
-     * Limit at the start; -1: unlimited.
-     */
-    soft: number;
-    /**
-     * The most that the app may set itself; -1: unlimited. Default: soft.
-     */
-    hard?: number;
-  }[];
-  /**
-   * Kernel settings of the container's own namespaces, by name. Others belong to the whole machine: set them there.
-   */
-  sysctls?: {
-    [k: string]: string;
-  };
-  /**
-   * Runs a small init process before the app, which forwards signals and reaps zombie processes.
-   */
-  init?: boolean;
-  /**
-   * Addresses of further host names, for /etc/hosts. `host-gateway` is the address of the machine.
-   */
-  extra_hosts?: {
-    [k: string]: string;
-  };
-  /**
-   * Further groups of the app's user, by name in the image or by gid.
-   *
-   * @maxItems 32
-   */
-  group_add?: string[];
-  /**
-   * Labels of the container, for other programs on the machine.
-   */
-  labels?: {
-    [k: string]: string;
-  };
-  /**
-   * Devices of the machine. They need a grant.
-   *
-   * @maxItems 64
-   *
-   * Items: One device.
-   */
-  devices?: {
-    /**
-     * Absolute path on the node.
-     */
-    source: string;
-    /**
-     * Absolute path inside the container. Default: source.
-     */
-    target?: string;
-    /**
-     * What the app may do with it: `r` read, `w` write, `m` create. Default: `rwm`.
-     */
-    permissions?: string;
-  }[];
-  /**
-   * Devices that the container may use by their numbers, even those that are plugged in later. The rules create no file in /dev. They need a grant.
-   *
-   * @maxItems 64
-   *
-   * Items: `TYPE MAJOR:MINOR PERMISSIONS`, such as `c 188:* rwm`
-   */
-  device_cgroup_rules?: string[];
-  /**
-   * GPUs, by number or id; `all` for all of them. They need a grant, and an engine that supports them.
-   *
-   * @maxItems 64
-   */
-  gpus?: string[];
-  /**
-   * Gives the container all capabilities and all devices of the machine. Needs a grant.
-   */
-  privileged?: boolean;
-  /**
-   * With `host`, the container uses the host network, which needs a grant. With `none`, it has only its own loopback address, which needs `mesh_mode: none` and no ports. Default: a bridge network of the service.
-   */
-  network?: 'host' | 'none';
-  /**
-   * `host`: the container sees the machine's processes. Needs a grant.
-   */
-  pid?: 'host';
-  /**
-   * The container runs in namespaces of a container of another service of its stack, on the node of that service's first instance. If one of the two services has a grant, both need one.
-   */
-  join?: {
-    /**
-     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
-     */
-    service: string;
-    /**
-     * It has the addresses, the names and the identity of that service. Needs `mesh_mode: none`, and no ports.
-     */
-    network?: boolean;
-    /**
-     * It sees the processes of that container, and through them its files.
-     */
-    pid?: boolean;
-    [k: string]: unknown;
-  };
-  /**
-   * `host`: the container uses the machine's shared memory and message queues. Needs a grant.
-   */
-  ipc?: 'host';
-  /**
-   * Name of the container in the engine, for the instance that started last on a node. Only an operator sets it. Default: `pc-CLUSTER-INSTANCE`.
-   */
-  container_name?: string;
-  /**
-   * Host name of the container. Default: `SERVICE-SLOT`, such as `web-0`; in a stack, further replicas count from 2; on the host network, that of the machine.
-   */
-  hostname?: string;
-  /**
-   * Domain of the host name.
-   */
-  domainname?: string;
-  /**
-   * DNS servers for all names but those of services. Default: those of the machine.
-   *
-   * @maxItems 2
-   */
-  dns?: Ip[];
-  /**
-   * Search domains; `.` for none. Default: those of the machine.
-   *
-   * @maxItems 32
-   *
-   * Items: A domain
-   */
-  dns_search?: string[];
-  /**
-   * Options for /etc/resolv.conf, such as `timeout:1`. Default: those of the machine.
-   *
-   * @maxItems 32
-   *
-   * Items: An option of resolv.conf
-   */
-  dns_options?: string[];
-  /**
-   * Gives the app a terminal for its input and output.
-   */
-  tty?: boolean;
-  /**
-   * Keeps the standard input open, so that an app that reads it waits instead of exiting.
-   */
-  stdin_open?: boolean;
-  /**
-   * Set by `photoncloud-ctl job exec`. The container starts only when an operator connects to its input and output, and has no logs.
-   */
-  attached?: boolean;
-  /**
-   * Weight of the container while the CPUs are busy. It can only be lowered from the usual 1024.
-   */
-  cpu_shares?: number;
-  /**
-   * The CPUs on which the container may run, such as `0-2,5`. Default: all.
-   */
-  cpuset?: string;
-  /**
-   * If the machine is short of memory, the kernel first reclaims what the container uses beyond this. Placement does not count it.
-   */
-  memory_reservation_bytes?: number;
-  /**
-   * Size of each file of the container's output, if the engine's log driver is `json-file`. Default: 16 MiB.
-   */
-  log_file_bytes?: number;
-  /**
-   * Number of these files. Default: 2.
-   */
-  log_files?: number;
+  run: Run;
 }
 /**
  * The encrypted value of one version of a secret: key `values/{scope}/{name}/{version}`. Only controllers can decrypt it, and only under this key.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "SecretValue".
  */
 export interface SecretValue {
   scope: SecretScope;
@@ -6878,9 +5771,6 @@ export interface SecretValue {
 }
 /**
  * A secret and its versions, without values: key `secrets/{scope}/{name}`. Controllers write it.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "Secret".
  */
 export interface Secret {
   scope: SecretScope;
@@ -6899,9 +5789,9 @@ export interface Secret {
   versions: {
     version: SecretVersion;
     /**
-     * RFC 3339 date and time with zone.
+     * When it last became the current one.
      */
-    created_at: string;
+    created_at: Timestamp;
     /**
      * The user, or `controller`.
      */
@@ -6918,20 +5808,17 @@ export interface Secret {
 }
 /**
  * Which services called the instances on a node within a day: key `reports/{node_id}/calls`, written by the agent if a new caller appears, and every few hours. `network policy suggest` reads it.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "SeenCalls".
  */
 export interface SeenCalls {
   node_id: NodeId;
   /**
-   * RFC 3339 date and time with zone.
+   * From this time on, the node has reported all callers.
    */
-  since: string;
+  since: Timestamp;
   /**
-   * RFC 3339 date and time with zone.
+   * Time of the last report.
    */
-  updated_at: string;
+  updated_at: Timestamp;
   /**
    * Callers of the last day; the latest ones if there are more.
    *
@@ -6943,13 +5830,13 @@ export interface SeenCalls {
      */
     source: string;
     /**
-     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+     * The called service.
      */
-    target: string;
+    target: DnsLabel;
     /**
-     * RFC 3339 date and time with zone.
+     * Time of the last call, or of the last report with an open connection; up to some hours old.
      */
-    last_seen: string;
+    last_seen: Timestamp;
     /**
      * The sidecar refused these calls. `why` and `status` show them; `network policy suggest` does not.
      */
@@ -6962,20 +5849,17 @@ export interface SeenCalls {
    */
   refused?: {
     /**
-     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+     * The calling service.
      */
-    source: string;
+    source: DnsLabel;
     /**
-     * IPv4 address of its container on the bridge of its service, if other nodes can route calls to it. Observed by the agent.
+     * The called address.
      */
-    address: string;
+    address: ContainerAddress;
   }[];
 }
 /**
  * Virtual address of a service: key `addresses/{address}`. Containers reach the service there, and its name resolves to it. The controller gives one to each service, and to each name that a service or policy mentions.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "ServiceAddress".
  */
 export interface ServiceAddress {
   /**
@@ -6984,21 +5868,21 @@ export interface ServiceAddress {
   address: string;
   service: DnsLabel;
   /**
-   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   * Set for a subset or a slot of the service: its name or its number.
    */
-  part?: string;
+  part?: DnsLabel;
   /**
-   * A TCP port.
+   * Set for an extra port of the service, and for each port of a service with `every_port`. Nodes lead calls to this port of the service here; no name resolves to it.
    */
-  port?: number;
+  port?: Port;
   /**
    * Set if `port` is one of `udp_ports`.
    */
   udp?: boolean;
   /**
-   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   * The stack of the service.
    */
-  stack?: string;
+  stack?: DnsLabel;
   aliases?: Aliases;
   networks?: Networks;
   fixed_addresses?: FixedAddresses;
@@ -7007,47 +5891,41 @@ export interface ServiceAddress {
    */
   every_port?: boolean;
   /**
-   * RFC 3339 date and time with zone.
+   * When the service and all mentions of it were deleted, or when it got another address. From then on, its name does not resolve to this address, and no other service gets the address for a day, unless the range is full or its stack has released more than its share.
    */
-  released_at?: string;
+  released_at?: Timestamp;
 }
 /**
  * An IPv4 address by network. The services of the same `stack` on that network reach this one there, and get its calls from there. The container's own interface has another address. In a stack with access to a machine, it needs a grant.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "fixed_addresses".
  */
 export interface FixedAddresses {
   [k: string]: string;
 }
 /**
  * One instance: key `instances/{service}/{instance_id}`. Created by the controller or the operator. The controller copies what the agent reports (InstanceReport), and deletes it.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "ServiceInstance".
  */
 export interface ServiceInstance {
   /**
-   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   * Name of the instance: lower-case letters, digits and inner dashes.
    */
-  instance_id: string;
+  instance_id: DnsLabel;
   /**
-   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   * The service to which it belongs.
    */
-  service: string;
+  service: DnsLabel;
   node_id: NodeId;
   /**
-   * An IPv4 or IPv6 address, without port or zone.
+   * The `ip` of that node.
    */
-  ip: string;
+  ip: Ip;
   /**
-   * A TCP port.
+   * Port of the app on the node's app_addr, or on ip with mesh_mode none. A container with a sidecar publishes it only if run.host_port is set.
    */
-  port: number;
+  port: Port;
   /**
-   * A TCP port.
+   * Port of the sidecar on ip.
    */
-  mesh_port?: number;
+  mesh_port?: Port;
   /**
    * Its extra ports.
    *
@@ -7063,13 +5941,13 @@ export interface ServiceInstance {
    */
   version?: string;
   /**
-   * RFC 3339 date and time with zone.
+   * When it was created.
    */
-  registered_at?: string;
+  registered_at?: Timestamp;
   /**
-   * RFC 3339 date and time with zone.
+   * By the agent's clock.
    */
-  last_heartbeat?: string;
+  last_heartbeat?: Timestamp;
   /**
    * Number of the replica that this instance fills, from 0.
    */
@@ -7077,6 +5955,8 @@ export interface ServiceInstance {
   revision?: RevisionId;
   /**
    * State that the controller wants.
+   *
+   * @default "running"
    */
   desired?: 'running' | 'draining' | 'stopped';
   /**
@@ -7118,20 +5998,20 @@ export interface ServiceInstance {
   container_id?: string;
   container_address?: ContainerAddress;
   /**
-   * A TCP port.
+   * Main port of its app at `container_address`. Set by the controller.
    */
-  container_port?: number;
+  container_port?: Port;
   listening_ports?: ListeningPorts;
   /**
-   * Name of a subset.
+   * The subset whose check passes; absent: none.
    */
-  subset?: string;
+  subset?: SubsetName;
   secret_versions?: SecretVersions;
   verify?: VerifyResult;
   health_note?: HealthNote;
   has_image_volumes?: HasImageVolumes;
-  copies?: Copies1;
-  databases?: KnownDatabases1;
+  copies?: Copies;
+  databases?: KnownDatabases;
   written_volumes?: WrittenVolumes;
   /**
    * Nothing of it listens at `port` or `mesh_port`, so it gets no calls, even if its service has a port by now.
@@ -7142,9 +6022,9 @@ export interface ServiceInstance {
    */
   local_ports?: {
     /**
-     * A TCP port.
+     * The sidecar's outbound proxy.
      */
-    control?: number;
+    control?: Port;
     /**
      * Local ports for called services.
      *
@@ -7154,53 +6034,39 @@ export interface ServiceInstance {
      */
     upstreams?: {
       /**
-       * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+       * The called service.
        */
-      service: string;
+      service: DnsLabel;
       /**
-       * A TCP port.
+       * The called extra port; absent: the main port.
        */
-      port?: number;
+      port?: Port;
       bind: Port;
     }[];
   };
-  job?: JobTask1;
+  /**
+   * The task that it runs.
+   */
+  job?: JobTask;
   /**
    * Last exit code of its app, if it has ended.
    */
   exit_code?: number;
   /**
-   * RFC 3339 date and time with zone.
+   * When its app last ended.
    */
-  ended_at?: string;
-}
-/**
- * The task that it runs.
- */
-export interface JobTask1 {
-  run_id: RunId;
-  /**
-   * Number of the task within its run, from 0.
-   */
-  index: number;
-  /**
-   * Number of the attempt, from 1.
-   */
-  attempt: number;
+  ended_at?: Timestamp;
 }
 /**
  * The run spec of a revision: key `revisions/{service}/{revision}`.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "ServiceRevision".
  */
 export interface ServiceRevision {
   service: DnsLabel;
   revision: RevisionId;
   /**
-   * RFC 3339 date and time with zone.
+   * When the revision was first seen.
    */
-  created_at: string;
+  created_at: Timestamp;
   /**
    * Repository digest that all instances of the revision run: the registry's response to the controller.
    */
@@ -7210,13 +6076,13 @@ export interface ServiceRevision {
    */
   built_image?: string;
   /**
-   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   * The only stack that may run `built_image`. Absent: the service had no stack.
    */
-  built_for?: string;
+  built_for?: DnsLabel;
   /**
-   * A node id: DNS labels joined by dots, 63 characters at most.
+   * The node that has built `built_image`.
    */
-  built_on?: string;
+  built_on?: NodeId;
   /**
    * Architectures of the image for Linux, as its registry lists them; absent if they are unknown. Instances start only on nodes that run one of them.
    *
@@ -7240,27 +6106,27 @@ export interface ServiceRevision {
    */
   followed?: {
     /**
-     * The first 16 hex digits of the digest of run, ports, protocol, resources, restart and the command of health.
+     * The revision of its spec.
      */
-    base: string;
+    base: RevisionId;
     /**
      * The service has data, so the controller never rolls back to an older image by itself.
      */
     has_data?: boolean;
     /**
-     * The first 16 hex digits of the digest of run, ports, protocol, resources, restart and the command of health.
+     * The revision that it replaced. Absent once it is requested again.
      */
-    from?: string;
+    from?: RevisionId;
     /**
-     * RFC 3339 date and time with zone.
+     * When the backup before the update ended. Absent once it is requested again.
      */
-    backup_at?: string;
+    backup_at?: Timestamp;
   };
   /**
    * The fields that the revision's digest covers.
    */
   spec: {
-    run: Run1;
+    run: Run;
     /**
      * Ports of the app itself; for a container, inside it. A process gets its port in PORT (allocated unless run.host_port sets it) and its listen address in HOST.
      */
@@ -7285,7 +6151,10 @@ export interface ServiceRevision {
      * The service's restart counter when the revision was created.
      */
     restart?: number;
-    health?: Health1;
+    /**
+     * The service's health check when the revision was created. The digest covers only a command.
+     */
+    health?: Health;
   };
   /**
    * Counts the revisions of the service. It stays if a rollback requests the revision again.
@@ -7300,81 +6169,26 @@ export interface ServiceRevision {
    */
   based_on?: number;
   /**
-   * RFC 3339 date and time with zone.
+   * When the service last rolled back to it.
    */
-  requested_again_at?: string;
-}
-/**
- * The health check. An instance gets requests only while it passes.
- */
-export interface Health1 {
-  /**
-   * The kind of check. `http`, `tcp` and `grpc` probe the app from outside, and the default is that of the protocol. `grpc` needs the service grpc.health.v1 in the app: without it, set `tcp`. `command` runs in the container, or as the user of the process. `image` is the `HEALTHCHECK` of the image, or `tcp` if it has none.
-   */
-  type?: 'http' | 'tcp' | 'grpc' | 'none' | 'command' | 'image';
-  /**
-   * For the type `command`: the program and its arguments. Exit code 0 passes. For a shell, write `[/bin/sh, -c, SCRIPT]`. A change of the command or of its times replaces the instances.
-   *
-   * @minItems 1
-   * @maxItems 64
-   */
-  command?: string[];
-  /**
-   * Path of an http probe; service name of a grpc probe.
-   */
-  path?: string;
-  /**
-   * Highest status that passes an http probe. Default: 399 with `type` or `path`, otherwise 499.
-   */
-  max_status?: number;
-  /**
-   * Seconds between probes.
-   */
-  interval_s?: number;
-  /**
-   * Timeout of a probe, in seconds. Default for a command: 30.
-   */
-  timeout_s?: number;
-  /**
-   * Number of consecutive passes until the instance is ready.
-   */
-  healthy_after?: number;
-  /**
-   * Number of consecutive failures until the instance is unhealthy.
-   */
-  unhealthy_after?: number;
-  /**
-   * Seconds after the start in which failures do not count and probes run up to ten times as often.
-   */
-  start_period_s?: number;
-  /**
-   * Seconds between probes in the start period, until the first pass. Default: about a tenth of `interval_s`.
-   */
-  start_interval_s?: number;
-  /**
-   * Seconds that an instance may be unhealthy until it is restarted. Default: never. They count from the last time it was ready, or from the end of its start period.
-   */
-  restart_after_s?: number;
+  requested_again_at?: Timestamp;
 }
 /**
  * The state of a service, as the controller sees it: key `status/services/{service}`.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "ServiceStatus".
  */
 export interface ServiceStatus {
   /**
    * mod_revision of the Service that this status describes.
    */
-  observed_mod_revision: number;
+  observed_mod_revision: ModRevision;
   /**
-   * The first 16 hex digits of the digest of run, ports, protocol, resources, restart and the command of health.
+   * The desired revision.
    */
-  revision?: string;
+  revision?: RevisionId;
   /**
-   * The first 16 hex digits of the digest of run, ports, protocol, resources, restart and the command of health.
+   * The revision of the spec, if `update.follow` has added the desired one.
    */
-  base_revision?: string;
+  base_revision?: RevisionId;
   /**
    * Desired number of instances.
    */
@@ -7413,13 +6227,13 @@ export interface ServiceStatus {
      */
     message: string;
     /**
-     * RFC 3339 date and time with zone.
+     * Since when.
      */
-    since: string;
+    since: Timestamp;
     /**
-     * RFC 3339 date and time with zone.
+     * When it is retried.
      */
-    retry_at?: string;
+    retry_at?: Timestamp;
   }[];
   /**
    * How many entries `blocked` has no room for, by reason; absent if it lists all.
@@ -7447,13 +6261,13 @@ export interface ServiceStatus {
     revision: RevisionId;
     from_revision?: RevisionId;
     /**
-     * RFC 3339 date and time with zone.
+     * Start of the rollout.
      */
-    since: string;
+    since: Timestamp;
     /**
-     * RFC 3339 date and time with zone.
+     * When the rollout fails.
      */
-    deadline?: string;
+    deadline?: Timestamp;
     /**
      * Present until the revision is promoted: it runs only as canaries, beside the previous one.
      */
@@ -7463,9 +6277,9 @@ export interface ServiceStatus {
        */
       instances: number;
       /**
-       * RFC 3339 date and time with zone.
+       * When all were ready. Since then the rollout is paused.
        */
-      ready_at?: string;
+      ready_at?: Timestamp;
     };
     /**
      * The verify probe is waived, because the previous revision failed it too. In a complete rollout: an instance became ready without passing it.
@@ -7495,6 +6309,8 @@ export interface ServiceStatus {
     node_id: NodeId;
     /**
      * Its app publishes ports there, or uses the Docker socket.
+     *
+     * @default false
      */
     bound?: boolean;
     /**
@@ -7503,9 +6319,9 @@ export interface ServiceStatus {
     left?: {
       from: NodeId;
       /**
-       * RFC 3339 date and time with zone.
+       * When it moved.
        */
-      at: string;
+      at: Timestamp;
       /**
        * What its app did there, for messages.
        */
@@ -7517,17 +6333,17 @@ export interface ServiceStatus {
     };
   }[];
   /**
-   * RFC 3339 date and time with zone.
+   * When the next scheduled run of the job begins.
    */
-  next_run_at?: string;
+  next_run_at?: Timestamp;
   /**
    * The state of `update.follow`.
    */
   follow?: {
     /**
-     * RFC 3339 date and time with zone.
+     * When the controller asks the registry again.
      */
-    next_check_at: string;
+    next_check_at: Timestamp;
     /**
      * Why the last check led to no update.
      */
@@ -7547,9 +6363,9 @@ export interface ServiceStatus {
    */
   hosts?: {
     /**
-     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+     * Absent: the services without a stack.
      */
-    stack?: string;
+    stack?: DnsLabel;
     /**
      * The host names.
      *
@@ -7560,31 +6376,28 @@ export interface ServiceStatus {
 }
 /**
  * What to run: key `services/{name}`, written by the operator. Without `run` it is unmanaged: another program starts it, and the operator registers its instances.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "Service".
  */
 export interface Service {
   /**
-   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   * Name of the service, unique in the cluster: lower-case letters, digits and inner dashes. Other services call it by this name.
    */
-  name: string;
+  name: DnsLabel;
   /**
    * The port at which the app listens, under the name of its protocol. For a container, it is the port inside the container. A process gets its port in the environment variable `PORT`, which is allocated unless `run.host_port` sets it, and its listen address in `HOST`.
    */
   ports: {
     /**
-     * A TCP port.
+     * The port for HTTP.
      */
-    http?: number;
+    http?: Port;
     /**
-     * A TCP port.
+     * The port for gRPC.
      */
-    grpc?: number;
+    grpc?: Port;
     /**
-     * A TCP port.
+     * The port for any other protocol over TCP.
      */
-    tcp?: number;
+    tcp?: Port;
   };
   /**
    * The protocol of the main port. HTTP and gRPC are load balanced by request, and TCP by connection.
@@ -7605,10 +6418,14 @@ export interface Service {
   subsets?: Subsets;
   /**
    * Whether callers must use mTLS if no policy applies.
+   *
+   * @default false
    */
   mtls_required?: boolean;
   /**
    * Whether calls to the instances pass the sidecar, which is the proxy that encrypts them and applies the policies. With `none`, callers connect directly.
+   *
+   * @default "agent"
    */
   mesh_mode?: 'agent' | 'none';
   /**
@@ -7618,18 +6435,22 @@ export interface Service {
     [k: string]: string;
   };
   /**
-   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   * The stack that the service belongs to. Its name starts with that of the stack and a hyphen; services of the same stack reach it by the rest.
    */
-  stack?: string;
+  stack?: DnsLabel;
   aliases?: Aliases;
   networks?: Networks;
   fixed_addresses?: FixedAddresses;
   /**
    * `replicated` runs as many instances as `replicas` says. `global` runs one on each node that matches `placement`.
+   *
+   * @default "replicated"
    */
   mode?: 'replicated' | 'global';
   /**
    * Number of instances.
+   *
+   * @default 1
    */
   replicas?: number;
   /**
@@ -7641,9 +6462,9 @@ export interface Service {
    */
   promoted?: {
     /**
-     * The first 16 hex digits of the digest of run, ports, protocol, resources, restart and the command of health.
+     * The revision that may replace all instances.
      */
-    revision: string;
+    revision: RevisionId;
     /**
      * Another revision with a higher number ends the promotion.
      */
@@ -7654,15 +6475,15 @@ export interface Service {
    */
   returned_to?: {
     /**
-     * The first 16 hex digits of the digest of run, ports, protocol, resources, restart and the command of health.
+     * The revision that the service requests.
      */
-    revision: string;
+    revision: RevisionId;
     /**
      * Revisions with a higher number replace it.
      */
     after_number: number;
   };
-  run?: Run1;
+  run?: Run;
   resources?: Resources;
   /**
    * The nodes on which instances may run.
@@ -7721,14 +6542,20 @@ export interface Service {
     max_unavailable?: number;
     /**
      * How many more instances than `replicas` may exist during a rollout. With start-first, up to `replicas` draining instances do not count.
+     *
+     * @default 1
      */
     max_surge?: number;
     /**
      * Seconds that a new instance must be ready before the rollout continues.
+     *
+     * @default 0
      */
     min_ready_s?: number;
     /**
      * Seconds until a new revision must be ready; after that it gets no new instances.
+     *
+     * @default 600
      */
     deadline_s?: number;
     /**
@@ -7737,14 +6564,20 @@ export interface Service {
     auto_rollback?: boolean;
     /**
      * For a service of a stack with an HTTP route and the health check `image`, whose image has none: whether an instance of a new revision must respond to a request for its route with a status below 500 before it is ready.
+     *
+     * @default true
      */
     verify?: boolean;
     /**
      * How many instances of a new revision start beside the old ones, at most `replicas`. The rollout then waits for `rollout promote`.
+     *
+     * @default 0
      */
     canary?: number;
     /**
      * Pauses the rollout: no instance gets another revision until it is resumed; missing instances start with the running revision.
+     *
+     * @default false
      */
     paused?: boolean;
     /**
@@ -7757,6 +6590,8 @@ export interface Service {
       schedule: string;
       /**
        * IANA name of the time zone of the schedule.
+       *
+       * @default "UTC"
        */
       time_zone?: string;
     };
@@ -7776,33 +6611,55 @@ export interface Service {
     host?: Hostname;
     /**
      * Path prefix: letters, digits and `-._~@:+=,` between slashes, without wildcards.
+     *
+     * @default "/"
      */
     path?: string;
     /**
-     * A TCP port.
+     * For `host`: one of `extra_ports`, with protocol http or grpc. For TCP: a port with protocol tcp. Absent: the main port. For UDP: one of `udp_ports`; absent: the same as `listen`.
      */
-    port?: number;
+    port?: Port;
     /**
-     * A TCP port.
+     * For a TCP or UDP route, instead of `host`: the port on the ingress nodes.
      */
-    listen?: number;
+    listen?: Port;
     /**
      * The protocol of the port `listen`.
+     *
+     * @default "tcp"
      */
     protocol?: 'tcp' | 'udp';
     redirect?: RouteRedirect;
-    strip_prefix?: RouteStripPrefix;
-    request_headers?: RouteHeaders2;
-    response_headers?: RouteHeaders3;
-    hsts?: RouteHsts;
-    allow?: AddressRanges3;
     /**
-     * A secret of the service's stack; without a stack, a secret without one.
+     * @default false
      */
-    basic_auth?: string;
+    strip_prefix?: RouteStripPrefix;
+    /**
+     * Headers to set for the app; an empty value removes one.
+     */
+    request_headers?: RouteHeaders;
+    /**
+     * Headers to set for the client; an empty value removes one.
+     */
+    response_headers?: RouteHeaders;
+    hsts?: RouteHsts;
+    /**
+     * Addresses or networks of the clients; all others get the status 403.
+     */
+    allow?: AddressRanges;
+    /**
+     * Asks for a password (HTTP basic authentication). The value names a secret of the service's stack with up to 100 lines `USER:HASH`, each hashed with bcrypt and a cost of at most 14. `secret set NAME --basic-auth USER` writes such a line. Ingress nodes use its current version.
+     */
+    basic_auth?: RouteSecret;
     forward_auth?: RouteForwardAuth;
     max_body_bytes?: RouteMaxBody;
+    /**
+     * @default true
+     */
     compress?: RouteCompress;
+    /**
+     * @default false
+     */
     sticky?: RouteSticky;
     unavailable_page?: RoutePage;
     /**
@@ -7810,9 +6667,9 @@ export interface Service {
      */
     tls?: 'acme' | 'internal' | 'secret' | 'off';
     /**
-     * A secret of the service's stack; without a stack, a secret without one.
+     * For `tls: secret`: a secret of the service's stack with the certificate, its chain and its key, in PEM. Ingress nodes use its current version.
      */
-    tls_secret?: string;
+    tls_secret?: RouteSecret;
   }[];
   /**
    * Services that the app calls at a fixed local port, instead of by their names.
@@ -7823,6 +6680,8 @@ export interface Service {
   traffic?: Traffic;
   /**
    * Whether instances run permanently, or only for the runs of a job. In a manifest, write `kind: Service` or `kind: Job`.
+   *
+   * @default "service"
    */
   kind?: 'service' | 'job';
   /**
@@ -7842,17 +6701,17 @@ export interface Service {
    */
   databases?: {
     /**
-     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+     * The service of the server.
      */
-    server: string;
+    server: DnsLabel;
     /**
      * The environment variable that gets the URL of the database, with user and password.
      */
     env: string;
     /**
-     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+     * Services of one stack share a database if they give the same name. Default: the name of the service without its stack.
      */
-    name?: string;
+    name?: DnsLabel;
   }[];
   /**
    * No instance starts before an app of each of these services has started, ready or not.
@@ -7860,7 +6719,7 @@ export interface Service {
    * @maxItems 32
    */
   after_started?: DnsLabel[];
-  backup?: BackupSettings1;
+  backup?: BackupSettings;
   pre_stop?: PreStop;
   /**
    * What happens to the instances on a node that is unreachable.
@@ -7890,10 +6749,14 @@ export interface Service {
   job?: {
     /**
      * Number of parallel tasks of a run; each must succeed.
+     *
+     * @default 1
      */
     parallelism?: number;
     /**
      * Retries of a task. Every end of an attempt except exit code 0 counts as a failure, also the loss of its node.
+     *
+     * @default 0
      */
     retries?: number;
     /**
@@ -7902,12 +6765,14 @@ export interface Service {
     deadline_s?: number;
     /**
      * Number of finished runs to keep, each with up to 64 KiB of output per task.
+     *
+     * @default 10
      */
     keep?: number;
     /**
-     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+     * A service of the same stack that is stopped during each run. The tasks start after its instances have ended.
      */
-    stops?: string;
+    stops?: DnsLabel;
   };
   /**
    * Makes a job a cron job, whose runs start automatically. Only for jobs.
@@ -7919,146 +6784,49 @@ export interface Service {
     cron: string;
     /**
      * IANA name of the time zone of the fields.
+     *
+     * @default "UTC"
      */
     time_zone?: string;
     /**
      * What to do if another run of the job is active: `allow` both, `forbid` the new one (it starts later within start_within_s, or is missed), or `replace` the old one, which is stopped first.
+     *
+     * @default "forbid"
      */
     concurrency?: 'allow' | 'forbid' | 'replace';
     /**
      * Pauses the schedule: no run starts automatically.
+     *
+     * @default false
      */
     paused?: boolean;
     /**
      * Seconds within which a late run still starts, at least 10; after that it is missed.
+     *
+     * @default 300
      */
     start_within_s?: number;
   };
 }
 /**
- * Headers to set for the app; an empty value removes one.
- */
-export interface RouteHeaders2 {
-  /**
-   * Printable ASCII.
-   */
-  [k: string]: string;
-}
-/**
- * Headers to set for the client; an empty value removes one.
- */
-export interface RouteHeaders3 {
-  /**
-   * Printable ASCII.
-   */
-  [k: string]: string;
-}
-/**
  * A service that this one calls through a fixed local port of its sidecar.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "upstream".
  */
 export interface Upstream {
   /**
-   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   * The called service.
    */
-  service: string;
+  service: DnsLabel;
   /**
-   * A TCP port.
+   * One of its `extra_ports`; absent: its main port.
    */
-  port?: number;
+  port?: Port;
   /**
-   * A TCP port.
+   * Local port; allocated if absent. Processes of one node share its address, so only one service can use a port there.
    */
-  bind?: number;
-}
-/**
- * When and how the volumes are backed up. A field that a service sets overrides that of the cluster.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "backup_settings".
- */
-export interface BackupSettings1 {
-  /**
-   * Whether backups run on the schedule. Default: true, once the cluster has a target. With false, only `backup run` starts a backup, and no problem is reported.
-   */
-  enabled?: boolean;
-  /**
-   * A cron expression, as `schedule.cron` of a job. Default: `@daily`. The first backup and a missed one start at once.
-   */
-  schedule?: string;
-  /**
-   * IANA name of the time zone of `schedule` and `verify`. Default: UTC.
-   */
-  time_zone?: string;
-  /**
-   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
-   */
-  target?: string;
-  /**
-   * The retention: which backups are kept. The newest, the last readable and the last verified one always are, and so is the target's minimum retention. Default: last 3, daily 7, weekly 4, monthly 6.
-   */
-  keep?: {
-    /**
-     * Number of newest backups that are kept.
-     */
-    last?: number;
-    /**
-     * Number of hours of which the newest backup is kept.
-     */
-    hourly?: number;
-    /**
-     * Number of days of which the newest backup is kept.
-     */
-    daily?: number;
-    /**
-     * Number of weeks of which the newest backup is kept.
-     */
-    weekly?: number;
-    /**
-     * Number of months of which the newest backup is kept.
-     */
-    monthly?: number;
-  };
-  /**
-   * When the newest backup is restored to a scratch volume and checked, as `schedule`. Default: after each backup.
-   */
-  verify?: string;
-  /**
-   * Whether a PostgreSQL server of `db create` also gets base backups and an archive of its WAL, for `db restore`. Default: true.
-   */
-  point_in_time?: boolean;
-  /**
-   * Whether all services that use the volumes stop for the last pass of a backup.
-   */
-  stop?: boolean;
-  dump?: BackupCommand1;
-  load?: BackupCommand2;
-  before?: BackupCommand3;
-  after?: BackupCommand4;
-  /**
-   * Bind mounts to back up too. The lists of the cluster and the service add up, and `include` wins.
-   *
-   * @maxItems 256
-   *
-   * Items: A name or path of `volume list`. For a service also as its compose file has it: `cache`, `./data`.
-   */
-  include?: string[];
-  /**
-   * Volumes and bind mounts that need no backup.
-   *
-   * @maxItems 256
-   *
-   * Items: A name or path of `volume list`. For a service also as its compose file has it: `cache`, `./data`.
-   */
-  exclude?: string[];
+  bind?: Port;
 }
 /**
  * The progress of a stack that follows a repository: key `status/stacks/{stack}`. Controllers write it.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "StackStatus".
  */
 export interface StackStatus {
   stack: DnsLabel;
@@ -8080,9 +6848,9 @@ export interface StackStatus {
      */
     message: string;
     /**
-     * RFC 3339 date and time with zone.
+     * When it first failed.
      */
-    since: string;
+    since: Timestamp;
     /**
      * It needs a user, or has failed for five minutes.
      */
@@ -8105,18 +6873,18 @@ export interface StackStatus {
      */
     message: string;
     /**
-     * RFC 3339 date and time with zone.
+     * When it first failed.
      */
-    since: string;
+    since: Timestamp;
     /**
      * It needs a user, or has failed for five minutes.
      */
     is_lasting: boolean;
   };
   /**
-   * RFC 3339 date and time with zone.
+   * When the last signed webhook arrived.
    */
-  webhook_at?: string;
+  webhook_at?: Timestamp;
 }
 /**
  * The latest commit that the controller has found.
@@ -8135,9 +6903,9 @@ export interface CommitAttempt {
    */
   state: 'fetching' | 'building' | 'deploying' | 'deployed' | 'failed' | 'needs_grant';
   /**
-   * RFC 3339 date and time with zone.
+   * When it got this state.
    */
-  since: string;
+  since: Timestamp;
   /**
    * Why it has failed, or waits.
    */
@@ -8171,9 +6939,9 @@ export interface CommitAttempt {
      */
     message: string;
     /**
-     * RFC 3339 date and time with zone.
+     * When it first failed.
      */
-    since: string;
+    since: Timestamp;
     /**
      * It needs a user, or has failed for five minutes.
      */
@@ -8186,15 +6954,12 @@ export interface CommitAttempt {
 }
 /**
  * The source, the settings and the current deployment of a stack: key `stacks/{stack}`. The commands below `stack` write it; `edit` and `apply` change its settings.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "Stack".
  */
 export interface Stack {
   /**
-   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   * Name of the stack.
    */
-  stack: string;
+  stack: DnsLabel;
   /**
    * The number of its current deployment. After an automatic rollback, that is the previous one again.
    */
@@ -8212,9 +6977,9 @@ export interface Stack {
      */
     template?: {
       /**
-       * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+       * Its catalog.
        */
-      catalog: string;
+      catalog: DnsLabel;
       /**
        * Its name.
        */
@@ -8232,17 +6997,17 @@ export interface Stack {
        */
       hosts: {
         /**
-         * A host name, lower case.
+         * The host name.
          */
-        host: string;
+        host: Hostname;
         /**
          * The service, as the compose file names it.
          */
         service?: string;
         /**
-         * A TCP port.
+         * Its port.
          */
-        port?: number;
+        port?: Port;
       }[];
     };
     git?: GitSource;
@@ -8257,15 +7022,18 @@ export interface Stack {
   revisions?: {
     [k: string]: string;
   };
-  backup?: BackupSettings2;
+  /**
+   * Backup settings of all its services, without commands. A field replaces that of the cluster, and a field of a service replaces it. `x-photoncloud.backup` at the top of a compose file sets it.
+   */
+  backup?: BackupSettings;
   /**
    * The environment variables that are set in the cluster.
    */
   variables?: {
     /**
-     * Version of a secret: a keyed hash of its scope, name and value.
+     * The version of the secret `stack:variables` with their values.
      */
-    version: string;
+    version: SecretVersion;
     /**
      * Their names. `SERVICE:NAME` is an environment variable of one service, which `env set` has given it.
      *
@@ -8335,17 +7103,17 @@ export interface GitSource {
    */
   routes?: {
     /**
-     * A host name, lower case.
+     * Its host name.
      */
-    host: string;
+    host: Hostname;
     /**
      * The service, as the compose files name it.
      */
     service?: string;
     /**
-     * A TCP port.
+     * Its port.
      */
-    port?: number;
+    port?: Port;
   }[];
   /**
    * The pinned key of the SSH server, with its type.
@@ -8364,92 +7132,14 @@ export interface GitSource {
      */
     by: string;
     /**
-     * RFC 3339 date and time with zone.
+     * Since when.
      */
-    at: string;
+    at: Timestamp;
     /**
      * `stack pause`, or the origin of a deployment that a commit would overwrite.
      */
     cause: 'pause' | 'files' | 'edit' | 'rollback' | 'template';
   };
-}
-/**
- * When and how the volumes are backed up. A field that a service sets overrides that of the cluster.
- */
-export interface BackupSettings2 {
-  /**
-   * Whether backups run on the schedule. Default: true, once the cluster has a target. With false, only `backup run` starts a backup, and no problem is reported.
-   */
-  enabled?: boolean;
-  /**
-   * A cron expression, as `schedule.cron` of a job. Default: `@daily`. The first backup and a missed one start at once.
-   */
-  schedule?: string;
-  /**
-   * IANA name of the time zone of `schedule` and `verify`. Default: UTC.
-   */
-  time_zone?: string;
-  /**
-   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
-   */
-  target?: string;
-  /**
-   * The retention: which backups are kept. The newest, the last readable and the last verified one always are, and so is the target's minimum retention. Default: last 3, daily 7, weekly 4, monthly 6.
-   */
-  keep?: {
-    /**
-     * Number of newest backups that are kept.
-     */
-    last?: number;
-    /**
-     * Number of hours of which the newest backup is kept.
-     */
-    hourly?: number;
-    /**
-     * Number of days of which the newest backup is kept.
-     */
-    daily?: number;
-    /**
-     * Number of weeks of which the newest backup is kept.
-     */
-    weekly?: number;
-    /**
-     * Number of months of which the newest backup is kept.
-     */
-    monthly?: number;
-  };
-  /**
-   * When the newest backup is restored to a scratch volume and checked, as `schedule`. Default: after each backup.
-   */
-  verify?: string;
-  /**
-   * Whether a PostgreSQL server of `db create` also gets base backups and an archive of its WAL, for `db restore`. Default: true.
-   */
-  point_in_time?: boolean;
-  /**
-   * Whether all services that use the volumes stop for the last pass of a backup.
-   */
-  stop?: boolean;
-  dump?: BackupCommand1;
-  load?: BackupCommand2;
-  before?: BackupCommand3;
-  after?: BackupCommand4;
-  /**
-   * Bind mounts to back up too. The lists of the cluster and the service add up, and `include` wins.
-   *
-   * @maxItems 256
-   *
-   * Items: A name or path of `volume list`. For a service also as its compose file has it: `cache`, `./data`.
-   */
-  include?: string[];
-  /**
-   * Volumes and bind mounts that need no backup.
-   *
-   * @maxItems 256
-   *
-   * Items: A name or path of `volume list`. For a service also as its compose file has it: `cache`, `./data`.
-   */
-  exclude?: string[];
 }
 /**
  * What the cluster adds to one service.
@@ -8464,13 +7154,13 @@ export interface ServiceOverrides {
    */
   routes?: {
     /**
-     * A host name, lower case.
+     * Its host name.
      */
-    host: string;
+    host: Hostname;
     /**
-     * A TCP port.
+     * The port of the app.
      */
-    port?: number;
+    port?: Port;
   }[];
   /**
    * They replace a database or an environment variable of the files with the same `env`.
@@ -8479,17 +7169,17 @@ export interface ServiceOverrides {
    */
   databases?: {
     /**
-     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+     * The service of the server.
      */
-    server: string;
+    server: DnsLabel;
     /**
      * The environment variable that gets the URL, with user and password.
      */
     env: string;
     /**
-     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+     * Services of one stack share a database if they give the same name. Default: the name of the service without its stack.
      */
-    name?: string;
+    name?: DnsLabel;
   }[];
 }
 /**
@@ -8501,9 +7191,9 @@ export interface ListedDeployment {
    */
   number: number;
   /**
-   * RFC 3339 date and time with zone.
+   * When it began.
    */
-  created_at: string;
+  created_at: Timestamp;
   /**
    * The user.
    */
@@ -8514,9 +7204,9 @@ export interface ListedDeployment {
    */
   state: 'writing' | 'written' | 'incomplete' | 'failed';
   /**
-   * Version of a secret: a keyed hash of its scope, name and value.
+   * The version of the secret `stack:deployments` with its files and variables. Absent if they were not kept.
    */
-  version?: string;
+  version?: SecretVersion;
   /**
    * The services that it created, changed or deleted.
    *
@@ -8566,15 +7256,12 @@ export interface ListedDeployment {
 }
 /**
  * The controllers that changed this cluster: key `history`, written by the leader soon after each change. Programs remember the last entry; a store without it was restored from an older state, and is frozen until `epoch` in `meta` is raised.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "StoreHistory".
  */
 export interface StoreHistory {
   /**
-   * RFC 3339 date and time with zone.
+   * When the record was written.
    */
-  changed_at: string;
+  changed_at: Timestamp;
   /**
    * The newest entry is the last one; older ones are removed.
    *
@@ -8600,16 +7287,13 @@ export interface StoreHistory {
 }
 /**
  * The containers of Docker Compose that a stack replaces: key `takeovers/{stack}`. `stack deploy --take-over` and `stack hand-back` write the request, and the controller carries it out.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "Takeover".
  */
 export interface Takeover {
   stack: DnsLabel;
   /**
-   * A node id: DNS labels joined by dots, 63 characters at most.
+   * The node with the containers.
    */
-  node_id: string;
+  node_id: NodeId;
   /**
    * The name of their project.
    */
@@ -8630,9 +7314,9 @@ export interface Takeover {
    */
   phase: 'preparing' | 'stopping' | 'starting' | 'running' | 'returning' | 'returned';
   /**
-   * RFC 3339 date and time with zone.
+   * When it entered its phase.
    */
-  since: string;
+  since: Timestamp;
   /**
    * What it waits for.
    */
@@ -8642,9 +7326,9 @@ export interface Takeover {
    */
   problem?: string;
   /**
-   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   * The service that did not get ready.
    */
-  failed_service?: string;
+  failed_service?: DnsLabel;
   /**
    * In the phase `returned`: why not all containers run again.
    */
@@ -8652,9 +7336,6 @@ export interface Takeover {
 }
 /**
  * The certificates that the Caddy of an ingress node presents: key `reports/{node_id}/tls`, written by the agent after each change. `domain list`, `status` and `why` read it.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "TlsReport".
  */
 export interface TlsReport {
   node_id: NodeId;
@@ -8672,9 +7353,9 @@ export interface TlsReport {
   hosts: {
     host: Hostname;
     /**
-     * RFC 3339 date and time with zone.
+     * Of the certificate in the last handshake; absent if there was none.
      */
-    expires_at?: string;
+    expires_at?: Timestamp;
     /**
      * The organization and the common name of that certificate's issuer.
      */
@@ -8693,9 +7374,6 @@ export interface TlsReport {
 }
 /**
  * A user of the dashboard and the API: key `users/{name}`. `photoncloud-ctl user invite` creates it. Contains no credential.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "User".
  */
 export interface User {
   /**
@@ -8715,12 +7393,14 @@ export interface User {
      */
     role: 'viewer' | 'deployer' | 'operator' | 'admin';
     /**
-     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+     * The stack for which the role holds; absent: the whole cluster.
      */
-    stack?: string;
+    stack?: DnsLabel;
   }[];
   /**
    * The user can't log in.
+   *
+   * @default false
    */
   disabled?: boolean;
   /**
@@ -8728,9 +7408,9 @@ export interface User {
    */
   login_id: string;
   /**
-   * RFC 3339 date and time with zone.
+   * When the user was first invited.
    */
-  created_at: string;
+  created_at: Timestamp;
   /**
    * The admin of the latest invitation; for a pipeline, the user that created its token.
    */
@@ -8746,16 +7426,13 @@ export interface User {
 }
 /**
  * Work on volumes or images that the controller gives to an agent: key `orders/{node_id}/{order_id}`. Only the controller writes it, and no other node reads it. An agent that restarts continues the step.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "VolumeOrder".
  */
 export interface VolumeOrder {
   node_id: NodeId;
   /**
-   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   * Never used again. The `send` and the `receive` of a move have the same id.
    */
-  order_id: string;
+  order_id: DnsLabel;
   /**
    * The record whose planner wrote the order and deletes it, as `KIND/ID`.
    */
@@ -8792,17 +7469,17 @@ export interface VolumeOrder {
      */
     source: string;
     /**
-     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+     * A service that writes to it. A path, or a volume that the cluster did not create, needs the grant of this service.
      */
-    service: string;
+    service: DnsLabel;
     /**
-     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+     * The pool in which the agent creates it.
      */
-    pool?: string;
+    pool?: DnsLabel;
     /**
-     * Identity of a copy of a volume, as its agent finds it on the disk. `any`: the copy exists, and its identity is unknown. `unchecked`: it is in memory, or the agent does not see it.
+     * For `send` and `backup`: the order fails if the node lacks this copy. For `outdate`: the node was lost with this copy, so it is diverged.
      */
-    copy?: string;
+    copy?: CopyId;
     /**
      * A user has excluded it from backups, so a restore is complete without it.
      */
@@ -8851,9 +7528,12 @@ export interface VolumeOrder {
     image_digest?: string;
   }[];
   /**
-   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   * For the step `delete`: the order that marked the copies as outdated; by default this one. The agent deletes no other copy.
    */
-  marked_by?: string;
+  marked_by?: DnsLabel;
+  /**
+   * For `backup`, `verify` and `restore`. The node gets its password while it has the order.
+   */
   repository?: BackupRepository;
   /**
    * For `backup`, `verify` and `restore`: the app of the slot, as in its assignment. Dumps, loads and hooks run in containers like its own. For `build`: its image, script and sandbox. For `pull`: its image.
@@ -8861,15 +7541,15 @@ export interface VolumeOrder {
   app?: {
     service: DnsLabel;
     /**
-     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+     * The stack of its service.
      */
-    stack?: string;
+    stack?: DnsLabel;
     /**
      * Slot of the service.
      */
     slot: number;
     revision?: RevisionId;
-    run: Run1;
+    run: Run;
     /**
      * Repository digest to run, if one is recorded.
      */
@@ -8888,18 +7568,21 @@ export interface VolumeOrder {
    */
   forget?: SnapshotId[];
   /**
-   * The short id of a snapshot of restic.
+   * For `verify` and `restore`. Default: the newest one.
    */
-  snapshot?: string;
+  snapshot?: SnapshotId;
   /**
-   * RFC 3339 date and time with zone.
+   * For `restore`, if `snapshot` is absent here or in the repository: the agent ignores later snapshots.
    */
-  at?: string;
+  at?: Timestamp;
   /**
    * For `restore`: the agent leaves out the files that a repair has found damaged.
    */
   skips_damaged?: boolean;
-  trusted_databases?: DatabaseNames3;
+  /**
+   * For the load of a restore: it may give the apps of these databases the rights of the administrator.
+   */
+  trusted_databases?: DatabaseNames;
   /**
    * For `verify`: work on the repository, in place of a verification.
    */
@@ -8912,9 +7595,9 @@ export interface VolumeOrder {
      */
     damaged?: SnapshotId[];
     /**
-     * RFC 3339 date and time with zone.
+     * When the cluster was restored. A later snapshot in an inherited repository belongs to another cluster.
      */
-    restored_at?: string;
+    restored_at?: Timestamp;
   };
   /**
    * Work on the archive of a PostgreSQL server. The task `archive` may add to the repository; `replay` and `restore` only read it. A replay begins with the base backup `snapshot`, and ends at `at`.
@@ -8929,13 +7612,13 @@ export interface VolumeOrder {
      */
     source: string;
     /**
-     * RFC 3339 date and time with zone.
+     * When it was ordered.
      */
-    since: string;
+    since: Timestamp;
     /**
-     * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+     * The order whose WAL it continues. Without it, `base` begins a new archive, and `wal` ends the present one.
      */
-    after?: string;
+    after?: DnsLabel;
     /**
      * For `wal`: the base backups that it continues.
      *
@@ -8945,19 +7628,19 @@ export interface VolumeOrder {
     /**
      * For `wal`: the first one that they need.
      */
-    segment?: string;
+    segment?: WalSegment;
     /**
-     * The short id of a snapshot of restic.
+     * The WAL to replay. For `wal`: the previous snapshot.
      */
-    wal?: string;
+    wal?: SnapshotId;
     /**
      * For `wal`: the previous attempt has failed, so the agent checks the repository first.
      */
     is_retry?: boolean;
     /**
-     * RFC 3339 date and time with zone.
+     * For `prune`: when the repository last had a new snapshot of another cluster.
      */
-    second_writer_at?: string;
+    second_writer_at?: Timestamp;
     /**
      * For `prune`: the snapshots that stay, besides those after `since`.
      *
@@ -8979,11 +7662,17 @@ export interface VolumeOrder {
      */
     kept_as?: string;
   };
-  containers?: OldContainers1;
-  status?: OrderStatus1;
+  /**
+   * For `take_over`, which stops them, and `hand_back`, which starts them again.
+   */
+  containers?: OldContainers;
+  /**
+   * The controller's copy of the agent's report.
+   */
+  status?: OrderStatus;
 }
 /**
- * For `backup`, `verify` and `restore`. The node gets its password while it has the order.
+ * The restic repository of one slot.
  */
 export interface BackupRepository {
   target: DnsLabel;
@@ -8991,161 +7680,39 @@ export interface BackupRepository {
   path: RepositoryPath;
 }
 /**
- * How far the agent is with one step of an order.
- */
-export interface OrderStatus1 {
-  step?: OrderStep;
-  /**
-   * `done` and `failed` are final for the step.
-   */
-  state: 'running' | 'done' | 'failed';
-  /**
-   * Why the step failed, or why the agent waits or retries.
-   */
-  problem?: string;
-  /**
-   * Progress, up to `total_bytes`.
-   */
-  bytes?: number;
-  /**
-   * The size of the data.
-   */
-  total_bytes?: number;
-  /**
-   * The current rate.
-   */
-  bytes_per_s?: number;
-  /**
-   * Number of the current pass of a copy, from 1.
-   */
-  pass?: number;
-  /**
-   * Seconds that the last pass and the comparison would take now.
-   */
-  expected_stop_s?: number;
-  snapshot?: SavedSnapshot1;
-  /**
-   * After a backup: the snapshots in the repository, the newest first. After a restore: some that are newer than the restored one.
-   *
-   * @maxItems 100
-   */
-  snapshots?: SavedSnapshot2[];
-  /**
-   * After a backup: an interrupted run of this order has saved a snapshot too.
-   */
-  was_repeated?: boolean;
-  missing_databases?: DatabaseNames2;
-  /**
-   * After a verification: whether the backup has databases, and each has loaded or passed its check.
-   */
-  opened?: boolean;
-  /**
-   * After a failed verification or replay: its cause is not the backup, but a lock or a full disk, for example.
-   */
-  inconclusive?: boolean;
-  /**
-   * restic has met damage in the repository. If the step has failed, that is the cause.
-   */
-  is_damaged?: boolean;
-  /**
-   * After `maintenance`: the snapshots that lack data.
-   *
-   * @maxItems 1000
-   */
-  damaged?: SnapshotId[];
-  /**
-   * After `maintenance`: the damaged snapshots that it has deleted.
-   *
-   * @maxItems 1000
-   */
-  deleted?: SnapshotId[];
-  /**
-   * The `problem` of a build or a pull without its advice, if it has one.
-   */
-  cause?: string;
-  /**
-   * With the `problem` of a build or a pull: the number of the attempt that has failed.
-   */
-  attempt?: number;
-  /**
-   * During a build: its step, or the last line that its script has printed.
-   */
-  output?: string;
-  /**
-   * After a build: the id of the image.
-   */
-  image?: string;
-  /**
-   * The result of work on an archive.
-   */
-  archive?: {
-    /**
-     * After `base`: the first one that its replay needs.
-     */
-    segment?: string;
-    /**
-     * RFC 3339 date and time with zone.
-     */
-    until?: string;
-    /**
-     * After `wal`: the WAL since the base backup takes a tenth of the free space.
-     */
-    is_large?: boolean;
-    /**
-     * After `prune`: another cluster writes to the repository, so nothing was deleted.
-     */
-    has_second_writer?: boolean;
-    /**
-     * After `prune`: those of `keep` that the repository lacks.
-     *
-     * @maxItems 5000
-     */
-    missing?: SnapshotId[];
-    /**
-     * After `find`: the base backups with WAL, newest first.
-     *
-     * @maxItems 200
-     *
-     * Items: One of them, with its newest WAL.
-     */
-    found?: {
-      id: SnapshotId;
-      at: Timestamp;
-      wal: WalSnapshot;
-    }[];
-  };
-}
-/**
  * The node with the data of one slot of a service: key `volumes/{service}/{slot}`. The controller writes it with the first instance that has local volumes, and keeps it if the instance or the service is deleted: the next instance starts on that node, or waits for it. So do other services with the same volumes, if they have no data of their own. If the operator releases the slot with `photoncloud-ctl volume release`, it starts without data on any node; the old data stays on its disk. `photoncloud-ctl volume move` brings the data to another node.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "Volume".
  */
 export interface Volume {
   /**
-   * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+   * The service that has the volumes.
    */
-  service: string;
+  service: DnsLabel;
   /**
    * Number of the replica, from 0, as a string.
    */
   slot: string;
   /**
-   * A node id: DNS labels joined by dots, 63 characters at most.
+   * Node that has the data.
    */
-  node_id: string;
+  node_id: NodeId;
   /**
-   * A node id: DNS labels joined by dots, 63 characters at most.
+   * Node on which the last move or restore has left a marked copy, until it leaves the data of another slot there under the same name.
    */
-  previous_node_id?: string;
+  previous_node_id?: NodeId;
   /**
    * Names or paths of the volumes there.
    *
    * @maxItems 32
    */
   sources: string[];
-  copies?: Copies2;
-  databases?: KnownDatabases2;
+  /**
+   * The identity of each copy on which an app has started, by name or path. If the node lacks one, no app starts with that volume, and it is neither backed up nor moved.
+   */
+  copies?: Copies;
+  /**
+   * The databases that the slot has used. An app that uses another one in their place gets no calls until a user decides.
+   */
+  databases?: KnownDatabases;
   /**
    * The source of each volume with an `origin`, by origin. It outlives the stack.
    */
@@ -9164,9 +7731,9 @@ export interface Volume {
      */
     [k: string]: {
       /**
-       * A DNS label: lower-case letters, digits and inner dashes, at most 63 characters.
+       * Absent: the disk of the engine.
        */
-      pool?: string;
+      pool?: DnsLabel;
       /**
        * The size that its service states.
        */
@@ -9174,25 +7741,16 @@ export interface Volume {
     };
   };
   /**
-   * RFC 3339 date and time with zone.
+   * When the first instance with these volumes was placed there, or the time of the last `volume start-empty`.
    */
-  created_at: string;
+  created_at: Timestamp;
   /**
    * A new machine has taken the place of the node, without the data. The slot does not start until a restore.
    */
   is_lost?: boolean;
 }
 /**
- * The identity of each copy on which the app has started, by name or path. Observed by the agent.
- */
-export interface Copies2 {
-  [k: string]: CopyId;
-}
-/**
  * A machine that asks to join without a token: key `waiting/{machine_id}`. Exists until an operator decides, or the machine stops asking.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "WaitingMachine".
  */
 export interface WaitingMachine {
   /**
@@ -9204,201 +7762,57 @@ export interface WaitingMachine {
    */
   hostname: string;
   /**
-   * An IPv4 or IPv6 address, without port or zone.
+   * Address for other nodes, as the machine reports it.
    */
-  ip: string;
+  ip: Ip;
   /**
-   * An IPv4 or IPv6 address, without port or zone.
+   * Address from which the machine last asked. Limits the machines of one sender.
    */
-  remote_ip?: string;
+  remote_ip?: Ip;
   capacity?: Resources;
   /**
-   * A SHA-256 in lower-case hex.
+   * SHA-256 of its public key, which the machine shows too. Only the holder of that key can join.
    */
-  key_sha256: string;
+  key_sha256: Sha256;
   /**
-   * RFC 3339 date and time with zone.
+   * When the machine last asked, accurate to a few minutes.
    */
-  announced_at: string;
+  announced_at: Timestamp;
   /**
    * The operator's decision; absent while the machine waits.
    */
   decision?: 'approved' | 'rejected';
   /**
-   * RFC 3339 date and time with zone.
+   * When the operator decided.
    */
-  decided_at?: string;
+  decided_at?: Timestamp;
   /**
    * Operator that decided.
    */
   decided_by?: string;
   /**
-   * A node id: DNS labels joined by dots, 63 characters at most.
+   * Node id that it gets.
    */
-  node_id?: string;
+  node_id?: NodeId;
   /**
    * Roles that the node gets.
    *
    * @maxItems 32
+   * @default []
    */
   roles?: DnsLabel[];
   labels?: Labels;
   /**
    * Whether the machine may take over the id of a node that joined before and is not alive.
+   *
+   * @default false
    */
   replace?: boolean;
   /**
    * The machine's use of the decision, once it has joined.
    *
    * @maxItems 1
+   * @default []
    */
   used?: JoinUse[];
-}
-/**
- * The last attempt at one kind of work on an archive.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "archive_attempt".
- */
-export interface ArchiveAttempt5 {
-  /**
-   * When it began, or failed.
-   */
-  at: string;
-  /**
-   * Why it failed.
-   */
-  problem?: string;
-  /**
-   * Failed attempts in a row.
-   */
-  failures?: number;
-}
-/**
- * Headers by name.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "route_headers".
- */
-export interface RouteHeaders4 {
-  /**
-   * Printable ASCII.
-   */
-  [k: string]: string;
-}
-/**
- * The restic repository of one slot.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "backup_repository".
- */
-export interface BackupRepository1 {
-  target: DnsLabel;
-  storage: BackupStorage;
-  path: RepositoryPath;
-}
-/**
- * The task and run of an instance.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "job_task".
- */
-export interface JobTask2 {
-  run_id: RunId;
-  /**
-   * Number of the task within its run, from 0.
-   */
-  index: number;
-  /**
-   * Number of the attempt, from 1.
-   */
-  attempt: number;
-}
-/**
- * What `policy` in the configuration of a node's agent allows the cluster to run there. An absent rule allows everything.
- *
- * This interface was referenced by `Records`'s JSON-Schema
- * via the `definition` "node_policy".
- */
-export interface NodePolicy2 {
-  /**
-   * The most that grants can give on this node. A path covers everything below it, `write` covers `read`, and a kind without a value covers every value.
-   *
-   * @maxItems 256
-   *
-   * Items: Access as a grant spells it, or only its kind.
-   */
-  host_access?: string[];
-  /**
-   * The stacks whose containers may run if they have `run.by_deployer`.
-   *
-   * @maxItems 256
-   *
-   * Items: A stack, or `*` for all services.
-   */
-  deployers?: string[];
-  /**
-   * Whether containers must have `sandbox.strict`.
-   */
-  strict?: boolean;
-  /**
-   * Registries whose images may run.
-   *
-   * @maxItems 256
-   *
-   * Items: Host of a registry.
-   */
-  registries?: string[];
-  /**
-   * Files on the node with public keys, one of which must have signed an image. Only the agent can check it.
-   *
-   * @maxItems 256
-   *
-   * Items: An absolute path.
-   */
-  signed_by?: string[];
-  /**
-   * Whether instances may have a host_port below 1024.
-   */
-  low_ports?: boolean;
-  /**
-   * Whether users may read the output of apps through the agent.
-   */
-  logs?: boolean;
-  /**
-   * Whether the agent may keep secrets on its disk, encrypted, for a boot without controllers.
-   */
-  keep_secrets?: boolean;
-  /**
-   * Whether calls from and to the containers of the node may stay in the kernel, without mTLS.
-   */
-  local_calls?: boolean;
-  /**
-   * Whether users may connect to apps through the agent.
-   */
-  tunnel?: boolean;
-  /**
-   * Whether users may read the usage of the node and its instances through the agent.
-   */
-  usage?: boolean;
-  /**
-   * Whether users may open terminals beside apps through the agent. `exec` and `cp` need it too.
-   */
-  debug?: boolean;
-  /**
-   * Whether users may run commands in the containers of apps through the agent.
-   */
-  exec?: boolean;
-  /**
-   * Whether users may delete volumes, and send files for new ones, through the agent.
-   */
-  volumes?: boolean;
-  /**
-   * Whether operators may reboot the machine through the agent.
-   */
-  reboot?: boolean;
-  /**
-   * Whether the node fetches git repositories and builds their images, if it has the role `builder`.
-   */
-  git?: boolean;
 }

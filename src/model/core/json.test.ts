@@ -4,8 +4,8 @@ import { canonicalJson } from './digest.ts';
 import { sameJson, unlessEmpty, withoutUndefined } from './json.ts';
 import fc from '#model/testing/fast-check.ts';
 
-test('two values are the same if and only if their canonical texts are', () => {
-  const key = fc.constantFrom('a', 'b', 'constructor', 'toString');
+test('two values are the same if and only if their canonical texts are', async () => {
+  const key = fc.constantFrom<string>('a', 'b', 'constructor', 'toString');
   const { value } = fc.letrec((tie) => ({
     value: fc.oneof(
       { maxDepth: 2 },
@@ -15,7 +15,7 @@ test('two values are the same if and only if their canonical texts are', () => {
     ),
   }));
   const law = fc.property(value, value, (a, b) => assert.equal(sameJson(a, b), canonicalJson(a) === canonicalJson(b)));
-  fc.assert(law, { numRuns: 2000, examples: [[{}, { constructor: 'a' }]] });
+  await fc.assert(law, { numRuns: 2000, examples: [[{}, { constructor: 'a' }]] });
 });
 
 test('an object without its undefined fields keeps false, 0, empty texts and the order', () => {

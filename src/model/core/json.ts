@@ -6,6 +6,12 @@ export function isObject(value: unknown): value is Record<string, unknown> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
+/** Checks whether a value has more than this many levels of objects and lists. It descends no further than that. */
+export function isDeeperThan(levels: number, value: unknown): boolean {
+  if (typeof value !== 'object' || value === null) return false;
+  return levels === 0 || Object.values(value).some((part) => isDeeperThan(levels - 1, part));
+}
+
 /** Returns the value of a JSON text, or undefined if there is no text or it is not JSON. */
 export function parseJson(text: string | undefined): unknown {
   return text === undefined ? undefined : unlessThrown<unknown>(() => JSON.parse(text));

@@ -2,8 +2,10 @@
 // `upgrade` install them.
 
 export interface Dependency {
-  /** A command of the package, which shows that it is installed. */
+  /** A command of the package, or the file name of its shared library, which shows that it is installed. */
   tool: string;
+  /** Node.js loads this library, so a program of the release that runs has it. */
+  isLibrary?: true;
   /** Its name for apt. */
   deb: string;
   /** Its name for dnf. */
@@ -14,4 +16,5 @@ export const dependencies: readonly Dependency[] = [
   { tool: 'nft', deb: 'nftables', rpm: 'nftables' },
   { tool: 'ip', deb: 'iproute2', rpm: 'iproute' },
   { tool: 'mount', deb: 'mount', rpm: 'util-linux' },
+  { tool: 'libatomic.so.1', isLibrary: true, deb: 'libatomic1', rpm: 'libatomic' },
 ];

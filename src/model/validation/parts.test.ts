@@ -8,8 +8,8 @@ import { parseTimestamp, timestamp } from '#model/core/time.ts';
 
 const years0to9999 = { min: -62_167_219_200_000, max: 253_402_300_799_999 };
 
-test('timestamp agrees with Date, and parseTimestamp reverses it', () => {
-  fc.assert(
+test('timestamp agrees with Date, and parseTimestamp reverses it', async () => {
+  await fc.assert(
     fc.property(fc.integer(years0to9999), (ms) => {
       assert.equal(timestamp(ms), new Date(ms).toISOString());
       assert.equal(parseTimestamp(timestamp(ms)), ms);
@@ -37,14 +37,14 @@ test('parseTimestamp accepts zones and fractions, and refuses times that do not 
   }
 });
 
-test('isIp agrees with node:net', () => {
+test('isIp agrees with node:net', async () => {
   const hex = fc.constantFrom('0', '1', 'f', 'ffff', '0db8', '2001', '12345', 'g', '');
   const six = fc.array(hex, { minLength: 1, maxLength: 9 }).map((groups) => groups.join(':'));
   const four = fc
     .array(fc.constantFrom('0', '1', '255', '256', '01', '', '1000', 'a'), { minLength: 3, maxLength: 5 })
     .map((parts) => parts.join('.'));
   const mixed = fc.tuple(six, four).map(([a, b]) => `${a}:${b}`);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(fc.ipV4(), fc.ipV6(), six, four, mixed, fc.string()), (text) => {
       assert.equal(isIp(text), isIP(text) !== 0, text);
     }),

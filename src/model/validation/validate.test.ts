@@ -176,7 +176,7 @@ test('liveness without a lease is invalid', () => {
   );
 });
 
-test('parseEntry never throws, whatever the store contains', () => {
+test('parseEntry never throws, whatever the store contains', async () => {
   const texts = fc.oneof(
     fc.string(),
     fc.json(),
@@ -184,7 +184,7 @@ test('parseEntry never throws, whatever the store contains', () => {
     fc.constant('{"__proto__":1}'),
     fc.constant(''),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom(...allKinds), texts, (kind, value) => {
       const key = keyOf('demo', kind, ...idFields(kind).map(() => 'x'));
       const parsed = parseEntry('demo', { key, value, createRevision: 1, modRevision: 1, lease: '0' });
@@ -210,9 +210,9 @@ test('a record with extremely deep nesting is refused without a crash', () => {
   assert.ok(parsed && !parsed.ok && parsed.invalid.problems[0]?.rule === 'too_deep');
 });
 
-test('parseKey reverses keyOf for all kinds', () => {
+test('parseKey reverses keyOf for all kinds', async () => {
   const label = fc.stringMatching(/^[a-z0-9]([a-z0-9-]{0,20}[a-z0-9])?$/);
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.constantFrom(...allKinds),
       label,

@@ -11,7 +11,7 @@ import { maxPartBytes, type Problem, type UnknownField } from '#model/core/probl
 import { checkRules } from './rules.ts';
 import { checkSchema, schemaOf } from './schema.ts';
 import { checkStartable } from '#model/apps/startable.ts';
-import { unlessThrown } from '#model/core/unless-thrown.ts';
+import { isDeeperThan } from '#model/core/json.ts';
 
 /** The largest record that is written. The store accepts requests of 1.5 MiB, and the transaction needs some of it. */
 export const maxRecordBytes = Math.floor(1.4 * 1024 * 1024);
@@ -39,7 +39,7 @@ export function validateRecord<K extends Kind>(
   const { faults, unknown: unknownFieldErrors } = checkSchema(kind, value);
   const unknown = unknownFieldErrors.slice(0, maxProblems).map((error) => unknownFieldOf(error, value, schemaOf(kind)));
   const problems = faults.slice(0, maxProblems).flatMap((error) => schemaProblemOf(error, value) ?? []);
-  // With `bytes`, `checkSize` has not serialized the value, so it has not noticed unknown fields that nest too deeply.
+  // With `bytes`, `checkSize` has not measured the value, so it has not noticed unknown fields that nest too deeply.
   if (unknown.length > 0 && options.bytes !== undefined && sizeOf(value) === undefined) problems.push(tooDeep);
   if (options.unknownFields === 'refuse')
     problems.push(...unknown.map((field) => unknownFieldProblem(field, kinds[kind].title)));
@@ -67,17 +67,19 @@ function checkSize(value: unknown, knownBytes: number | undefined): Problem | un
   return { path: '$', found: `${bytes} bytes`, rule: 'too_large', message };
 }
 
-/** Refused because it can't be written back. Only unknown fields can be nested that deeply. */
+/** Levels of objects and lists. Only unknown fields can have more, which could overflow the stack of a comparison. */
+const maxDepth = 512;
+
 const tooDeep: Problem = {
   path: '$',
   found: 'a value too deep to show',
   rule: 'too_deep',
-  message: 'is nested too deeply to be written as JSON',
+  message: `is nested too deeply: at most ${maxDepth} levels are allowed`,
 };
 
-/** Returns the size of a value as JSON, in bytes; undefined if it is nested too deeply to serialize. */
+/** Returns the size of a value as JSON, in bytes; undefined if it is nested too deeply. */
 function sizeOf(value: unknown): number | undefined {
-  return unlessThrown(() => Buffer.byteLength(JSON.stringify(value) ?? ''));
+  return isDeeperThan(maxDepth, value) ? undefined : Buffer.byteLength(JSON.stringify(value) ?? '');
 }
 
 /** Encodes a record for the store. Keys are sorted, so that equal records have equal text. */

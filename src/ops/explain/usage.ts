@@ -108,7 +108,7 @@ export async function usageHistory(context: AgentsContext, input: UsageHistoryQu
   const answers = new Map<string, NodeHistory>();
   const unanswered: Unanswered[] = [];
   // If a node has only longer steps, they cover a wider range, which the other nodes must then add up too.
-  for (let asked = nodes; ; ) {
+  for (let asked = nodes; ;) {
     const found = await askNodes(
       context,
       asked,

@@ -214,7 +214,7 @@ async function* connect<Channel>(
   let task: PlacedInstance | undefined;
   // Only the agent knows when the container is ready to attach, so retry while `untilStarted` updates `task`.
   const retryConnection = async (): Promise<Channel | PhotonError | undefined> => {
-    for (let tries = 1; !signal.aborted; ) {
+    for (let tries = 1; !signal.aborted;) {
       try {
         if (task) return await (context.attach?.(task) ?? agents.openDebug(task, context.signal));
       } catch (thrown) {

@@ -105,7 +105,7 @@ export class LogReader {
 
   /** Waits until all reads have ended, including those that begin meanwhile. */
   async #waitForAllReads(): Promise<void> {
-    for (let count = -1; count !== this.#reading.size; ) {
+    for (let count = -1; count !== this.#reading.size;) {
       count = this.#reading.size;
       await Promise.all(this.#reading.values());
     }

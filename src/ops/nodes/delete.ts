@@ -63,8 +63,7 @@ export type LeaveEvent = ({ type: 'draining' } & DrainStarted) | WaitEvent;
 
 /** Without the outcome `done`, the node still exists and still drains. */
 export type NodeLeft =
-  | (NodeDeleted & { outcome: 'done' })
-  | (WaitResult & { outcome: Exclude<WaitResult['outcome'], 'done'> });
+  (NodeDeleted & { outcome: 'done' }) | (WaitResult & { outcome: Exclude<WaitResult['outcome'], 'done'> });
 
 /**
  * Drains a node, waits until it is empty, and deletes it. Throws as `drainNode` and `deleteNode`.

@@ -46,7 +46,7 @@ export class MemoryGit {
       if (rest) archive.entry({ ...header, name: `${archiveRoot}/${rest}`, type: 'file' }, Buffer.from(text));
     }
     archive.finalize();
-    yield* archive;
+    yield* archive as AsyncIterable<Buffer>;
   }
 
   #valueOf(request: Exclude<GitRequest, { type: 'archive' }>): object {

@@ -95,7 +95,7 @@ test('a file for another tool is recognized, and the error shows what to do inst
     assert.match(refused(text)[1] ?? '', /this is a Nomad job/);
 });
 
-test('any text is parsed, or refused with a readable error', () => {
+test('any text is parsed, or refused with a readable error', async () => {
   const piece = fc.oneof(
     fc.constantFrom(
       'kind: Service\n',
@@ -127,7 +127,7 @@ test('any text is parsed, or refused with a readable error', () => {
     ),
     fc.string(),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(piece, { maxLength: 20 }), (pieces) => {
       try {
         read(pieces.join(''));

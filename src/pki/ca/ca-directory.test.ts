@@ -85,7 +85,7 @@ test('finds a generation that is copied into the directory, once it is complete,
   await saveAuthorities(caDir, made(0, 'other'));
   await reread();
   assert.deepEqual(directory.caIds(), [first.issuing.caId]);
-  await writeFile(join(dir, 'issuing.key'), String(second.issuing.key.export({ type: 'pkcs8', format: 'pem' })), {
+  await writeFile(join(dir, 'issuing.key'), second.issuing.key.export({ type: 'pkcs8', format: 'pem' }), {
     mode: 0o600,
   });
   await reread();

@@ -125,8 +125,8 @@ describe('issuing', () => {
     assert.equal(identity.ok && identity.identity.name, 'root');
   });
 
-  test('what was encoded is what OpenSSL reads, element by element', () => {
-    fc.assert(
+  test('what was encoded is what OpenSSL reads, element by element', async () => {
+    await fc.assert(
       fc.property(identities, lifetimes, moments, (identity, lifetimeMs, later) => {
         const at = now + later;
         const { issuing } = createAuthorities({ clusterId: 'demo', now: at });

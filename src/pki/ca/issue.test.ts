@@ -47,8 +47,8 @@ describe('issuing', () => {
     assert.throws(() => issueLeaf(authorities.issuing, expired), { code: 'certificate_invalid' });
   });
 
-  test('what was encoded is what node reads', () => {
-    fc.assert(
+  test('what was encoded is what node reads', async () => {
+    await fc.assert(
       fc.property(identities, lifetimes, moments, (identity, lifetimeMs, later) => {
         const at = now + later;
         const { issuing } = createAuthorities({ clusterId: 'demo', now: at });
@@ -77,8 +77,8 @@ describe('issuing', () => {
     );
   });
 
-  test('addresses of a server certificate read back as they are', () => {
-    fc.assert(
+  test('addresses of a server certificate read back as they are', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.oneof(fc.ipV4(), fc.ipV6()), { minLength: 1, maxLength: 5 }), (ips) => {
         const { certPem } = issueServerCertificate(authorities.issuing, {
           dns: [],

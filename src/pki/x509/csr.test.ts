@@ -24,9 +24,9 @@ describe('certificate requests', () => {
     assert.throws(() => readCsr('A'.repeat(maxCsrBytes + 1)), { code: 'too_large' });
   });
 
-  test('no changed byte is accepted, and each only throws', () => {
+  test('no changed byte is accepted, and each only throws', async () => {
     const good = derOf(createCsr(generateKey().privateKey));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat({ max: good.length - 1 }), fc.integer({ min: 1, max: 255 }), (at, mask) => {
         const changed = Buffer.from(good);
         changed[at] = (changed[at] ?? 0) ^ mask;

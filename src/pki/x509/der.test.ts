@@ -7,9 +7,9 @@ const hex = (text: string): Buffer => Buffer.from(text.replaceAll(' ', ''), 'hex
 const refused = { code: 'certificate_invalid' };
 
 describe('DER', () => {
-  test('written values read back the same', () => {
+  test('written values read back the same', async () => {
     const bytes = fc.uint8Array({ maxLength: 300 });
-    fc.assert(
+    await fc.assert(
       fc.property(bytes, bytes, fc.nat({ max: 7 }), (a, b, tag) => {
         const read = der.parseDer(der.encodeDer(der.sequence(der.octetString(a), der.explicit(tag, der.bitString(b)))));
         const [first, second] = der.elementsOf(read, der.tags.sequence, 'x');
@@ -19,8 +19,8 @@ describe('DER', () => {
     );
   });
 
-  test('times read back to the second, with the right type before and after 2050', () => {
-    fc.assert(
+  test('times read back to the second, with the right type before and after 2050', async () => {
+    await fc.assert(
       fc.property(
         fc.date({ min: new Date('1950-01-01T00:00:00Z'), max: new Date('9999-12-31T23:59:59Z'), noInvalidDate: true }),
         (date) => {
@@ -35,8 +35,8 @@ describe('DER', () => {
     assert.throws(() => der.time(Number.NaN), refused);
   });
 
-  test('random bytes cause no error other than certificate_invalid', () => {
-    fc.assert(
+  test('random bytes cause no error other than certificate_invalid', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => {
         try {
           assert.deepEqual(der.encodeDer(der.parseDer(bytes)), Buffer.from(bytes));

@@ -40,13 +40,11 @@ export function isEncrypted(pem: string): boolean {
 
 /** Returns a private key as PKCS #8 in PEM, encrypted if a passphrase is given. */
 export function writePrivateKey(key: KeyObject, passphrase?: string): string {
-  return String(
-    key.export({
-      type: 'pkcs8',
-      format: 'pem',
-      ...(passphrase !== undefined && { cipher: 'aes-256-cbc', passphrase }),
-    }),
-  );
+  return key.export({
+    type: 'pkcs8',
+    format: 'pem',
+    ...(passphrase !== undefined && { cipher: 'aes-256-cbc', passphrase }),
+  });
 }
 
 /** Checks whether a public or a private key is on the curve P-256. */

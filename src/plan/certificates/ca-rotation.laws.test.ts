@@ -189,8 +189,8 @@ class Story {
   }
 }
 
-test('living nodes always trust the signing CA and have certificates that others trust; every rotation ends', () => {
-  fc.assert(
+test('living nodes always trust the signing CA and have certificates that others trust; every rotation ends', async () => {
+  await fc.assert(
     fc.property(fc.array(stepArb, { minLength: 50, maxLength: 120, size: 'max' }), (steps) => {
       const story = new Story();
       for (const step of steps) {

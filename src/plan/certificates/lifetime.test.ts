@@ -37,8 +37,8 @@ describe('certificate timing', () => {
     assert.equal(validityOf({ now, lifetimeMs: dayMs, issuer: { notBefore: now - dayMs, notAfter: now } }), undefined);
   });
 
-  test('a validity has whole seconds, includes now and stays within that of the issuer', () => {
-    fc.assert(
+  test('a validity has whole seconds, includes now and stays within that of the issuer', async () => {
+    await fc.assert(
       fc.property(times, lifetimes, times, lifetimes, (at, lifetimeMs, start, span) => {
         const issuer = {
           notBefore: Math.floor(start / 1000) * 1000,
@@ -53,11 +53,11 @@ describe('certificate timing', () => {
     );
   });
 
-  test('a certificate is renewed at two thirds of its lifetime, or up to a tenth of the lifetime earlier', () => {
+  test('a certificate is renewed at two thirds of its lifetime, or up to a tenth of the lifetime earlier', async () => {
     const leaf = { notBefore: now - backdateMs, notAfter: now + 90 * dayMs };
     assert.equal(renewalAt(leaf, 0), now + 60 * dayMs);
     assert.equal(renewalAt(leaf, 0.5), now + 55.5 * dayMs);
-    fc.assert(
+    await fc.assert(
       fc.property(times, lifetimes, jitter, (issuedAt, lifetimeMs, of) => {
         const notAfter = issuedAt + lifetimeMs;
         const at = renewalAt({ notBefore: issuedAt - backdateMs, notAfter }, of);

@@ -15,8 +15,8 @@ import {
 const rules = [actionBackoff, crashBackoff, imageBackoff, portBackoff, processBackoff];
 const chance = fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true });
 
-test('a pause lies in the upper half of its step and never above the cap', () => {
-  fc.assert(
+test('a pause lies in the upper half of its step and never above the cap', async () => {
+  await fc.assert(
     fc.property(fc.constantFrom(...rules), fc.integer({ min: 1, max: 10_000 }), chance, (rule, failures, luck) => {
       const step = Math.min(rule.capMs, rule.firstMs * rule.factor ** Math.min(failures - 1, 64));
       const pause = pauseMs(rule, failures, luck);

@@ -30,7 +30,7 @@ test('the conditions of other programs stay; own conditions are updated in place
   assert.equal(mergeConditions(existing, many, is('own')).length, 64);
 });
 
-test('several writers of one record reach a stable state, in any order of their conditions', () => {
+test('several writers of one record reach a stable state, in any order of their conditions', async () => {
   const condition = (types: string[]): fc.Arbitrary<Condition> =>
     fc.record({
       type: fc.constantFrom(...types),
@@ -40,7 +40,7 @@ test('several writers of one record reach a stable state, in any order of their 
     });
   const agent = ['a', 'c', 'e'];
   const controller = ['b', 'd'];
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(condition([...agent, ...controller, 'other'])),
       fc.array(condition(agent)),

@@ -51,7 +51,7 @@ export function reservedBy(grants: readonly Holder[]): Reserved {
   // Two services can be in the same stack only if their names begin with the same word.
   const mayBeCalled = (service: string): boolean =>
     [...callers].some((caller) => caller.split('-')[0] === service.split('-')[0]);
-  for (let previousSize = -1; previousSize !== pendingClaims.size; ) {
+  for (let previousSize = -1; previousSize !== pendingClaims.size;) {
     previousSize = pendingClaims.size;
     for (const claim of pendingClaims) {
       const isTrusted =

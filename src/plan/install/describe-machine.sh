@@ -1,8 +1,8 @@
 #!/bin/sh
 # Prints what `node add` must know about a machine, as lines `NAME=VALUE`. Changes nothing.
 
-# Input: the commands to search for, and paths of the machine.
-: "${tools:?}" "${docker_snap_unit:?}" "${agent_config:?}" "${current_release:?}"
+# Input: paths of the machine.
+: "${docker_snap_unit:?}" "${agent_config:?}" "${current_release:?}"
 
 echo "arch=$(uname -m)"
 echo "name=$(uname -n)"
@@ -23,10 +23,6 @@ if [ -e "$agent_config" ]; then
   sed -n 's/^node_id *= *"\([^"]*\)".*/node=\1/p' "$agent_config"
   echo "release=$(basename "$(readlink "$current_release")")"
 fi
-
-for tool in $tools; do
-  ! command -v "$tool" >/dev/null || echo "$tool=yes"
-done
 
 # If apt has lists, and those lack rclone, as on Debian testing, it is not missing.
 is_packaged() { apt-cache madison "$1" 2>/dev/null | grep -q .; }

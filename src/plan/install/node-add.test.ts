@@ -23,6 +23,7 @@ const debian = {
   conntrack: 'yes',
   ip: 'yes',
   mount: 'yes',
+  'libatomic.so.1': 'yes',
 };
 
 function read(changed: Record<string, string | undefined> = {}, isIngress = false) {

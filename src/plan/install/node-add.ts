@@ -10,7 +10,7 @@ import { type Architecture, architectures, installPaths } from '#model/install/i
 import { defaultConfigFile } from '#model/nodes/node-files.ts';
 import { nodeIdOf } from '#plan/nodes/join-admission.ts';
 
-/** The Debian packages that a node needs, by a command of each. */
+/** The Debian packages that a node needs, by a command or library of each. */
 const packageOf = {
   ...Object.fromEntries(dependencies.map(({ tool, deb }) => [tool, deb])),
   dockerd: 'docker.io',
@@ -39,15 +39,22 @@ const tools = [...Object.keys(packageOf), ...optionalPackages.map(({ tool }) => 
 const maxSkewS = 30;
 
 const describeMachine = embed(import.meta, './describe-machine.sh');
+const findTools = embed(import.meta, './find-tools.sh');
 const installPackages = embed(import.meta, './install-packages.sh');
 
+/** Returns a script that prints `NAME=yes` for each of these commands and shared libraries that a machine has. */
+export const findToolsScript = (names: readonly string[]): string =>
+  withVariables(findTools, { tools: names.join(' ') });
+
 /** Prints what `readRemote` reads. Changes nothing. */
-export const describeScript = withVariables(describeMachine, {
-  tools: ['apt-get', 'podman', ...tools].join(' '),
-  docker_snap_unit: dockerSnapUnit,
-  agent_config: defaultConfigFile,
-  current_release: installPaths.current,
-});
+export const describeScript = [
+  findToolsScript(['apt-get', 'podman', ...tools]),
+  withVariables(describeMachine, {
+    docker_snap_unit: dockerSnapUnit,
+    agent_config: defaultConfigFile,
+    current_release: installPaths.current,
+  }),
+].join('\n');
 
 export interface RemoteMachine {
   system: string;

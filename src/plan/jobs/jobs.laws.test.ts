@@ -251,8 +251,8 @@ function turned(tables: ClusterTables): ClusterTables {
   return Object.fromEntries(entries) as ClusterTables;
 }
 
-test('no two attempts of a task run at once, each scheduled time starts one run, and every run ends for good', () => {
-  fc.assert(
+test('no two attempts of a task run at once, each scheduled time starts one run, and every run ends for good', async () => {
+  await fc.assert(
     fc.property(historyArb, ({ schedule, deadline, steps }) => {
       const story = new Story(schedule, deadline);
       const { cluster } = story;
@@ -298,8 +298,8 @@ test('no two attempts of a task run at once, each scheduled time starts one run,
   );
 });
 
-test('the same records in another order give the same plan', () => {
-  fc.assert(
+test('the same records in another order give the same plan', async () => {
+  await fc.assert(
     fc.property(historyArb, ({ schedule, deadline, steps }) => {
       const story = new Story(schedule, deadline);
       for (const step of steps) {

@@ -3,8 +3,8 @@ import { test } from 'node:test';
 import fc from '#model/testing/fast-check.ts';
 import { LineSplitter, maxLineLength } from './lines.ts';
 
-test('the lines are the same however the output is cut into pieces', () => {
-  fc.assert(
+test('the lines are the same however the output is cut into pieces', async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.stringMatching(/^[a-zäöü\u{1F600} ]{0,9}$/u)),
       fc.array(fc.integer({ min: 1, max: 9 })),

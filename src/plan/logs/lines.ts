@@ -34,7 +34,7 @@ export class LineSplitter {
   /** Takes the next bytes and returns the lines that they complete. */
   push(chunk: Buffer): SplitLine[] {
     const lines: SplitLine[] = [];
-    for (let from = 0; from < chunk.length; ) {
+    for (let from = 0; from < chunk.length;) {
       const newlineAt = chunk.indexOf(newline, from);
       const endsLine = newlineAt >= 0;
       const to = endsLine ? newlineAt : chunk.length;

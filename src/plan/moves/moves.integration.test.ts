@@ -487,8 +487,8 @@ function take(
   else if (what === 'delete') cluster.delete(cluster.key('service', service));
 }
 
-test('whatever happens during moves, no acknowledged write is lost, no two instances write to different copies, and all moves end', () => {
-  fc.assert(
+test('whatever happens during moves, no acknowledged write is lost, no two instances write to different copies, and all moves end', async () => {
+  await fc.assert(
     fc.property(fc.array(stepArb, { minLength: 6, maxLength: 20, size: 'max' }), (steps) => {
       const cluster = new MovingCluster(nodes);
       cluster.deploy(...Object.entries(volumesOf).map(([name, volumes]) => serviceWith(name, volumes)));

@@ -153,9 +153,9 @@ function take(site: Site, step: typeof stepArb extends fc.Arbitrary<infer Step> 
   }
 }
 
-test('whatever fails, apps write only to the current copy; in the end they run, and every other copy is outdated', () => {
+test('whatever fails, apps write only to the current copy; in the end they run, and every other copy is outdated', async () => {
   const seen = new Set<string>();
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(stepArb, { minLength: 30, maxLength: 70 }), (steps) => {
       const site = new Site();
       const { cluster } = site;

@@ -143,10 +143,10 @@ test('a machine states a loopback address only in a cluster on one machine, and 
   assert.deepEqual([allowed(false), allowed(true)], [['10.0.0.7'], ['10.0.0.7', '127.0.0.11', '::ffff:127.0.0.1']]);
 });
 
-test('a node id derived from any host name is valid', () => {
+test('a node id derived from any host name is valid', async () => {
   assert.equal(nodeIdOf('Node_7.Rack-2.example'), 'node-7.rack-2.example');
   assert.equal(nodeIdOf('___'), undefined);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string({ maxLength: 300 }), (hostname) => {
       const id = nodeIdOf(hostname);
       assert.ok(

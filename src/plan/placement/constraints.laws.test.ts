@@ -63,8 +63,8 @@ const modeArb = fc.constantFrom<Partial<Service>[]>(
   { mode: 'global' },
 );
 
-test('an instance starts only where an expression is true, and leaves only where it is false', () => {
-  fc.assert(
+test('an instance starts only where an expression is true, and leaves only where it is false', async () => {
+  await fc.assert(
     fc.property(nodesArb, termArb, modeArb, (nodes, { holds, text }, mode) => {
       const cluster = clusterOf(nodes);
       const verdictOn = (id: string): boolean | undefined => holds(cluster.node(id) ?? {});
@@ -109,7 +109,7 @@ test('an update stops no instance whose successor lacks a node because of a fail
   }
 });
 
-test('an invalid expression that was written by hand freezes its service, and no other', () => {
+test('an invalid expression that was written by hand freezes its service, and no other', async () => {
   const texts = [
     '= node.',
     '= node.id.matches("(a+)+$")',
@@ -117,7 +117,7 @@ test('an invalid expression that was written by hand freezes its service, and no
     '= 1',
     'zone ~ a',
   ];
-  fc.assert(
+  await fc.assert(
     fc.property(nodesArb, fc.constantFrom(...texts), fc.boolean(), (nodes, text, isPreferred) => {
       const cluster = clusterOf(nodes);
       run(cluster, 'web', { replicas: 2 });
@@ -136,11 +136,11 @@ test('an invalid expression that was written by hand freezes its service, and no
   );
 });
 
-test('preferences choose the nodes with the highest weights, and never leave an instance without a node', () => {
+test('preferences choose the nodes with the highest weights, and never leave an instance without a node', async () => {
   const preferencesArb = fc.array(fc.record({ term: termArb, weight: fc.integer({ min: 1, max: 100 }) }), {
     maxLength: 3,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(nodesArb, preferencesArb, fc.integer({ min: 1, max: 5 }), (nodes, all, replicas) => {
       const cluster = clusterOf(nodes);
       const preferences = all.map(({ term, weight }) => ({ constraint: term.text, weight }));
@@ -155,13 +155,13 @@ test('preferences choose the nodes with the highest weights, and never leave an 
   );
 });
 
-test('in whatever order services start, each runs beside those that it requires, and apart from those that either refuses', () => {
+test('in whatever order services start, each runs beside those that it requires, and apart from those that either refuses', async () => {
   const names = ['a', 'b', 'c'];
   const serviceArb = fc.record({
     replicas: fc.integer({ min: 1, max: 3 }),
     rules: fc.uniqueArray(fc.tuple(fc.constantFrom(...names), fc.boolean()), { selector: ([name]) => name }),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.integer({ min: 1, max: 4 }),
       fc.array(serviceArb, { minLength: 3, maxLength: 3 }),
@@ -233,7 +233,7 @@ test('a service with an invalid expression still keeps others from its nodes', (
   assert.deepEqual(placesOf(cluster, 'db'), []);
 });
 
-test('an image starts on all nodes that may run it, and on none that is known to lack its architecture', () => {
+test('an image starts on all nodes that may run it, and on none that is known to lack its architecture', async () => {
   const imageArb = fc.constantFrom('app:1', `app@sha256:${'a'.repeat(64)}`);
   const knownArb = fc.option(fc.subarray(['amd64', 'arm64', '386', 's390x'], { minLength: 1 }), { nil: undefined });
   const kindArb = fc.constantFrom<Partial<Service>[]>(
@@ -241,7 +241,7 @@ test('an image starts on all nodes that may run it, and on none that is known to
     { mode: 'global' },
     { kind: 'job', job: { parallelism: 5 } },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(nodesArb, imageArb, knownArb, kindArb, (nodes, image, architectures, kind) => {
       const cluster = clusterOf(nodes);
       cluster.registry = () => ({ digest: 'app@sha256:one', ...(architectures && { architectures }) });

@@ -29,8 +29,8 @@ const changeArb = fc.record({
   ),
 });
 
-test('if all nodes have room, no node has two replicas more than another after any rollout or scaling', () => {
-  fc.assert(
+test('if all nodes have room, no node has two replicas more than another after any rollout or scaling', async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.constantFrom(2000, 4000, 16_000), { minLength: 2, maxLength: 5 }),
       fc.array(changeArb, { minLength: 1, maxLength: 5 }),
@@ -52,8 +52,8 @@ test('if all nodes have room, no node has two replicas more than another after a
   );
 });
 
-test('on small and large nodes a rollout leaves no node with two replicas more than a node with room', () => {
-  fc.assert(
+test('on small and large nodes a rollout leaves no node with two replicas more than a node with room', async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.integer({ min: 1, max: 4 }), { minLength: 2, maxLength: 5 }),
       fc.integer({ min: 1, max: 4 }),

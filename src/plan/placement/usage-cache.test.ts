@@ -169,9 +169,9 @@ function addNode(cluster: ModelCluster, id: string): void {
   cluster.put('liveness', session, id);
 }
 
-test('after any changes, and executed or discarded plans, the cache gives the same plan as no cache', () => {
+test('after any changes, and executed or discarded plans, the cache gives the same plan as no cache', async () => {
   const round = fc.record({ changes: fc.array(change, { minLength: 1, maxLength: 3 }), carriedOut: fc.nat(3) });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(round, { maxLength: 12 }), (rounds) => {
       const cluster = new ModelCluster();
       for (const id of ['a', 'b', 'c']) addNode(cluster, id);

@@ -202,8 +202,8 @@ function decidedOf({ app_addr, intent, labels, machine_id, port_range, roles }: 
   return { app_addr, intent, labels, machine_id, port_range, roles };
 }
 
-test('no writes of a node change what others run, which image is used, where anything is placed, or who gets a certificate', () => {
-  fc.assert(
+test('no writes of a node change what others run, which image is used, where anything is placed, or who gets a certificate', async () => {
+  await fc.assert(
     fc.property(fc.array(stepArb, { minLength: 4, maxLength: 15 }), (steps) => {
       const attacked = begin();
       const quiet = begin();

@@ -10,9 +10,9 @@ test('values that contain or overlap each other are hidden whole', () => {
   assert.equal(new Redactor([]).redact('text'), 'text');
 });
 
-test('exactly the characters of all occurrences are hidden', () => {
+test('exactly the characters of all occurrences are hidden', async () => {
   const word = (maxLength: number) => fc.string({ unit: fc.constantFrom('a', 'b', 'é'), maxLength });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(word(5)), word(40), (values, text) => {
       const isHidden = (at: number): boolean =>
         values.some((value) => value.split('').some((_, back) => back <= at && text.startsWith(value, at - back)));

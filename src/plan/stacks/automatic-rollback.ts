@@ -49,8 +49,7 @@ export interface RollbackFacts {
 
 /** `mustNotChange`: the old instances whose stop would make the rollback unsafe, and the waiting runs whose start would. */
 export type RollbackDecision =
-  | { mustNotChange: (JobRun | ServiceInstance)[] }
-  | { blockedBy: string; isForData?: true };
+  { mustNotChange: (JobRun | ServiceInstance)[] } | { blockedBy: string; isForData?: true };
 
 /**
  * Decides whether a failed deployment may be rolled back to its baseline, the records from before it. It may not if a

@@ -208,8 +208,8 @@ function stealPort(cluster: ModelCluster): void {
   cluster.put('instance', { ...instance, state: 'unhealthy', ...reasonFields(reasonOf('port_taken', { port })) });
 }
 
-test('after any changes the instances of a slot run on one node, one at a time', () => {
-  fc.assert(
+test('after any changes the instances of a slot run on one node, one at a time', async () => {
+  await fc.assert(
     fc.property(fc.array(stepArb, { minLength: 5, maxLength: 20, size: 'max' }), (steps) => {
       const cluster = clusterOf('a', 'b', 'c');
       const homes = new Map<number | undefined, string>();

@@ -486,8 +486,8 @@ const examples = [
   [change('web', ['x:ro']), change('web', [], 'broken:1'), change('app', ['x']), change('web', ['x:ro', 'y'])],
 ];
 
-test('after any changes of volumes, no instance starts on a node that lacks the data of one of them', () => {
-  fc.assert(
+test('after any changes of volumes, no instance starts on a node that lacks the data of one of them', async () => {
+  await fc.assert(
     fc.property(fc.array(changeArb, { minLength: 4, maxLength: 12, size: 'max' }), (changes) => {
       const cluster = clusterOf();
       /** Nodes on which each volume was written. */
@@ -538,8 +538,8 @@ const stepArb = fc.record({
   fate: fc.constantFrom('none', 'die', 'live', 'draining', 'cordoned', 'active'),
 });
 
-test('after any changes of services and nodes, all that share a volume run on one node', () => {
-  fc.assert(
+test('after any changes of services and nodes, all that share a volume run on one node', async () => {
+  await fc.assert(
     fc.property(fc.array(stepArb, { minLength: 3, maxLength: 12 }), (steps) => {
       const cluster = clusterOf();
       for (const { fate, image, node, replicas, service } of steps) {

@@ -194,5 +194,6 @@ test('closing lets open requests end, and ends the rest after the grace', async 
   await closing;
   const hasty = await start(t);
   ask(hasty.open());
-  await Promise.all([once((await hasty.nth(0)).response, 'close'), hasty.listener.close(0)]);
+  const { response: unfinished } = await hasty.nth(0);
+  await Promise.all([once(unfinished, 'close'), hasty.listener.close(0)]);
 });

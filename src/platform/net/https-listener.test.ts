@@ -8,9 +8,34 @@ import { selfSigned } from '#pki/ca/issue.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 import { openHttpsListener } from './https-listener.ts';
 
+const { privateKey, privateKeyPem: key } = generateKey();
+const { certPem: cert } = selfSigned('test', { privateKey, now: Date.now(), lifetimeMs: 3_600_000 });
+
+test('a change of the protocol with an incomplete body ends the connection, and reaches no handler', async () => {
+  let requests = 0;
+  const listener = await openHttpsListener({
+    listen: '127.0.0.1:0',
+    context: { cert, key },
+    timeoutMs: 2 * patienceMs,
+    most: 10,
+    onRequest: async (_, response) => {
+      requests++;
+      response.destroy();
+    },
+    onDropped: () => undefined,
+    next: '',
+  });
+  const client = connect({ host: '127.0.0.1', port: listener.address.port, rejectUnauthorized: false });
+  const closed = new Promise((resolve) => client.on('error', () => undefined).once('close', resolve));
+  client
+    .resume()
+    .write('POST / HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: x\r\nContent-Length: 9\r\n\r\nab');
+  await closed;
+  await listener.close(0);
+  assert.equal(requests, 0);
+});
+
 test('a refused change of the protocol ends the connection, even if the client keeps its side open', async () => {
-  const { privateKey, privateKeyPem: key } = generateKey();
-  const { certPem: cert } = selfSigned('test', { privateKey, now: Date.now(), lifetimeMs: 3_600_000 });
   const { promise: answered, resolve } = Promise.withResolvers<ServerResponse>();
   const listener = await openHttpsListener({
     listen: '127.0.0.1:0',

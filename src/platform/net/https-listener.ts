@@ -161,9 +161,11 @@ function takeUpgrades(server: Server, onRequest: HttpsOptions['onRequest']): () 
     return onRequest(request, response);
   };
   const contained = containEach('api_request', take);
-  server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) =>
-    contained(socket as TLSSocket, request, head),
-  );
+  server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
+    // While a body is still arriving, Node.js passes another stream. None of our protocols begins with a body.
+    if (socket === request.socket) contained(socket as TLSSocket, request, head);
+    else socket.destroy();
+  });
   return () => {
     for (const socket of open) socket.destroy();
   };

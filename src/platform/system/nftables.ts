@@ -198,7 +198,7 @@ export function watchTable(clock: Clock, table: string, onRemoval: (count: numbe
     await clock.sleep(reportEveryMs, signal);
   };
   const follow = async (): Promise<void> => {
-    for (let backoff: Backoff | undefined; ; ) {
+    for (let backoff: Backoff | undefined; ;) {
       // Ends at once if this user may not use nftables. Version 1.1 does not know the selector `destroy`.
       await followTool('nft', ['monitor', 'tables'], signal, report);
       backoff = afterFailure(crashBackoff, backoff, clock.monotonic(), systemRandom.next());

@@ -148,7 +148,7 @@ export function processesNaming(...names: string[]): { process: KernelProcess; v
 function* environments(): Generator<[pid: number, environment: string]> {
   const all = readdirSync('/proc').map(Number);
   const unread = new Set(all.filter((pid) => Number.isInteger(pid) && pid !== process.pid));
-  for (let until: number | undefined; ; ) {
+  for (let until: number | undefined; ;) {
     const isLast = until !== undefined && performance.now() >= until;
     for (const pid of unread) {
       const environment = environmentOf(pid);

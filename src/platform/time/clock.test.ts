@@ -11,7 +11,7 @@ const aborted = (thrown: unknown): boolean => thrown instanceof PhotonError && t
 
 test('timers fire in the order of their time, then of their creation, and their effects run before the next timer', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(fc.integer({ min: 0, max: 20 }), { maxLength: 20 }), async (delays) => {
+    fc.property(fc.array(fc.integer({ min: 0, max: 20 }), { maxLength: 20 }), async (delays) => {
       const clock = new SimulatedClock(0);
       const fired: { at: number; order: number; now: number }[] = [];
       for (const [order, at] of delays.entries())
@@ -124,7 +124,7 @@ test('data that arrived while the process was blocked counts as in time for a de
     cancel();
   });
   port1.postMessage('a response');
-  for (const end = performance.now() + 20; performance.now() < end; );
+  for (const end = performance.now() + 20; performance.now() < end;);
   await pastDeadlinesOf(10);
   assert.deepEqual(events, ['read']);
 });

@@ -5,7 +5,7 @@ import { cronSchedules, scheduleProblem } from './cron.ts';
 /** Run times of a schedule after a given time, in UTC. */
 function times(cron: string, zone: string, after: string, count: number): string[] {
   const found: string[] = [];
-  for (let at: number | undefined = Date.parse(after); found.length < count; ) {
+  for (let at: number | undefined = Date.parse(after); found.length < count;) {
     at = cronSchedules.nextRun({ cron, time_zone: zone }, at);
     if (at === undefined) break;
     found.push(new Date(at).toISOString().slice(0, 16));

@@ -5,9 +5,10 @@
 // transactions twice.
 import { isDeepStrictEqual } from 'node:util';
 import { noop } from 'cockatiel';
-import { Etcd3, type IOptions } from 'etcd3';
+import type { Etcd3, IOptions } from 'etcd3';
 import { systemClock } from '#platform/time/clock.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import { createClient } from './create-client.ts';
 import { isTransient, storeError } from './errors.ts';
 import { validityAdvice, readSecrets, type Secrets } from './credentials.ts';
 import type { StoreOptions } from '#store/options.ts';
@@ -308,5 +309,5 @@ function clientsOf(endpoints: readonly string[], secrets: Secrets): { client: Et
     grpcOptions,
     ...secrets,
   };
-  return endpoints.map((endpoint) => ({ endpoint, client: new Etcd3({ ...shared, hosts: endpoint }) }));
+  return endpoints.map((endpoint) => ({ endpoint, client: createClient(endpoint, shared) }));
 }

@@ -44,7 +44,7 @@ async function writeChanges(
 ): Promise<number> {
   const random = seededRandom(7);
   let revision = 0;
-  for (let at = 0; at < count; ) {
+  for (let at = 0; at < count;) {
     const operations = new Map<string, Operation>();
     while (operations.size < 5) {
       const key = `changes/${Math.floor(random.next() * 400)}`;

@@ -2,9 +2,12 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { X509Certificate } from 'node:crypto';
+import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { type AddressInfo, connect, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { pipeline } from 'node:stream';
 import { after, before, describe, test } from 'node:test';
 import { waitFor } from '#testing/scratch.ts';
 import { startEtcd } from '#testing/etcd.ts';
@@ -95,6 +98,32 @@ describe('etcd with security', { concurrency: 2 }, () => {
     } finally {
       await etcd.stop();
     }
+  });
+
+  test('TLS: the certificate must name the IP address of the endpoint, also for the login with a password', async (t) => {
+    const tls = { certFile: file('leaf.crt'), keyFile: file('leaf.key'), caFile: file('ca.crt') };
+    const etcd = await startEtcd({ tls: { ...tls, clientCertificates: true } });
+    t.after(() => etcd.stop());
+    const port = Number(new URL(etcd.endpoints[0] ?? '').port);
+    const relay = createServer((client) => pipeline(client, connect(port, '127.0.0.1'), client, () => undefined));
+    t.after(() => void relay.close());
+    await once(relay.listen(0, '127.0.0.2'), 'listening');
+    const elsewhere = [`https://127.0.0.2:${(relay.address() as AddressInfo).port}`];
+    const explainFailure = async (options: StoreOptions): Promise<string> => {
+      const store = openEtcd({ ...tls, retryTimeoutMs: 0, ...options });
+      const failure = await store.get('a').then(
+        () => 'none',
+        (error: PhotonError) => error.explain(),
+      );
+      await store.close();
+      return failure;
+    };
+
+    const login = { username: 'anna', password: 'secret' };
+    assert.match(await explainFailure({ endpoints: elsewhere }), /127\.0\.0\.2 is not in the cert's list/);
+    assert.match(await explainFailure({ endpoints: elsewhere, ...login }), /127\.0\.0\.2 is not in the cert's list/);
+    // Only etcd itself knows this.
+    assert.match(await explainFailure({ endpoints: etcd.endpoints, ...login }), /not enabled/);
   });
 
   test('a client certificate is replaced, also by an unusable one: new connections use the latest one, and a watch misses no change', async () => {

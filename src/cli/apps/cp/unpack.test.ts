@@ -21,7 +21,7 @@ import { unpack } from './unpack.ts';
 type Entry = Pick<Header, 'name' | 'type'> & Partial<Header>;
 const file = (name: string): Entry => ({ name, type: 'file', size: 4 });
 const directory = (name: string): Entry => ({ name, type: 'directory' });
-const link = (name: string, linkname: string, type = 'symlink'): Entry => ({ name, type, linkname });
+const link = (name: string, linkname: string, type: Entry['type'] = 'symlink'): Entry => ({ name, type, linkname });
 
 async function archiveOf(entries: readonly Entry[]): Promise<Buffer> {
   const archive = tar.pack();
@@ -101,7 +101,7 @@ test('links that lead outside, and devices, are left out; other links stay; no f
     link('d/s/f', '../f'),
     link('d/h', 'd/f', 'link'),
   ];
-  const device = { name: 'd/disk', type: 'block-device' };
+  const device: Entry = { name: 'd/disk', type: 'block-device' };
   const bad = [link('d/a', '/etc'), link('d/b', '..'), link('d/c', 's/up/..'), link('d/e', 'd/s/up', 'link'), device];
   await take(await archiveOf([...good, ...bad]));
   assert.deepEqual(skipped, ['d/a', 'd/b', 'd/c', 'd/e', 'd/disk']);
@@ -138,6 +138,6 @@ test('a header without an end is refused before it fills the memory', async (t) 
     );
     const archive = Readable.from([header, ...Array.from({ length: 64 }, () => Buffer.alloc(65_536, 'a'))]);
     const options = { targetOf: () => Promise.resolve(placeOf(t).target), skip: () => undefined };
-    await assert.rejects(unpack(archive, options), /a header is too long/);
+    await assert.rejects(unpack(archive, options), /invalid archive: Header exceeds max size/);
   }
 });

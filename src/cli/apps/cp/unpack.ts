@@ -5,9 +5,9 @@
 import { randomBytes } from 'node:crypto';
 import { chmod, link, lstat, mkdir, open, rename, rm, symlink, utimes } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { PassThrough, type Readable } from 'node:stream';
+import type { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import tar, { type Header } from 'tar-stream';
+import tar, { type ExtractEvents, type Header } from 'tar-stream';
 import { PhotonError } from '#model/core/errors.ts';
 
 /**
@@ -21,7 +21,6 @@ export interface UnpackOptions {
   filter?: (header: Header) => boolean;
 }
 
-const maxHeaderLength = 1024 * 1024;
 /** Characters of the paths of all directories, which stay in memory: enough for about a million. */
 const maxPathsLength = 100_000_000;
 
@@ -36,15 +35,11 @@ export async function unpack(archive: Readable, options: UnpackOptions): Promise
   let adding = Promise.resolve();
   try {
     await new Promise<void>((resolve, reject) => {
-      entries.on('entry', (header: Header, content: Readable, proceed: () => void) => {
-        adding = tree.add(header, content).then(proceed, reject);
+      entries.on('entry', (header, content, proceed) => {
+        adding = tree.add(header, content).then(() => proceed(), reject);
       });
       entries.on('error', ({ message }) => reject(refused(message))).on('finish', resolve);
       archive.pipe(entries);
-      // The library collects a header of any size, and has no option to limit it.
-      archive.on('data', () => {
-        if (entries['_buffer'].length > maxHeaderLength) reject(refused('a header is too long'));
-      });
     });
   } finally {
     archive.unpipe(entries);
@@ -61,6 +56,7 @@ function refused(why: string): PhotonError {
 
 const partsOf = (name: string): string[] => name.split('/').filter((part) => part !== '' && part !== '.');
 
+type Content = ExtractEvents['entry'][1];
 type Attributes = Pick<Header, 'mode' | 'mtime'>;
 
 class Tree {
@@ -80,7 +76,7 @@ class Tree {
   /**
    * Writes one entry of a tar archive below the target. It skips special files, and symlinks that lead out of the copy.
    */
-  async add(header: Header, content: Readable): Promise<void> {
+  async add(header: Header, content: Content): Promise<void> {
     const { name, type } = header;
     if (this.#options.filter?.(header) === false) return void content.resume();
     const isFirst = !this.#root;
@@ -159,10 +155,9 @@ async function replace(path: string, create: (temporary: string) => Promise<void
   }
 }
 
-async function writeFile(path: string, header: Header, content: Readable, signal: AbortSignal): Promise<void> {
-  // The library never ends the content of an incomplete archive.
-  const copied = content.pipe(new PassThrough());
-  await pipeline(copied, (await open(path, 'wx', 0o600)).createWriteStream(), { signal });
+async function writeFile(path: string, header: Header, content: Content, signal: AbortSignal): Promise<void> {
+  const file = await open(path, 'wx', 0o600);
+  await pipeline(content as AsyncIterable<Buffer>, file.createWriteStream(), { signal });
   await setAttributes(path, header);
 }
 

@@ -54,9 +54,9 @@ function edit({ seq, text }: Record, change: Partial<AuditRecord>): Record {
   return { seq, text: canonicalJson({ ...(JSON.parse(text) as AuditRecord), ...change }) };
 }
 
-test('records are valid for any text from other programs, and an intact chain has no faults', () => {
+test('records are valid for any text from other programs, and an intact chain has no faults', async () => {
   const words = fc.string({ unit: 'binary', maxLength: 2000 });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.tuple(words, words, words), { minLength: 1, maxLength: 5 }), (texts) => {
       const acts = texts.map(
         ([actor, subject, reason]): Act => ({ actor, action: 'token_refused', subject, result: 'refused', reason }),
@@ -73,7 +73,7 @@ test('records are valid for any text from other programs, and an intact chain ha
   );
 });
 
-test('verification finds exactly the records that were removed, changed or reordered', () => {
+test('verification finds exactly the records that were removed, changed or reordered', async () => {
   const tamper = fc.record({
     length: fc.integer({ min: 2, max: 12 }),
     pruned: fc.nat(),
@@ -81,7 +81,7 @@ test('verification finds exactly the records that were removed, changed or reord
     to: fc.nat(),
     how: fc.constantFrom('remove', 'cut off', 'reorder', 'actor', 'subject', 'result', 'at', 'garbage'),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(tamper, ({ length, pruned, at, to, how }) => {
       const { records, heads } = chainOf(length, 1 + (pruned % (length - 1)));
       assert.deepEqual(verify(heads.at(-1), records), []);
@@ -109,9 +109,9 @@ test('verification finds exactly the records that were removed, changed or reord
   );
 });
 
-test('verification finds every one of many changes', () => {
+test('verification finds every one of many changes', async () => {
   const changes = fc.array(fc.constantFrom('keep', 'remove', 'change'), { minLength: 1, maxLength: 12 });
-  fc.assert(
+  await fc.assert(
     fc.property(changes, (changes) => {
       const { records, heads } = chainOf(changes.length);
       const left = records.flatMap((record, at) => {

@@ -9,9 +9,7 @@ import { runKey } from './readiness-and-crashes.ts';
 import type { HookTarget, NodeSnapshot } from '#plan/core/node/snapshot.ts';
 
 export type HookStep =
-  | { action: 'call'; unit: string; target: HookTarget }
-  | { action: 'wait' }
-  | { action: 'nothing' };
+  { action: 'call'; unit: string; target: HookTarget } | { action: 'wait' } | { action: 'nothing' };
 
 const defaultTimeoutS = 10;
 

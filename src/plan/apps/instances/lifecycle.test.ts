@@ -339,8 +339,8 @@ function startsOf(
   return { starts, failures, creates };
 }
 
-test('an app that keeps failing starts less and less often and is never recreated; a stable run resets the pause', () => {
-  fc.assert(
+test('an app that keeps failing starts less and less often and is never recreated; a stable run resets the pause', async () => {
+  await fc.assert(
     fc.property(livesArb, fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true }), (lives, luck) => {
       const { starts, failures, creates } = startsOf(lives, () => luck);
       assert.equal(creates, 0);

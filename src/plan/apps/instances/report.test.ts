@@ -483,12 +483,12 @@ test('a reason that another version of the agent wrote is kept until another rea
   }
 });
 
-test('law: states only move forward, except ready and unhealthy', () => {
+test('law: states only move forward, except ready and unhealthy', async () => {
   const rank: Record<State, number> = { starting: 0, ready: 1, unhealthy: 1, completed: 1, draining: 2, gone: 3 };
   const units = fc.constantFrom(undefined, 'created' as const, 'running' as const, 'exited' as const);
   const states = fc.constantFrom<State>('starting', 'ready', 'unhealthy', 'draining', 'gone');
   const desired = fc.constantFrom('running' as const, 'draining' as const, 'stopped' as const);
-  fc.assert(
+  await fc.assert(
     fc.property(
       units,
       states,

@@ -127,7 +127,7 @@ test('a stopped global service has no instance', () => {
   assert.deepEqual([nodesOf(cluster), blockedOf(cluster)], [[], []]);
 });
 
-test('after any changes, each matching node has exactly one instance, and the data of a slot stays on its node', () => {
+test('after any changes, each matching node has exactly one instance, and the data of a slot stays on its node', async () => {
   const node = fc.constantFrom('a', 'b', 'c');
   const step = fc.oneof(
     fc.record({ node, intent: fc.constantFrom('active', 'cordoned', 'draining'), zone: fc.constantFrom('x', 'y') }),
@@ -135,7 +135,7 @@ test('after any changes, each matching node has exactly one instance, and the da
     fc.record({ image: fc.constantFrom('app:1', 'app:2'), replicas: fc.constantFrom(undefined, undefined, 1, 4) }),
     fc.record({ rounds: fc.integer({ min: 1, max: 4 }), seconds: fc.constantFrom(1, 40) }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.boolean(), fc.array(step, { maxLength: 20 }), (hasData, steps) => {
       const specOf = (image: string): Partial<Service> => ({
         run: hasData ? withData(image) : { image },

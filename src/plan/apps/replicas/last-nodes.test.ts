@@ -201,14 +201,14 @@ test('an app that has never started binds nothing', () => {
   assert.notEqual(cluster.update(), first);
 });
 
-test('no update, stop or start moves a replica of a spread service, whichever slots a scaling has left', () => {
+test('no update, stop or start moves a replica of a spread service, whichever slots a scaling has left', async () => {
   const steps = fc.array(
     fc.record({ replicas: fc.integer({ min: 1, max: 3 }), spare: fc.integer({ min: 1, max: 3 }), isIll: fc.boolean() }),
     {
       maxLength: 4,
     },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom({}, ...uses), steps, (run, changes) => {
       const cluster = new Grown(run);
       for (const { isIll, replicas, spare } of changes) {

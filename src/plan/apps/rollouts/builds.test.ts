@@ -19,7 +19,7 @@ class BuildingCluster extends RestoringCluster {
   }
 
   fail(problem: string): void {
-    for (let open; (open = this.builds().find(({ status }) => !status?.problem)); )
+    for (let open; (open = this.builds().find(({ status }) => !status?.problem));)
       this.report({ state: 'running', problem, attempt: 2 }, open);
   }
 

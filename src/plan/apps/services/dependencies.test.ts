@@ -165,9 +165,9 @@ test('services in a dependency cycle report it; services that only wait for them
   for (const service of ['a', 'b', 'c', 'web']) assert.equal(cluster.status(service)?.ready, 1, service);
 });
 
-test('a dependency cycle is found exactly if there is one, and the path is correct', () => {
+test('a dependency cycle is found exactly if there is one, and the path is correct', async () => {
   const graph = fc.array(fc.uniqueArray(fc.nat(7), { maxLength: 3 }), { minLength: 8, maxLength: 8 });
-  fc.assert(
+  await fc.assert(
     fc.property(graph, (edges) => {
       const afterOf = (name: string): string[] => (edges[Number(name)] ?? []).map(String);
       for (let at = 0; at < edges.length; at++) {

@@ -58,7 +58,7 @@ function comingRevision(tables: ClusterTables, name: string): string | undefined
  */
 export function inDependencyOrder<T>(items: readonly T[], serviceOf: (item: T) => Service | undefined): T[][] {
   const stages: T[][] = [];
-  for (let remaining = [...items]; remaining.length > 0; ) {
+  for (let remaining = [...items]; remaining.length > 0;) {
     const names = new Set(remaining.map((item) => serviceOf(item)?.name));
     const waits = (item: T): boolean => dependenciesOf(serviceOf(item) ?? {}).some((name) => names.has(name));
     const free = remaining.filter((item) => !waits(item));

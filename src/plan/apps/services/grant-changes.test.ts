@@ -155,7 +155,7 @@ const step = fc.record({
   isHealthy: fc.boolean(),
 });
 
-test("an operator's change keeps running instances covered, and covers nothing that was neither covered nor confirmed", () => {
+test("an operator's change keeps running instances covered, and covers nothing that was neither covered nor confirmed", async () => {
   const property = fc.property(fc.boolean(), fc.array(step, { maxLength: 12, size: 'max' }), (isLater, steps) => {
     const world = granted(isLater);
     for (const { actor, edit, isHealthy, rounds } of steps) {
@@ -167,7 +167,7 @@ test("an operator's change keeps running instances covered, and covers nothing t
       if (!isLater) world.assertNothingOfDeployerIsCovered();
     }
   });
-  fc.assert(property, { numRuns: roundsOf(60) });
+  await fc.assert(property, { numRuns: roundsOf(60) });
 });
 
 test('a rollout that fails returns to the previous revision, and replaces its lost instances', () => {

@@ -21,8 +21,7 @@ export interface RouteRequest {
 
 /** The head of the response, or why there is none. `code`: why Caddy or a sidecar answered instead of the app. */
 export type RouteAnswer =
-  | { status: number; code?: string | undefined; location?: string | undefined }
-  | { problem: string };
+  { status: number; code?: string | undefined; location?: string | undefined } | { problem: string };
 
 /** What one ingress node answered. */
 export interface IngressFacts {

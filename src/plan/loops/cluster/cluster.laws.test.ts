@@ -334,9 +334,10 @@ function assertMayStart(cluster: ModelCluster, action: ClusterAction): void {
   for (const other of cluster.instances(made.service)) {
     const node = cluster.node(other.node_id);
     const lost = isDead(cluster, other) ? node?.conditions?.find(({ type }) => type === 'node_lost')?.since : undefined;
-    const untilMs =
+    const untilMs: number =
       (parseTimestamp(lost ?? '') ?? Number.NEGATIVE_INFINITY) + 1000 * (service.disconnect?.replace_after_s ?? 0);
-    const held = untilMs > cluster.nowMs && (other.desired ?? 'running') === 'running' && other.state !== 'gone';
+    const held: boolean =
+      untilMs > cluster.nowMs && (other.desired ?? 'running') === 'running' && other.state !== 'gone';
     assert.ok(
       !held || other.slot !== made.slot,
       `${action.key} is started while ${other.instance_id} is waited for: ${action.reason}`,
@@ -481,8 +482,8 @@ function inOtherOrder(tables: ClusterTables): ClusterTables {
 
 const runs = { numRuns: roundsOf(300) };
 
-test('after every action the limits hold, ports are unique, and nothing is deleted while its state is unknown', () => {
-  fc.assert(
+test('after every action the limits hold, ports are unique, and nothing is deleted while its state is unknown', async () => {
+  await fc.assert(
     fc.property(historyArb, (history) => {
       const cluster = begin(history);
       for (const step of history.steps) take(cluster, step);
@@ -508,12 +509,12 @@ const duringCanaryArb: fc.Arbitrary<Step> = fc.oneof(
   }),
 );
 
-test('without a promotion, a new revision stays within its canaries and replaces no replica; with it, the limits still hold', () => {
+test('without a promotion, a new revision stays within its canaries and replaces no replica; with it, the limits still hold', async () => {
   const input = fc.record({
     replicas: fc.integer({ min: 1, max: 4 }),
     steps: fc.array(duringCanaryArb, { minLength: 20, maxLength: 60 }),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(input, fc.array(knownNodesArb, { minLength: 10 }), ({ replicas, steps }, later) => {
       const cluster = begin({ nodes: nodeIds.map(() => ({})), steps });
       cluster.put('service', {
@@ -556,8 +557,8 @@ test('without a promotion, a new revision stays within its canaries and replaces
   );
 });
 
-test('the same records in any order give the same plan', () => {
-  fc.assert(
+test('the same records in any order give the same plan', async () => {
+  await fc.assert(
     fc.property(historyArb, (history) => {
       const cluster = begin(history);
       for (const step of history.steps) {
@@ -570,8 +571,8 @@ test('the same records in any order give the same plan', () => {
   );
 });
 
-test('without further changes every cluster reaches a stable state', () => {
-  fc.assert(
+test('without further changes every cluster reaches a stable state', async () => {
+  await fc.assert(
     fc.property(historyArb, (history) => {
       const cluster = begin(history);
       for (const step of history.steps) take(cluster, step);

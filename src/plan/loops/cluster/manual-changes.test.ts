@@ -169,8 +169,8 @@ const steps: fc.Arbitrary<Step[]> = fc.array(
   { minLength: 5, maxLength: 40 },
 );
 
-test('after any manual deletion, also during a rollout, at most max_unavailable instances stop serving', () => {
-  fc.assert(
+test('after any manual deletion, also during a rollout, at most max_unavailable instances stop serving', async () => {
+  await fc.assert(
     fc.property(
       updates,
       fc.integer({ min: 1, max: 5 }),

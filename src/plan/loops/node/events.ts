@@ -26,8 +26,7 @@ import { type NodeAction, type NodeActionKind, type NodeSnapshot, type TrustLeve
 
 /** Result of an action. `failures`: how often it failed in a row, this time included. */
 export type NodeOutcome =
-  | { ok: true }
-  | { ok: false; code: string; message: string; facts?: ErrorFacts; failures: number };
+  { ok: true } | { ok: false; code: string; message: string; facts?: ErrorFacts; failures: number };
 
 type OfKind<K extends NodeActionKind> = Extract<NodeAction, { kind: K }>;
 

@@ -634,12 +634,12 @@ const arbitraryState = (trustLevel: fc.Arbitrary<TrustLevel>, known: fc.Arbitrar
 
 const anyState = arbitraryState(fc.constantFrom<TrustLevel>('trusted', 'frozen', 'waiting'), fc.boolean());
 
-test('law: the same snapshot in any order gives the same plan', () => {
+test('law: the same snapshot in any order gives the same plan', async () => {
   const turned = <T>(list: readonly T[]): T[] => [...list].reverse();
   const turnedMap = <V>(map: ReadonlyMap<string, V>): Map<string, V> => new Map(turned([...map]));
   const observed = (units: Observed<readonly Unit[]> | undefined) =>
     units?.known ? { known: true as const, value: turned(units.value) } : units;
-  fc.assert(
+  await fc.assert(
     fc.property(anyState, (state) => {
       const other: NodeSnapshot = {
         ...state,
@@ -669,8 +669,8 @@ const destructive = new Set([
 ]);
 const making = new Set(['create_unit', 'ensure_image', 'ensure_network', 'write_mesh_config']);
 
-test('law: nothing is deleted or stopped if it is unknown or broken, or if the store is not trusted', () => {
-  fc.assert(
+test('law: nothing is deleted or stopped if it is unknown or broken, or if the store is not trusted', async () => {
+  await fc.assert(
     fc.property(anyState, (state) => {
       for (const action of planNode(state).actions) {
         const spoils = destructive.has(action.kind);
@@ -689,8 +689,8 @@ test('law: nothing is deleted or stopped if it is unknown or broken, or if the s
   );
 });
 
-test('law: a running instance that is assigned is never stopped', () => {
-  fc.assert(
+test('law: a running instance that is assigned is never stopped', async () => {
+  await fc.assert(
     fc.property(anyState, (state) => {
       for (const action of planNode(state).actions) {
         if (action.kind !== 'stop_unit') continue;
@@ -707,8 +707,8 @@ test('law: a running instance that is assigned is never stopped', () => {
   );
 });
 
-test('law: repeated plans become empty after a limited number of passes, with exactly the assigned instances', () => {
-  fc.assert(
+test('law: repeated plans become empty after a limited number of passes, with exactly the assigned instances', async () => {
+  await fc.assert(
     fc.property(arbitraryState(fc.constant('trusted'), fc.constant(true)), (start) => {
       let state = start;
       let actions: NodeAction[] = [];

@@ -249,13 +249,13 @@ const serviceArb = fc.record({
 });
 const nodeArb = fc.record({ zone: fc.constantFrom('x', 'y'), cpu: fc.constantFrom(200, 500, 8000) });
 
-test('a rebalance does all its steps within the budgets, no slot returns to a node, and a second run moves nothing', () => {
+test('a rebalance does all its steps within the budgets, no slot returns to a node, and a second run moves nothing', async () => {
   const arbs = [
     fc.array(serviceArb, { minLength: 1, maxLength: 4 }),
     fc.array(nodeArb, { minLength: 1, maxLength: 3 }),
     fc.boolean(),
   ] as const;
-  fc.assert(
+  await fc.assert(
     fc.property(...arbs, (specs, nodes, withData) => {
       const cluster = new Grown('first');
       cluster.change('first', { labels: { zone: 'x' }, capacity: { cpu_millicores: 8000 } });

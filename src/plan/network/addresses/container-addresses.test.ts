@@ -114,12 +114,12 @@ test('a process gets its extra ports in variables, and they are checked before i
   assert.deepEqual(publishExtra, [{ addr: '127.0.0.11', port: 20_443, containerPort: 9443 }]);
 });
 
-test('an address is free, stays over passes, and does not depend on the order of the assignments', () => {
+test('an address is free, stays over passes, and does not depend on the order of the assignments', async () => {
   const ids = fc.uniqueArray(
     fc.nat(15).map((id) => `i${id}`),
     { minLength: 1, maxLength: 12 },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(ids, ids, fc.boolean(), (planned, existing, tiny) => {
       const bridge = { ...network(), ...(tiny && { subnet: '10.210.0.0/28' }) };
       const units = existing.map((id, at) =>

@@ -325,8 +325,8 @@ class AnyHistory {
   }
 }
 
-test('in any history, a name keeps its address, and no other name gets it within a day', () => {
-  fc.assert(
+test('in any history, a name keeps its address, and no other name gets it within a day', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { minLength: 5, maxLength: 60 }), (steps) => {
       const history = new AnyHistory();
       for (const step of steps) history.run(step);

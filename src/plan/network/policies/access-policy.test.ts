@@ -231,8 +231,8 @@ describe('decideAccess', () => {
     assert.deepEqual([undefined, {}, { mesh_access: 'deny' as const }].map(meshAccessOf), ['allow', 'allow', 'deny']);
   });
 
-  it('agrees with a minimal second implementation', () => {
-    fc.assert(
+  it('agrees with a minimal second implementation', async () => {
+    await fc.assert(
       fc.property(accessQueries, ({ source, ...query }) => {
         assert.equal(decideAccess(query, source).allowed, mayCall(query, source));
         assert.equal(decideAccess(query, undefined).allowed, isOpen(query));

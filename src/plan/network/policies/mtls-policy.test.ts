@@ -253,9 +253,9 @@ function oracle(
 }
 
 describe('policy properties', () => {
-  it('agrees with a minimal second implementation, in any order of the policies', () => {
-    fc.assert(
-      fc.property(queries, fc.infiniteStream(fc.nat()), (q, shuffle) => {
+  it('agrees with a minimal second implementation, in any order of the policies', async () => {
+    await fc.assert(
+      fc.property(queries, fc.iterator(fc.nat()), (q, shuffle) => {
         const expected = oracle(q);
         const shuffled = q.policies.map((p) => ({ p, at: shuffle.next().value ?? 0 })).toSorted((x, y) => x.at - y.at);
         for (const policies of [q.policies, shuffled.map(({ p }) => p)]) {
@@ -267,8 +267,8 @@ describe('policy properties', () => {
     );
   });
 
-  it('a target accepts every transport that the sidecar of a caller chooses', () => {
-    fc.assert(
+  it('a target accepts every transport that the sidecar of a caller chooses', async () => {
+    await fc.assert(
       fc.property(queries, (q) => {
         const { speaks } = resolvePolicy(q);
         const caller: Caller = speaks === 'mtls' ? { transport: 'mtls', source: q.source } : { transport: speaks };
@@ -278,8 +278,8 @@ describe('policy properties', () => {
     );
   });
 
-  it('in stg and prod a target without a disabled policy never accepts plaintext', () => {
-    fc.assert(
+  it('in stg and prod a target without a disabled policy never accepts plaintext', async () => {
+    await fc.assert(
       fc.property(queries, (q) => {
         const guarded = q.environment === 'stg' || q.environment === 'prod';
         const disabled = q.policies.some((p) => p.environment === q.environment && p.mode === 'disabled');
@@ -291,8 +291,8 @@ describe('policy properties', () => {
     );
   });
 
-  it('exactly the reported policies open a target to anonymous callers', () => {
-    fc.assert(
+  it('exactly the reported policies open a target to anonymous callers', async () => {
+    await fc.assert(
       fc.property(queries, (q) => {
         const closed = resolvePolicy({ ...q, source: '*' }).accepts;
         const opened = new Set(anonymousOpenings(q).flatMap(({ transports }) => transports));

@@ -33,9 +33,7 @@ export interface ModeSettings {
 
 /** The target's record: undefined if there is none, 'unknown' if it can't be read. */
 export type PolicyTarget =
-  | Pick<TargetSpec, 'mtls_required' | 'mesh_mode' | 'has_routes' | 'subsets'>
-  | 'unknown'
-  | undefined;
+  Pick<TargetSpec, 'mtls_required' | 'mesh_mode' | 'has_routes' | 'subsets'> | 'unknown' | undefined;
 
 /** The input of `resolvePolicy`. */
 export interface PolicyQuery extends AnonymousQuery {

@@ -37,7 +37,7 @@ export const accessQueries: fc.Arbitrary<AccessQuery & { source: string }> = fc.
   environment,
   policies,
   meshAccess: access,
-  networksOf: networks.map((joined) => (service: string) => joined[service] ?? []),
+  networksOf: networks.map((joined: Record<string, string[]>) => (service: string) => joined[service] ?? []),
   source: name,
   target: name,
 });

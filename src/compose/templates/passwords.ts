@@ -35,7 +35,7 @@ function placesOf(
   value: string,
   lines: readonly string[],
 ): { place: RegExp; isWhole: boolean; isSafe: boolean } {
-  const literal = value.replaceAll(/[\\^$.*+?()[\]{}|]/g, '\\$&');
+  const literal = RegExp.escape(value);
   const place = new RegExp(`(?<=${assignment.source})${literal}(?=["';]| *$| +#)|(?<=:)${literal}(?=@)`, 'gm');
   const word = new RegExp(String.raw`(?<=^|[^\w{-]|-p)${literal}(?![\w}.-]| *=)`);
   const uses = lines.filter((line) => word.test(line));

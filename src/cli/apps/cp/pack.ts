@@ -5,12 +5,7 @@ import { join } from 'node:path';
 import type { Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import tar, { type Pack } from 'tar-stream';
-import { commandLine } from '#model/core/advice.ts';
-import { PhotonError } from '#model/core/errors.ts';
 import type { UnpackOptions } from './unpack.ts';
-
-/** The library writes a wrong size from here on. */
-const tooLarge = 8 ** 11;
 
 /**
  * Writes the archive of `path`. `name`: its name there; empty for only a directory's content. Throws the errors of the
@@ -34,10 +29,6 @@ async function add(archive: Pack, path: string, name: string, skip: UnpackOption
     for (const entry of await readdir(path)) await add(archive, join(path, entry), join(name, entry), skip);
   } else if (stats.isSymbolicLink()) archive.entry({ ...header, type: 'symlink', linkname: await readlink(path) });
   else if (!stats.isFile()) skip(path, 'it is not a file, directory or symlink');
-  else if (stats.size >= tooLarge)
-    throw new PhotonError('unsupported', `${path} has 8 GiB or more`, {
-      next: `Send it as an archive: tar -cf - FILE | ${commandLine('copyFiles', { from: '-', to: 'SERVICE:DIRECTORY' })}`,
-    });
   else {
     const { promise: written, reject, resolve } = Promise.withResolvers<void>();
     const entry = archive.entry({ ...header, type: 'file', size: stats.size }, (error) =>

@@ -35,6 +35,18 @@ async function archiveOf(entries: readonly Entry[]): Promise<Buffer> {
   return bytes;
 }
 
+const regularFile = '0';
+
+/** Returns the header of an entry with any type flag and size field, and a valid checksum. */
+async function forgedHeader(typeFlag: string, size: string): Promise<Buffer> {
+  const header = (await archiveOf([file('f')])).subarray(0, 512);
+  header.write(size, 124, 'latin1');
+  header.write(`        ${typeFlag}`, 148);
+  const checksum = header.reduce((sum, byte) => sum + byte, 0);
+  header.write(`${checksum.toString(8).padStart(6, '0')}\0`, 148);
+  return header;
+}
+
 /** A target, and beside it `outside/secret`. */
 function placeOf(t: TestContext) {
   const base = mkdtempSync(join(tmpdir(), 'photoncloud-cp-'));
@@ -126,18 +138,22 @@ test('a header without an end is refused before it fills the memory', async (t) 
   const pax = 'x';
   const longName = 'L';
   for (const type of [pax, longName]) {
-    const header = (await archiveOf([file('f')])).subarray(0, 512);
-    header.write('77777777777', 124);
-    header.write(`        ${type}`, 148);
-    header.write(
-      `${header
-        .reduce((sum, byte) => sum + byte, 0)
-        .toString(8)
-        .padStart(6, '0')}\0`,
-      148,
-    );
+    const header = await forgedHeader(type, '77777777777');
     const archive = Readable.from([header, ...Array.from({ length: 64 }, () => Buffer.alloc(65_536, 'a'))]);
     const options = { targetOf: () => Promise.resolve(placeOf(t).target), skip: () => undefined };
     await assert.rejects(unpack(archive, options), /invalid archive: Header exceeds max size/);
   }
+});
+
+test('an archive without its closing blocks does not lose its last file', async (t) => {
+  const { take, target } = placeOf(t);
+  await take(await forgedHeader(regularFile, '00000000000'));
+  assert.equal(readFileSync(target, 'utf8'), '');
+});
+
+test('a size that is no number is refused, and leaves no file', async (t) => {
+  const { assertSafe, take } = placeOf(t);
+  const archive = Buffer.concat([await forgedHeader(regularFile, '\x81'), Buffer.alloc(1024)]);
+  await assert.rejects(take(archive), /invalid archive: "f" has no valid size/);
+  assertSafe();
 });

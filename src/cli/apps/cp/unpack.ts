@@ -38,7 +38,9 @@ export async function unpack(archive: Readable, options: UnpackOptions): Promise
       entries.on('entry', (header, content, proceed) => {
         adding = tree.add(header, content).then(() => proceed(), reject);
       });
-      entries.on('error', ({ message }) => reject(refused(message))).on('finish', resolve);
+      entries.on('error', ({ message }) => reject(refused(message)));
+      // Without the closing blocks, an archive ends while its last entry is being written.
+      entries.on('finish', () => void adding.then(resolve));
       archive.pipe(entries);
     });
   } finally {
@@ -77,7 +79,9 @@ class Tree {
    * Writes one entry of a tar archive below the target. It skips special files, and symlinks that lead out of the copy.
    */
   async add(header: Header, content: Content): Promise<void> {
-    const { name, type } = header;
+    const { name, size, type } = header;
+    // The library would never end the content of such an entry.
+    if (!Number.isSafeInteger(size)) throw refused(`${JSON.stringify(name)} has no valid size`);
     if (this.#options.filter?.(header) === false) return void content.resume();
     const isFirst = !this.#root;
     this.#root ??= { parts: partsOf(name), path: await this.#options.targetOf(type === 'directory') };

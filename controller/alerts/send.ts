@@ -23,8 +23,8 @@ export interface Delivery {
 }
 
 const timeoutMs = 30_000;
-/** Of one response of a mail server. nodemailer also limits empty lines, and responses that nothing has asked for. */
-const maxResponseBytes = 65_536;
+/** Of one response of a mail server. nodemailer keeps up to 1,000 that nothing has asked for. */
+const maxResponseBytes = 8192;
 
 /** Sends an alert, and returns why it did not arrive; undefined if the receiver has confirmed it. Never rejects. */
 export async function sendAlert(delivery: Delivery): Promise<string | undefined> {

@@ -86,8 +86,8 @@ export class EtcdConnection {
   /** Cancels the deadline for the first response; set while calls wait and none has succeeded. */
   #cancelWait: (() => void) | undefined;
   #silent = false;
-  /** Whether the current endpoint has responded since it became the current one. */
-  #hasResponded = false;
+  /** The endpoint that `findServingMember` has found last. */
+  #servingEndpoint: string | undefined;
   /** By endpoint: the last check, which its streams share. */
   readonly #memberChecks = new Map<string, { atMs: number; isLeftBehind: Promise<boolean> }>();
 
@@ -121,12 +121,16 @@ export class EtcdConnection {
   }
 
   /**
-   * Moves to a member that serves a short read of `key`, unless the current one has responded or is the only one. A
+   * Moves to a member that serves a short read of `key`, unless the current one has done so or is the only one. A
    * call with a long deadline needs this first: at a member that hangs, it would outlast the timeout of a command.
    */
   async findServingMember(key: Buffer, { what, where }: Pick<CallOptions, 'what' | 'where'>): Promise<void> {
-    if (this.#hasResponded || this.#clients.length === 1) return;
-    await this.call({ what, where, ...shortCallMs }, ({ kv }, limit) => kv.range({ key, count_only: true }, limit));
+    if (this.#clients.length === 1 || this.#clientAt(this.#endpointIndex).endpoint === this.#servingEndpoint) return;
+
+    await this.call({ what, where, ...shortCallMs }, async ({ kv }, limit, { endpoint }) => {
+      await kv.range({ key, count_only: true }, limit);
+      this.#servingEndpoint = endpoint;
+    });
   }
 
   /** Returns the source of a stream, which reports its state: an idle program has only streams to notice an outage. */
@@ -260,7 +264,6 @@ export class EtcdConnection {
   }
 
   #noteResponse(): void {
-    this.#hasResponded = true;
     this.#cancelWait?.();
     this.#cancelWait = undefined;
     this.#failure = undefined;
@@ -278,9 +281,7 @@ export class EtcdConnection {
   /** Switches to the next endpoint, and checks for renewed files and endpoints at once, as they may be the cause. */
   #switchEndpoint(at: number): void {
     this.#checkedMs = Number.NEGATIVE_INFINITY;
-    if (this.#endpointIndex !== at) return;
-    this.#endpointIndex = (at + 1) % this.#clients.length;
-    this.#hasResponded = false;
+    if (this.#endpointIndex === at) this.#endpointIndex = (at + 1) % this.#clients.length;
   }
 
   #checkOpen(): void {

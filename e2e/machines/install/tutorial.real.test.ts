@@ -38,6 +38,7 @@ const varying = [
   /(?<=cluster-)[0-9a-f]{4}\b/,
   /\b[0-9a-f]{8,}\b/,
 ];
+const literally = (text: string): string => RegExp.escape(text);
 const isRepeated = (command: string): boolean => /^(?:photoncloud-ctl \S+ list|curl)\b/.test(command);
 const backupIn = (text: string): string => /^blog-db +saved (\w+)$/m.exec(text)?.[1] ?? '';
 const responses = {
@@ -124,9 +125,7 @@ function normalize(text: string): string {
 
 function assertShows(printed: string, shown: string): void {
   const lines = normalize(shown).split('\n').slice(0, -1);
-  const pattern = lines.map((line) =>
-    line === '…' ? '(?:.*\n)*?' : `${line.split('…').map(RegExp.escape).join('.*')}\n`,
-  );
+  const pattern = lines.map((line) => (line === '…' ? '(?:.*\n)*?' : `${line.split('…').map(literally).join('.*')}\n`));
   assert.ok(
     new RegExp(`^${pattern.join('')}$`).test(normalize(printed)),
     `the page shows:\n${shown}\nthe command printed:\n${printed}`,
@@ -170,7 +169,7 @@ const inBrowser: Record<string, () => Promise<void>> = {
 };
 
 const steps = new RegExp(
-  `^\`\`\`(?<language>\\w*)\n(?<block>.*?)^\`\`\`|${Object.keys(inBrowser).map(RegExp.escape).join('|')}`,
+  `^\`\`\`(?<language>\\w*)\n(?<block>.*?)^\`\`\`|${Object.keys(inBrowser).map(literally).join('|')}`,
   'gms',
 );
 

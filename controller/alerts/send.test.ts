@@ -218,6 +218,18 @@ test('a mail server that sends empty lines without end loses its connection, als
   await Promise.all(closed);
 });
 
+test('a long response of a mail server is refused, because many of them could wait in memory', async (t) => {
+  const greeting = `${'220-welcome\r\n'.repeat(1000)}220 ready\r\n`;
+  const server = createTcpServer((socket) =>
+    socket
+      .on('error', () => undefined)
+      .resume()
+      .end(greeting),
+  );
+  const url = `smtp://127.0.0.1:${await portOf(t, server)}`;
+  assert.equal(await send('email', url), 'the connection failed (EPROTOCOL)');
+});
+
 test('the connection to a mail server that never completes a response ends with the deadline', async (t) => {
   const server = createTcpServer();
   const url = `smtp://127.0.0.1:${await portOf(t, server)}`;

@@ -23,7 +23,10 @@ export interface Delivery {
 }
 
 const timeoutMs = 30_000;
-/** Of one response of a mail server. nodemailer keeps up to 1,000 that nothing has asked for. */
+/**
+ * Of an incomplete response of a mail server; one more read from the socket may complete it. nodemailer keeps up to
+ * 1,000 responses that nothing has asked for.
+ */
 const maxResponseBytes = 8192;
 
 /** Sends an alert, and returns why it did not arrive; undefined if the receiver has confirmed it. Never rejects. */

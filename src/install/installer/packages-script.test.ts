@@ -4,7 +4,7 @@ import { mkdtempDisposableSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { packagesScript } from '#plan/install/node-add.ts';
+import { findToolsScript, packagesScript } from '#plan/install/node-add.ts';
 
 /** Notes the last argument of each call, and lacks the package `$ABSENT`. */
 const apt = `#!/bin/sh
@@ -32,4 +32,21 @@ test('an optional package that fails is a warning, and the others are still inst
 
 test('a needed package that fails ends the script with an error', () => {
   assert.equal(install(['nftables', 'rsync'], 'nftables').status, 100);
+});
+
+test('a library for 32-bit programs does not count as installed', () => {
+  using directory = mkdtempDisposableSync(join(tmpdir(), 'photoncloud-ldconfig-'));
+  const cache = [
+    'libatomic.so.1 (libc6) => /lib/i386-linux-gnu/libatomic.so.1',
+    'libz.so.1 (libc6,x86-64) => /lib/x86_64-linux-gnu/libz.so.1',
+    'libm.so.6 (libc6,AArch64) => /lib/aarch64-linux-gnu/libm.so.6',
+  ];
+  writeFileSync(join(directory.path, 'ldconfig'), `#!/bin/sh\nprintf '\\t%s\\n' '${cache.join("' '")}'`, {
+    mode: 0o755,
+  });
+
+  const script = findToolsScript(['libatomic.so.1', 'libz.so.1', 'libm.so.6', 'sh']);
+  const env = { PATH: `${directory.path}:/usr/bin:/bin` };
+  const { stdout } = spawnSync('sh', ['-c', script], { env, encoding: 'utf8' });
+  assert.equal(stdout, 'libz.so.1=yes\nlibm.so.6=yes\nsh=yes\n');
 });

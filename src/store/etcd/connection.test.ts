@@ -59,6 +59,28 @@ test('an unanswered call is reported once, with the cause, and so is the recover
   assert.deepEqual(reports.slice(1), ['again', 'no response yet', 'again']);
 });
 
+test('a list begins with a short read at each new member, even if another member has responded late', async (context) => {
+  const connection = new EtcdConnection({ endpoints: ['http://127.0.0.1:1', 'http://127.0.0.1:2'] });
+  context.after(() => connection.close());
+  const mockReads = () => context.mock.method(connection.stream().client.kv, 'range', () => Promise.resolve({})).mock;
+  const beginList = (): Promise<void> => connection.findServingMember(Buffer.from('k'), options);
+
+  const firstReads = mockReads();
+  await beginList();
+  await beginList();
+  assert.equal(firstReads.callCount(), 1);
+
+  const lateResponse = Promise.withResolvers<void>();
+  const slowCall = connection.call(options, () => lateResponse.promise);
+  await assert.rejects(connection.call(options, refuse));
+  lateResponse.resolve();
+  await slowCall;
+
+  const secondReads = mockReads();
+  await beginList();
+  assert.equal(secondReads.callCount(), 1);
+});
+
 test('if the store stays silent, a client with only a watch reports it', async (context) => {
   const { connection, reports, advance } = open(context);
   context.mock.method(connection.stream().client.watchClient, 'watch', () => new Promise(() => undefined));

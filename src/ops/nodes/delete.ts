@@ -3,7 +3,6 @@
 import { type Advice, advise, commandFor, commandName, warningFields, type WithActions } from '#model/core/advice.ts';
 import { intentOf, nodeStateOf } from '#model/nodes/defaults.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
-import { isLoopback } from '#model/core/address.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { JoinToken } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
@@ -11,7 +10,6 @@ import { timestamp } from '#model/core/time.ts';
 import type { Revocation } from '#model/access/revocation.ts';
 import { tokenState } from '#plan/nodes/join-admission.ts';
 import { nodeDeleted, revocationsOf } from '#plan/certificates/revocation.ts';
-import { hostsOfUrls } from '#plan/network/wireguard/addresses.ts';
 import type { Write } from '#store/commit.ts';
 import { deleteNodeKeys } from '#store/node-keys.ts';
 import { commitAudited, type OwnAct, retryOnConflict } from '#ops/store/audited-commit.ts';
@@ -19,9 +17,8 @@ import { type AgentsContext, withAgents } from '#ops/core/agents.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { readVolumes } from '#ops/volumes/read.ts';
 import { type Found, listKind, readEntries, readExisting, readOne, readRecords } from '#ops/store/read.ts';
-import { readClaimedNode } from '#ops/certificates/join-target.ts';
 import { revocationWrites } from '#ops/certificates/revocation-records.ts';
-import { refuseNodeInUse } from '#ops/write/node-in-use.ts';
+import { refuseNodeInUse, refuseStoreMember } from '#ops/write/node-in-use.ts';
 import { hostsOfController } from './controller-hosts.ts';
 import { type DrainStarted, startDrain } from './intent.ts';
 import { idOf } from '#ops/store/kinds.ts';
@@ -247,26 +244,6 @@ async function controllersOn(context: OpContext, found: Found<'node'>): Promise<
   const here = running.filter((controller) => hostsOfController(controller).some((host) => host === ip));
   if (here.length === 0) return 'none';
   return here.length < running.length ? 'some' : 'all';
-}
-
-/** Throws `unsupported` if the node's machine has one of several members of the store, which would stay behind. */
-async function refuseStoreMember(context: OpContext, found: Found<'node'>): Promise<void> {
-  const node = recordIn(found);
-  // An address that the node only states proves nothing, and all machines have the loopback addresses.
-  if (!node || node.joined_from !== undefined || isLoopback(node.ip)) return;
-  const store = await context.inspector?.state();
-  const memberHosts = new Set(hostsOfUrls(store?.peerUrls ?? []));
-  if (memberHosts.size < 2 || !memberHosts.has(node.ip)) return;
-
-  const { node_id: id, ip } = node;
-  const { alive } = await readClaimedNode(context, id);
-  const next = alive
-    ? advise`First remove that member: ${commandFor('removeControlPlane', { machine: ip })}`
-    : advise`If the machine is lost permanently, replace it, or omit HOST to only remove it: ${commandFor('replaceNode', { node: id, host: 'HOST' })}`;
-  throw new PhotonError('unsupported', 'its machine has a member of the store, which would stay behind', {
-    where: `node/${id}`,
-    next: advise`${next}. With your own etcd, remove the member with etcdctl instead`,
-  });
 }
 
 function onlyController(node: string): PhotonError {

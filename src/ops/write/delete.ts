@@ -12,7 +12,7 @@ import { refuseServerInUse } from './database-guards.ts';
 import { GrantRecords } from './grant-records.ts';
 import type { Outcome } from '#store/commit.ts';
 import { isOperatorKind, kindOf, nameOf, parseWholeIds, idsFormat, refuseSecrets, writerOf } from '#ops/store/kinds.ts';
-import { refuseNodeInUse } from './node-in-use.ts';
+import { refuseNodeInUse, refuseStoreMember } from './node-in-use.ts';
 import { type Found, readExisting, readOne } from '#ops/store/read.ts';
 import type { Written } from '#ops/store/written.ts';
 import { revocationIn } from '#plan/access/revocations.ts';
@@ -72,6 +72,8 @@ export async function deleteRecords(
   const deletions: [Found, string | Advice | undefined][] = [];
   for (const ids of idsOfRecords) {
     const found = await readExisting(context, kind, ids);
+    // Without its node's record, no command could remove the member.
+    if (kind === 'node') await refuseStoreMember(context, found);
     if (force !== true) await refuseIfNeeded(context, kind, ids, found);
     deletions.push([found, kind === 'service' ? await describeData(context, ids[0] ?? '') : undefined]);
   }

@@ -68,4 +68,16 @@ export const tour: Tour = async (ops, cluster) => {
   assert.deepEqual((await ops.deleteNode(context, { node: 'other' })).warnings, [
     'no machine can join as node/other any more with machine/m2',
   ]);
+
+  await putAs(context, keyOf('demo', 'node', 'member'), { node_id: 'member', ip: '10.0.0.3' });
+  const peerUrls = ['https://10.0.0.2:2380', 'https://10.0.0.3:2380'];
+  const inspector = {
+    state: () => Promise.resolve({ isOn: true, isFull: false, version: '3.5.36', peerUrls }),
+    operators: () => Promise.resolve([]),
+    voters: () => Promise.resolve([]),
+  };
+  const withMembers = { ...context, inspector };
+  const memberStays = { code: 'unsupported', next: /node replace member/ };
+  await assert.rejects(ops.deleteNode(withMembers, { node: 'member', force: true }), memberStays);
+  await assert.rejects(ops.deleteRecords(withMembers, { kind: 'node', ids: ['member'], force: true }), memberStays);
 };

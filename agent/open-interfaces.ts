@@ -7,6 +7,9 @@ import { createWatchdog } from '#platform/system/systemd.ts';
 import { systemRandom } from '#platform/random.ts';
 import { version } from '#platform/version.ts';
 import type { Log } from '#platform/ports.ts';
+import { runProgram } from '#platform/system/exec.ts';
+import { programName } from '#model/core/command-table.ts';
+import { installPaths } from '#model/install/installation.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { askBackupKeys, askLogin, createSigner, type SignerOptions } from '#api/signer-client.ts';
 import { reachRepository } from '#api/repository-client.ts';
@@ -19,7 +22,8 @@ import { openDrivers } from '#agent/loops/drivers.ts';
 import type { NodeLogs } from './api/sources.ts';
 import type { AgentApi } from './api/server.ts';
 import { machineAddresses, machineFacts } from '#agent/nodes/machine-info.ts';
-import { credentialsReader } from '#agent/certificates/node-certificate.ts';
+import { MachineRenewal } from '#agent/certificates/machine-renewal.ts';
+import { credentialsReader, hasOwnCa, renewalCredentialsReader } from '#agent/certificates/node-certificate.ts';
 import { BuildQueue } from './images/build-queue.ts';
 import { HangWatch } from '#agent/loops/hang-watch.ts';
 import type { LoopInterfaces } from '#agent/loops/interfaces.ts';
@@ -130,10 +134,19 @@ export async function openInterfaces(config: AgentConfig, log: Log): Promise<Mai
     localNetwork,
     floatingNetwork,
     wireguard: new Wireguard({ ...networkParts, controllers }),
+    machineRenewal: isAgentUnit()
+      ? new MachineRenewal({ clock, log, random, renew: (signal) => renewMachine(config, signal) })
+      : undefined,
     ufw: isAgentUnit() ? new Ufw({ ...networkParts, apiPort: apiParts?.apiPort }) : undefined,
     sidecar: createSidecarAdmin,
   };
   return { ...interfaces, ...(await optionalInterfaces(config, shared, log)) };
+}
+
+/** Runs `machine renew` if this machine has the CA, which it may get at any time. Returns the output. */
+async function renewMachine(config: AgentConfig, signal: AbortSignal): Promise<string> {
+  if (!hasOwnCa(config)) return '';
+  return runProgram(`${installPaths.current}/${programName}`, ['machine', 'renew'], { signal });
 }
 
 /** Returns the interfaces that need a controller, root, Caddy or the mesh. */
@@ -184,9 +197,10 @@ async function openSharedParts(config: AgentConfig, log: Log) {
   const starter = new LocalStarter({ dataDir: config.data_dir, clock, files, logs: outputs, startsUnits });
 
   const credentials = credentialsReader(config, files, clock);
+  const renewalCredentials = renewalCredentialsReader(config, files, clock);
   const controllers = config.controller && (await KnownControllers.open(config, files, log));
   // The options for requests to the controllers; undefined if the configuration names none.
-  const asking = controllers && controllerClientOptions(config, controllers, credentials);
+  const asking = controllers && controllerClientOptions(config, controllers, { credentials, renewalCredentials });
 
   await stopForgottenProcesses(starter, log);
   if (config.caddy.mode !== 'off') await handOnWaiting(log);
@@ -229,14 +243,14 @@ async function openSharedParts(config: AgentConfig, log: Log) {
 function controllerClientOptions(
   { cluster, node }: AgentConfig,
   controllers: KnownControllers,
-  credentials: SignerOptions['credentials'],
+  readers: Pick<SignerOptions, 'credentials' | 'renewalCredentials'>,
 ): SignerOptions {
   return {
     clusterId: cluster.cluster_id,
     nodeId: node.node_id,
     api: () => controllers.apis(),
     onAnswer: (api, living) => controllers.answered(api, living),
-    credentials,
+    ...readers,
     clock: systemClock,
   };
 }

@@ -16,7 +16,6 @@ import type { Log } from '#platform/ports.ts';
 import { systemRandom } from '#platform/random.ts';
 import { RegistryClient } from '#registry/client.ts';
 import { createRegistry, serveHealth } from '#platform/net/health-server.ts';
-import { asPhotonError } from '#model/core/errors.ts';
 import { CaDirectory } from '#pki/ca/ca-directory.ts';
 import { readPassphrase } from '#pki/ca/passphrase.ts';
 import { auditKey, openAuditChain } from '#store/audit/chain.ts';
@@ -297,10 +296,7 @@ async function openConfiguredCa({ api, cluster }: ControllerSettings, log: Log):
   return CaDirectory.open({ caDir: api.ca_dir, clusterId: cluster.cluster_id, clock: systemClock, log, passphrase });
 }
 
-/**
- * Starts the API for machines and users. Returns undefined without a CA, or if the CA's certificate is invalid: running
- * apps need a controller more than they need new certificates.
- */
+/** Starts the API for machines and users. Returns undefined without a CA. */
 async function startApi(
   { api, cluster }: ControllerSettings,
   shared: SharedParts,
@@ -335,17 +331,7 @@ async function startApi(
     },
     onOutcome,
   };
-
-  try {
-    return await createApi(options);
-  } catch (error) {
-    if (asPhotonError(error).code !== 'certificate_invalid') throw error;
-    log.error(
-      { err: error },
-      'could not start the API: this controller admits no machines and signs no certificates. Rotate the CA, then restart this controller',
-    );
-    return undefined;
-  }
+  return createApi(options);
 }
 
 /**

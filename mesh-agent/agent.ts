@@ -8,6 +8,7 @@ import { repeat } from '#platform/time/periodic.ts';
 import { calledName, parseCalledName } from '#model/core/address.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { CallView, ConnectionView, EndpointsView, PoliciesView, RecordText } from '#model/network/sidecar-view.ts';
+import { isValidAt } from '#plan/certificates/lifetime.ts';
 import { anyService } from '#plan/network/policies/policy-order.ts';
 import { type Refusal, Refusals } from '#plan/network/policies/refusal-counts.ts';
 import type { StoreIdentity, StoreOptions } from '#store/options.ts';
@@ -498,7 +499,7 @@ export class MeshAgent implements Serving {
   /** Returns the identity of any service that uses this store: to the store, all sidecars are one user. */
   #storeIdentity(cluster: string): StoreIdentity | undefined {
     for (const { config, identity } of this.#services.values())
-      if (identity && clusterKey(config.cluster) === cluster && identity.notAfter > this.#options.clock.now())
+      if (identity && clusterKey(config.cluster) === cluster && isValidAt(identity, this.#options.clock.now()))
         return identity.pem;
     return undefined;
   }

@@ -1,5 +1,5 @@
 // Stores the certificates of one identity on disk. Each has its own directory, named by its fingerprint, with its key
-// and its chain.
+// and its chain, and its sequence number: after a jump of the clock, their dates do not show which is the latest.
 // Guarantees: a key is written with mode 0600 before its certificate. Incomplete pairs and certificates of another
 // identity are ignored. The current certificate stays in use until a new one is complete. A node's own certificate has
 // a copy, because without it neither the store nor a controller would give it a new one.
@@ -9,18 +9,27 @@ import type { Clock, Files, SignedCertificate, Signer } from '#platform/ports.ts
 import { sha256Hex } from '#model/core/digest.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { timestamp } from '#model/core/time.ts';
-import { fingerprintSha256, readCertificates } from '#pki/x509/certificate.ts';
+import { sequenceFile } from '#model/nodes/node-files.ts';
+import { fingerprintSha256, readCertificates, validityOfCertificate } from '#pki/x509/certificate.ts';
 import { createCsr } from '#pki/x509/csr.ts';
 import { caIdOf, generateKey, type KeyPair, readPrivateKey } from '#pki/x509/keys.ts';
 import { type SpiffeIdentity, spiffeId } from '#pki/spiffe.ts';
-import { certificateState, jitterOf, issuedAtOf, renewalAt, replacementDelayMs } from '#plan/certificates/lifetime.ts';
+import {
+  certificateState,
+  isValidAt,
+  issuedAtOf,
+  jitterOf,
+  latestFirst,
+  nodeCertificateInUse,
+  renewalAt,
+  replacementDelayMs,
+  type SequencedCertificate,
+} from '#plan/certificates/lifetime.ts';
 import type { CertificateView } from '#plan/core/node/snapshot.ts';
 import type { TrustBundle } from './trust-bundle.ts';
 
-interface StoredCertificate {
+interface StoredCertificate extends SequencedCertificate {
   fingerprint: string;
-  notBefore: number;
-  notAfter: number;
   /** Id of the CA that issued it; undefined if its chain does not name one. */
   issuer: string | undefined;
 }
@@ -31,6 +40,8 @@ interface ReadCertificate {
   /** Undefined if the files are not a valid certificate with its key. */
   found: StoredCertificate | undefined;
 }
+
+type ParsedCertificate = Omit<StoredCertificate, 'sequence'>;
 
 /** PEM; `cert` includes the chain. */
 interface Pair {
@@ -52,7 +63,8 @@ export interface CertificatePlace {
 
 export class Certificates {
   readonly #place: CertificatePlace;
-  #current: StoredCertificate | undefined;
+  /** The complete ones, the latest first. */
+  #stored: StoredCertificate[] = [];
   #names: string[] = [];
   /** By directory: caches the parsed files, which are read often and rarely change. */
   #known: ReadonlyMap<string, ReadCertificate> = new Map();
@@ -62,20 +74,24 @@ export class Certificates {
   }
 
   /**
-   * Returns the newest complete certificate, with its files and the time of its renewal; undefined if there is none.
+   * Returns the certificate in use, with its files and the time of its renewal; undefined if there is none.
    * `issuer.turnMs` is how long it waits for its replacement after a change of the CA.
    */
   current(): CertificateView | undefined {
-    if (!this.#current) return undefined;
-    const { fingerprint, notBefore, notAfter, issuer } = this.#current;
+    const inUse = this.#inUse();
+    if (!inUse) return undefined;
+
+    const { fingerprint, notBefore, notAfter, issuer } = inUse;
     // The fingerprint spreads renewals over time, with the same result after a restart.
     const jitter = jitterOf(fingerprint);
     const atMs = issuedAtOf({ notBefore, notAfter });
     const directory = `${this.#place.directory}/${fingerprint}`;
+    // After a fallback, the store has an invalid certificate on record as the latest one.
+    const isFallback = inUse !== this.#stored[0];
     return {
       fingerprint,
       notAfter,
-      state: certificateState({ notBefore, notAfter }, jitter, this.#place.clock.now()),
+      state: isFallback ? 'renew' : certificateState(inUse, jitter, this.#place.clock.now()),
       renewAt: renewalAt({ notBefore, notAfter }, jitter),
       certFile: `${directory}/cert.pem`,
       keyFile: `${directory}/key.pem`,
@@ -85,52 +101,59 @@ export class Certificates {
     };
   }
 
-  /** Returns the directories of all other certificates, also of incomplete ones. */
-  previous(): string[] {
-    return this.#names.filter((name) => name !== this.#current?.fingerprint);
+  /** Only a node falls back to a previous certificate: it needs a valid one to request another. */
+  #inUse(): StoredCertificate | undefined {
+    const { clock, identity } = this.#place;
+    return identity.kind === 'node' ? nodeCertificateInUse(this.#stored, clock.now()) : this.#stored[0];
   }
 
-  /** Reads the certificates in the directory, and finds the current one. */
+  /** Returns the directories of all but the `keep` latest certificates, also those of incomplete ones. */
+  previous(keep = 1): string[] {
+    const kept = new Set(this.#stored.slice(0, keep).map(({ fingerprint }) => fingerprint));
+    return this.#names.filter((name) => !kept.has(name));
+  }
+
+  /** Reads the certificates in the directory. */
   async scan(): Promise<void> {
     const { files, directory } = this.#place;
     const names = (await files.list(directory)).filter((name) => /^[0-9a-f]{64}$/.test(name));
-    let current: StoredCertificate | undefined;
     const known = new Map<string, ReadCertificate>();
-    for (const name of names) {
-      const certificate = await this.#read(name);
-      known.set(name, certificate);
-      if (certificate.found && (!current || isNewer(certificate.found, current))) current = certificate.found;
-    }
+    for (const name of names) known.set(name, await this.#read(name));
+
     this.#known = known;
     this.#names = names;
-    this.#current = current;
+    this.#stored = latestFirst([...known.values()].flatMap(({ found }) => found ?? []));
   }
 
   /** Creates a key, requests a certificate for it, and stores both beside the previous one. */
   async issue(signer: Signer, service?: string): Promise<void> {
     const key = generateKey();
-    const inUse = this.#current?.fingerprint;
+    const inUse = this.#inUse()?.fingerprint;
     const request = {
       csrPem: createCsr(key.privateKey),
       ...(service !== undefined && { service }),
       ...(inUse !== undefined && { inUse }),
     };
     const signed = await signer.sign(request);
-    const beginsMs = new X509Certificate(signed.certPem).validFromDate.getTime();
-    // Programs with correct clocks would reject this certificate until its start. The node would then have no valid one
-    // to request another.
-    if (this.current()?.state === 'renew' && beginsMs > this.#place.clock.now()) {
-      throw new PhotonError(
-        'certificate_invalid',
-        `the new one is not valid before ${timestamp(beginsMs)}; the agent keeps the current one`,
-        {
-          where: `certificate of ${this.#subject()}`,
-          next: 'Check the clocks of this machine and of the controllers',
-        },
-      );
-    }
+    this.#refuseEarly(signed);
     await this.#place.bundle.add(signed.bundlePem);
     await this.place(key, signed);
+  }
+
+  /**
+   * Throws `clock_skew` if a new certificate is not valid yet, unless the current one is useless: it is missing, has
+   * expired, or is replaced early. Peers with correct clocks would reject the new one until its start.
+   */
+  #refuseEarly({ certPem }: SignedCertificate): void {
+    const validity = validityOfCertificate(new X509Certificate(certPem));
+    const state = this.current()?.state;
+    if (isValidAt(validity, this.#place.clock.now()) || (state !== 'renew' && state !== 'not_yet_valid')) return;
+
+    const problem = `the new one is not valid before ${timestamp(validity.notBefore)}; the agent keeps the current one`;
+    throw new PhotonError('clock_skew', problem, {
+      where: `certificate of ${this.#subject()}`,
+      next: 'Check the clocks of this machine and of the controllers',
+    });
   }
 
   /**
@@ -145,6 +168,9 @@ export class Certificates {
       });
     const pair = { key: privateKeyPem, cert: chainOf(certPem, chainPem) };
     const fingerprint = fingerprintSha256(certPem);
+    await this.scan();
+    const sequence = (this.#stored[0]?.sequence ?? 0) + 1;
+    await this.#place.files.write(`${this.#place.directory}/${fingerprint}/${sequenceFile}`, `${sequence}\n`, 0o644);
     if (this.#place.identity.kind === 'node') await this.#writePair(fingerprint, pair, copySuffix);
     await this.#writePair(fingerprint, pair);
     await this.scan();
@@ -159,13 +185,15 @@ export class Certificates {
   /** Removes all certificates, including the current one. */
   async clear(): Promise<void> {
     await this.scan();
-    this.#current = undefined;
+    this.#stored = [];
     await this.prune(this.#names);
   }
 
+  /** Removes the directories of certificates, except that of the latest one. */
   async prune(directories: readonly string[]): Promise<void> {
     const { files, directory } = this.#place;
-    for (const name of directories) if (name !== this.#current?.fingerprint) await files.remove(`${directory}/${name}`);
+    for (const name of directories)
+      if (name !== this.#stored[0]?.fingerprint) await files.remove(`${directory}/${name}`);
     await this.scan();
   }
 
@@ -190,8 +218,10 @@ export class Certificates {
     const digest = sha256Hex(`${pair.cert}\0${pair.key}`);
     const known = this.#known.get(fingerprint);
     if (known?.digest === digest) return known;
-    const found = this.#parse(fingerprint, pair) ?? (await this.#restored(fingerprint));
-    return { digest, found };
+
+    const parsed = this.#parse(fingerprint, pair) ?? (await this.#restored(fingerprint));
+    const sequence = await this.#place.files.read(`${this.#place.directory}/${fingerprint}/${sequenceFile}`);
+    return { digest, found: parsed && { ...parsed, sequence: Number(sequence) || 0 } };
   }
 
   async #readPair(fingerprint: string, suffix = ''): Promise<Pair> {
@@ -201,7 +231,7 @@ export class Certificates {
   }
 
   /** Restores the node's certificate from its backup copy, and returns it; undefined without a valid copy. */
-  async #restored(fingerprint: string): Promise<StoredCertificate | undefined> {
+  async #restored(fingerprint: string): Promise<ParsedCertificate | undefined> {
     if (this.#place.identity.kind !== 'node') return undefined;
     const copy = await this.#readPair(fingerprint, copySuffix);
     const found = this.#parse(fingerprint, copy);
@@ -213,30 +243,20 @@ export class Certificates {
    * Parses a certificate; undefined if it does not match its key, as after a crash or a manual change. A new one is
    * then requested.
    */
-  #parse(fingerprint: string, { cert, key }: Pair): StoredCertificate | undefined {
+  #parse(fingerprint: string, { cert, key }: Pair): ParsedCertificate | undefined {
     try {
       if (fingerprintSha256(cert) !== fingerprint || this.#problemOf(cert, readPrivateKey(key)) !== undefined)
         return undefined;
-      const { validFromDate, validToDate } = new X509Certificate(cert);
       const [, issuer] = readCertificates(cert);
       return {
         fingerprint,
-        notBefore: validFromDate.getTime(),
-        notAfter: validToDate.getTime(),
+        ...validityOfCertificate(new X509Certificate(cert)),
         issuer: issuer && caIdOf(new X509Certificate(issuer).publicKey),
       };
     } catch {
       return undefined;
     }
   }
-}
-
-/**
- * Checks whether certificate `a` begins after `b`. If both begin in the same second, the one with the later expiry is
- * newer.
- */
-function isNewer(a: StoredCertificate, b: StoredCertificate): boolean {
-  return a.notBefore > b.notBefore || (a.notBefore === b.notBefore && a.notAfter > b.notAfter);
 }
 
 /** Joins a certificate and its chain: the leaf first, then its issuers, each once. */

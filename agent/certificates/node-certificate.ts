@@ -6,6 +6,11 @@ import type { Clock, Files, Log, Signer } from '#platform/ports.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { nextStep } from '#model/explain/advice.ts';
 import type { Credentials } from '#api/signer-client.ts';
+import { loadAuthorities } from '#pki/ca/authority.ts';
+import { issueLeaf } from '#pki/ca/issue.ts';
+import { hasMachineCa, machineCa } from '#pki/ca/machine-ca.ts';
+import { identityOn } from '#pki/spiffe.ts';
+import { generateKey } from '#pki/x509/keys.ts';
 import { identityProblem } from '#plan/certificates/node-certificate.ts';
 import type { CertificateView, IdentityView } from '#plan/core/node/snapshot.ts';
 import { Certificates } from './certificate-store.ts';
@@ -78,6 +83,44 @@ export function credentialsReader(config: AgentConfig, files: Files, clock: Cloc
   };
 }
 
+/** Long enough for one request. */
+const temporaryLifetimeMs = 60_000;
+
+/** Checks whether this is the agent that `install` has set up, on a machine with the CA. */
+export function hasOwnCa({ file }: AgentConfig): boolean {
+  return file === defaultConfigFile && hasMachineCa();
+}
+
+/**
+ * Returns a function that reads the credentials with which the node requests its own certificate. If the current one
+ * has expired and the machine has the CA, the function issues a temporary one, which stays in memory. The controller
+ * still checks that the node exists, and that the expired certificate is on record and not revoked.
+ */
+export function renewalCredentialsReader(config: AgentConfig, files: Files, clock: Clock): () => Promise<Credentials> {
+  const readCredentials = credentialsReader(config, files, clock);
+  return async () => {
+    const certificates = nodeCertificates(config, files, clock);
+    await certificates.scan();
+    const current = certificates.current();
+    if (current?.state !== 'expired' || !hasOwnCa(config)) return readCredentials();
+
+    const { dir, passphrase } = await machineCa();
+    const generations = await loadAuthorities(dir, passphrase);
+    const generation = generations.find(({ issuing }) => issuing.caId === current.issuer?.caId);
+    if (!generation) return readCredentials();
+
+    const { privateKey, privateKeyPem } = generateKey();
+    const { certPem } = issueLeaf(generation.issuing, {
+      identity: identityOn(config.cluster.cluster_id, config.node.node_id, undefined),
+      publicKey: privateKey,
+      now: clock.now(),
+      lifetimeMs: temporaryLifetimeMs,
+    });
+    const bundlePem = (await files.read(pathsOf(config.data_dir).bundle)) ?? '';
+    return { certPem: certPem + generation.issuing.certPem, keyPem: privateKeyPem, bundlePem };
+  };
+}
+
 /** Returns the node's current certificate, and the command with which the machine would join again. */
 async function readIdentity(
   certificates: Certificates,
@@ -93,6 +136,9 @@ async function readIdentity(
   const joinLine = `photoncloud-agent join ${apis} --token TOKEN --ca-fingerprint sha256:${root}${flag}`;
   return { certificate: certificates.current(), joinLine };
 }
+
+/** With the current one. */
+const keptCertificates = 3;
 
 export interface NodeIdentityOptions {
   config: AgentConfig;
@@ -132,18 +178,26 @@ export class NodeIdentity {
         await readIdentity(this.#certificates, new TrustBundle(files, pathsOf(config.data_dir).bundle), config, files)
       ).joinLine;
     const certificate = this.current();
-    const view = { certificate: certificate && check(certificate), joinLine: this.#joinLine };
+    const view: IdentityView = { certificate: certificate && check(certificate), joinLine: this.#joinLine };
+    if (certificate?.state === 'expired') view.hasCa = hasOwnCa(config);
     const problem = identityProblem(config.node.node_id, view);
     if (problem && this.#lastProblem !== problem.message) {
       log.error({}, `${problem.message}. ${problem.next}`);
-      await noteRefused(config, files, clock);
+      // The clock may be ahead, so an expiry is not saved.
+      if (certificate?.state !== 'expired') await noteRefused(config, files, clock);
     } else if (!problem && this.#lastProblem !== undefined) log.info({}, 'the certificate of this node is valid again');
     this.#lastProblem = problem?.message;
     return view;
   }
 
+  /**
+   * Replaces the node's certificate. If only the time is the cause, a few previous ones stay, because all clocks may be
+   * wrong. If it is revoked or from a previous CA, the node must not fall back to any of them.
+   */
   async renew(signer: Signer): Promise<void> {
+    await this.#certificates.scan();
+    const keep = this.current()?.state === 'good' ? 1 : keptCertificates;
     await this.#certificates.issue(signer);
-    await this.#certificates.prune(this.#certificates.previous());
+    await this.#certificates.prune(this.#certificates.previous(keep));
   }
 }

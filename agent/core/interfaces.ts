@@ -112,6 +112,8 @@ export interface AgentInterfaces extends LeasePorts, Partial<Pick<PlanGuardPorts
   osUpdater?: OsUpdater | undefined;
   /** Absent unless the agent runs as the unit of an installation. */
   ufw?: (Part & { conditions(): ConditionView[] }) | undefined;
+  /** Absent unless systemd runs the agent. */
+  machineRenewal?: Part | undefined;
   /** Absent if the agent has no machine of its own. */
   wireguard?: WireguardPart;
   /** Absent if no controller is configured. */

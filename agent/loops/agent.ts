@@ -249,6 +249,7 @@ function listParts({ interfaces, config, common, metrics, mark }: Wiring, named:
     // Watches and timers: they start once the saved state is loaded, and running actions can use them until their end.
     named.records,
     named.revocations,
+    interfaces.machineRenewal,
     disks,
     filter,
     localTargets,

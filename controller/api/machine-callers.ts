@@ -9,7 +9,8 @@ import { senderOf } from '#model/core/address.ts';
 import { asPhotonError, type ErrorCode, type PhotonError } from '#model/core/errors.ts';
 import { unlessThrown } from '#model/core/unless-thrown.ts';
 import type { CaDirectory } from '#pki/ca/ca-directory.ts';
-import { presentedLeaf, verifyPeer } from '#pki/verify.ts';
+import { type PeerVerdict, presentedLeaf, verifyPeer } from '#pki/verify.ts';
+import { readCertificate } from '#pki/x509/certificate.ts';
 import { nodeDeleted } from '#plan/certificates/revocation.ts';
 import { FailureLimit } from '#platform/net/rate-limit.ts';
 import type { ClusterPorts, Log } from '#platform/ports.ts';
@@ -34,8 +35,8 @@ export interface NodeCaller {
   nodeId: string;
   spiffeId: string;
   fingerprint: string;
-  /** The certificate is revoked, but may be used to replace itself. */
-  revoked: boolean;
+  /** Set if the certificate may only be used to replace itself. */
+  flaw: 'revoked' | 'not_yet_valid' | undefined;
 }
 
 export interface Answer {
@@ -70,8 +71,8 @@ export class MachineCallers {
   }
 
   /**
-   * Authenticates the caller by its certificate. A revoked one is accepted only if its owner may replace it now. Throws
-   * `Unauthenticated`.
+   * Authenticates the caller by its certificate. Only a request that `mayReplace` it can use one that is revoked with a
+   * reissue, or that a wrong clock has dated into the future. Throws `Unauthenticated`.
    */
   callerOf(socket: TLSSocket, mayReplace = false): NodeCaller {
     const { authorities, known, clusterId, clock } = this.#options;
@@ -85,7 +86,9 @@ export class MachineCallers {
       },
     };
     const chain = presentedLeaf(socket);
-    const verdict = verifyPeer(chain, { ...rules, revoked: new Set<string>() });
+    const verdictNow = verifyPeer(chain, { ...rules, revoked: new Set<string>() });
+    const isEarly = mayReplace && !verdictNow.ok && verdictNow.reason === 'not_yet_valid';
+    const verdict = isEarly ? this.#verifyAtStart(chain[0] as Buffer) : verdictNow;
     if (!verdict.ok) throw new Unauthenticated(verdict.reason, 'anonymous');
     const { identity, spiffeId: id, fingerprintSha256: fingerprint } = verdict;
     // TLS has checked the chain when the connection began, and against all roots in the directory: one of them may be
@@ -99,7 +102,16 @@ export class MachineCallers {
     if (revoked && (!record || record.reissue === false))
       throw new Unauthenticated('revoked', id, joinAgain(identity.name, record?.reason));
     if (revoked && !mayReplace) throw new Unauthenticated('revoked', id);
-    return { nodeId: identity.name, spiffeId: id, fingerprint, revoked };
+    const caller = { nodeId: identity.name, spiffeId: id, fingerprint };
+    if (isEarly) return { ...caller, flaw: 'not_yet_valid' };
+    return { ...caller, flaw: revoked ? 'revoked' : undefined };
+  }
+
+  /** Repeats all checks of a certificate for the time at which it begins: TLS reports only one of its faults. */
+  #verifyAtStart(leaf: Buffer): PeerVerdict {
+    const { authorities, clusterId } = this.#options;
+    const anchors = authorities.trusted().map(({ issuing }) => issuing.certificate);
+    return verifyPeer([leaf], { anchors, clusterId, now: readCertificate(leaf).notBefore, revoked: new Set<string>() });
   }
 
   /**

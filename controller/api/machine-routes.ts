@@ -240,7 +240,7 @@ export class MachineRoutes {
 
   /**
    * Signs a node's request for its own certificate or for that of a service. `fail` counts every request towards the
-   * node's rate limit. A node with a revoked certificate may only replace its own.
+   * node's rate limit. A node whose certificate is revoked or not valid yet may only replace that one.
    */
   async #certificate(caller: NodeCaller, body: unknown, log: Log): Promise<Answer> {
     const { service, csr_pem: csrPem, in_use_sha256: inUse } = bodies.readCertificateRequest(body);
@@ -251,8 +251,9 @@ export class MachineRoutes {
       this.#options.onOutcome?.('limited');
       return limited;
     }
-    if (caller.revoked && service !== undefined) throw new Unauthenticated('revoked', caller.spiffeId);
-    const ask = { nodeId: caller.nodeId, shown: caller.fingerprint, csrPem };
+    if (caller.flaw && service !== undefined) throw new Unauthenticated(caller.flaw, caller.spiffeId);
+    const isEarly = caller.flaw === 'not_yet_valid';
+    const ask = { nodeId: caller.nodeId, shown: caller.fingerprint, isEarly, csrPem };
     const { leaf, chainPem } = await queued(this.#certificates, () =>
       this.#options.signing.sign({
         ...ask,

@@ -1,12 +1,14 @@
 // Records the latest certificate of each service. When 500 nodes renew at once, all would write the same key, so each
 // controller writes only its newest certificate now and then, and no request waits for it.
-// Guarantees: a newer certificate is never replaced by an older one; a failed write is retried.
+// Guarantees: a newer certificate is never replaced by an older one, unless it is dated in the future; a failed
+// write is retried.
 import type { Clock, Log, Store, Timer } from '#platform/ports.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { parseRecord } from '#model/validation/parse-entry.ts';
 import type { CertificateBinding } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { parseTimestamp } from '#model/core/time.ts';
+import { backdateMs } from '#plan/certificates/lifetime.ts';
 import { commit, type WriteGroup } from '#store/commit.ts';
 
 const waitMs = 500;
@@ -65,12 +67,15 @@ export class LatestBindings {
 
   /** Returns the write of a service's latest certificate, or no write if the store has a newer one. */
   async #groupOf(service: string, binding: CertificateBinding): Promise<WriteGroup> {
-    const { store, clusterId } = this.#options;
+    const { clock, clusterId, store } = this.#options;
     const key = keyOf(clusterId, 'service-certificate', service);
     const { kv } = await store.get(key);
     const before = parseRecord(clusterId, 'service-certificate', kv);
-    if ((parseTimestamp(before?.last_rotated_at ?? '') ?? 0) > (parseTimestamp(binding.last_rotated_at) ?? 0))
-      return { writes: [] };
+    const recordedMs = parseTimestamp(before?.last_rotated_at ?? '') ?? 0;
+    const isNewer = recordedMs > (parseTimestamp(binding.last_rotated_at) ?? 0);
+    const isInFuture = recordedMs > clock.now() + backdateMs;
+    if (isNewer && !isInFuture) return { writes: [] };
+
     return { writes: [{ key, value: encodeRecord({ ...before, ...binding }), expect: kv?.modRevision ?? 0 }] };
   }
 }

@@ -9,7 +9,7 @@ import type { ClusterPorts, Guard, KeyValue } from '#platform/ports.ts';
 import { jittered } from '#platform/random.ts';
 import { Slices } from '#platform/time/time-slices.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
-import { parseEntry } from '#model/validation/parse-entry.ts';
+import { parseEntry, parseRecord } from '#model/validation/parse-entry.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { CertificateBinding, IssuedCertificate, RevokedCertificate } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
@@ -18,7 +18,7 @@ import type { CaDirectory } from '#pki/ca/ca-directory.ts';
 import { type CertificateRequest, readCsr } from '#pki/x509/csr.ts';
 import { type IssuedLeaf, issueLeaf } from '#pki/ca/issue.ts';
 import { type SpiffeIdentity, spiffeId } from '#pki/spiffe.ts';
-import { previousCertificates } from '#plan/certificates/lifetime.ts';
+import { isOnRecord, previousCertificates } from '#plan/certificates/lifetime.ts';
 import { checkReissue } from '#plan/certificates/revocation.ts';
 import type { AuditChain } from '#store/audit/chain.ts';
 import { isDone, type Write, type WriteGroup } from '#store/commit.ts';
@@ -46,6 +46,8 @@ export interface SigningRequest {
    * Fingerprint of the certificate that authenticates the call. A revoked one works once, to replace the node's own.
    */
   shown: string;
+  /** That certificate is not valid yet. */
+  isEarly?: boolean;
   /** Fingerprint of the certificate that stays in use until then. */
   inUse?: string;
   csrPem: string;
@@ -106,6 +108,7 @@ export class Signing {
         : keyOf(clusterId, 'issued-certificate', service, nodeId);
     for (let attempt = 0; attempt < maxAttempts; attempt++) {
       const [current, nodeExistsGuard] = await Promise.all([store.get(key), this.#authorize(ask)]);
+      refuseUnrecorded(clusterId, ask, current.kv);
       const revocations = await this.#checkRevocations(ask, current.kv, attempt > 0);
       const writes = [...this.recordsOf(identity, ask, leaf, current.kv), ...revocations.writes];
       const action = current.kv ? 'certificate_renewed' : 'certificate_issued';
@@ -190,22 +193,23 @@ export class Signing {
   }
 
   /**
-   * Checks the certificate that the caller has presented (`shown`) and the latest one on record, and throws
-   * `api_denied` if a revocation forbids a new one. Returns guards against a revocation meanwhile, and the write that
+   * Checks the certificate that the caller has presented (`shown`), the one that it replaces, and the latest one on
+   * record. Throws `api_denied` if a revocation forbids a new one. Returns guards against a revocation meanwhile, and the write that
    * uses up a revoked certificate's one replacement. `fresh`: reads the store instead of the cache.
    */
   async #checkRevocations(
-    { shown, service }: SigningRequest,
+    ask: SigningRequest,
     current: KeyValue | undefined,
     fresh: boolean,
   ): Promise<Required<WriteGroup>> {
+    const { shown, service } = ask;
     const { store, clusterId, clock, known } = this.#options;
     const parsed = current && parseEntry(clusterId, current);
     const latest = parsed?.ok
       ? (parsed.entry.record as CertificateBinding | IssuedCertificate).fingerprint_sha256
       : shown;
     const found: Required<WriteGroup> = { writes: [], guards: [] };
-    for (const fingerprint of new Set([shown, latest])) {
+    for (const fingerprint of new Set([shown, latest, invalidCertificateOf(ask) ?? shown])) {
       const key = keyOf(clusterId, 'revoked-certificate', fingerprint);
       const kv = fresh ? (await store.get(key)).kv : known.revocation(fingerprint);
       const revocation = kv && parseEntry(clusterId, kv);
@@ -238,6 +242,28 @@ export class Signing {
     if (assigned?.kvs.length === 0) throw denied(`the service ${service} has no assignment on the node ${nodeId}`);
     return { key: node.kv.key, createRevision: node.kv.createRevision };
   }
+}
+
+/**
+ * Returns the fingerprint of the node's own certificate if a request replaces it although it is not valid now. Either
+ * the node presents it before its start, or a machine with the CA presents a temporary certificate in its place.
+ */
+function invalidCertificateOf({ inUse, isEarly, service, shown }: SigningRequest): string | undefined {
+  if (isEarly) return shown;
+  return service === undefined && inUse !== shown ? inUse : undefined;
+}
+
+/**
+ * Throws `api_denied` if a request replaces an invalid certificate that the node's record does not list. Its revocation
+ * may be gone, as after another machine has joined under this id.
+ */
+function refuseUnrecorded(clusterId: string, ask: SigningRequest, current: KeyValue | undefined): void {
+  const fingerprint = invalidCertificateOf(ask);
+  if (fingerprint === undefined) return;
+
+  const record = parseRecord(clusterId, 'node-certificate', current);
+  if (!record || !isOnRecord(record, fingerprint))
+    throw denied(`the certificate ${fingerprint} is not valid now, and is not on record for the node ${ask.nodeId}`);
 }
 
 /** Writes a revocation, over the known record or the given one. */

@@ -1,6 +1,7 @@
 // The controller's client certificate for the store, which it signs itself and keeps in memory only.
 // Guarantees: uses the signing CA of the cluster as soon as that is known, and before that each local CA in order,
-// because the store may not trust all of them. Renews the certificate at half of its lifetime.
+// because the store may not trust all of them. Renews the certificate at half of its lifetime, and after a jump of the
+// clock.
 import { unlessThrown } from '#model/core/unless-thrown.ts';
 import type { Clock } from '#platform/ports.ts';
 import type { CaDirectory } from '#pki/ca/ca-directory.ts';
@@ -22,17 +23,18 @@ export function ownCertificates({
   clusterId,
   clock,
 }: StoreIdentityOptions): (issuer: Authority) => StoreIdentity {
-  const made = new Map<string, { cert: string; key: string; untilMs: number }>();
+  const made = new Map<string, { cert: string; key: string; fromMs: number; untilMs: number }>();
   return (issuer) => {
     const now = clock.now();
     const before = made.get(issuer.caId);
-    if (before && now < before.untilMs) return before;
+    if (before && before.fromMs <= now && now < before.untilMs) return before;
     const { privateKey, privateKeyPem } = generateKey();
     const request = { clusterId, client: { kind: 'controller' }, publicKey: privateKey, now, lifetimeMs } as const;
-    const { certPem, notAfter } = issueStoreCertificate(issuer, request);
+    const { certPem, notAfter, notBefore } = issueStoreCertificate(issuer, request);
     const certificate = {
       cert: certPem + authorities.chainPem(issuer),
       key: privateKeyPem,
+      fromMs: notBefore,
       untilMs: (now + notAfter) / 2,
     };
     made.set(issuer.caId, certificate);

@@ -6,7 +6,7 @@ import { constants, createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
-import { readCertificates } from '#pki/x509/certificate.ts';
+import { readCertificates, validityOfCertificate } from '#pki/x509/certificate.ts';
 import { type PeerVerdict, trustAnchors, verifyPeer } from '#pki/verify.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import type { IdentityFiles } from './config.ts';
@@ -16,6 +16,7 @@ export interface Identity {
   /** Of the leaf certificate. */
   fingerprintSha256: string;
   /** Milliseconds since 1970. */
+  notBefore: number;
   notAfter: number;
   anchors: readonly X509Certificate[];
   /** Certificate with chain, its key, and the roots. */
@@ -72,7 +73,7 @@ export function loadIdentity(
       expected: `the key of ${files.cert}`,
     });
   }
-  const verdict = verifyOwn(chain, anchors, owner);
+  const verdict = verifyOwn(chain, anchors, owner, leaf.validFromDate.getTime());
   if (!verdict.ok) throw new PhotonError('certificate_invalid', verdict.message, { where: files.cert });
   const base: SecureContextOptions = {
     ca: bundle,
@@ -84,7 +85,7 @@ export function loadIdentity(
   return {
     spiffeId: verdict.spiffeId,
     fingerprintSha256: verdict.fingerprintSha256,
-    notAfter: verdict.notAfter,
+    ...validityOfCertificate(leaf),
     anchors,
     pem: { ca: bundle, cert, key },
     ownContext: within(files.cert, () => createSecureContext({ ...base, cert, key })),
@@ -97,10 +98,15 @@ export function loadIdentity(
 }
 
 /**
- * Verifies the own certificate as a peer would, except its validity period: a wrong clock on this machine must not stop
- * a service.
+ * Verifies the own certificate as a peer would, either now or at its start (`startMs`). The files are read again only
+ * after a change, so a wrong clock on this machine must not decide.
  */
-function verifyOwn(chain: readonly Buffer[], anchors: readonly X509Certificate[], owner: IdentityOwner): PeerVerdict {
+function verifyOwn(
+  chain: readonly Buffer[],
+  anchors: readonly X509Certificate[],
+  owner: IdentityOwner,
+  startMs: number,
+): PeerVerdict {
   const rules = {
     anchors,
     clusterId: owner.clusterId,
@@ -108,9 +114,7 @@ function verifyOwn(chain: readonly Buffer[], anchors: readonly X509Certificate[]
     revoked: new Set<string>(),
   } as const;
   const verdict = verifyPeer(chain, { ...rules, now: owner.now });
-  if (verdict.ok || (verdict.reason !== 'expired' && verdict.reason !== 'not_yet_valid')) return verdict;
-  const [leaf] = chain;
-  return leaf ? verifyPeer(chain, { ...rules, now: new X509Certificate(leaf).validFromDate.getTime() }) : verdict;
+  return verdict.ok ? verdict : verifyPeer(chain, { ...rules, now: startMs });
 }
 
 /** Reads a file synchronously: for a small one, the thread pool takes several times the processor time. */

@@ -54,6 +54,8 @@ export interface SignerOptions extends Pick<NodePorts, 'clock' | 'clusterId' | '
   onAnswer?: (api: string, living: readonly string[]) => void;
   /** Read for each request, as certificates are renewed. Throws if the node has none. */
   credentials: () => Promise<Credentials>;
+  /** Takes their place in a request for the node's own certificate. */
+  renewalCredentials?: () => Promise<Credentials>;
   /** For the whole exchange with one controller; 15 s by default. */
   timeoutMs?: number;
 }
@@ -186,7 +188,9 @@ function sign(
     ...(inUse !== undefined && { in_use_sha256: inUse }),
   };
   const identity = identityOn(clusterId, nodeId, service);
-  return ask(options, paths.certificates, body, (api, answer) => {
+  const { credentials, renewalCredentials = credentials } = options;
+  const asking = service === undefined ? { ...options, credentials: renewalCredentials } : options;
+  return ask(asking, paths.certificates, body, (api, answer) => {
     if (answer.status !== 200) throw controllerError(api, answer);
     return readCertificateAnswer(api, answer, { identity, csrPem, now: clock.now() });
   });

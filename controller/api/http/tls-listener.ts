@@ -1,24 +1,32 @@
 // The listener of the API, and its certificate.
 // Guarantees: presents its whole chain with the root, which a joining machine needs to check the root's fingerprint;
-// creates its key at each start and never stores it.
+// creates its key at each start and never stores it. Starts whatever the clock shows, and has a valid certificate within
+// seconds once the clock is right.
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { isIP } from 'node:net';
 import { hostname, networkInterfaces } from 'node:os';
 import type { SecureContextOptions, TLSSocket } from 'node:tls';
 import { parseListen } from '#platform/net/health-server.ts';
 import { type HttpsListener, openHttpsListener } from '#platform/net/https-listener.ts';
-import type { BasePorts, Timer } from '#platform/ports.ts';
+import type { BasePorts } from '#platform/ports.ts';
+import { commandLine } from '#model/core/advice.ts';
+import { timestamp } from '#model/core/time.ts';
 import { addressKindOf, isLoopback, isUnspecified } from '#model/core/address.ts';
 import { isUnexpired } from '#pki/ca/authority.ts';
 import type { CaDirectory } from '#pki/ca/ca-directory.ts';
 import { mayCertify } from '#pki/ca/external.ts';
 import { type Authority, issueServerCertificate } from '#pki/ca/issue.ts';
+import { validityOfCertificate } from '#pki/x509/certificate.ts';
 import { generateKey } from '#pki/x509/keys.ts';
-import { renewalAt } from '#plan/certificates/lifetime.ts';
+import { isValidAt, renewalAt } from '#plan/certificates/lifetime.ts';
+import { repeat } from '#platform/time/periodic.ts';
 
 /** Open connections of callers that have not proved to be nodes, and of nodes. */
 const maxConnections = 2048;
-const renewalRetryMs = 60_000;
+/** A timer for the time of the renewal would not notice a jump of the clock. */
+const renewalCheckMs = 5000;
+/** Before the end of a CA. */
+const lastIssueMs = 1000;
 /** Node.js cannot listen at an address before the machine has it. */
 const floatingRetryMs = 500;
 
@@ -47,11 +55,11 @@ export interface Listener extends Pick<HttpsListener, 'address' | 'know'> {
 /** Serves the API over TLS, and renews its certificate. Rejects with `port_taken` if it cannot listen. */
 export async function openListener(options: ListenerOptions): Promise<Listener> {
   const { listen, log, nodeOf: clientOf, onDropped, onRequest, requestTimeoutMs: timeoutMs } = options;
-  const { context, renewAt } = credentialsOf(options);
+  const credentials = credentialsOf(options);
   const next = 'Free the port, or configure another address for the API';
   const listener = await openHttpsListener({
     listen,
-    context,
+    context: credentials.context,
     timeoutMs,
     most: maxConnections,
     offersHttp2: true,
@@ -60,7 +68,7 @@ export async function openListener(options: ListenerOptions): Promise<Listener> 
     onDropped,
     next,
   });
-  const renewal = renewCredentials(options, listener, renewAt);
+  const renewal = renewCredentials(options, listener, credentials);
   const floating = followFloatingAddress(options, listener, renewal.renew);
   const { host: address, port } = listener.address;
   log.info({ address, port }, 'serving the API');
@@ -129,13 +137,34 @@ function advertisedHosts(listen: string, names: readonly string[], floating: str
   return [...new Set(names.length > 0 ? names : own.length > 0 ? own : ['127.0.0.1'])];
 }
 
-/** Issues the API's server certificate with a new key, and returns it with the time at which to renew it. */
-function credentialsOf({ authorities, clock, floating, listen, names, random }: ListenerOptions): {
+/** The API's certificate. It needs no renewal while the time of `issuingTimeOf` is from `notBefore` until `renewAt`. */
+interface Credentials {
   context: SecureContextOptions;
+  issuer: Authority;
+  notBefore: number;
   renewAt: number;
-} {
+}
+
+/**
+ * Returns the time at which the API's certificate is dated: now, or the nearest time at which its CA is valid. So a
+ * wrong clock does not keep the API from starting.
+ */
+function issuingTimeOf(issuer: Authority, nowMs: number): number {
+  const { notAfter, notBefore } = validityOfCertificate(issuer.certificate);
+  return Math.min(Math.max(nowMs, notBefore), notAfter - lastIssueMs);
+}
+
+/** Issues the API's server certificate with a new key. Logs an error if its CA is not valid now. */
+function credentialsOf({ authorities, clock, floating, listen, log, names, random }: ListenerOptions): Credentials {
   const { privateKey, privateKeyPem } = generateKey();
-  const issuer = issuerOf(authorities, clock.now());
+  const nowMs = clock.now();
+  const issuer = issuerOf(authorities, nowMs);
+  if (!isValidAt(validityOfCertificate(issuer.certificate), nowMs))
+    log.error(
+      { ca_id: issuer.caId },
+      `the CA is not valid at ${timestamp(nowMs)}, so this controller admits no machines and signs no certificates. Correct the clock. If it is right, rotate the CA: ${commandLine('rotateCa')}`,
+    );
+
   // A single name that an external CA may not certify makes its clients refuse the certificate. The cluster needs the
   // advertised ones.
   const certifiableNames = ownNames(parseListen(listen).host).filter((name) => mayCertify(issuer, name));
@@ -148,14 +177,14 @@ function credentialsOf({ authorities, clock, floating, listen, names, random }: 
     dns: subjectNames.filter((name) => isIP(name) === 0),
     ips: subjectNames.filter((name) => isIP(name) !== 0),
     publicKey: privateKey,
-    now: clock.now(),
+    now: issuingTimeOf(issuer, nowMs),
   });
   const context: SecureContextOptions = {
     key: privateKeyPem,
     cert: issued.certPem + authorities.chainPem(issuer) + authorities.rootOf(issuer).certPem,
     ca: [...new Set(authorities.generations().map(({ root }) => root.certPem))],
   };
-  return { context, renewAt: renewalAt(issued, random.next()) };
+  return { context, issuer, notBefore: issued.notBefore, renewAt: renewalAt(issued, random.next()) };
 }
 
 /** Returns the signing CA; until the store has named it, the oldest valid one here, which most machines know. */
@@ -164,7 +193,6 @@ function issuerOf(authorities: CaDirectory, nowMs: number): Authority {
     return authorities.signing();
   } catch (thrown) {
     const all = authorities.generations();
-    // If all have expired, issuing fails, and names that cause.
     const oldest = all.find((authorities) => isUnexpired(authorities, nowMs)) ?? all[0];
     if (!oldest) throw thrown;
     return oldest.issuing;
@@ -183,35 +211,40 @@ export function addressesOf(): string[] {
   return all.filter(({ scopeid }) => !scopeid).map(({ address }) => address);
 }
 
-/** Replaces the certificate in time, and after each change of the authorities. */
+/** Replaces the certificate when it is due or not valid yet, and after each change of the authorities. */
 function renewCredentials(
   options: ListenerOptions,
   listener: HttpsListener,
-  firstAt: number,
+  first: Credentials,
 ): { renew: () => void; cancel(): void } {
   const { authorities, clock, log } = options;
-  let timer: Timer | undefined;
-  const arm = (at: number): void => {
-    timer?.cancel();
-    timer = clock.after(Math.max(renewalRetryMs, at - clock.now()), renew);
-  };
+  let current = first;
+  let hasFailed = false;
+
   const renew = (): void => {
     try {
-      const { context, renewAt } = credentialsOf(options);
-      listener.renew(context);
-      arm(renewAt);
+      const next = credentialsOf(options);
+      listener.renew(next.context);
+      current = next;
+      hasFailed = false;
     } catch (error) {
-      log.error({ err: error }, "could not renew the API's own certificate; the previous one stays in use");
-      arm(clock.now());
+      if (!hasFailed)
+        log.error({ err: error }, "could not renew the API's own certificate; the previous one stays in use");
+      hasFailed = true;
     }
   };
-  arm(firstAt);
+  const renewIfDue = (): void => {
+    const timeMs = issuingTimeOf(current.issuer, clock.now());
+    if (hasFailed || timeMs < current.notBefore || timeMs >= current.renewAt) renew();
+  };
+
+  const timer = repeat(clock, renewalCheckMs, 'api_certificate', renewIfDue);
   const watch = authorities.onChange(renew);
   return {
     renew,
     cancel: () => {
       watch.cancel();
-      timer?.cancel();
+      timer.cancel();
     },
   };
 }

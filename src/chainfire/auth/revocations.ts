@@ -7,10 +7,9 @@ import type { PeerCertificate, TLSSocket } from 'node:tls';
 import { contain } from '#platform/exceptions.ts';
 import type { RevokedCertificate } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
-import { parseTimestamp } from '#model/core/time.ts';
 import { isOperatorUser } from '#plan/access/access-roles.ts';
 import { issuedAtOf } from '#plan/certificates/lifetime.ts';
-import { isRefused, userFingerprint } from '#plan/certificates/revocation.ts';
+import { isRefused, isRevokedAfterIssue, userFingerprint } from '#plan/certificates/revocation.ts';
 import { KeyValue } from '#chainfire/wire/etcd.ts';
 import type { Keyspace } from '#chainfire/data/keyspace.ts';
 import type { Users } from './users.ts';
@@ -75,12 +74,11 @@ export class Revocations {
    */
   #check(socket: TLSSocket, shown: Shown): boolean {
     const { clusterId, fingerprint, issuedAtMs, user } = shown;
-    const isRevokedAfterIssue = (record: RevokedCertificate): boolean =>
-      (parseTimestamp(record.revoked_at) ?? Infinity) >= issuedAtMs;
+    const coversIt = (record: RevokedCertificate): boolean => isRevokedAfterIssue(record, issuedAtMs);
     const isRevoked =
       this.#hasRecord(clusterId, fingerprint, (record) => isRefused(record, Date.now())) ||
       // Any operator can write such a record. For a controller, it would also lock out root, which could delete it.
-      (isOperatorUser(user) && this.#hasRecord(clusterId, userFingerprint(user), isRevokedAfterIssue));
+      (isOperatorUser(user) && this.#hasRecord(clusterId, userFingerprint(user), coversIt));
     if (!isRevoked) return true;
 
     socket.destroy();

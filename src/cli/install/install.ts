@@ -109,6 +109,10 @@ function addMachineCommands(program: Command<[], GlobalFlags>, host: InstallHost
     .description("roll back to this program's release, after another one did not become ready")
     .runAlone(async () => (await import('#install/upgrade/activate.ts')).revert(host));
   machine
+    .command('renew')
+    .description("renew the certificates of this machine's store and operators that are due")
+    .runAlone(async () => (await import('#install/renewal/renew.ts')).renewMachine(host));
+  machine
     .command('prepare')
     .description('check and prepare this machine before it joins')
     .option('--ingress', 'it will serve routes', false)

@@ -26,7 +26,8 @@ import { revocationWrites } from '#ops/certificates/revocation-records.ts';
 import { readEntries, readOne } from '#ops/store/read.ts';
 import { printResult, printTable } from '#cli/output/result.ts';
 import { asAdministrator } from '#install/store/admin.ts';
-import type { CaSource, Issued } from '#install/store/certificates.ts';
+import type { CaSource } from '#pki/ca/machine-ca.ts';
+import type { Issued } from '#install/store/certificates.ts';
 
 /** In one transaction; leaves room for its audit record. */
 const maxWrites = 100;

@@ -3,7 +3,7 @@ import { type Command, InvalidArgumentError, Option } from '@commander-js/extra-
 import { commandLine } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { readPassphrase } from '#pki/ca/passphrase.ts';
-import type { CaSource } from '#install/store/certificates.ts';
+import type { CaSource } from '#pki/ca/machine-ca.ts';
 import { durationFlag } from '#cli/core/command.ts';
 import type { Environment } from '#cli/core/options.ts';
 import { copyStore, printExport, printSummary } from './transfer.ts';

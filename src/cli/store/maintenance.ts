@@ -5,7 +5,7 @@ import { commandLine } from '#model/core/advice.ts';
 import { asPhotonError } from '#model/core/errors.ts';
 import { listGenerations, loadAuthorities } from '#pki/ca/authority.ts';
 import { findAdministrator } from '#install/store/admin.ts';
-import type { CaSource } from '#install/store/certificates.ts';
+import type { CaSource } from '#pki/ca/machine-ca.ts';
 import { bytesText } from '#model/core/bytes.ts';
 import type { StoreContext } from '#cli/core/context.ts';
 import { printResult, printTable, printText } from '#cli/output/result.ts';

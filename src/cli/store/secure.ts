@@ -14,7 +14,7 @@ import type { DirectContext } from '#cli/core/context.ts';
 import { listKind } from '#ops/store/read.ts';
 import { printResult } from '#cli/output/result.ts';
 import { type Administrator, asAdministrator, renewOperatorCredentials } from '#install/store/admin.ts';
-import type { CaSource } from '#install/store/certificates.ts';
+import type { CaSource } from '#pki/ca/machine-ca.ts';
 import { type Checked, checkRights } from './verify-access.ts';
 import { flagsFor, tlsProblems, writeMemberFiles } from '#install/store/members.ts';
 import { count } from '#model/core/count.ts';

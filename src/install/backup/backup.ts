@@ -15,7 +15,7 @@ import { sendClusterBackup } from '#store/secrets/cluster-backups.ts';
 import { Vault } from '#store/secrets/vault.ts';
 import { verifiedNodes, openNodeShell } from '#install/ssh/destinations.ts';
 import { asAdministrator } from '#install/store/admin.ts';
-import type { CaSource } from '#install/store/certificates.ts';
+import type { CaSource } from '#pki/ca/machine-ca.ts';
 import { writeWhole } from '#install/store/export-format.ts';
 import { quote, type RootShell } from '#install/ssh/shell.ts';
 import { createRecoveryKey, saveBackupKeys } from './backup-file.ts';

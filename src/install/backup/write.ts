@@ -16,7 +16,7 @@ import { readMachineId } from '#platform/system/machine-id.ts';
 import { Summing } from '#store/etcd/copy.ts';
 import { readMasterKeys } from '#store/secrets/rotation.ts';
 import { findAdministrator } from '#install/store/admin.ts';
-import type { CaSource } from '#install/store/certificates.ts';
+import type { CaSource } from '#pki/ca/machine-ca.ts';
 import { exportLines } from '#install/store/export-format.ts';
 import { readStore } from '#install/store/export-import.ts';
 import type { InstallContext } from '#install/context.ts';

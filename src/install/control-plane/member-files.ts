@@ -7,10 +7,9 @@ import { commandName } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { etcdPaths, installPaths, unitPrograms } from '#model/install/installation.ts';
 import { authorityFiles, loadAuthorities } from '#pki/ca/authority.ts';
-import { readPassphrase } from '#pki/ca/passphrase.ts';
+import { findPassphraseFile, machineCa, readControllerFile } from '#pki/ca/machine-ca.ts';
 import { storeUser } from '#plan/access/access-roles.ts';
 import { type ControllerFile, etcdSettings, passphraseFile, planMember } from '#plan/install/control-plane.ts';
-import { readTable } from '#platform/config.ts';
 import { findProgram, runProgram } from '#platform/system/exec.ts';
 import { diskFiles, makeDirectory } from '#platform/system/files.ts';
 import { readUnitState } from '#platform/system/systemd.ts';
@@ -35,23 +34,11 @@ export interface Shared {
   controller?: ControllerFile | undefined;
 }
 
-export async function readControllerFile(): Promise<ControllerFile | undefined> {
-  return existsSync(controller.settings)
-    ? ((await readTable(controller.settings)) as unknown as ControllerFile)
-    : undefined;
-}
-
-export async function findPassphraseFile(): Promise<string | undefined> {
-  return (
-    (await readControllerFile())?.api?.passphrase_file ?? (existsSync(passphraseFile) ? passphraseFile : undefined)
-  );
-}
-
 /**
  * Reads what all controllers' machines share: the files of the CA, its passphrase, and the controller's configuration.
  */
 export async function readShared(): Promise<Shared> {
-  const passphrase = await readPassphrase({}, await findPassphraseFile());
+  const { passphrase } = await machineCa();
   const generations: Shared['generations'] = {};
   for (const { issuing } of await loadAuthorities(installPaths.ca, passphrase)) {
     const read = async (name: string) =>
@@ -110,8 +97,7 @@ export async function withStore<T>(
   context: InstallContext,
   act: (administrator: Required<Administrator>) => Promise<T>,
 ): Promise<T> {
-  const source = { dir: installPaths.ca, passphrase: await readPassphrase({}, await findPassphraseFile()) };
-  return asAdministrator(context, source, ({ access, admin, ...rest }) => {
+  return asAdministrator(context, await machineCa(), ({ access, admin, ...rest }) => {
     if (access && admin) return act({ ...rest, access, admin });
     throw new PhotonError('store_unreachable', "the store does not respond, or refuses this machine's CA", {
       where: context.endpoints.join(', '),

@@ -6,6 +6,7 @@ import { rm, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { stringify } from 'smol-toml';
 import { asPhotonError, exitCodes, PhotonError } from '#model/core/errors.ts';
+import { findPassphraseFile, readControllerFile } from '#pki/ca/machine-ca.ts';
 import { etcdPaths, installPaths, installPorts, type UnitProgram, unitPrograms } from '#model/install/installation.ts';
 import { defaultConfigFile } from '#model/nodes/node-files.ts';
 import { commitAudited } from '#ops/store/audited-commit.ts';
@@ -249,7 +250,7 @@ async function update(
       await controllerGroup(),
     );
   }
-  const current = (await files.readControllerFile())?.cluster.endpoints;
+  const current = (await readControllerFile())?.cluster.endpoints;
   if (!current) return;
   if (current.join() !== endpoints.join()) {
     await diskFiles.write(outdatedMark('photoncloud-controller'), '', 0o600);
@@ -272,7 +273,7 @@ async function renewAccess({ context, host }: Here, storeCa: StoreCa): Promise<v
   );
   if (existsSync(installPaths.config) && roots === storeCa.roots() && cert !== undefined && storeCa.isFresh(cert))
     return;
-  const passphrase = await files.findPassphraseFile();
+  const passphrase = await findPassphraseFile();
   const flags = [
     '--out',
     installPaths.settings,

@@ -1,10 +1,15 @@
 // Gives the user behind `sudo` a certificate and a configuration.
 // Guarantees: root reads and writes that user's files only with the user's own permissions, as any of them may be a
 // link.
+import { X509Certificate } from 'node:crypto';
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
+import { unlessThrown } from '#model/core/unless-thrown.ts';
 import { installPaths } from '#model/install/installation.ts';
+import { findPassphraseFile } from '#pki/ca/machine-ca.ts';
+import { validityOfCertificate } from '#pki/x509/certificate.ts';
 import { certificateNameOf } from '#plan/access/users.ts';
+import { certificateState } from '#plan/certificates/lifetime.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { saveCredentials } from '#install/store/client-config.ts';
 import { runAsAdmin } from './admin.ts';
@@ -21,8 +26,13 @@ export interface SudoUser {
 
 /** Returns the user behind `sudo`; undefined if root itself runs the command. */
 export async function findSudoUser({ SUDO_USER: name }: NodeJS.ProcessEnv): Promise<SudoUser | undefined> {
-  if (name === undefined) return undefined;
-  const [, , uid = '0', gid, , home = ''] = ((await tryTool('getent', 'passwd', '--', name)) ?? '').split(':');
+  return name === undefined ? undefined : findUser(name);
+}
+
+/** Looks up a user of this machine by name or uid; undefined for root, and for an unknown user. */
+async function findUser(nameOrUid: string): Promise<SudoUser | undefined> {
+  const entry = (await tryTool('getent', 'passwd', '--', nameOrUid)) ?? '';
+  const [name = '', , uid = '0', gid, , home = ''] = entry.split(':');
   return uid === '0' ? undefined : { name, uid: Number(uid), gid: Number(gid), dir: join(home, '.config/photoncloud') };
 }
 
@@ -41,14 +51,35 @@ export async function asUser<T>({ gid, uid }: Pick<SudoUser, 'gid' | 'uid'>, act
   }
 }
 
-/** Checks whether the user has a certificate from the CA of this machine's cluster. */
+function readFileOf(user: SudoUser, name: string): Promise<string | undefined> {
+  return asUser(user, () => diskFiles.read(join(user.dir, name)).catch(() => undefined));
+}
+
+/** Checks whether the user has a certificate from the CA of this machine's cluster that needs no renewal. */
 export async function hasAccess(user: SudoUser, clusterId: string): Promise<boolean> {
   const roots = await diskFiles.read(join(installPaths.settings, `${clusterId}-ca.crt`));
-  const read = (name: string): Promise<string | undefined> =>
-    asUser(user, () => diskFiles.read(join(user.dir, name)).catch(() => undefined));
-  return (
-    roots !== undefined && (await read(`${clusterId}-ca.crt`)) === roots && (await read('config.toml')) !== undefined
-  );
+  if (roots === undefined || (await readFileOf(user, `${clusterId}-ca.crt`)) !== roots) return false;
+  if ((await readFileOf(user, 'config.toml')) === undefined) return false;
+
+  const certPem = (await readFileOf(user, `${clusterId}.crt`)) ?? '';
+  const validity = unlessThrown(() => validityOfCertificate(new X509Certificate(certPem)));
+  const noJitter = 0;
+  return validity !== undefined && certificateState(validity, noJitter, Date.now()) === 'good';
+}
+
+/**
+ * Returns the users who still have the certificate that `giveAccess` has issued last. Root's own copy decides, so that
+ * no user can get the renewal of another certificate.
+ */
+export async function findLocalUsers(clusterId: string): Promise<{ user: SudoUser; certPem: string }[]> {
+  const found: { user: SudoUser; certPem: string }[] = [];
+  for (const file of await diskFiles.list(installPaths.localUsers)) {
+    const user = await findUser(basename(file, '.crt'));
+    const certPem = await diskFiles.read(join(installPaths.localUsers, file));
+    if (user && certPem !== undefined && (await readFileOf(user, `${clusterId}.crt`)) === certPem)
+      found.push({ user, certPem });
+  }
+  return found;
 }
 
 /**
@@ -62,12 +93,24 @@ export async function giveAccess(
 ): Promise<string> {
   const out = await mkdtemp('/run/photoncloud-access-');
   try {
-    await runAsAdmin(host, ['store', 'credentials', '--name', certificateNameOf(user.name), '--out', out]);
+    const passphraseFile = await findPassphraseFile();
+    const passphrase = passphraseFile === undefined ? [] : ['--passphrase-file', passphraseFile];
+    await runAsAdmin(host, [
+      'store',
+      'credentials',
+      '--name',
+      certificateNameOf(user.name),
+      '--out',
+      out,
+      ...passphrase,
+    ]);
     const read = (end: string): Promise<string> => readFile(join(out, cluster.clusterId + end), 'utf8');
     const issued = { ca: await read('-ca.crt'), cert: await read('.crt'), key: await read('.key') };
-    return await asUser(user, () =>
+    const configFile = await asUser(user, () =>
       saveCredentials(join(user.dir, 'config.toml'), { ...cluster, issued, caFile: undefined }),
     );
+    await diskFiles.write(join(installPaths.localUsers, `${user.uid}.crt`), issued.cert, 0o600);
+    return configFile;
   } finally {
     await rm(out, { recursive: true, force: true });
   }

@@ -5,18 +5,15 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { CertificateAuthorities } from '#model/core/generated.ts';
 import { timestamp } from '#model/core/time.ts';
 import { type Authorities, isUnexpired, loadAuthorities } from '#pki/ca/authority.ts';
+import type { CaSource } from '#pki/ca/machine-ca.ts';
 import { trustAnchors } from '#pki/verify.ts';
 import { anchoredCluster, issueStoreCertificate } from '#pki/ca/issue.ts';
+import { validityOfCertificate } from '#pki/x509/certificate.ts';
 import { generateKey } from '#pki/x509/keys.ts';
 import { isIssuing, signingCa, trustedRoots } from '#plan/certificates/ca-record.ts';
-import { memberLifetimeMs } from '#plan/certificates/lifetime.ts';
+import { certificateState, memberLifetimeMs } from '#plan/certificates/lifetime.ts';
 import type { StoreClient } from '#plan/access/access-roles.ts';
 import type { StoreIdentity } from '#store/options.ts';
-
-export interface CaSource {
-  dir: string;
-  passphrase: string | undefined;
-}
 
 /** A certificate with its chain, its key, and the roots to verify the peer. */
 export interface Issued extends Required<StoreIdentity> {
@@ -118,10 +115,19 @@ export class StoreCa {
     return this.#issue(this.#signing(), { kind: 'etcd' }, memberLifetimeMs, { dns, ips: [...new Set(ips)] });
   }
 
-  /** Checks whether the signing CA has issued the certificate, and it is valid for another month. */
+  /** Checks whether the signing CA has issued the certificate, it is not due, and it is valid for another month. */
   isFresh(certPem: string): boolean {
     const certificate = new X509Certificate(certPem);
-    return certificate.checkIssued(this.#signing().issuing.certificate) && this.#isValidForAMonth(certificate);
+    const isOfSigningCa = certificate.checkIssued(this.#signing().issuing.certificate);
+    return isOfSigningCa && !this.isDue(certPem) && this.#isValidForAMonth(certificate);
+  }
+
+  /** Checks whether one of these CAs has issued the certificate, and it is old, expired or not valid yet. */
+  isDue(certPem: string): boolean {
+    const certificate = new X509Certificate(certPem);
+    const isOwn = this.#generations.some(({ issuing }) => certificate.checkIssued(issuing.certificate));
+    const noJitter = 0;
+    return isOwn && certificateState(validityOfCertificate(certificate), noJitter, this.#now) !== 'good';
   }
 
   /** Returns why a certificate that etcd uses should be replaced; undefined if it is fine, or not from this CA. */

@@ -8,7 +8,8 @@ import { diskFiles } from '#platform/system/files.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { storeFiles, storeFilesDir } from '#plan/store/store-tls.ts';
 import { Machine } from './processes.ts';
-import { type CaSource, StoreCa } from './certificates.ts';
+import type { CaSource } from '#pki/ca/machine-ca.ts';
+import { StoreCa } from './certificates.ts';
 import { writeMemberFiles } from './members.ts';
 import type { InstallContext } from '#install/context.ts';
 

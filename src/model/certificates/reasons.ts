@@ -16,6 +16,9 @@ function replaceCertificate({ node }: About, { holder }: { holder: string }): Ad
     : advise`run ${commandFor('explainSubject', { subject: `node/${node}` })}`;
 }
 
+const correctClocks =
+  'correct the clocks of the node and of the controllers, with timedatectl set-ntp true; the certificates are then replaced by themselves';
+
 function awaitBundle(): string {
   return 'nothing during a rotation of the CA: the agent fetches the bundle within seconds; else check that it reaches a controller';
 }
@@ -49,6 +52,7 @@ export const certificateReasons = {
   identity_lost: row({ problem: 'text', advice: 'text?' }, ({ problem }) => problem, joinAgain, 'critical'),
   api_unreachable: failure(signerAdvice),
   api_denied: failure("the controller's log shows why it does not sign for this node"),
+  clock_skew: failure(correctClocks),
   // What doctor finds among files with keys.
   file_owner: row(
     { path: 'text', owner: 'number', uid: 'number' },

@@ -47,6 +47,7 @@ const catalog = {
   host_key_changed: 'terminal',
   too_many_requests: 'retryable',
   certificate_invalid: 'terminal',
+  clock_skew: 'retryable',
   identity_revoked: 'terminal',
   mesh_unknown_service: 'terminal',
   mesh_no_endpoint: 'retryable',

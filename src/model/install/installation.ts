@@ -16,6 +16,8 @@ export const installPaths = {
   /** The administrator's configuration of photoncloud-ctl. */
   config: '/etc/photoncloud/config.toml',
   ca: '/etc/photoncloud/ca',
+  /** Has `UID.crt` for each user to whom `install` has given a certificate, which the machine then renews. */
+  localUsers: '/etc/photoncloud/local-users',
   store: '/var/lib/photoncloud-store',
   controller: '/var/lib/photoncloud-controller',
   /** Exports of the store from before upgrades. */

@@ -74,3 +74,6 @@ export type AgentPaths = ReturnType<typeof pathsOf>;
 
 /** Kernel setting: whether pending connections of a closing listener move to another listener on the same port. */
 export const migrateFile = '/proc/sys/net/ipv4/tcp_migrate_req';
+
+/** Beside each certificate of a node or a service: its number in the order of arrival. Absent or damaged: 0. */
+export const sequenceFile = 'sequence';

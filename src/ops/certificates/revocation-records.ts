@@ -2,7 +2,7 @@
 import { encodeRecord } from '#model/validation/validate.ts';
 import type { RevokedCertificate } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
-import { parseTimestamp } from '#model/core/time.ts';
+import { refusedFrom } from '#plan/certificates/revocation.ts';
 import type { Write } from '#store/commit.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { readOne } from '#ops/store/read.ts';
@@ -17,8 +17,7 @@ export async function revocationWrites(context: OpContext, revoked: readonly Rev
     revoked.map(async (record): Promise<Write[]> => {
       const found = await readOne(context, 'revoked-certificate', [record.fingerprint_sha256]);
       const existing = recordIn(found);
-      const since = parseTimestamp(existing?.revoked_at ?? '') ?? Number.POSITIVE_INFINITY;
-      const isEarlyEnough = since <= (parseTimestamp(record.revoked_at) ?? 0);
+      const isEarlyEnough = existing !== undefined && refusedFrom(existing) <= refusedFrom(record);
       const isStrictEnough = existing?.reissue === false || record.reissue !== false;
       if (isEarlyEnough && isStrictEnough) return [];
 

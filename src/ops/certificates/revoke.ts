@@ -7,7 +7,7 @@ import type { RevokedCertificate } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import type { CertificateRecords } from '#plan/certificates/inventory.ts';
-import { type IssuanceRecords, type Revocation, revocationsOf } from '#plan/certificates/revocation.ts';
+import { type IssuanceRecords, renewed, type Revocation, revocationsOf } from '#plan/certificates/revocation.ts';
 import type { Write } from '#store/commit.ts';
 import { commitAudited, retryOnConflict } from '#ops/store/audited-commit.ts';
 import type { OpContext } from '#ops/core/context.ts';
@@ -140,7 +140,7 @@ export function renewCertificates(
     await findJoinTarget(context);
     // A renewal is a revocation that takes effect later: the owners see it, and get new certificates before then.
     const atMs = context.clock.now() + renewWithinMs;
-    const revocation = { reason: 'renewed', by: context.operator, atMs, reissue: true };
+    const revocation = { reason: renewed, by: context.operator, atMs, reissue: true };
     return retryOnConflict(async () => {
       const records = await readCertificateRecords(context, emit);
       const barred = revocationsWithoutReissue(context, records, selection);

@@ -142,7 +142,7 @@ export async function hasGenerationOf(caDir: string, clusterId: string): Promise
 export async function loadAuthorities(caDir: string, passphrase?: string): Promise<[Authorities, ...Authorities[]]> {
   const found: Authorities[] = [];
   for (const caId of await listGenerations(caDir)) found.push(await loadGeneration(join(caDir, caId), passphrase));
-  const [first, ...others] = found.sort((a, b) => createdAt(a) - createdAt(b));
+  const [first, ...others] = found.sort(byAge);
   if (!first) throw noGeneration(caDir);
   const other = others.find(({ clusterId }) => clusterId !== first.clusterId);
   if (other)
@@ -153,9 +153,9 @@ export async function loadAuthorities(caDir: string, passphrase?: string): Promi
   return [first, ...others];
 }
 
-/** Returns when the generation was created. */
-export function createdAt({ issuing }: Authorities): number {
-  return readCertificate(issuing.certificate.raw).notBefore;
+/** Compares two generations by their age, the oldest first. All have the same lifetime, but not the same backdating. */
+export function byAge(a: Authorities, b: Authorities): number {
+  return a.issuing.certificate.validToDate.getTime() - b.issuing.certificate.validToDate.getTime();
 }
 
 /** Checks whether a generation can still issue certificates. An expired one stays in the directory. */

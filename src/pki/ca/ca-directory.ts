@@ -11,7 +11,7 @@ import type { CertificateAuthorities } from '#model/core/generated.ts';
 import { signingCa, trustedRoots } from '#plan/certificates/ca-record.ts';
 import {
   type Authorities,
-  createdAt,
+  byAge,
   listGenerations,
   loadGeneration,
   noGeneration,
@@ -179,7 +179,7 @@ export class CaDirectory {
         this.#logUnusableOnce(caId, error);
       }
     }
-    this.#generations = found.sort((a, b) => createdAt(a) - createdAt(b));
+    this.#generations = found.sort(byAge);
     return refusals;
   }
 

@@ -5,7 +5,13 @@
 import { randomBytes, sign, type KeyObject, X509Certificate } from 'node:crypto';
 import { PhotonError } from '#model/core/errors.ts';
 import { oncePer } from '#model/core/once-per.ts';
-import { authorityLifetimeMs, leafLifetimeMs, type Validity, validityOf } from '#plan/certificates/lifetime.ts';
+import {
+  authorityBackdateMs,
+  authorityLifetimeMs,
+  leafLifetimeMs,
+  type Validity,
+  validityOf,
+} from '#plan/certificates/lifetime.ts';
 import { type StoreClient, storeUser } from '#plan/access/access-roles.ts';
 import { fingerprintSha256, readCertificate } from '#pki/x509/certificate.ts';
 import { createCsr } from '#pki/x509/csr.ts';
@@ -153,6 +159,8 @@ export function selfSigned(
   );
 }
 
+const authorityValidity = { lifetimeMs: authorityLifetimeMs, backdateMs: authorityBackdateMs };
+
 /**
  * Issues an authority, self-signed if there is no issuer. `pathLength`: how many levels of authorities may follow
  * below.
@@ -166,7 +174,7 @@ export function issueAuthority(
   const { certPem } = issue(issuer ?? { key: privateKey }, {
     publicKey: privateKey,
     now: request.now,
-    lifetimeMs: authorityLifetimeMs,
+    ...authorityValidity,
     subject: authorityName(request.clusterId, request.name, caId),
     extensions: authorityExtensions(request.pathLength),
   });
@@ -216,10 +224,8 @@ export function issueAnchor(
     ext.extension(ext.oids.nameConstraints, false, ext.withoutRoutes),
   ];
   const keyId = subjectKeyId === undefined ? undefined : Buffer.from(subjectKeyId, 'hex');
-  return issue(
-    { key },
-    { publicKey: key, now, lifetimeMs: authorityLifetimeMs, subject: subjectOf(signed), extensions, keyId },
-  ).certPem;
+  return issue({ key }, { publicKey: key, now, ...authorityValidity, subject: subjectOf(signed), extensions, keyId })
+    .certPem;
 }
 
 /** Returns the cluster that the anchor of an external CA names; undefined for any other certificate. */
@@ -231,6 +237,8 @@ interface ToIssue {
   publicKey: KeyObject;
   now: number;
   lifetimeMs: number;
+  /** Absent: that of a leaf. */
+  backdateMs?: number;
   subject: der.Asn1;
   extensions: der.Asn1[];
   /** Absent: derived from the key. */
@@ -240,11 +248,11 @@ interface ToIssue {
 /** Builds and signs a certificate. With only a key as the issuer, it is self-signed. */
 function issue(
   issuer: Authority | { key: KeyObject },
-  { publicKey, now, lifetimeMs, subject, extensions, keyId }: ToIssue,
+  { publicKey, now, lifetimeMs, backdateMs, subject, extensions, keyId }: ToIssue,
 ): IssuedCertificate {
   const signer =
     'certificate' in issuer ? issuerFacts(issuer) : { name: subject, keyId: undefined, validity: undefined };
-  const validity = validityOf({ now, lifetimeMs, ...(signer.validity && { issuer: signer.validity }) });
+  const validity = validityOf({ now, lifetimeMs, backdateMs, ...(signer.validity && { issuer: signer.validity }) });
   if (!validity)
     throw new PhotonError(
       'certificate_invalid',

@@ -1,7 +1,8 @@
 // Reads certificates from DER, as node's own texts escape and join the fields.
 // Guarantees: the result is complete; a duplicate extension, a second certificate or trailing bytes are errors.
 // Signatures and chains are not checked here.
-import { createHash } from 'node:crypto';
+import { createHash, type X509Certificate } from 'node:crypto';
+import type { Validity } from '#plan/certificates/lifetime.ts';
 import * as der from './der.ts';
 import * as ext from './extensions.ts';
 import { readPem } from './pem.ts';
@@ -106,4 +107,9 @@ function algorithmOf(node: der.Asn1 | undefined, what: string): string {
   const [id, parameters] = der.elementsOf(node, der.tags.sequence, what);
   const found = der.oidOf(id, what);
   return found === ext.oids.ecPublicKey ? der.oidOf(parameters, 'the curve of the public key') : found;
+}
+
+/** Returns the start and the end of a certificate, in ms since 1970. */
+export function validityOfCertificate({ validFromDate, validToDate }: X509Certificate): Validity {
+  return { notBefore: validFromDate.getTime(), notAfter: validToDate.getTime() };
 }

@@ -1,5 +1,6 @@
 // Validity and renewal times of certificates. Pure: times are Unix milliseconds, `jitter` is a random number in [0, 1).
 import { dayMs, parseTimestamp } from '#model/core/time.ts';
+import type { CertificateView } from '#plan/core/node/snapshot.ts';
 
 const secondMs = 1000;
 
@@ -9,10 +10,15 @@ export const leafLifetimeMs = 90 * dayMs;
 export const authorityLifetimeMs = 3652 * dayMs;
 /** Lifetime of an operator's certificate for the store. */
 export const operatorLifetimeMs = 365 * dayMs;
-/** Operators copy etcd's own certificate by hand, so it is valid as long as the CA. */
+/** Operators of their own etcd copy its certificate by hand, so it is valid as long as the CA. */
 export const memberLifetimeMs = 3650 * dayMs;
 /** How far notBefore is in the past, for peers whose clocks are slow. */
 export const backdateMs = 5 * 60 * secondMs;
+/**
+ * The same for a CA. If a wrong clock has dated a leaf into the future, it is simply replaced. A CA cannot be, so it
+ * must be valid whichever time the clock shows later.
+ */
+export const authorityBackdateMs = 3652 * dayMs;
 
 /** Both times are ms since 1970. */
 export interface Validity {
@@ -24,11 +30,21 @@ export interface Validity {
  * Returns the validity of a new certificate, in whole seconds. It starts in the past and stays within the issuer's
  * validity. Returns undefined if the issuer has expired or is not yet valid.
  */
-export function validityOf(request: { now: number; lifetimeMs: number; issuer?: Validity }): Validity | undefined {
+export function validityOf(request: {
+  now: number;
+  lifetimeMs: number;
+  backdateMs?: number | undefined;
+  issuer?: Validity;
+}): Validity | undefined {
   const { now, lifetimeMs, issuer } = request;
-  const notBefore = Math.max(wholeSecond(now - backdateMs), issuer?.notBefore ?? Number.NEGATIVE_INFINITY);
+  const startMs = now - (request.backdateMs ?? backdateMs);
+  const notBefore = Math.max(wholeSecond(startMs), issuer?.notBefore ?? Number.NEGATIVE_INFINITY);
   const notAfter = Math.min(wholeSecond(now + lifetimeMs), issuer?.notAfter ?? Number.POSITIVE_INFINITY);
   return notBefore <= now && notAfter > now ? { notBefore, notAfter } : undefined;
+}
+
+export function isValidAt({ notBefore, notAfter }: Validity, now: number): boolean {
+  return notBefore <= now && now < notAfter;
 }
 
 /**
@@ -43,17 +59,39 @@ export function renewalAt(certificate: Validity & { issuedAt?: number }, jitter:
   return issuedAt + Math.floor((lifetimeMs * (20 - 3 * jitter)) / 30);
 }
 
-/**
- * Returns whether a certificate is good, due for renewal or expired. An expired one is never served, even if there is
- * no other.
- */
+/** Returns the state of a certificate at a time. An expired one is never served, even if there is no other. */
 export function certificateState(
   certificate: Validity & { issuedAt?: number },
   jitter: number,
   now: number,
-): 'good' | 'renew' | 'expired' {
+): CertificateView['state'] {
   if (now >= certificate.notAfter) return 'expired';
+  if (now < certificate.notBefore) return 'not_yet_valid';
   return now >= renewalAt(certificate, jitter) ? 'renew' : 'good';
+}
+
+/** A certificate on a node's disk. `sequence` counts those of one holder in the order of their arrival. */
+export interface SequencedCertificate extends Validity {
+  sequence: number;
+}
+
+/** Sorts the certificates of a holder by their arrival, the latest first. Their dates decide only if that is unknown. */
+export function latestFirst<C extends SequencedCertificate>(certificates: readonly C[]): C[] {
+  return certificates.toSorted(
+    (a, b) => b.sequence - a.sequence || b.notBefore - a.notBefore || b.notAfter - a.notAfter,
+  );
+}
+
+/**
+ * Returns the certificate that a node presents: the latest one that is valid now, or else the latest one. So a node
+ * that has renewed its certificate while the clocks were wrong falls back to the previous one.
+ */
+export function nodeCertificateInUse<C extends SequencedCertificate>(
+  certificates: readonly C[],
+  now: number,
+): C | undefined {
+  const sorted = latestFirst(certificates);
+  return sorted.find((certificate) => isValidAt(certificate, now)) ?? sorted[0];
 }
 
 /** Derives a certificate's jitter from its fingerprint (lower-case hex), so that a restart does not change it. */
@@ -101,7 +139,8 @@ const maxValid = 16;
 /**
  * Decides which earlier certificates of a holder stay valid when it gets a new one. `before` is its record so far.
  * Returns the unexpired ones, newest first: `previous` to keep, and `tooMany`, beyond the limit, to revoke. The
- * certificate with the fingerprint `inUse` is always kept, because the holder may never receive the new one.
+ * certificate with the fingerprint `inUse` is always kept, even if it has expired: the holder may never receive the new
+ * one, and the clock may be ahead.
  */
 export function previousCertificates(
   before: (NamedCertificate & { previous?: readonly NamedCertificate[] }) | undefined,
@@ -110,11 +149,22 @@ export function previousCertificates(
 ): { previous: NamedCertificate[]; tooMany: NamedCertificate[] } {
   if (!before) return { previous: [], tooMany: [] };
   const { fingerprint_sha256, expires_at, ca_id, previous = [] } = before;
-  const valid = [{ fingerprint_sha256, expires_at, ca_id }, ...previous].filter(
-    (certificate) => (parseTimestamp(certificate.expires_at) ?? 0) > nowMs,
+  const candidates = [{ fingerprint_sha256, expires_at, ca_id }, ...previous].filter(
+    (certificate) => certificate.fingerprint_sha256 === inUse || (parseTimestamp(certificate.expires_at) ?? 0) > nowMs,
   );
   // The new certificate takes one of the places.
   const isKept = (certificate: NamedCertificate, index: number): boolean =>
     index < maxValid - 1 || certificate.fingerprint_sha256 === inUse;
-  return { previous: valid.filter(isKept), tooMany: valid.filter((certificate, index) => !isKept(certificate, index)) };
+  return {
+    previous: candidates.filter(isKept),
+    tooMany: candidates.filter((certificate, index) => !isKept(certificate, index)),
+  };
+}
+
+/** Checks whether the record of a holder lists a certificate, as the latest one or as a previous one. */
+export function isOnRecord(
+  record: NamedCertificate & { previous?: readonly NamedCertificate[] },
+  fingerprint: string,
+): boolean {
+  return [record, ...(record.previous ?? [])].some((certificate) => certificate.fingerprint_sha256 === fingerprint);
 }

@@ -4,27 +4,32 @@ import { commandLine } from '#model/core/advice.ts';
 import type { Steps } from '#plan/core/node/local-instance.ts';
 import { timestamp } from '#model/core/time.ts';
 import { nodeDeleted } from './revocation.ts';
-import { isReplaceDue, whyReplaced } from './replace-revoked.ts';
+import { isReplaceDue, whyRenewed, whyReplaced } from './replace-revoked.ts';
 import type { CertificateView, IdentityView, NodeSnapshot } from '#plan/core/node/snapshot.ts';
 
 export const identityKey = 'identity';
 
-/**
- * Plans to renew the node's own certificate if it is old, revoked or from a previous CA. Plans nothing while the agent
- * has no state from the store yet, or if the certificate is missing, expired or revoked without reissue: the node must
- * then join again.
- */
-export function planIdentity({ identity, trustLevel, monotonicMs }: NodeSnapshot): Steps {
-  const steps: Steps = { actions: [], blocked: [] };
-  const certificate = identity?.certificate;
-  if (trustLevel === 'waiting' || !certificate) return steps;
-  if (certificate.state === 'expired' || certificate.revoked?.reissue === false) return steps;
+/** Plans to renew the node's own certificate if it is old, not valid now, revoked or from a previous CA. */
+export function planIdentity(snapshot: NodeSnapshot): Steps {
+  const reason = whyRenewIdentity(snapshot);
+  return { actions: reason === undefined ? [] : [{ kind: 'renew_identity', key: identityKey, reason }], blocked: [] };
+}
 
-  if (isReplaceDue(certificate, monotonicMs))
-    steps.actions.push({ kind: 'renew_identity', key: identityKey, reason: whyReplaced(certificate) });
-  else if (certificate.state === 'renew')
-    steps.actions.push({ kind: 'renew_identity', key: identityKey, reason: 'its certificate is due for renewal' });
-  return steps;
+/**
+ * Returns why the node renews its certificate now; undefined if it does not. It must join again if the certificate is
+ * missing, revoked without reissue, or has expired on a machine without the CA.
+ */
+function whyRenewIdentity({ identity, trustLevel, monotonicMs }: NodeSnapshot): string | undefined {
+  const certificate = identity?.certificate;
+  if (!certificate || certificate.revoked?.reissue === false) return undefined;
+
+  // The store refuses these two, so they cannot wait for it.
+  if (certificate.state === 'expired') return identity.hasCa ? whyRenewed.expired : undefined;
+  if (certificate.state === 'not_yet_valid') return whyRenewed.not_yet_valid;
+
+  if (trustLevel === 'waiting') return undefined;
+  if (isReplaceDue(certificate, monotonicMs)) return whyReplaced(certificate);
+  return certificate.state === 'renew' ? whyRenewed.renew : undefined;
 }
 
 /** Returns why controllers refuse this node, and the commands that fix it; undefined if they accept it. */

@@ -46,6 +46,13 @@ export function whyReplaced({ revoked, superseded }: CertificateView): string {
     : `the cluster has a new signing CA: ${superseded.by}`;
 }
 
+/** Why the agent replaces a certificate in each state, as the reason of its action. */
+export const whyRenewed = {
+  renew: 'its certificate is due for renewal',
+  expired: 'its certificate has expired',
+  not_yet_valid: 'its certificate is not valid yet, so a clock was wrong',
+} as const;
+
 /** The largest difference between the clocks of controllers. */
 const skewMs = 60_000;
 

@@ -23,18 +23,19 @@ export interface Revocation {
 /** Reason for revoking the certificates of a deleted node. */
 export const nodeDeleted = 'node_deleted';
 
-/**
- * Largest difference between clocks. Revocations apply this much earlier, so that a new one applies at once on every
- * node.
- */
+/** Reason for revoking a certificate that is still trusted, once its owner has had time to replace it. */
+export const renewed = 'renewed';
+
+/** Largest difference between clocks. The revocation of a renewed certificate applies this much earlier. */
 const clockSkewMs = 90_000;
 
 /**
- * Returns when peers begin to refuse a revoked certificate, in ms since 1970: a little before `revoked_at`, to allow
- * for slow clocks. An unreadable time counts as long past.
+ * Returns when peers begin to refuse a revoked certificate, in ms since 1970. Only a renewal waits for `revoked_at`.
+ * Any other revocation applies at once: a time in the future would only show that a clock is wrong, or was.
  */
-export function refusedFrom({ revoked_at }: RevokedCertificate): number {
-  return (parseTimestamp(revoked_at) ?? Number.NEGATIVE_INFINITY) - clockSkewMs;
+export function refusedFrom({ reason, revoked_at }: RevokedCertificate): number {
+  const revokedMs = reason === renewed ? parseTimestamp(revoked_at) : undefined;
+  return (revokedMs ?? Number.NEGATIVE_INFINITY) - clockSkewMs;
 }
 
 /** Checks whether a revocation is already in effect. */
@@ -48,6 +49,11 @@ export function isRefused(record: RevokedCertificate, nowMs: number): boolean {
  */
 export function userFingerprint(user: string): string {
   return sha256Hex(`user/${user}`);
+}
+
+/** Checks whether the revocation of a user of the store covers a certificate that was issued at this time. */
+export function isRevokedAfterIssue({ revoked_at }: RevokedCertificate, issuedAtMs: number): boolean {
+  return (parseTimestamp(revoked_at) ?? Number.POSITIVE_INFINITY) >= issuedAtMs;
 }
 
 /**

@@ -4,12 +4,13 @@
 // missing only for a moment, as after a mistake or a move, keeps its certificates. An unreadable owner counts as
 // present. Writes only what is due, and a limited number of records at once.
 import type { Entry } from '#model/store/entry.ts';
-import type { CertificateBinding, IssuedCertificate } from '#model/core/generated.ts';
+import type { CertificateBinding, IssuedCertificate, RevokedCertificate } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
 import type { AnyRecord } from '#model/core/kinds.ts';
 import { reservedService } from '#model/network/rules.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { sameJson } from '#model/core/json.ts';
+import { isOnRecord } from './lifetime.ts';
 import { isRefused, nodeDeleted, revocationsOf } from './revocation.ts';
 import type { ClusterAction, RecordWrite } from '#plan/core/cluster/actions.ts';
 import { confirmedNowMs } from '#plan/nodes/clock-skew.ts';
@@ -65,8 +66,8 @@ export function planCertificates(
   const deletedService: Ownerless = { reason: 'service_removed', afterMs: deletedMs };
   const movedService: Ownerless = { reason: 'service_removed', afterMs: movedMs };
 
-  for (const [nodeId, entry] of tables.nodeBindings)
-    planCleanup(pass, entry, exists('node', nodeId) ? undefined : deletedNode);
+  // The record of an existing node stays: it shows that the node is back too late, and whether it may renew itself.
+  for (const [nodeId, entry] of tables.nodeBindings) if (!exists('node', nodeId)) planCleanup(pass, entry, deletedNode);
 
   for (const [service, issuedByNode] of tables.issued) {
     const assignedNodes = assignedNodesOf(tables, service);
@@ -85,11 +86,19 @@ export function planCertificates(
     else if (!exists('service', service) && !tables.issued.has(service))
       planDeletion(pass, entry, 'its service is deleted');
   for (const entry of tables.revoked.values())
-    if (isBeforeCutoff(pass, entry.record.until)) planDeletion(pass, entry, 'it has expired');
+    if (isBeforeCutoff(pass, entry.record.until) && !preventsRenewal(tables, entry.record))
+      planDeletion(pass, entry, 'it has expired');
 
   const sortByKey = (actions: ClusterAction[]): ClusterAction[] => actions.sort((a, b) => (a.key < b.key ? -1 : 1));
   const actions = [...sortByKey(pass.revocations), ...sortByKey(pass.deletions)];
   return { actions: actions.slice(0, maxAtOnce), since: pass.ownerlessSince };
+}
+
+/** Checks whether a revocation still keeps a machine with the CA from renewing the expired certificate of its node. */
+function preventsRenewal({ nodeBindings }: ClusterTables, revocation: RevokedCertificate): boolean {
+  const { fingerprint_sha256: fingerprint, node_id: nodeId = '', reissue } = revocation;
+  const binding = nodeBindings.get(nodeId)?.record;
+  return reissue === false && binding !== undefined && isOnRecord(binding, fingerprint);
 }
 
 /** Returns the nodes that a service is assigned to, including those of unreadable assignments. */

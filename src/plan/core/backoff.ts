@@ -65,6 +65,8 @@ const portTakenAfter = 6;
 /** Returns the backoff rule for the error code of a failed action. */
 export function backoffFor(code: ErrorCode): BackoffRule {
   if (code === 'image_missing') return imageBackoff;
+  // Each attempt makes a controller sign and record a certificate.
+  if (code === 'clock_skew') return crashBackoff;
   return code === 'port_taken' ? portBackoff : actionBackoff;
 }
 

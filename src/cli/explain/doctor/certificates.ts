@@ -6,9 +6,10 @@ import { basename, join } from 'node:path';
 import { sha256Hex } from '#model/core/digest.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { unlessThrown } from '#model/core/unless-thrown.ts';
-import type { AgentPaths } from '#model/nodes/node-files.ts';
+import { type AgentPaths, sequenceFile } from '#model/nodes/node-files.ts';
+import { nodeCertificateInUse } from '#plan/certificates/lifetime.ts';
 import { parseSavedConfig } from '#plan/core/node/sidecar-config.ts';
-import { fingerprintSha256, readCertificates } from '#pki/x509/certificate.ts';
+import { fingerprintSha256, readCertificates, validityOfCertificate } from '#pki/x509/certificate.ts';
 import { caIdOf, readPrivateKey } from '#pki/x509/keys.ts';
 import type { SpiffeIdentity } from '#pki/spiffe.ts';
 import { trustAnchors, verifyPeer } from '#pki/verify.ts';
@@ -27,21 +28,19 @@ export async function rootsIn(file: string): Promise<X509Certificate[]> {
   return unlessThrown(() => trustAnchors(text)) ?? [];
 }
 
-/** Returns the node's newest complete certificate. */
+/** Returns the certificate that the node's agent uses. */
 export async function nodeHolder(identity: SpiffeIdentity, directory: string, nowMs: number): Promise<HolderFacts> {
   const certificate = await known(async () => {
     const names = (await namesIn(directory)).filter((name) => /^[0-9a-f]{64}$/.test(name));
     const found = await Promise.all(
-      names.map((name) => {
+      names.map(async (name) => {
         const own = join(directory, name);
-        return certificateOf(
-          { cert: join(own, 'cert.pem'), key: join(own, 'key.pem'), bundle: join(directory, 'bundle.pem') },
-          identity,
-          nowMs,
-        );
+        const files = { cert: join(own, 'cert.pem'), key: join(own, 'key.pem'), bundle: join(directory, 'bundle.pem') };
+        const certificate = await certificateOf(files, identity, nowMs);
+        return certificate ? [{ ...certificate, sequence: Number(await read(join(own, sequenceFile))) || 0 }] : [];
       }),
     );
-    return found.filter((certificate) => certificate !== undefined).sort((a, b) => b.notBefore - a.notBefore)[0];
+    return nodeCertificateInUse(found.flat(), nowMs);
   });
   return { kind: 'node', name: identity.name, certificate };
 }
@@ -86,8 +85,7 @@ async function certificateOf(
     const chain = readCertificates(cert);
     const [leaf, issuer] = chain.map((bytes) => new X509Certificate(bytes));
     if (!leaf) return undefined;
-    const notBefore = leaf.validFromDate.getTime();
-    const notAfter = leaf.validToDate.getTime();
+    const { notAfter, notBefore } = validityOfCertificate(leaf);
     const verdict = verifyPeer(chain, {
       anchors,
       clusterId: identity.clusterId,

@@ -103,6 +103,8 @@ export interface IdentityView {
   certificate: CertificateView | undefined;
   /** The command that joins this machine again, without the token. */
   joinLine: string;
+  /** The machine has the cluster's CA, with which it can renew even an expired certificate. */
+  hasCa?: boolean;
 }
 
 /** How a task ended, as the agent first saw it. */
@@ -241,7 +243,8 @@ export interface FailedTrial {
 /** A certificate on this node's disk. */
 export interface CertificateView {
   fingerprint: string;
-  state: 'good' | 'renew' | 'expired';
+  /** `not_yet_valid`: a clock is wrong, or was when it was issued. Only a `good` one needs no replacement. */
+  state: 'good' | 'renew' | 'expired' | 'not_yet_valid';
   notAfter: number;
   /** When to renew it, ms since 1970. */
   renewAt?: number;

@@ -27,7 +27,7 @@ export function ingressFindings(facts: IndexedFacts): ClusterFinding[] {
 }
 
 /** The operator needs this long to get a certificate that nothing renews. */
-const replaceBeforeMs = 14 * 86_400_000;
+const replaceBeforeMs = 30 * 86_400_000;
 
 /** Finds what is wrong with the HTTPS certificates of host names. */
 function hostFindings({ all, nowMs, tables }: IndexedFacts): ClusterFinding[] {

@@ -3,6 +3,7 @@
 // that clients do not trust never replaces the one of a host with `tls: acme`.
 import type { IngressTable } from '#model/core/generated.ts';
 import { clusterScope, type SecretId, secretKey, secretTitle, type SecretVersionId } from '#model/secrets/secrets.ts';
+import { backdateMs, leafLifetimeMs } from '#plan/certificates/lifetime.ts';
 import type { CaddySnapshot, NodeAction, NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import { shortProblem } from './tls-report.ts';
 
@@ -76,7 +77,9 @@ function needsOf({ caddy: { mode, table }, nowMs }: Cached): Need[] {
     const id = certificateId(host);
     const isCurrent = (version: string): boolean => {
       const notAfterMs = Number.parseInt(version);
-      return notAfterMs - nowMs > renewBeforeMs && version === internalVersion(notAfterMs, ca);
+      const remainingMs = notAfterMs - nowMs;
+      const isValidYet = remainingMs <= leafLifetimeMs + backdateMs;
+      return remainingMs > renewBeforeMs && isValidYet && version === internalVersion(notAfterMs, ca);
     };
     return [
       {

@@ -35,7 +35,7 @@ import {
   portOf,
 } from '#plan/network/addresses/service-addresses.ts';
 import { streamTables } from './streams.ts';
-import { isReplaceDue, whyReplaced } from '#plan/certificates/replace-revoked.ts';
+import { isReplaceDue, whyRenewed, whyReplaced } from '#plan/certificates/replace-revoked.ts';
 import { hasBundle } from '#plan/certificates/trust-bundle.ts';
 import {
   type CertificateView,
@@ -418,7 +418,7 @@ function isCertificateDue(snapshot: NodeSnapshot, service: string, instances: re
 function whyDue(certificate: CertificateView | undefined): string {
   if (!certificate) return 'the service needs a certificate on this node';
   if (certificate.state === 'good' || certificate.revoked) return whyReplaced(certificate);
-  return `its certificate ${certificate.state === 'expired' ? 'has expired' : 'is due for renewal'}`;
+  return whyRenewed[certificate.state];
 }
 
 /**

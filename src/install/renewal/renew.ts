@@ -1,0 +1,122 @@
+// machine renew: renews what the CA of this machine has issued for the machine itself, if it is old, has expired or is
+// not valid yet: the certificate of its store, and those of root and of the users to whom `install` has given access.
+// The agent runs this command by itself, and renews its own certificate (docs/adr/0060-a-machine-with-the-ca-renews-itself.md).
+// Guarantees: reads only files unless something is due. Renews no revoked certificate, and none of another CA.
+import { X509Certificate } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import { exitCodes } from '#model/core/errors.ts';
+import { etcdPaths, installPaths } from '#model/install/installation.ts';
+import { readRecord } from '#ops/store/read.ts';
+import { machineCa, readControllerFile } from '#pki/ca/machine-ca.ts';
+import { fingerprintSha256, validityOfCertificate } from '#pki/x509/certificate.ts';
+import { storeUser } from '#plan/access/access-roles.ts';
+import { certificateNameOf } from '#plan/access/users.ts';
+import { issuedAtOf } from '#plan/certificates/lifetime.ts';
+import { isRevokedAfterIssue, userFingerprint } from '#plan/certificates/revocation.ts';
+import { storeFiles, storeFilesDir } from '#plan/store/store-tls.ts';
+import { diskFiles } from '#platform/system/files.ts';
+import { closingAfter, type InstallContext, type InstallHost } from '#install/context.ts';
+import { etcd, idsOf, withStore } from '#install/control-plane/member-files.ts';
+import { asUser, findLocalUsers, giveAccess } from '#install/machine/access.ts';
+import { adminEnvironment } from '#install/machine/admin.ts';
+import { requireRoot } from '#install/machine/machine.ts';
+import { type Administrator, renewOperatorCredentials } from '#install/store/admin.ts';
+import { StoreCa } from '#install/store/certificates.ts';
+import { writeMemberCertificate } from '#install/store/members.ts';
+
+/** The certificate with which a user of this machine reaches the store. */
+interface OperatorCertificate {
+  /** The user of the store. */
+  user: string;
+  certPem: string;
+  renew(context: InstallContext, administrator: Required<Administrator>): Promise<unknown>;
+}
+
+/** Renews this machine's certificates that are due, and prints a line for each. Does nothing without a controller. */
+export async function renewMachine(host: InstallHost): Promise<number> {
+  requireRoot();
+  const clusterId = (await readControllerFile())?.cluster.cluster_id;
+  if (clusterId === undefined) return exitCodes.done;
+
+  const storeCa = await StoreCa.open(await machineCa(), clusterId, Date.now());
+  // First: no client can connect while this certificate is invalid.
+  if (await renewStoreCertificate(storeCa)) host.terminal.out('renewed the certificate of the store\n');
+
+  const certificates = await findOperatorCertificates(host, clusterId);
+  const due = certificates.filter(({ certPem }) => storeCa.isDue(certPem));
+  if (due.length > 0) await renewOperatorCertificates(host, due);
+  return exitCodes.done;
+}
+
+/** Returns whether the certificate of this machine's store was due. The store reads the new one without a restart. */
+async function renewStoreCertificate(storeCa: StoreCa): Promise<boolean> {
+  if (existsSync(etcd.settings)) return renewMember(etcdPaths.tls, storeCa, (await idsOf(etcd.user)).gid);
+  if (!existsSync(installPaths.store)) return false;
+  // That user owns the directory, and could put a symlink there.
+  return asUser(await stat(installPaths.store), () => renewMember(join(installPaths.store, storeFilesDir), storeCa));
+}
+
+async function renewMember(dir: string, storeCa: StoreCa, group?: number): Promise<boolean> {
+  const certPem = await diskFiles.read(join(dir, storeFiles.cert));
+  if (certPem === undefined || !storeCa.isDue(certPem)) return false;
+
+  // The store cannot be asked which CA signs.
+  storeCa.signLike(certPem);
+  await writeMemberCertificate(dir, hostIn(certPem), storeCa, group);
+  return true;
+}
+
+/** Returns the address or name for which `StoreCa.member` has issued a certificate. */
+function hostIn(certPem: string): string {
+  const names = (new X509Certificate(certPem).subjectAltName ?? '').split(', ');
+  const hosts = names.map((name) => name.replace(/^(DNS|IP Address):/, ''));
+  return hosts.find((host) => host !== 'localhost') ?? 'localhost';
+}
+
+/** Returns the certificates of root, and of the users to whom `install` has given access. */
+async function findOperatorCertificates(host: InstallHost, clusterId: string): Promise<OperatorCertificate[]> {
+  const found = (await findLocalUsers(clusterId)).map(
+    ({ certPem, user }): OperatorCertificate => ({
+      user: storeUser(clusterId, { kind: 'operator', name: certificateNameOf(user.name) }),
+      certPem,
+      renew: ({ endpoints }) => giveAccess(host, user, { clusterId, endpoints: [...endpoints] }),
+    }),
+  );
+
+  const certPem = await diskFiles.read(join(installPaths.settings, `${clusterId}.crt`));
+  if (certPem !== undefined)
+    found.unshift({ user: storeUser(clusterId, { kind: 'operator' }), certPem, renew: renewOperatorCredentials });
+  return found.filter(({ certPem: pem, user }) => new X509Certificate(pem).subject.split('\n').includes(`CN=${user}`));
+}
+
+async function renewOperatorCertificates(host: InstallHost, due: readonly OperatorCertificate[]): Promise<void> {
+  const { terminal } = host;
+  const opened = await host.open({ config: installPaths.config, timeout: '30s' }, { env: adminEnvironment, terminal });
+  await closingAfter(opened, (context) =>
+    withStore(context, async (administrator) => {
+      for (const certificate of due) {
+        if (await isRevoked(certificate, administrator)) {
+          terminal.out(`did not renew the certificate of ${certificate.user}: it is revoked\n`);
+          continue;
+        }
+        await certificate.renew(context, administrator);
+        terminal.out(`renewed the certificate of ${certificate.user}\n`);
+      }
+    }),
+  );
+}
+
+/** Checks whether an operator has revoked this certificate, or the access of its user since it was issued. */
+async function isRevoked(
+  { certPem, user }: OperatorCertificate,
+  { access, admin }: Required<Administrator>,
+): Promise<boolean> {
+  if (!(await access.hasUser(user))) return true;
+  if (await readRecord(admin, 'revoked-certificate', [fingerprintSha256(certPem)])) return true;
+
+  const ofUser = await readRecord(admin, 'revoked-certificate', [userFingerprint(user)]);
+  const issuedAtMs = issuedAtOf(validityOfCertificate(new X509Certificate(certPem)));
+  return ofUser !== undefined && isRevokedAfterIssue(ofUser, issuedAtMs);
+}

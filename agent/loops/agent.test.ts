@@ -508,12 +508,7 @@ test("the node's certificate is renewed in time; an expired one is reported with
     await bed.untilState('web-0', 'ready');
     bed.host.gate.plan('signer.sign', { kind: 'fail' }, 2);
     bed.clock.jumpWall(70 * 86_400_000);
-    await bed.clock.until(
-      () => certificate() !== first,
-      120_000,
-      'a new certificate, and the removal of the previous one',
-    );
-    assert.equal(certificate().length, first.length);
+    await bed.clock.until(() => certificate() !== first, 120_000, 'a new certificate');
 
     const second = certificate();
     bed.clock.jumpWall(100 * 86_400_000);

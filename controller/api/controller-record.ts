@@ -21,6 +21,7 @@ export interface PresenceOptions extends ClusterPorts, LeasePorts {
   /** Which CAs the store accepts and uses. */
   storeTrust: () => Controller['store'];
   downMembers: () => string[];
+  expiring: () => NonNullable<Controller['expiring']>;
   distrust: () => Controller['distrust'];
   missingPrograms: () => Promise<string[]>;
 }
@@ -51,6 +52,7 @@ export function announce(options: PresenceOptions): Presence {
     const lease = holder.current();
     const trust = options.storeTrust();
     const down = options.downMembers();
+    const expiring = options.expiring();
     const distrust = options.distrust();
     const record = {
       controller_id: id,
@@ -62,6 +64,7 @@ export function announce(options: PresenceOptions): Presence {
       node_addresses: options.nodeAddresses(),
       ...(trust && { store: trust }),
       ...(down.length > 0 && { down_members: down }),
+      ...(expiring.length > 0 && { expiring }),
       ...(frozen?.length && { frozen }),
       ...(distrust && { distrust }),
       ...(backup && { backup }),

@@ -532,12 +532,12 @@ describe('the API for machines', () => {
     assert.equal((await ask(nodeAsk(), { path: '/v1/certificates/../health' })).status, 404);
   });
 
-  const leaf = (by: Authorities, kind: 'node' | 'service', name: string, lifetimeMs = dayMs) => {
+  const leaf = (by: Authorities, kind: 'node' | 'service', name: string, lifetimeMs = dayMs, aheadMs = 0) => {
     const key = generateKey();
     const { certPem, fingerprintSha256: fingerprint } = issueLeaf(by.issuing, {
       identity: { clusterId, kind, name },
       publicKey: key.privateKey,
-      now: Date.now(),
+      now: Date.now() + aheadMs,
       lifetimeMs,
     });
     return { key: key.privateKeyPem, cert: certPem + by.issuing.certPem, fingerprint };
@@ -901,10 +901,65 @@ describe('the API for machines', () => {
     await stillServes();
   });
 
-  test('an expired CA signs nothing', async () => {
-    const later = { ...systemClock, now: () => Date.now() + 11 * 365 * dayMs };
-    await assert.rejects(start({ clock: later }), { code: 'certificate_invalid' });
+  describe('a node whose certificate is not valid now', () => {
+    const subject = 'spiffe://photoncloud/demo/node/late';
+    const putBinding = async (fingerprint: string): Promise<void> => {
+      await put(keyOf(clusterId, 'node', 'late'), { node_id: 'late', ip: '10.0.0.9' });
+      const times = { expires_at: timestamp(Date.now() - dayMs), last_rotated_at: timestamp(0) };
+      const binding = { subject, ca_id: authorities.issuing.caId, fingerprint_sha256: fingerprint, ...times };
+      await put(keyOf(clusterId, 'node-certificate', 'late'), binding);
+    };
+
+    test('one from the future can replace itself if it is on record, and can do nothing else', async () => {
+      const early = leaf(authorities, 'node', 'late', dayMs, 70 * dayMs);
+      await putBinding('a'.repeat(64));
+      assert.equal((await ask({ csr_pem: csr() }, early)).status, 403);
+
+      await putBinding(early.fingerprint);
+      assert.equal((await ask(serviceAsk(), early)).status, 401);
+      assert.equal((await ask('', { ...early, method: 'GET', path: '/v1/cluster' })).status, 401);
+      const { status, body } = await ask({ csr_pem: csr() }, early);
+      assert.equal(status, 200);
+      assert.ok(new X509Certificate(String(body['cert_pem'])).validToDate.getTime() <= Date.now() + 90 * dayMs);
+    });
+
+    test('one from the future of another CA, and an expired one, are refused even if they are on record', async () => {
+      const foreign = leaf(createAuthorities({ clusterId, now: Date.now() }), 'node', 'late', dayMs, 70 * dayMs);
+      for (const refused of [foreign, leaf(authorities, 'node', 'late', dayMs, -2 * dayMs)]) {
+        await putBinding(refused.fingerprint);
+        assert.equal((await ask({ csr_pem: csr() }, refused)).status, 401);
+      }
+    });
+
+    test('with the CA, an expired one is replaced only if it is on record and not revoked', async () => {
+      const temporary = leaf(authorities, 'node', 'late');
+      const expired = 'e'.repeat(64);
+      const renew = async (): Promise<number> =>
+        (await ask({ csr_pem: csr(), in_use_sha256: expired }, temporary)).status;
+      await putBinding('a'.repeat(64));
+      assert.equal(await renew(), 403);
+      await putBinding(expired);
+      assert.equal(await renew(), 200);
+
+      const times = { revoked_at: timestamp(0), until: timestamp(0) };
+      const revocation = { fingerprint_sha256: expired, subject, reason: 'stolen', reissue: false, ...times };
+      await put(keyOf(clusterId, 'revoked-certificate', expired), revocation);
+      assert.equal(await renew(), 403);
+    });
   });
+
+  for (const years of [11, -11])
+    test(`with a clock that is ${years} years off, the API signs nothing; once it is right, the API works`, async (t) => {
+      let offsetMs = years * 365 * dayMs;
+      const other = await start({ clock: { ...systemClock, now: () => Date.now() + offsetMs } });
+      t.after(() => other.close());
+      const { port } = other.address;
+      assert.equal((await ask(serviceAsk(), { port, rejectUnauthorized: false })).status, 503);
+      assert.ok(lines.some(({ message }) => /^the CA is not valid at .*Correct the clock/.test(message)));
+
+      offsetMs = 0;
+      await waitFor('a certificate', async () => (await ask(serviceAsk(), { port })).status === 200);
+    });
 
   test('a broken record of a certificate is replaced', async () => {
     const key = keyOf(clusterId, 'issued-certificate', 'iam', 'node-1');

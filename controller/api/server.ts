@@ -10,6 +10,7 @@ import type { StoreRefusal } from '#plan/store/store-trust.ts';
 import { LogRelay } from '#controller/logs/relay.ts';
 import { Vault } from '#store/secrets/vault.ts';
 import { AuthorityWatch } from '#controller/certificates/watch-authorities.ts';
+import { watchExpiry } from '#controller/certificates/watch-expiry.ts';
 import { Joining } from '#controller/nodes/join.ts';
 import { type ClusterCache, openClusterCache } from '#controller/certificates/cluster-cache.ts';
 import { advertised, type Listener, openListener } from '#controller/api/http/tls-listener.ts';
@@ -125,6 +126,7 @@ export async function createApi(options: ApiOptions): Promise<Api> {
   const endpoints = options.members ?? options.endpoints;
   const etcdTlsCheck = new EtcdTlsCheck({ endpoints, authorities, clusterId, clock, onChange: () => presence.tell() });
   const memberWatch = watchMembers(options, () => presence.tell());
+  const expiryWatch = watchExpiry({ ...options, endpoints, vault }, () => presence.tell());
   const presence = announce({
     ...options,
     ofOurStore: () => (isOlderFormat(storeRefusal) ? undefined : clusterCache.ofOurStore()),
@@ -134,12 +136,13 @@ export async function createApi(options: ApiOptions): Promise<Api> {
     masterKeyIds: () => keyring.reported(),
     storeTrust: () => etcdTlsCheck.current(),
     downMembers: memberWatch.down,
+    expiring: expiryWatch.expiring,
     distrust: () => storeRefusal && explainDistrust(storeRefusal),
     missingPrograms,
   });
   keyring.start(() => presence.tell());
   clusterCache.onAddressesChange(() => presence.tell());
-  const tasks = [authorities.onChange(() => presence.tell()), startSweeping(options), memberWatch];
+  const tasks = [authorities.onChange(() => presence.tell()), startSweeping(options), memberWatch, expiryWatch];
   return {
     address: listener.address,
     vault,

@@ -61,7 +61,8 @@ import { digestsFor } from './tag-digests.ts';
 import type { CaDirectory } from '#pki/ca/ca-directory.ts';
 import { mayCertify } from '#pki/ca/external.ts';
 import type { Authority } from '#pki/ca/issue.ts';
-import { createRouteCa, issueForRoute, readRouteCa } from '#pki/ca/route-ca.ts';
+import { createRouteCa, issueForRoute, readRouteCa, renewRouteCa } from '#pki/ca/route-ca.ts';
+import { rotateBeforeMs } from '#plan/certificates/lifetime.ts';
 import { readCsr } from '#pki/x509/csr.ts';
 import { matchesHost } from '#pki/x509/extensions.ts';
 import { spiffeId } from '#pki/spiffe.ts';
@@ -237,9 +238,15 @@ export class SecretsApi {
     return this.#options.vault.own(proxyKey.name, () => Buffer.from(randomBytes(32).toString('hex')));
   }
 
+  /** Returns the CA for routes. Creates it at its first use, and renews it before it would shorten a certificate. */
   async #internalCa(): Promise<Authority> {
     const { clock, clusterId, vault } = this.#options;
-    return readRouteCa(await vault.own(internalCa.name, () => createRouteCa(clusterId, clock.now())));
+    const current = readRouteCa(await vault.own(internalCa.name, () => createRouteCa(clusterId, clock.now())));
+    if (current.certificate.validToDate.getTime() - clock.now() > rotateBeforeMs) return current;
+
+    const value = renewRouteCa(current, clusterId, clock.now());
+    await vault.put({ ...internalCa, value }, 'controller');
+    return readRouteCa(value);
   }
 
   /**

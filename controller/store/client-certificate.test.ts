@@ -31,6 +31,8 @@ test('a controller shows the store a certificate of the signing CA; if that is u
     assert.deepEqual([by(first), shown().serialNumber], [1, first.serialNumber]);
     await clock.advance(13 * 3_600_000);
     assert.notEqual(shown().serialNumber, first.serialNumber);
+    clock.jumpWall(-365 * 86_400_000);
+    assert.ok(shown().validFromDate.getTime() <= clock.now(), 'the clock was set back');
     assert.equal(identity().ca?.match(/BEGIN CERTIFICATE/g)?.length, 2);
   } finally {
     authorities.close();

@@ -35,17 +35,20 @@ export interface Stage {
   stop(): Promise<void>;
 }
 
-export async function startStage(app: App): Promise<Stage> {
+/** Prepares a machine before `install`. */
+type Prepare = (server: Machine) => Promise<void>;
+
+export async function startStage(app: App, prepare?: Prepare): Promise<Stage> {
   const scratch = await createScratch(`${app.name}-internet`);
   try {
-    return await startIn(scratch, app);
+    return await startIn(scratch, app, prepare);
   } catch (error) {
     await scratch.close();
     throw error;
   }
 }
 
-async function startIn(scratch: Scratch, app: App): Promise<Stage> {
+async function startIn(scratch: Scratch, app: App, prepare: Prepare | undefined): Promise<Stage> {
   const sourceDir = join(import.meta.dirname, app.name);
   const compose = parse(readFileSync(join(sourceDir, 'compose.yaml'), 'utf8')) as ComposeFile;
   const images = [...Object.values(compose.services).map((service) => service.image), app.update.image];
@@ -60,7 +63,10 @@ async function startIn(scratch: Scratch, app: App): Promise<Stage> {
     name: app.name,
     machines: [{ roles: 'ingress' }],
     hasDefaultTimings: true,
-    prepare: (machine) => trust(machine, certificate.root),
+    prepare: async (machine) => {
+      await trust(machine, certificate.root);
+      await prepare?.(machine);
+    },
   });
   scratch.onClose(() => cluster.stop());
   const { net, first: server } = cluster;

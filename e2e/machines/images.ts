@@ -30,11 +30,11 @@ export async function importBusybox(machine: Shell, engine: 'docker' | 'podman')
     rm -r "$root"`);
 }
 
-/** Compiles a file of C to a static program, which runs in any image. */
-export async function compile(source: string): Promise<Buffer> {
+/** Compiles a file of C. With the default flags, the result is a static program, which runs in any image. */
+export async function compile(source: string, flags: readonly string[] = ['-static']): Promise<Buffer> {
   const dir = await ownDirectory('run');
   try {
-    await promisify(execFile)('musl-gcc', ['-static', '-o', join(dir, 'program'), source]);
+    await promisify(execFile)('musl-gcc', [...flags, '-o', join(dir, 'program'), source]);
     return await readFile(join(dir, 'program'));
   } finally {
     await rm(dir, { recursive: true });

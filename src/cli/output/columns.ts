@@ -71,6 +71,7 @@ const stateTones: Record<string, Tone> = {
   rejected: 'bad',
   revoked: 'bad',
   expired: 'bad',
+  not_yet_valid: 'bad',
   lost: 'bad',
   rolled_back: 'bad',
   gone: 'dim',

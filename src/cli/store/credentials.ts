@@ -130,7 +130,8 @@ async function certificateWrites(
   issued: Issued,
 ): Promise<Write[]> {
   const fingerprint = fingerprintSha256(issued.cert);
-  const record = { fingerprint_sha256: fingerprint, user, role, expires_at: timestamp(issued.notAfter) };
+  const validity = { issued_at: timestamp(context.clock.now()), expires_at: timestamp(issued.notAfter) };
+  const record = { fingerprint_sha256: fingerprint, user, role, ...validity };
   const earlier = (await certificatesOf(context, user)).filter((entry) => entry.record.role !== role);
   return [
     ...earlier.map((entry) => ({

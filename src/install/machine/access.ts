@@ -82,6 +82,13 @@ export async function findLocalUsers(clusterId: string): Promise<{ user: SudoUse
   return found;
 }
 
+/** Runs `store credentials` with this machine's CA. Without flags, that renews the certificate of root. */
+export async function issueCredentials(host: InstallHost, flags: readonly string[] = []): Promise<void> {
+  const passphraseFile = await findPassphraseFile();
+  const passphraseFlags = passphraseFile === undefined ? [] : ['--passphrase-file', passphraseFile];
+  await runAsAdmin(host, ['store', 'credentials', ...flags, ...passphraseFlags]);
+}
+
 /**
  * Issues store credentials for the user behind `sudo`, and saves them in that user's configuration directory. Returns
  * the configuration file, which is beside config.toml if that names another cluster.
@@ -93,17 +100,7 @@ export async function giveAccess(
 ): Promise<string> {
   const out = await mkdtemp('/run/photoncloud-access-');
   try {
-    const passphraseFile = await findPassphraseFile();
-    const passphrase = passphraseFile === undefined ? [] : ['--passphrase-file', passphraseFile];
-    await runAsAdmin(host, [
-      'store',
-      'credentials',
-      '--name',
-      certificateNameOf(user.name),
-      '--out',
-      out,
-      ...passphrase,
-    ]);
+    await issueCredentials(host, ['--name', certificateNameOf(user.name), '--out', out]);
     const read = (end: string): Promise<string> => readFile(join(out, cluster.clusterId + end), 'utf8');
     const issued = { ca: await read('-ca.crt'), cert: await read('.crt'), key: await read('.key') };
     const configFile = await asUser(user, () =>

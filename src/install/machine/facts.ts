@@ -74,6 +74,7 @@ export async function readMachine(): Promise<MachineFacts> {
     ),
     networks: await hostSubnets(),
     freeBytes: bavail * bsize,
+    nowMs: Date.now(),
     isClockSynchronized: clock === undefined ? undefined : clock.trim() === 'yes',
     configured: configuredPrograms(),
     running: hasRelease ? await select(unitProgramNames, isRunning) : [],

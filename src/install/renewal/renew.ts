@@ -17,12 +17,12 @@ import { issuedAtOf } from '#plan/certificates/lifetime.ts';
 import { isRevokedAfterIssue, userFingerprint } from '#plan/certificates/revocation.ts';
 import { storeFiles, storeFilesDir } from '#plan/store/store-tls.ts';
 import { diskFiles } from '#platform/system/files.ts';
-import { closingAfter, type InstallContext, type InstallHost } from '#install/context.ts';
+import { closingAfter, type InstallHost } from '#install/context.ts';
 import { etcd, idsOf, withStore } from '#install/control-plane/member-files.ts';
-import { asUser, findLocalUsers, giveAccess } from '#install/machine/access.ts';
+import { asUser, findLocalUsers, giveAccess, issueCredentials } from '#install/machine/access.ts';
 import { adminEnvironment } from '#install/machine/admin.ts';
 import { requireRoot } from '#install/machine/machine.ts';
-import { type Administrator, renewOperatorCredentials } from '#install/store/admin.ts';
+import type { Administrator } from '#install/store/admin.ts';
 import { StoreCa } from '#install/store/certificates.ts';
 import { writeMemberCertificate } from '#install/store/members.ts';
 
@@ -31,7 +31,8 @@ interface OperatorCertificate {
   /** The user of the store. */
   user: string;
   certPem: string;
-  renew(context: InstallContext, administrator: Required<Administrator>): Promise<unknown>;
+  /** `endpoints`: those of the store. */
+  renew(endpoints: readonly string[]): Promise<unknown>;
 }
 
 /** Renews this machine's certificates that are due, and prints a line for each. Does nothing without a controller. */
@@ -81,13 +82,13 @@ async function findOperatorCertificates(host: InstallHost, clusterId: string): P
     ({ certPem, user }): OperatorCertificate => ({
       user: storeUser(clusterId, { kind: 'operator', name: certificateNameOf(user.name) }),
       certPem,
-      renew: ({ endpoints }) => giveAccess(host, user, { clusterId, endpoints: [...endpoints] }),
+      renew: (endpoints) => giveAccess(host, user, { clusterId, endpoints: [...endpoints] }),
     }),
   );
 
   const certPem = await diskFiles.read(join(installPaths.settings, `${clusterId}.crt`));
   if (certPem !== undefined)
-    found.unshift({ user: storeUser(clusterId, { kind: 'operator' }), certPem, renew: renewOperatorCredentials });
+    found.unshift({ user: storeUser(clusterId, { kind: 'operator' }), certPem, renew: () => issueCredentials(host) });
   return found.filter(({ certPem: pem, user }) => new X509Certificate(pem).subject.split('\n').includes(`CN=${user}`));
 }
 
@@ -101,7 +102,7 @@ async function renewOperatorCertificates(host: InstallHost, due: readonly Operat
           terminal.out(`did not renew the certificate of ${certificate.user}: it is revoked\n`);
           continue;
         }
-        await certificate.renew(context, administrator);
+        await certificate.renew(context.endpoints);
         terminal.out(`renewed the certificate of ${certificate.user}\n`);
       }
     }),

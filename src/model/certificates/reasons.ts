@@ -7,7 +7,7 @@ import { type About, fact, row } from '#model/core/reason-row.ts';
 
 /** Returns the advice to join again, for a node that can't request a new certificate with its current one. */
 function joinAgain({ node }: Pick<About, 'node'>): Advice {
-  return advise`run ${commandFor('createToken', { node, replace: true })}, then the printed command on the machine; its instances keep running`;
+  return advise`let it join again, which keeps its instances and data: ${commandFor('addNodes', { hosts: ['HOST'], node, replace: true })}. Without SSH, run ${commandFor('createToken', { node, replace: true })}, then the printed command on the machine`;
 }
 
 function replaceCertificate({ node }: About, { holder }: { holder: string }): Advice {
@@ -25,6 +25,8 @@ function awaitBundle(): string {
 
 /** `changes`: one for each authority. */
 const authorities = fact({ changes: 'texts' }, ({ changes }) => changes.join('; '));
+
+const expiry = { name: 'text', expires_at: 'text' } as const;
 
 export const certificateReasons = {
   // Getting a certificate.
@@ -125,7 +127,19 @@ export const certificateReasons = {
   node_certificate_expired: row(
     { holder: 'text' },
     ({ holder }) => `${holder}: its certificate expired, so it cannot request another`,
-    joinAgain,
+    (about) => advise`a machine with the CA renews it by itself when it starts. For any other, ${joinAgain(about)}`,
+    'critical',
+  ),
+  node_certificate_expires: row(
+    { expires_at: 'text' },
+    ({ expires_at }) => `its certificate expires ${expires_at}, and only a running agent renews it`,
+    'start the machine and its agent before then; afterwards it must join again, unless it has the CA',
+  ),
+  certificates_not_yet_valid: row(
+    { holders: 'texts' },
+    ({ holders }) =>
+      `a clock is wrong, or was: the cluster's internal certificates are not valid yet for ${listed(holders)}`,
+    correctClocks,
     'critical',
   ),
   certificates_expired: row(
@@ -154,6 +168,27 @@ export const certificateReasons = {
     { ca: 'text', holders: 'texts' },
     ({ ca, holders }) => `issued by the CA ${ca}, which no longer signs: ${listed(holders)}`,
     advise`nothing during a rotation of the CA: the agents renew them; ${commandFor('caRotationStatus')} shows the progress`,
+  ),
+  // What a controller finds to expire within 30 days.
+  store_certificate_expires: row(
+    expiry,
+    ({ name, expires_at }) => `the certificate of the store at ${name} expires ${expires_at}`,
+    advise`a machine with the CA renews it while its agent runs. For your own etcd, install a new one: ${commandFor('secureStore')}`,
+  ),
+  operator_certificate_expires: row(
+    expiry,
+    ({ name, expires_at }) => `the certificate of ${name} for the store expires ${expires_at}`,
+    advise`issue another on a machine with the CA: ${commandFor('storeCredentials', { name: 'NAME', out: 'DIR' })}. If that user needs none: ${commandFor('storeCredentials', { name: 'NAME', revoke: true })}`,
+  ),
+  api_token_expires: row(
+    expiry,
+    ({ name, expires_at }) => `the API token ${name} expires ${expires_at}`,
+    advise`create another with the same name, or revoke it: ${commandFor('listApiTokens')} shows its roles and its id`,
+  ),
+  route_root_expires: row(
+    expiry,
+    ({ expires_at }) => `the previous root certificate for routes with tls: internal expires ${expires_at}`,
+    advise`install the current one on your clients before then: ${commandFor('readInternalRoot')}`,
   ),
   // The CA. `what`: `the root ID`, `the issuing CA ID`.
   ca_expired: row({ what: 'text' }, ({ what }) => `${what} has expired`, commandFor('rotateCa'), 'critical'),

@@ -2500,6 +2500,10 @@ export interface ClientCertificate {
    */
   role: 'operator' | 'admin';
   /**
+   * When `cluster store credentials` has issued it.
+   */
+  issued_at?: Timestamp;
+  /**
    * The certificate is refused from then on.
    */
   expires_at: Timestamp;
@@ -2896,6 +2900,27 @@ export interface Controller {
      */
     shows: string[];
   };
+  /**
+   * What expires within 30 days and is not renewed by itself, the earliest first; absent if nothing does.
+   *
+   * @maxItems 32
+   *
+   * Items: One certificate or token.
+   */
+  expiring?: {
+    /**
+     * The certificate of a member of the store or of an operator, an API token, or the previous root of the CA for routes.
+     */
+    type: 'store' | 'operator' | 'token' | 'route_root';
+    /**
+     * The endpoint, the user of the store, or the name of the token or of the CA.
+     */
+    name: string;
+    /**
+     * When it expires.
+     */
+    expires_at: Timestamp;
+  }[];
   /**
    * Members of the store that serve no reads for this controller; absent if all do.
    *
@@ -5719,11 +5744,11 @@ export interface RevokedCertificate {
    */
   reason: string;
   /**
-   * When the revocation starts. If it is in the future, the owner replaces the certificate before.
+   * When it was revoked. The revocation applies at once, unless the reason is `renewed`: the owner then has until this time to replace the certificate.
    */
   revoked_at: Timestamp;
   /**
-   * Expiry of the certificate, after which this record is deleted.
+   * Expiry of the certificate, after which this record is deleted, unless the record of a node still lists that certificate.
    */
   until: Timestamp;
   /**

@@ -163,13 +163,13 @@ const authorityValidity = { lifetimeMs: authorityLifetimeMs, backdateMs: authori
 
 /**
  * Issues an authority, self-signed if there is no issuer. `pathLength`: how many levels of authorities may follow
- * below.
+ * below. With the `key` of an earlier one it renews that, so that their certificates are valid below both.
  */
 export function issueAuthority(
   issuer: Authority | undefined,
-  request: { clusterId: string; name: string; pathLength: number; now: number },
+  request: { clusterId: string; name: string; pathLength: number; now: number; key?: KeyObject },
 ): Authority {
-  const { privateKey } = generateKey();
+  const privateKey = request.key ?? generateKey().privateKey;
   const caId = caIdOf(privateKey);
   const { certPem } = issue(issuer ?? { key: privateKey }, {
     publicKey: privateKey,

@@ -21,8 +21,8 @@ export interface InventoryEntry {
   /** `service/NAME` or `node/ID`. */
   holder: string;
   node_id?: string;
-  /** `due`: the owner will replace it. */
-  state: 'valid' | 'due' | 'expired' | 'revoked';
+  /** `due`: the owner will replace it. `not_yet_valid`: the owner will too, because a clock is wrong, or was. */
+  state: 'valid' | 'due' | 'expired' | 'not_yet_valid' | 'revoked';
   expires_at: string;
   issued_at?: string;
   ca_id?: string;
@@ -85,7 +85,7 @@ function holderOf(subject: string): string {
 }
 
 /**
- * Returns whether a certificate is expired, revoked, due for renewal, or valid. A current certificate is `due` once its
+ * Returns whether a certificate is expired, revoked, not valid yet, due for renewal, or valid. A current certificate is `due` once its
  * renewal time has come, if its revocation takes effect later, or if its CA no longer signs. A replaced one
  * (`previous`) is never due.
  */
@@ -100,6 +100,7 @@ function stateOf(
   if (revocation && isRefused(revocation, nowMs)) return 'revoked';
   if (previous || issued_at === undefined) return 'valid';
   const issuedAt = parseTimestamp(issued_at) ?? 0;
+  if (nowMs < issuedAt - backdateMs) return 'not_yet_valid';
   const noJitter = 0;
   const isRenewalTime = renewalAt({ notBefore: issuedAt, notAfter, issuedAt }, noJitter) <= nowMs;
   const isFromOldCa = signingCaId !== undefined && ca_id !== signingCaId;

@@ -85,11 +85,14 @@ describe('certificate timing', () => {
     const { previous, tooMany } = previousCertificates(before, now, '2');
     assert.deepEqual([previous.length, previous.at(-1), tooMany.length], [16, named(2), 4]);
     assert.deepEqual(previousCertificates(before, now + dayMs), { previous: [], tooMany: [] });
+    assert.deepEqual(previousCertificates(before, now + dayMs, '2'), { previous: [named(2)], tooMany: [] });
   });
 
-  test('a certificate for ten seconds is first good, then due for renewal, then expired', () => {
+  test('a certificate for ten seconds is not valid before its start, then good, due for renewal, and expired', () => {
     const leaf = { notBefore: now - backdateMs, notAfter: now + 10_000 };
-    const states = [0, 6600, 6700, 9999, 10_000].map((after) => certificateState(leaf, 0, now + after));
-    assert.deepEqual(states, ['good', 'good', 'renew', 'renew', 'expired']);
+    const states = [-backdateMs - 1, 0, 6600, 6700, 9999, 10_000].map((after) =>
+      certificateState(leaf, 0, now + after),
+    );
+    assert.deepEqual(states, ['not_yet_valid', 'good', 'good', 'renew', 'renew', 'expired']);
   });
 });

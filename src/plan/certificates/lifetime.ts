@@ -8,6 +8,8 @@ const secondMs = 1000;
 export const leafLifetimeMs = 90 * dayMs;
 /** Lifetime of a CA. */
 export const authorityLifetimeMs = 3652 * dayMs;
+/** No certificate outlives its issuer, so the next CA must sign before the lifetimes of new certificates get short. */
+export const rotateBeforeMs = 2 * leafLifetimeMs;
 /** Lifetime of an operator's certificate for the store. */
 export const operatorLifetimeMs = 365 * dayMs;
 /** Operators of their own etcd copy its certificate by hand, so it is valid as long as the CA. */

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { CertificateBinding, IssuedCertificate } from '#model/core/generated.ts';
 import { validateRecord } from '#model/validation/validate.ts';
-import { checkReissue, revocationsOf } from './revocation.ts';
+import { checkReissue, isRefused, revocationsOf } from './revocation.ts';
 
 const atMs = Date.UTC(2026, 11, 1);
 const fingerprint = (digit: string) => digit.repeat(64);
@@ -68,4 +68,16 @@ test('a node can use a revoked certificate once to get its own new one, but not 
   assert.equal(checked({ ...record, revoked_at: ahead }, true, true), 'allowed');
   assert.equal(checked({ ...record, reissue: false }, false, false), 'denied');
   assert.deepEqual([checked('broken', true, false), checked('broken', false, false)], ['denied', 'allowed']);
+});
+
+test('a revocation that a wrong clock has dated into the future applies at once; only a renewal waits', () => {
+  const revocation = {
+    fingerprint_sha256: 'a'.repeat(64),
+    subject: 'spiffe://photoncloud/demo/service/web',
+    revoked_at: '2027-03-01T00:00:00Z',
+    until: '2027-05-01T00:00:00Z',
+  };
+  const nowMs = Date.parse('2027-01-01T00:00:00Z');
+  assert.equal(isRefused({ ...revocation, reason: 'stolen' }, nowMs), true);
+  assert.equal(isRefused({ ...revocation, reason: 'renewed' }, nowMs), false);
 });

@@ -126,7 +126,7 @@ test('on a deleted node a revoked certificate needs no change, and a planned rev
     const record: RevokedCertificate = {
       fingerprint_sha256: fingerprint(name),
       subject: 'spiffe://photoncloud/test/node/b',
-      reason: 'by hand',
+      reason: 'renewed',
       revoked_at,
       until: timestamp(cluster.nowMs + 89 * dayMs),
       reissue: false,
@@ -138,8 +138,8 @@ test('on a deleted node a revoked certificate needs no change, and a planned rev
   assert.deepEqual(
     cluster.revoked().map(({ revoked_at, reason, reissue }) => [revoked_at, reason, reissue]),
     [
-      [now, 'by hand', false],
-      [timestamp(cluster.nowMs), 'by hand', false],
+      [now, 'renewed', false],
+      [timestamp(cluster.nowMs), 'renewed', false],
     ],
   );
   assert.deepEqual(cluster.look(), []);
@@ -168,11 +168,11 @@ test('records of expired certificates are deleted an hour later, in batches', ()
   }
   assert.deepEqual(cluster.look((90 * dayMs) / 1000 + 3600), []);
   assert.equal(cluster.look(1).length, 100);
-  assert.equal(cluster.look().length, 53);
+  assert.equal(cluster.look().length, 52);
   assert.deepEqual(cluster.look(), []);
   assert.deepEqual(
     [...cluster.store.keys()].filter((key) => key.includes('/mtls/')),
-    [],
+    [cluster.key('node-certificate', 'a')],
   );
 });
 
@@ -183,4 +183,24 @@ test('a leader whose clock is ahead deletes no records', () => {
   assert.deepEqual(cluster.look(100 * 86_400), []);
   cluster.put('node', { ...record, last_heartbeat: timestamp(cluster.nowMs) });
   assert.equal(cluster.look().length, 3);
+});
+
+test('a revocation without reissue stays as long as the record of an existing node lists its certificate', () => {
+  const cluster = withWeb();
+  const record: RevokedCertificate = {
+    fingerprint_sha256: fingerprint('@a'),
+    subject: 'spiffe://photoncloud/test/node/a',
+    node_id: 'a',
+    reason: 'stolen',
+    revoked_at: timestamp(cluster.nowMs),
+    until: timestamp(cluster.nowMs + 90 * dayMs),
+    reissue: false,
+  };
+  cluster.put('revoked-certificate', record, record.fingerprint_sha256);
+  cluster.look((400 * dayMs) / 1000);
+  assert.deepEqual(cluster.revoked(), [record]);
+
+  cluster.delete(cluster.key('node-certificate', 'a'));
+  cluster.look();
+  assert.deepEqual(cluster.revoked(), []);
 });

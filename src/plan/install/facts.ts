@@ -26,6 +26,8 @@ export interface MachineFacts {
   freeBytes: number;
   /** Undefined if the machine does not say. */
   isClockSynchronized: boolean | undefined;
+  /** What its clock shows, in ms since 1970. */
+  nowMs: number;
   /** An active firewall. `rules`: for ufw, as `ufw show added` prints them. */
   firewall?: { name: 'ufw'; rules: string } | { name: 'firewalld' | 'pve-firewall' | 'nftables' };
   /** Absent unless the machine is an LXC container. */

@@ -15,6 +15,7 @@ const fresh: MachineFacts = {
   networks: networks('192.168.1.0/24'),
   freeBytes: 2 ** 36,
   isClockSynchronized: true,
+  nowMs: Date.UTC(2027, 0, 1),
   configured: [],
   running: [],
   hasRelease: true,
@@ -118,6 +119,7 @@ test('an unfit machine is refused, and a doubtful one gets a warning', () => {
   assert.match(plan({ freeBytes: 2 ** 20 }).text, /^fail: .* 1 MiB free/);
   assert.match(plan({ freeBytes: 2 ** 30 }).text, /^warn: .* 1024 MiB free/);
   assert.match(plan({ isClockSynchronized: false }).text, /^warn: the clock/);
+  assert.match(plan({ nowMs: 0, isClockSynchronized: false }).text, /^fail: the clock shows 1970-/);
   assert.equal(plan({ isClockSynchronized: undefined }).text, '');
 });
 

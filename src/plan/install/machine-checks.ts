@@ -1,6 +1,7 @@
 // Decides whether a machine can become a node, and what must change on it first.
 // Guarantees: keeps every setting of the machine's owner. Only ufw gets rules, and only for public ports: the agent
 // opens the others (ufw.ts). For other firewalls the operator gets the list of ports.
+import { timestamp } from '#model/core/time.ts';
 import { commandLine } from '#model/core/advice.ts';
 import { portRangeOf } from '#model/nodes/defaults.ts';
 import { dependencies } from '#model/install/dependencies.ts';
@@ -98,6 +99,9 @@ export function planIngressNode(
   return { missing, troubles, changes: [...changes, ...(planFirewall(facts, role).changes ?? [])] };
 }
 
+/** Before the first release. */
+const earliestPlausibleMs = Date.UTC(2025, 0, 1);
+
 /** Returns what is wrong with this machine for a node, such as its kernel, tools, free space and address ranges. */
 function checkSystem(facts: MachineFacts): Trouble[] {
   const { configured, docker, freeBytes, isClockSynchronized, kernel, lxc, missingTools, networks, podman } = facts;
@@ -116,7 +120,10 @@ function checkSystem(facts: MachineFacts): Trouble[] {
       ),
     );
   const setClock = `run${lxc ? ' on the host of this LXC container' : ''}: timedatectl set-ntp true`;
-  if (isClockSynchronized === false)
+  // A CA that is created at such a time may have expired once the clock is right.
+  if (facts.nowMs < earliestPlausibleMs)
+    troubles.push(failure(`the clock shows ${timestamp(facts.nowMs)}, which is in the past`, setClock));
+  else if (isClockSynchronized === false)
     troubles.push(warning('the clock is not synchronized, and certificates depend on it', setClock));
   if (
     (docker ?? podman) &&

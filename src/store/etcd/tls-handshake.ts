@@ -11,7 +11,7 @@ export type Handshake =
    */
   | { answer: 'accepted'; server: X509Certificate | undefined; distrust: string | undefined }
   /** The server uses TLS, and refuses this client. */
-  | { answer: 'refused' }
+  | { answer: 'refused'; server: X509Certificate | undefined }
   /** The server responds without TLS. */
   | { answer: 'plain' }
   | { answer: 'none'; reason: string };
@@ -45,18 +45,20 @@ export function testHandshake(endpoint: string, { ca, cert, key }: StoreIdentity
       settle({ answer: 'none', reason: `no response within ${waitMs / 1000} s` }),
     );
     let secured = false;
+    let server: X509Certificate | undefined;
     socket.once('secureConnect', () => {
       secured = true;
+      server = socket.getPeerX509Certificate();
       socket.write(preface);
     });
     // In TLS 1.3 the client's handshake ends before the server has checked its certificate: the first data shows that
     // it did.
     socket.once('data', () => {
       const distrust = socket.authorized ? undefined : String(socket.authorizationError);
-      settle({ answer: 'accepted', server: socket.getPeerX509Certificate(), distrust });
+      settle({ answer: 'accepted', server, distrust });
     });
     const ended = (code: string): void => {
-      if (secured || code.includes('ALERT')) settle({ answer: 'refused' });
+      if (secured || code.includes('ALERT')) settle({ answer: 'refused', server });
       // etcd without TLS closes the connection after an invalid request.
       else if (['ERR_SSL_WRONG_VERSION_NUMBER', 'ERR_SSL_PACKET_LENGTH_TOO_LONG', 'ECONNRESET'].includes(code))
         settle({ answer: 'plain' });

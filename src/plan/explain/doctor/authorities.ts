@@ -7,7 +7,8 @@ import { checkKeyFiles } from './key-files.ts';
 import { checkFindings, notChecked, troubleOf, troubleOfFinding, troublesOf } from './finding.ts';
 import { type Finding, isKnown, type Known } from '#plan/core/finding.ts';
 import { span } from '#model/core/duration.ts';
-import { caExpiryFindings, rotateBeforeMs, unretired } from '#plan/explain/findings/certificates.ts';
+import { rotateBeforeMs } from '#plan/certificates/lifetime.ts';
+import { caExpiryFindings, expiringFindings, unretired } from '#plan/explain/findings/certificates.ts';
 
 /**
  * Checks this machine's CA directory: the permissions of its keys, that each generation of the CA in it is intact, and
@@ -39,14 +40,21 @@ export function checkDirectory({ authorities }: StoreFacts, directory: Known<Dir
   ];
 }
 
-/** Checks the expiry of the CAs: fails for an expired CA that is not retired, and warns if one expires soon. */
-export function checkExpiry({ authorities }: StoreFacts, nowMs: number): Finding[] {
+/**
+ * Checks the expiry of the CAs: fails for an expired CA that is not retired, and warns if one expires soon. Also warns
+ * of the other certificates and tokens that need an operator soon.
+ */
+export function checkExpiry({ authorities, controllers }: StoreFacts, nowMs: number): Finding[] {
   const inUse = isKnown(authorities) ? unretired(authorities.value).length : 1;
   const troubles = troublesOf(authorities, (record) => caExpiryFindings(record, nowMs).map(troubleOfFinding));
-  return checkFindings(
-    'ca_expiry',
-    troubles,
-    inUse,
-    `root and issuing CA are valid for at least ${span(rotateBeforeMs)}`,
-  );
+  const others = expiringFindings(isKnown(controllers) ? controllers.value : []).map(troubleOfFinding);
+  return [
+    ...checkFindings(
+      'ca_expiry',
+      troubles,
+      inUse,
+      `root and issuing CA are valid for at least ${span(rotateBeforeMs)}`,
+    ),
+    ...checkFindings('credential_expiry', others, 0, ''),
+  ];
 }

@@ -1,16 +1,18 @@
-// Findings of the CA, and of the certificates in use: their validity, revocation and issuer.
+// Findings of the CA, of the certificates in use (their validity, revocation and issuer), and of all else that expires.
 import { span } from '#model/core/duration.ts';
 import type {
   CertificateAuthorities,
   CertificateBinding,
+  Controller,
   IssuedCertificate,
   RevokedCertificate,
 } from '#model/core/generated.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { isIssuing, signingCa } from '#plan/certificates/ca-record.ts';
+import { type Expiring, warnBeforeMs } from '#plan/certificates/expiring.ts';
 import { certificateInventory, type InventoryEntry } from '#plan/certificates/inventory.ts';
-import { backdateMs, leafLifetimeMs, renewalAt } from '#plan/certificates/lifetime.ts';
+import { backdateMs, renewalAt, rotateBeforeMs } from '#plan/certificates/lifetime.ts';
 import { isRefused } from '#plan/certificates/revocation.ts';
 import { entriesOf } from '#plan/core/cluster/snapshot.ts';
 import { earliest, type IndexedFacts, recordsOf } from './facts.ts';
@@ -43,11 +45,48 @@ export function certificateFindings({ nowMs, tables }: IndexedFacts): ClusterFin
     ...renewalFindings(held, nowMs),
     ...revocationFindings(held, recordsOf(tables.revoked), nowMs),
     ...issuerFindings(held, authorities),
+    ...absentNodeFindings(tables, nowMs),
+    ...expiringFindings(recordsOf(tables.controllers)),
   ];
 }
 
-/** No certificate outlives its issuer, so the next CA must sign before the lifetimes of new certificates get short. */
-export const rotateBeforeMs = 2 * leafLifetimeMs;
+/** Finds the nodes without an agent whose certificates have expired, or expire soon: they renew nothing. */
+function absentNodeFindings(
+  { liveness, nodeBindings, nodes }: IndexedFacts['tables'],
+  nowMs: number,
+): ClusterFinding[] {
+  return [...nodeBindings].flatMap(([node, { record }]) => {
+    const endMs = parseTimestamp(record.expires_at) ?? 0;
+    const lifetimeMs = endMs - (parseTimestamp(record.last_rotated_at) ?? 0);
+    const warnFromMs = endMs - Math.min(warnBeforeMs, lifetimeMs / 3);
+    if (!nodes.has(node) || liveness.has(node) || nowMs < warnFromMs) return [];
+
+    const subject = `node/${node}`;
+    if (nowMs >= endMs)
+      return findingOf(subject, explain('node_certificate_expired', { holder: subject }), {
+        node,
+        since: record.expires_at,
+      });
+    const expires = explain('node_certificate_expires', { expires_at: record.expires_at });
+    return findingOf(subject, expires, { node, since: timestamp(warnFromMs) });
+  });
+}
+
+const expiryReasons = {
+  store: 'store_certificate_expires',
+  operator: 'operator_certificate_expires',
+  token: 'api_token_expires',
+  route_root: 'route_root_expires',
+} as const satisfies Record<Expiring['type'], string>;
+
+/** Finds the certificates and tokens whose expiry a controller reports. */
+export function expiringFindings(controllers: readonly Controller[]): ClusterFinding[] {
+  const reported = controllers.flatMap(({ expiring = [] }) => expiring);
+  const distinct = new Map(reported.map((item) => [`${item.type} ${item.name}`, item]));
+  return [...distinct.values()].map(({ expires_at, name, type }) =>
+    findingOf('cluster', explain(expiryReasons[type], { name, expires_at })),
+  );
+}
 
 export function unretired(record: CertificateAuthorities | undefined): CertificateAuthorities['authorities'] {
   return (record?.authorities ?? []).filter(({ state }) => state !== 'retired');
@@ -72,12 +111,13 @@ function holdersOf(held: readonly HeldCertificate[]): { holders: string[] } {
   return { holders: held.map(({ who }) => who) };
 }
 
-/** Finds the certificates that have expired, or were not renewed in time. */
+/** Finds the certificates that have expired, are not valid yet, or were not renewed in time. */
 export function renewalFindings(held: readonly HeldCertificate[], nowMs: number): ClusterFinding[] {
   const expired = held.filter(({ notAfter }) => nowMs >= notAfter);
   const { ofNodes = [], ofServices = [] } = Object.groupBy(expired, ({ ofNode }) =>
     ofNode ? 'ofNodes' : 'ofServices',
   );
+  const early = held.filter(({ notBefore }) => nowMs < notBefore);
   const late = held.filter((certificate) => nowMs < certificate.notAfter && nowMs > renewedBy(certificate));
 
   const findings = ofNodes.map(({ nodeId: node, notAfter, who }) =>
@@ -87,6 +127,7 @@ export function renewalFindings(held: readonly HeldCertificate[], nowMs: number)
     const since = earliest(ofServices.map(({ notAfter }) => timestamp(notAfter)));
     findings.push(findingOf('cluster', explain('certificates_expired', holdersOf(ofServices)), { since }));
   }
+  if (early.length > 0) findings.push(findingOf('cluster', explain('certificates_not_yet_valid', holdersOf(early))));
   if (late.length > 0) {
     const since = earliest(late.map((certificate) => timestamp(renewedBy(certificate))));
     findings.push(findingOf('cluster', explain('renewal_late', holdersOf(late)), { since }));

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Condition, Service } from '#model/core/generated.ts';
-import { timestamp } from '#model/core/time.ts';
+import { dayMs, timestamp } from '#model/core/time.ts';
 import { explain, reasonFields, reasonOf } from '#model/explain/reasons.ts';
 import { askProblems, askWhy } from '#plan/explain/testing/ask.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
@@ -77,4 +77,31 @@ test('an unhealthy instance is a problem even if its node has no record', () => 
     ...fault,
   });
   assert.deepEqual(lines(cluster), ['warning service/db probe_failed']);
+});
+
+function certifyNode(cluster: ModelCluster, issuedMs: number): void {
+  const times = { last_rotated_at: timestamp(issuedMs), expires_at: timestamp(issuedMs + 90 * dayMs) };
+  const binding = { subject: 'spiffe://photoncloud/test/node/worker', ca_id: 'ca', fingerprint_sha256: 'a'.repeat(64) };
+  cluster.put('node-certificate', { ...binding, ...times }, 'worker');
+}
+
+test('a certificate that is not valid yet is critical, and blames the clock', () => {
+  const cluster = running();
+  certifyNode(cluster, cluster.nowMs + 20 * 60_000);
+  const [problem] = askProblems(cluster);
+  assert.deepEqual([problem?.reason, problem?.severity], ['certificates_not_yet_valid', 'critical']);
+});
+
+test('a node without an agent is named before its certificate expires, and afterwards with a command', () => {
+  const cluster = running();
+  cluster.delete(cluster.key('liveness', 'worker'));
+  const expiry = () => askProblems(cluster).find(({ reason }) => reason.startsWith('node_certificate'));
+
+  certifyNode(cluster, cluster.nowMs - 59 * dayMs);
+  assert.equal(expiry(), undefined);
+  certifyNode(cluster, cluster.nowMs - 61 * dayMs);
+  assert.equal(expiry()?.reason, 'node_certificate_expires');
+  certifyNode(cluster, cluster.nowMs - 95 * dayMs);
+  assert.equal(expiry()?.subject, 'node/worker');
+  assert.match(expiry()?.advice ?? '', /photoncloud-ctl node add HOST --node worker --replace/);
 });

@@ -7,6 +7,7 @@ import { ingressRole } from '#model/ingress/routes.ts';
 import { floatingProblemOf, type FloatingState, floatingStateOf } from '#plan/ingress/floating-address.ts';
 import { type IndexedFacts, recordsOf } from './facts.ts';
 import { type ClusterFinding, findingOf, quiet, serviceSubject } from './finding.ts';
+import { warnBeforeMs } from '#plan/certificates/expiring.ts';
 import { hostCertificates } from './https.ts';
 import { localNameStates } from './local-names.ts';
 import { streamStates } from './streams.ts';
@@ -26,9 +27,6 @@ export function ingressFindings(facts: IndexedFacts): ClusterFinding[] {
   ];
 }
 
-/** The operator needs this long to get a certificate that nothing renews. */
-const replaceBeforeMs = 30 * 86_400_000;
-
 /** Finds what is wrong with the HTTPS certificates of host names. */
 function hostFindings({ all, nowMs, tables }: IndexedFacts): ClusterFinding[] {
   const stacks = new Map(
@@ -41,7 +39,7 @@ function hostFindings({ all, nowMs, tables }: IndexedFacts): ClusterFinding[] {
       return findingOf(subject, problem, { ...scope, since: problem.reason === 'https_expired' ? end : undefined });
     });
 
-    const isDue = tls === 'secret' && state === 'valid' && (parseTimestamp(end) ?? 0) - nowMs < replaceBeforeMs;
+    const isDue = tls === 'secret' && state === 'valid' && (parseTimestamp(end) ?? 0) - nowMs < warnBeforeMs;
     if (isDue) findings.push(findingOf('cluster', explain('https_expires', { host, expires_at: end }), scope));
     return findings;
   });

@@ -283,7 +283,7 @@ export class Mesh {
     const record = {
       fingerprint_sha256: fingerprint,
       subject,
-      reason: 'key_compromise',
+      reason: atMs > this.#clock.now() ? 'renewed' : 'key_compromise',
       revoked_at: at,
       until: '2099-01-01T00:00:00.000Z',
     };

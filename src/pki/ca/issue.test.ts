@@ -35,7 +35,7 @@ describe('issuing', () => {
     const years = (a: number, b: number) => (b - a) / (365.25 * dayMs);
     for (const { certPem } of [authorities.root, authorities.issuing]) {
       const { notBefore, notAfter } = factsOf(certPem);
-      assert.ok(Math.abs(years(notBefore, notAfter) - 10) < 0.01);
+      for (const span of [years(notBefore, now), years(now, notAfter)]) assert.ok(Math.abs(span - 10) < 0.01);
     }
     const leaf = issueLeaf(authorities.issuing, { identity: iam, publicKey: key.privateKey, now });
     assert.equal(Math.round((leaf.notAfter - now) / dayMs), 90);

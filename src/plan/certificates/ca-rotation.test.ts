@@ -163,7 +163,7 @@ test('a root is trusted until all certificates below it are replaced, revoked or
   const revoked = {
     fingerprint_sha256: fingerprint,
     subject: 'spiffe://x',
-    reason: 'r',
+    reason: 'renewed',
     until: timestamp(cluster.nowMs + dayMs),
   };
   cluster.put('revoked-certificate', { ...revoked, revoked_at: timestamp(cluster.nowMs + 600_000) }, fingerprint);

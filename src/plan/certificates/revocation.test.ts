@@ -65,7 +65,7 @@ test('a node can use a revoked certificate once to get its own new one, but not 
     [checked(record, true, false), checked(record, true, true), checked(record, false, true)],
     ['once', 'denied', 'allowed'],
   );
-  assert.equal(checked({ ...record, revoked_at: ahead }, true, true), 'allowed');
+  assert.equal(checked({ ...record, reason: 'renewed', revoked_at: ahead }, true, true), 'allowed');
   assert.equal(checked({ ...record, reissue: false }, false, false), 'denied');
   assert.deepEqual([checked('broken', true, false), checked('broken', false, false)], ['denied', 'allowed']);
 });

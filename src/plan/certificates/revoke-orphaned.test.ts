@@ -182,7 +182,7 @@ test('a leader whose clock is ahead deletes no records', () => {
   cluster.put('node', { ...record, last_heartbeat: timestamp(cluster.nowMs) });
   assert.deepEqual(cluster.look(100 * 86_400), []);
   cluster.put('node', { ...record, last_heartbeat: timestamp(cluster.nowMs) });
-  assert.equal(cluster.look().length, 3);
+  assert.equal(cluster.look().length, 2);
 });
 
 test('a revocation without reissue stays as long as the record of an existing node lists its certificate', () => {

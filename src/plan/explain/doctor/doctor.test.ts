@@ -258,7 +258,7 @@ describe('doctor', () => {
       const record = {
         fingerprint_sha256: fingerprint(digit),
         subject: 'spiffe://x',
-        reason: 'lost',
+        reason: 'renewed',
         revoked_at: at(days),
         until: at(80),
       };

@@ -4,6 +4,7 @@
 // their own /tmp. All their processes end with the agent, or with the reading of their output.
 import { existsSync } from 'node:fs';
 import type { Readable, Writable } from 'node:stream';
+import { caBundlePath } from '#platform/net/machine-cas.ts';
 import { embed } from '#model/core/embed.ts';
 import { confined } from '#agent/backups/sandbox.ts';
 import { spawnIn } from '#agent/processes/cgroups.ts';
@@ -33,7 +34,6 @@ export interface GitRun {
 }
 
 const runGitScript = embed(import.meta, './run-git.sh');
-const caBundles = ['/etc/ssl/certs/ca-certificates.crt', '/etc/pki/tls/certs/ca-bundle.crt', '/etc/ssl/ca-bundle.pem'];
 const sshOptions = [
   'BatchMode=yes',
   'IdentitiesOnly=yes',
@@ -96,7 +96,7 @@ function environmentOf(
 export function startGit({ args = [], directory, script, server, signal }: GitRun) {
   if (signal.aborted) throw new PhotonError('aborted', 'interrupted');
   const isRoot = process.getuid?.() === 0;
-  const caBundle = server && [process.env['GIT_SSL_CAINFO'] ?? '', ...caBundles].find((path) => existsSync(path));
+  const caBundle = server && [process.env['GIT_SSL_CAINFO'], caBundlePath()].find((path) => path && existsSync(path));
   const { env, secrets } = environmentOf(server, caBundle);
   const written = {
     '/etc/passwd': `git:x:${isRoot ? gitUid : 0}:${gitUid}::/tmp:/bin/sh\n`,

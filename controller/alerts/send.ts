@@ -11,9 +11,10 @@ import type { AlertChannel } from '#model/core/generated.ts';
 import { alertText, alertTitle, isTest, webhookRequest } from '#plan/explain/problems/alert-texts.ts';
 import type { Alert } from '#plan/explain/problems/alerts.ts';
 import { openResponse } from '#platform/net/http-request.ts';
+import { trustedContext } from '#platform/net/machine-cas.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { timeoutError } from '#platform/time/deadline.ts';
-import { outsideRequestTo, trustedContext } from '#registry/client.ts';
+import { outsideRequestTo } from '#registry/client.ts';
 
 export interface Delivery {
   clusterId: string;

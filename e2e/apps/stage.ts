@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { parse } from 'yaml';
 import { createScratch, patienceMs, type Scratch } from '#testing/scratch.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
-import { createPublicCertificate, type Internet, rootsFile, startInternet, trust } from '#e2e/machines/internet.ts';
+import { createPublicCertificate, type Internet, startInternet, trust } from '#e2e/machines/internet.ts';
 import type { Machine } from '#e2e/machines/machine.ts';
 import { quote } from '#install/ssh/shell.ts';
 import type { App } from './app.ts';
@@ -79,7 +79,7 @@ async function startIn(scratch: Scratch, app: App): Promise<Stage> {
     await server.write(`${projectDir}/${name}`, readFileSync(join(sourceDir, name)));
   }
 
-  const env = [`NODE_EXTRA_CA_CERTS=${rootsFile}`, `PHOTONCLOUD_TIMEOUT=${patienceMs / 1000}s`].join(' ');
+  const env = `PHOTONCLOUD_TIMEOUT=${patienceMs / 1000}s`;
   const ctl = async (...args: string[]): Promise<string> => {
     const output = await server.must(`cd ${projectDir}; ${env} photoncloud-ctl ${args.map(quote).join(' ')} 2>&1`);
     console.log(`$ photoncloud-ctl ${args.join(' ')}\n${output}`);

@@ -23,9 +23,6 @@ const hubApi = addressOf(hubHost, false)?.host ?? '';
 const debianHost = 'deb.debian.org';
 const publicNames = [hubApi, s3Host, acmeHost, debianHost];
 
-/** The CAs of a machine. Node.js brings its own list, so it needs this path in `NODE_EXTRA_CA_CERTS`. */
-export const rootsFile = '/usr/local/share/ca-certificates/internet.crt';
-
 export interface InternetOptions {
   net: Net;
   scratch: Scratch;
@@ -67,12 +64,10 @@ export function createPublicCertificate(scratch: Scratch): PublicCertificate {
   return { ...openssl.certificate(ca, { extensions: [`subjectAltName = ${names}`] }), root: ca.certPem };
 }
 
-/** Adds a CA for the programs that start on the machine from now on. */
+/** Adds a CA to the machine. A Docker or a Caddy that has read its CAs already ignores it. */
 export async function trust(machine: Machine, root: string): Promise<void> {
-  const variable = `NODE_EXTRA_CA_CERTS=${rootsFile}`;
-  await machine.must(`tee --append ${rootsFile} /etc/ssl/certs/ca-certificates.crt`, { input: root });
-  await machine.write('/etc/systemd/system.conf.d/internet.conf', `[Manager]\nDefaultEnvironment=${variable}\n`);
-  await machine.must(`systemctl set-environment ${variable}`);
+  const files = '/usr/local/share/ca-certificates/internet.crt /etc/ssl/certs/ca-certificates.crt';
+  await machine.must(`tee --append ${files}`, { input: root });
 }
 
 /** Starts the servers, until the scratch directory closes. */

@@ -6,7 +6,8 @@ import type { CertificateAuthorities, Controller } from '#model/core/generated.t
 import { trustedRoots } from '#plan/certificates/ca-record.ts';
 import { X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
-import { connect, type TLSSocket } from 'node:tls';
+import { connect, type SecureContext, type TLSSocket } from 'node:tls';
+import { trustedContext } from '#platform/net/machine-cas.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { timeoutError } from '#platform/time/deadline.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -53,7 +54,7 @@ export async function presentedRoot(
   api: string,
   timeoutMs: number,
 ): Promise<{ rootPem: string; fingerprint: string; isPublic: boolean }> {
-  const { chain, isPublic } = await handshake(api, timeoutMs);
+  const { chain, isPublic } = await handshake(api, timeoutMs, trustedContext());
   const root = chain.at(-1) ?? Buffer.alloc(0);
   return { rootPem: writePem(root, 'CERTIFICATE'), fingerprint: fingerprintSha256(root), isPublic };
 }
@@ -93,14 +94,14 @@ interface Handshake {
 }
 
 /** Makes a TLS handshake and sends nothing else. Rejects with `api_unreachable`. */
-function handshake(api: string, timeoutMs: number): Promise<Handshake> {
+function handshake(api: string, timeoutMs: number, secureContext?: SecureContext): Promise<Handshake> {
   const { hostname, port } = new URL(api);
   const host = hostname.replace(/^\[|\]$/g, '');
   return new Promise<Handshake>((resolve, reject) => {
     const name = isIP(host) === 0 ? { servername: host } : {};
     // Accept any certificate here: the caller checks the fingerprints before it sends anything.
     const socket: TLSSocket = connect(
-      { host, port: Number(port || 443), ...name, rejectUnauthorized: false, minVersion: 'TLSv1.3' },
+      { host, port: Number(port || 443), ...name, secureContext, rejectUnauthorized: false, minVersion: 'TLSv1.3' },
       () => {
         resolve({ chain: presentedChain(socket), localAddress: socket.localAddress, isPublic: socket.authorized });
         // Close cleanly, as the server would log an aborted connection.

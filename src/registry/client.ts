@@ -10,7 +10,7 @@ import { readdir, readFile } from 'node:fs/promises';
 import { Agent } from 'node:https';
 import type { LookupFunction } from 'node:net';
 import { join } from 'node:path';
-import { createSecureContext, getCACertificates, type SecureContext } from 'node:tls';
+import { createSecureContext, type SecureContext } from 'node:tls';
 import { urlToHttpOptions } from 'node:url';
 import type { Advice } from '#model/core/advice.ts';
 import { isIp } from '#model/core/address.ts';
@@ -49,6 +49,7 @@ import {
   tokenIn,
 } from './protocol.ts';
 import { type Answer, exchange, type HttpRequest } from '#platform/net/http-request.ts';
+import { machineCas, trustedContext } from '#platform/net/machine-cas.ts';
 import type { ClusterLogin, Registries } from '#platform/ports.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { dockerConfigDirectory, findLogin } from './logins.ts';
@@ -78,7 +79,7 @@ export class RegistryClient implements Registries {
   readonly #certificatesDirectory: string;
   readonly #timeoutMs: number;
   /** By the registry's own CAs, as text: a context takes 60 ms of processor time. */
-  readonly #contexts = new Map<string, SecureContext>();
+  readonly #contexts = new Map<string, { machineCas: string; context: SecureContext }>();
 
   constructor(options: RegistryOptions = {}) {
     this.#configDirectory = options.configDirectory ?? dockerConfigDirectory();
@@ -205,10 +206,13 @@ export class RegistryClient implements Registries {
     return (await Promise.all(files.map((name) => readFile(join(directory, name), 'utf8').catch(() => '')))).join('\n');
   }
 
+  /** Returns the context that trusts the machine's CAs, as Docker does, and those of one registry. */
   #contextOf(ownCas: string): SecureContext {
-    const context =
-      this.#contexts.get(ownCas) ?? createSecureContext({ ca: [...knownCas(), ...(ownCas === '' ? [] : [ownCas])] });
-    this.#contexts.set(ownCas, context);
+    if (ownCas === '') return trustedContext();
+    const cas = machineCas();
+    const known = this.#contexts.get(ownCas);
+    const context = known?.machineCas === cas ? known.context : createSecureContext({ ca: [cas, ownCas] });
+    this.#contexts.set(ownCas, { machineCas: cas, context });
     return context;
   }
 }
@@ -239,21 +243,9 @@ async function referrersOf(
   return { digests, isComplete: true };
 }
 
-/** Returns the CAs of Node.js and those of the machine, which Docker trusts. */
-function knownCas(): string[] {
-  return [...new Set([...getCACertificates('default'), ...getCACertificates('system')])];
-}
-
 /** Uses the proxy in HTTPS_PROXY, except on loopback and for the hosts in NO_PROXY. */
 function agentFor(url: URL): Agent {
   return new Agent({ proxyEnv: isLoopbackRegistry(url.host) ? {} : process.env });
-}
-
-let machineContext: SecureContext | undefined;
-
-/** Returns the context that trusts the CAs of this machine. There is only one: parsing them blocks the event loop. */
-export function trustedContext(): SecureContext {
-  return (machineContext ??= createSecureContext({ ca: knownCas() }));
 }
 
 /** Returns the options of a request to a server outside the cluster, with this machine's proxy and CAs. */

@@ -14,12 +14,13 @@ import { installPorts } from '#model/install/installation.ts';
 import { GrantNeeded } from '#ops/write/grant-requests.ts';
 import type { AccessRequest } from '#plan/grants/request.ts';
 import { openResponse, readBody } from '#platform/net/http-request.ts';
+import { machineCas } from '#platform/net/machine-cas.ts';
 import { asFileError } from '#platform/system/files.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { timeoutError } from '#platform/time/deadline.ts';
 import type { Login, SavedLogin } from './logins.ts';
 
-/** An address of the API. Without `ca`, it has a public certificate. */
+/** An address of the API. `ca`: the CAs that may sign its certificate. */
 export interface Server {
   url: string;
   ca: string | undefined;
@@ -96,12 +97,16 @@ export class Connection {
 
   /**
    * Sets the servers to try: first the one that last responded (`answered`), then the user's URLs, then the cluster's
-   * other controllers. A URL that only the user has named uses `ca_pem`; the others use the cluster's roots.
+   * other controllers. A URL that only the user has named uses `ca_pem`, or else the machine's CAs; the others use
+   * the cluster's roots.
    */
   learn({ answered, ca_pem: ca, controllers = [], roots_pem: roots, urls }: Login & Partial<SavedLogin>): void {
     const all = new Set([answered ?? [], urls, controllers].flat());
     // A host name may have a public certificate, and a controller beside it has none.
-    this.#servers = [...all].map((url) => ({ url, ca: urls.includes(url) && !controllers.includes(url) ? ca : roots }));
+    this.#servers = [...all].map((url) => ({
+      url,
+      ca: urls.includes(url) && !controllers.includes(url) ? (ca ?? machineCas()) : roots,
+    }));
   }
 
   /** Calls `use` with each server until one answers and reaches the store. Throws other errors at once. */

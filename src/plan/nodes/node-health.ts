@@ -143,11 +143,6 @@ export function isPlaceable(node: NodeView, driver?: DriverName): boolean {
   return whyTakesNoInstances(node, driver) === undefined;
 }
 
-const addressProblems: ReadonlyMap<string, string> = new Map([
-  ['address_gone', 'lost its address'],
-  ['address_refused', 'states an address that the controller refuses'],
-]);
-
 /** Checks whether only a fault keeps a node from taking new instances of this driver. */
 export function isFaulty(node: NodeView, driver?: DriverName): boolean {
   return node.health === 'alive' && node.intent === 'active' && whyTakesNoInstances(node, driver) !== undefined;
@@ -159,9 +154,7 @@ function whyTakesNoInstances({ entry }: NodeView, driver?: DriverName): string |
   const fault = conditions && faultsOf({ conditions }, driver).find(({ closes }) => closes);
   // The engine may be down, behind a proxy that refuses, or of an unsupported version.
   if (fault?.condition.type === 'engine_unreachable') return `${fault.text}: ${fault.condition.message}`;
-  const problem =
-    fault?.text ?? conditions?.map(({ type }) => addressProblems.get(type)).find((text) => text !== undefined);
-  return problem ?? (unverifiedJoinAddress === undefined ? undefined : 'has an address that is not verified yet');
+  return fault?.text ?? (unverifiedJoinAddress === undefined ? undefined : 'has an address that is not verified yet');
 }
 
 /** Returns why a node takes no new instances. */

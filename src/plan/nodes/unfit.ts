@@ -23,6 +23,9 @@ const kinds: ReadonlyMap<string, Kind> = new Map([
   ['disk_full/no_space', { text: 'has a full disk', closes: true, empties: true }],
   // One write has failed, perhaps that of an image which is larger than the disk.
   ['disk_full', { text: 'has a full disk', closes: true, empties: false }],
+  // Its apps still run, but no other machine reaches them.
+  ['address_gone', { text: 'lost its address', closes: true, empties: true }],
+  ['address_refused', { text: 'states an address that the controller refuses', closes: true, empties: true }],
   ['isolation_off/filter_failed', { text: 'cannot load its firewall rules', closes: false, empties: true }],
   ['sidecar_down', { text: 'cannot run its sidecar', closes: false, empties: false }],
   ['identity_lost', { text: 'has no valid identity', closes: false, empties: false }],

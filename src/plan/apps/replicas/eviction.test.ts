@@ -12,7 +12,8 @@ const deadEngine: Cause = { type: 'engine_unreachable', reason: 'engine_unreacha
 const fullDisk: Cause = { type: 'disk_full', reason: 'no_space' };
 const noFilter: Cause = { type: 'isolation_off', reason: 'filter_failed' };
 const noSidecar: Cause = { type: 'sidecar_down', reason: 'crashed' };
-const total = [deadEngine, fullDisk, noFilter, { type: 'disk_read_only', reason: 'disk_read_only' }];
+const noAddress: Cause = { type: 'address_gone', reason: 'address_gone' };
+const total = [deadEngine, fullDisk, noFilter, noAddress, { type: 'disk_read_only', reason: 'disk_read_only' }];
 const lost = { state: 'unhealthy', reason: 'm', reason_code: 'engine_lost' } as const;
 
 /** The instance of `web` runs on node a, whose agent then does nothing. */

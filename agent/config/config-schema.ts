@@ -268,7 +268,7 @@ const node = section(
     node_id: described(nodeId, 'Name of this machine in the cluster. Each node needs its own.'),
     follow_address: described(
       { type: 'boolean', default: false },
-      "If the machine loses the node's address, switch to the address with which it reaches the store.",
+      "If the machine loses the node's address, switch to the address with which it reaches the store. On a single server, the store and the controller follow too; `install` sets it there, unless you name an address.",
     ),
   },
   ['node_id'],

@@ -17,7 +17,7 @@ const description =
 const afterInstall = `${packagedRelease}/photoncloud-ctl machine activate`;
 /** The machine may have refused the package's own release. The package must go even if Docker was removed first. */
 const beforeRemoval = `${installPaths.current}/photoncloud-ctl uninstall --yes || true`;
-const afterRemoval = `{ ${removeShortLinkScript()}; rm -rf ${installPaths.root}; }`;
+const afterRemoval = `{ ${removeShortLinkScript()}; rm -rf ${installPaths.root} || mountpoint -q ${installPaths.root}; }`;
 
 /** Calls `pack` with a directory that has the files of a package as they are installed. */
 async function withTree(release: Release, pack: (tree: string) => Promise<unknown>): Promise<void> {

@@ -84,6 +84,11 @@ before(async () => {
   );
   await one.must('ufw allow 8443/tcp');
   await onAll(cluster.machines, (machine) => machine.must('ufw --force enable'));
+  // The data of etcd has a disk of its own on the first two machines.
+  await onAll([one, two], (machine) =>
+    machine.must(`mkdir -p /srv/disk/lost+found /var/lib/photoncloud-etcd; echo '/srv/disk /var/lib/photoncloud-etcd none bind' >>/etc/fstab
+      systemctl daemon-reload; mount /var/lib/photoncloud-etcd`),
+  );
   await trustSsh(one, [two, three, four]);
   await trustSsh(two, [one, three, four]);
   anna = (await cluster.addUser('operator')).user;

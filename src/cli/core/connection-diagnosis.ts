@@ -1,9 +1,11 @@
-// Finds the wrong option behind a refused connection to the store, with a TLS handshake and the client certificate.
+// Finds the cause of a failed connection to the store: a wrong option, or a lost address of this machine.
 import { X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { commandLine } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { clusterOf } from '#pki/ca/authority.ts';
+import { describeLostAddress } from '#plan/install/store-address.ts';
+import { isTransient } from '#store/etcd/errors.ts';
 import { testHandshake } from '#store/etcd/tls-handshake.ts';
 import type { StoreIdentity, StoreOptions } from '#store/options.ts';
 
@@ -15,9 +17,20 @@ const makeFiles = `to create them, run ${commandLine('storeCredentials')} on a m
  */
 export async function explainRefusal(thrown: unknown, connection: StoreOptions, clusterId?: string): Promise<unknown> {
   if (!(thrown instanceof PhotonError)) return thrown;
+  const lostAddress = isTransient(thrown) && (await explainLostAddress(thrown, connection));
+  if (lostAddress) return lostAddress;
   if (thrown.code === 'store_unreachable') return (await wrongHandshake(connection)) ?? thrown;
   if (thrown.code !== 'store_denied' || clusterId === undefined) return thrown;
   return (await foreignCertificate(connection, clusterId)) ?? withCluster(thrown, clusterId);
+}
+
+/** Returns an error if the store is that of this machine, which no longer has its address. */
+async function explainLostAddress(cause: PhotonError, { endpoints }: StoreOptions): Promise<PhotonError | undefined> {
+  const { findLostAddress } = await import('#install/machine/store-address.ts');
+  const lost = await findLostAddress().catch(() => undefined);
+  if (!lost || !endpoints.some((endpoint) => URL.parse(endpoint)?.hostname === lost.address)) return undefined;
+  const { advice, message } = describeLostAddress(lost);
+  return new PhotonError('store_unreachable', message, { next: advice, cause });
 }
 
 /**

@@ -1,7 +1,7 @@
 // The files of a machine of the control plane: the CA, the program etcd, and its settings and certificates.
 // Guarantees: a member's key is created on its machine. Root writes no file inside a directory of a unit's user.
 import { constants, existsSync } from 'node:fs';
-import { open, readdir, readFile, rename, rm, symlink } from 'node:fs/promises';
+import { open, readdir, readFile, rm, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { commandName } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -19,6 +19,7 @@ import { createUsers, changeMachine, requireRelease } from '#install/machine/mac
 import { type Administrator, asAdministrator } from '#install/store/admin.ts';
 import type { StoreCa } from '#install/store/certificates.ts';
 import { writeMemberFiles } from '#install/store/members.ts';
+import { dataIn, setAside } from '#install/machine/data-directories.ts';
 import type { InstallContext } from '#install/context.ts';
 
 export const etcd = unitPrograms['photoncloud-etcd'];
@@ -100,7 +101,9 @@ export async function writeCa({ generations, others, passphrase }: Shared): Prom
       await diskFiles.write(join(incomingKeys, name), text, 0o600);
   for (const name of await diskFiles.list(incomingKeys)) {
     await runProgram('chown', ['-R', `${controller.user}:`, join(incomingKeys, name)]);
-    await diskFiles.rename(join(incomingKeys, name), join(installPaths.ca, name));
+    // Unlike a rename, this also works if the CA directory is a mount point.
+    await runProgram('mv', ['-T', join(incomingKeys, name), join(installPaths.ca, name)]);
+    await runProgram('sync', ['--file-system', installPaths.ca]);
   }
   await rm(incomingKeys, { recursive: true, force: true });
 }
@@ -149,7 +152,7 @@ export async function prepareMember(isGiven: boolean): Promise<void> {
     // A link follows the updates of its package.
     await (isGiven ? diskFiles.rename(program, etcdPaths.program) : symlink(program, etcdPaths.program));
   }
-  if (existsSync(join(etcdPaths.data, 'member'))) await rename(etcdPaths.data, `${etcdPaths.data}.old-${Date.now()}`);
+  if ((await dataIn(etcdPaths.data)).length > 0) await setAside(etcdPaths.data, 'old');
 }
 
 export async function idsOf(user: string): Promise<{ uid: number; gid: number }> {

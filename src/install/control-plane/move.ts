@@ -6,7 +6,7 @@
 import { spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { chown, rename, rm } from 'node:fs/promises';
+import { chmod, chown, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -22,12 +22,12 @@ import { systemctl } from '#platform/system/systemd.ts';
 import { readState } from '#store/etcd/members.ts';
 import type { StoreOptions } from '#store/options.ts';
 import { insist } from '#install/machine/admin.ts';
+import { clearData, hasCompleteStore, setAside } from '#install/machine/data-directories.ts';
 import { copyBetween } from '#install/store/export-import.ts';
 import { etcd, idsOf, settingsOf, withStore, writeCertificates, writeEtcdSettings } from './member-files.ts';
 import type { InstallContext } from '#install/context.ts';
 
 const embedded = unitPrograms['photoncloud-chainfire'];
-const newDataDir = `${etcdPaths.data}.new`;
 
 /** Resolves when the first endpoint has a leader. */
 export async function untilHealthy(signal: AbortSignal, options: StoreOptions, endpoint: string): Promise<void> {
@@ -52,9 +52,9 @@ export function moveStore(context: InstallContext, ip: string): Promise<void> {
     await systemctl('stop', 'photoncloud-controller', 'photoncloud-chainfire');
     try {
       await copyOffline(admin, settings, storeCa.roots());
-      await diskFiles.rename(newDataDir, etcdPaths.data);
-    } finally {
-      await rm(newDataDir, { recursive: true, force: true });
+    } catch (thrown) {
+      await clearData(etcdPaths.data);
+      throw thrown;
     }
     await writeEtcdSettings(settings);
     try {
@@ -70,8 +70,8 @@ export function moveStore(context: InstallContext, ip: string): Promise<void> {
 }
 
 /**
- * Copies all keys and permissions from the stopped embedded store into a new etcd data directory. It runs both stores
- * on loopback for that. Until its permissions are on, etcd trusts only a temporary CA that exists in this process.
+ * Copies all keys and permissions from the stopped embedded store into etcd's empty data directory. It runs both
+ * stores on loopback for that. Until its permissions are on, etcd trusts only a temporary CA that exists in this process.
  */
 async function copyOffline(
   { clock, clusterId, connection, signal }: InstallContext,
@@ -94,14 +94,13 @@ async function copyOffline(
   const source: StoreOptions = { endpoints: [from], ...(connection.identity && { identity: connection.identity }) };
   const target: StoreOptions = { endpoints: [to], identity: () => identity };
   const ids = await idsOf(etcd.user);
-  const trusted = join(newDataDir, 'ca.crt');
-  await rm(newDataDir, { recursive: true, force: true });
-  makeDirectory(newDataDir);
+  const trusted = join(etcdPaths.data, 'ca.crt');
+  makeDirectory(etcdPaths.data);
   await diskFiles.write(trusted, root.certPem, 0o644);
-  await chown(newDataDir, ids.uid, ids.gid);
+  await chown(etcdPaths.data, ids.uid, ids.gid);
+  await chmod(etcdPaths.data, 0o700);
   const env = {
     ...settings,
-    ETCD_DATA_DIR: newDataDir,
     ETCD_LISTEN_CLIENT_URLS: to,
     ETCD_TRUSTED_CA_FILE: trusted,
     ETCD_INITIAL_CLUSTER_STATE: 'new',
@@ -148,14 +147,19 @@ function startStore(
   return { ended, stop };
 }
 
+/** Checks whether this machine has the settings or the data of an embedded store. */
+export async function hasEmbeddedStore(): Promise<boolean> {
+  return existsSync(embedded.settings) || hasCompleteStore();
+}
+
 /**
  * Removes the embedded store's unit, settings and certificate, so that it cannot start again, and keeps its data under
  * another name. Can be repeated.
  */
 export async function retireEmbeddedStore(): Promise<void> {
-  if (!existsSync(installPaths.store)) return;
+  if (!(await hasEmbeddedStore())) return;
   await removeUnit('photoncloud-chainfire');
   await rm(embedded.settings, { force: true });
   await rm(join(installPaths.store, storeFilesDir), { recursive: true, force: true });
-  await rename(installPaths.store, `${installPaths.store}.old-${Date.now()}`);
+  await setAside(installPaths.store, 'old');
 }

@@ -20,13 +20,14 @@ import { diskFiles } from '#platform/system/files.ts';
 import { boundPorts } from '#platform/system/procfs.ts';
 import { removeUnit, startUnit } from '#platform/system/release.ts';
 import { addLearner, listMembers, promoteLearner, removeMember } from '#store/etcd/members.ts';
+import { dataIn, deletePaths } from '#install/machine/data-directories.ts';
 import { insist, runAsAdmin } from '#install/machine/admin.ts';
 import type { InstallHost, InstallContext } from '#install/context.ts';
 import { readMachine, tryTool } from '#install/machine/facts.ts';
 import { changeMachine, requireRelease, requireRoot } from '#install/machine/machine.ts';
 import type { StoreCa } from '#install/store/certificates.ts';
 import { changeSettings } from '#install/machine/settings.ts';
-import { moveStore, retireEmbeddedStore, untilHealthy } from './move.ts';
+import { hasEmbeddedStore, moveStore, retireEmbeddedStore, untilHealthy } from './move.ts';
 import { readOwnMesh, readOwnPlace } from '#install/machine/wireguard.ts';
 import { memberTroubles } from '#plan/install/wireguard.ts';
 import * as files from './member-files.ts';
@@ -127,8 +128,8 @@ async function move({ context, ip }: Here, { isGiven }: WithEtcd): Promise<void>
   await moveStore(context, ip);
 }
 
-function refuseEmbeddedStore(): void {
-  if (existsSync(installPaths.store) && !existsSync(files.etcd.settings))
+async function refuseEmbeddedStore(): Promise<void> {
+  if ((await hasEmbeddedStore()) && !existsSync(files.etcd.settings))
     throw new PhotonError('conflict', `this machine has an embedded store: ${installPaths.store}`);
 }
 
@@ -142,7 +143,7 @@ async function joinEtcd(here: Here, { isGiven, shared }: WithEtcd & { shared: fi
     (await listMembers(admin.connection)).some((member) => member.ip === ip && member.state !== 'joining');
   // An interrupted command has completed it meanwhile, or has left a member without a vote.
   if (existsSync(files.etcd.settings) && (await files.withStore(context, ({ admin }) => hasVote(admin)))) return;
-  refuseEmbeddedStore();
+  await refuseEmbeddedStore();
   await removeUnit('photoncloud-etcd');
   await files.prepareMember(isGiven);
   let mayBeMember = false;
@@ -297,7 +298,7 @@ function expel({ context }: Here, { member }: { member: string }): Promise<void>
  * each may be the only copy.
  */
 async function leave({ context }: Here, { known }: { known: readonly string[] }): Promise<string[]> {
-  refuseEmbeddedStore();
+  await refuseEmbeddedStore();
   await removeUnit('photoncloud-controller');
   await removeUnit('photoncloud-etcd');
   // Without etcd's settings, an embedded store that was left behind could start.
@@ -306,16 +307,8 @@ async function leave({ context }: Here, { known }: { known: readonly string[] })
     (await clusterIn(installPaths.config)) === context.clusterId ? [...accessFiles(context), installPaths.config] : [];
   const keys = [...known.filter(files.isPlainName).map((id) => join(installPaths.ca, id)), files.incomingKeys];
   const settings = [files.etcd.settings, files.controller.settings];
-  await runProgram('rm', [
-    '-rf',
-    '--one-file-system',
-    '--',
-    ...keys,
-    ...access,
-    ...Object.values(etcdPaths),
-    ...settings,
-  ]);
-  const others = (await diskFiles.list(installPaths.ca)).map((name) => join(installPaths.ca, name));
+  await deletePaths([...keys, ...access, ...Object.values(etcdPaths), ...settings]);
+  const others = (await dataIn(installPaths.ca)).map((name) => join(installPaths.ca, name));
   if (others.length === 0) {
     await rm(passphraseFile, { force: true });
     await rmdir(installPaths.ca).catch(() => undefined);

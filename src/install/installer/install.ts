@@ -2,7 +2,7 @@
 // Guarantees: changes nothing before all checks have passed. After an interruption, the same command continues. A flag
 // takes effect or is refused; if only the stopped store knows its setting, after the repair.
 import { existsSync } from 'node:fs';
-import { rename, rm, stat } from 'node:fs/promises';
+import { stat } from 'node:fs/promises';
 import { isIPv4 } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
@@ -29,7 +29,7 @@ import { closeRequest } from '#pki/ca/ca-request.ts';
 import { recoveryFileIn } from '#pki/ca/recovery-file.ts';
 import { firstAdminName } from '#plan/access/users.ts';
 import type { Finding, Trouble } from '#plan/core/finding.ts';
-import { isKeyFile } from '#plan/install/files.ts';
+import { isKeyFile, storeMarks } from '#plan/install/files.ts';
 import type { ClusterFiles, MachineFacts } from '#plan/install/facts.ts';
 import { type CreationFlags, hasCreationFlags, refuseInstallFlags } from '#plan/install/flags.ts';
 import { describeChange, type InstallChange, type InstallRequest, planInstall } from '#plan/install/install.ts';
@@ -43,6 +43,7 @@ import { endNewStore } from '#install/store/new-store.ts';
 import { type BackupHead, createRecoveryKey, recoveryKeyText, saveBackupKeys } from '#install/backup/backup-file.ts';
 import { findSudoUser, giveAccess, hasAccess, type SudoUser } from '#install/machine/access.ts';
 import { insist, runAsAdmin } from '#install/machine/admin.ts';
+import { createStore, dataIn, hasCompleteStore, hasMark, moveEntry } from '#install/machine/data-directories.ts';
 import type { InstallHost } from '#install/context.ts';
 import { type ExternalCaFlags, readExternalCa, requestExternalCa } from './external-ca.ts';
 import { firstLogin } from './first-admin.ts';
@@ -55,6 +56,7 @@ import {
   requireSystemd,
   createUsers,
 } from '#install/machine/machine.ts';
+import { changeSettings } from '#install/machine/settings.ts';
 import { agentPaths, knownSettings, type KnownSettings } from '#install/machine/readiness.ts';
 import {
   type FoundBackup,
@@ -96,6 +98,8 @@ interface Installation extends InstallRequest {
   environment?: string;
   allowFrom?: string[];
   endpoints: string[];
+  /** Otherwise a single server follows the address of its default route. */
+  isAddressFixed: boolean;
   user: SudoUser | undefined;
   backup: FoundBackup | undefined;
   machinesAreOff?: boolean;
@@ -105,9 +109,6 @@ interface Installation extends InstallRequest {
 }
 
 const defaultEnvironment = 'prod';
-
-/** Becomes the store's directory once the cluster in it is complete. */
-const unfinishedStore = `${installPaths.store}.new`;
 
 /** Installs or repairs the cluster on this machine, or restores it from a backup. Returns the exit code. */
 export async function install(host: InstallHost, options: InstallOptions): Promise<number> {
@@ -132,6 +133,8 @@ export async function install(host: InstallHost, options: InstallOptions): Promi
     backup,
     backupAt,
     isIngress: options.ingress,
+    // An interrupted run may have had the flag, and a mesh assigns its addresses.
+    isAddressFixed: (options.ip ?? options.interface) !== undefined || cluster.ip !== (await addressTowards(anywhere)),
   };
   const files = await readClusterFiles(run);
   if (run.drill && (unfinishedRestore ?? files).hasJoined)
@@ -229,7 +232,7 @@ async function clusterOf(options: InstallOptions, restored: BackupHead | undefin
   const requestedIp = options.interface === undefined ? options.ip : addressOfInterface(options.interface);
   const files = [unitPrograms['photoncloud-controller'].settings, defaultConfigFile, installPaths.config];
   const file =
-    existsSync(unfinishedStore) && !existsSync(defaultConfigFile) ? undefined : files.find((file) => existsSync(file));
+    hasMark(storeMarks.creating) && !existsSync(defaultConfigFile) ? undefined : files.find((file) => existsSync(file));
   const configured =
     file === undefined ? undefined : ((await readTable(file))['cluster'] as Partial<ClusterSection> | undefined);
   const conflictingId = [configured?.cluster_id, options.cluster].find((id) => id !== undefined && id !== restoredId);
@@ -374,16 +377,16 @@ const controllerUser = unitPrograms['photoncloud-controller'].user;
 /** Finds out which keys, data and users of a cluster exist on this machine. */
 async function readClusterFiles({ clusterId, user }: Installation): Promise<ClusterFiles> {
   const ca = await stat(installPaths.ca).catch(() => undefined);
+  const hasCa = (await dataIn(installPaths.ca)).length > 0;
   const paths = await agentPaths();
   const ownsCa = String(ca?.uid) === (await tryTool('id', '-u', controllerUser))?.trim();
   const mayEnter = ((await stat(installPaths.settings).catch(() => undefined))?.mode ?? 0) & 0o001;
   return {
-    hasKeys: ca !== undefined || existsSync(installPaths.config),
-    hasCa: ca !== undefined,
-    // systemd creates the directory again.
-    hasStore: (await diskFiles.list(installPaths.store)).length > 0,
+    hasKeys: hasCa || existsSync(installPaths.config),
+    hasCa,
+    hasStore: await hasCompleteStore(),
     hasRecoveryKey: existsSync(recoveryFileIn(installPaths.ca)),
-    hasUnfinishedStore: existsSync(unfinishedStore),
+    hasUnfinishedStore: hasMark(storeMarks.creating),
     hasJoined: paths !== undefined && (await isIdentity(paths.identity)),
     hasUsers: ownsCa && mayEnter !== 0 && (await tryTool('getent', 'passwd', ...unitUsers)) !== undefined,
     ...(user && !(await hasAccess(user, clusterId)) && { userWithoutAccess: user.name }),
@@ -438,14 +441,14 @@ async function apply(run: Installation, change: InstallChange): Promise<void> {
   }
 }
 
-/** Creates the keys and the store of a new cluster. The store gets its name only when it is complete. */
+/** Creates the keys and the store of a new cluster. The store has a mark until it is complete. */
 async function createCluster(
   { allowFrom, clusterId, endpoints, environment, externalCa, host, mesh }: Installation,
   serviceRange: string,
 ): Promise<void> {
   // No program has used the files of an interrupted run.
-  if (existsSync(unfinishedStore)) {
-    await endNewStore(unfinishedStore, host.signal);
+  if (hasMark(storeMarks.creating)) {
+    await endNewStore(installPaths.store, host.signal);
     // A user may have put other keys there.
     const keys = (await diskFiles.list(installPaths.settings)).filter(isKeyFile);
     const aside = join(installPaths.settings, `interrupted-${Date.now()}`);
@@ -453,29 +456,19 @@ async function createCluster(
       makeDirectory(aside);
       host.terminal.err(`moving the keys of an interrupted run to ${aside}\n`);
     }
-    for (const name of keys) await rename(join(installPaths.settings, name), join(aside, name));
-    for (const name of await diskFiles.list(unfinishedStore))
-      await rm(join(unfinishedStore, name), { recursive: true });
+    for (const name of keys) await moveEntry(join(installPaths.settings, name), join(aside, name));
   }
-  makeDirectory(unfinishedStore);
-  if (externalCa) await saveAuthorities(installPaths.ca, externalCa);
   const settings = ['--environment', environment ?? defaultEnvironment, '--service-range', serviceRange];
   const network = [
     ...(mesh ? ['--wireguard-range', mesh.place.range] : []),
     ...(allowFrom ? ['--allow-from', ...allowFrom] : []),
   ];
-  const files = ['--store-dir', unfinishedStore, '--write-config', installPaths.config];
-  await runAsAdmin(host, [
-    '--endpoints',
-    endpoints.join(),
-    '--cluster',
-    clusterId,
-    'init',
-    ...settings,
-    ...network,
-    ...files,
-  ]);
-  await rename(unfinishedStore, installPaths.store);
+  const files = ['--store-dir', installPaths.store, '--write-config', installPaths.config];
+  const cluster = ['--endpoints', endpoints.join(), '--cluster', clusterId];
+  await createStore(storeMarks.creating, async () => {
+    if (externalCa) await saveAuthorities(installPaths.ca, externalCa);
+    await runAsAdmin(host, [...cluster, 'init', ...settings, ...network, ...files]);
+  });
 }
 
 /** Returns the first settings file of the embedded store or of the controller. */
@@ -500,7 +493,7 @@ async function ownNode(host: InstallHost): Promise<Node | undefined> {
 }
 
 /** Joins this machine to the cluster that it has just created, without starting its agent. */
-async function joinOwnCluster({ host, ip, isIngress, mesh }: Installation): Promise<void> {
+async function joinOwnCluster({ clusterId, host, ip, isAddressFixed, isIngress, mesh }: Installation): Promise<void> {
   const created = await insist(host.signal, 'the controller', async () => {
     const known = await ownNode(host);
     const node = known
@@ -516,6 +509,7 @@ async function joinOwnCluster({ host, ip, isIngress, mesh }: Installation): Prom
     env: { PHOTONCLOUD_JOIN_TOKEN: token },
     signal: host.signal,
   });
+  if (!isAddressFixed) await changeSettings(defaultConfigFile, clusterId, { node: { follow_address: true } });
 }
 
 /** Checks whether a restore waits for its confirmation. */

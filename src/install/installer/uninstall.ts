@@ -30,6 +30,7 @@ import { diskFiles } from '#platform/system/files.ts';
 import { removeShortLinkScript, removeUnit, scopeDropIns, unitFileOf } from '#platform/system/release.ts';
 import { endTrial } from '#install/upgrade/activate.ts';
 import type { InstallHost } from '#install/context.ts';
+import { deletePaths } from '#install/machine/data-directories.ts';
 import { tryTool } from '#install/machine/facts.ts';
 import { requireRelease, requireRoot } from '#install/machine/machine.ts';
 
@@ -139,11 +140,11 @@ async function confirm({ ask }: InstallHost['terminal'], deleted: readonly strin
 async function deleteData(paths: readonly string[]): Promise<void> {
   // It would keep its files open.
   await tryTool('systemctl', 'stop', `systemd-journald@${appJournal}.service`);
-  // A mount below them is not ours.
-  await runProgram('rm', ['-rf', '--one-file-system', '--', ...paths]);
+  // The CA directory may be a mount point of its own.
+  await deletePaths([installPaths.ca, ...paths]);
   for (const user of unitUsers) await tryTool('userdel', user);
   // A package removes its own programs.
   if (existsSync('/usr/lib/photoncloud')) return;
   await runProgram('sh', ['-c', removeShortLinkScript()]);
-  await runProgram('rm', ['-rf', installPaths.root, ...linkedPrograms.map((name) => `/usr/bin/${name}`)]);
+  await deletePaths([installPaths.root, ...linkedPrograms.map((name) => `/usr/bin/${name}`)]);
 }

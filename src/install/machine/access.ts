@@ -22,8 +22,17 @@ export interface SudoUser {
 /** Returns the user behind `sudo`; undefined if root itself runs the command. */
 export async function findSudoUser({ SUDO_USER: name }: NodeJS.ProcessEnv): Promise<SudoUser | undefined> {
   if (name === undefined) return undefined;
-  const [, , uid = '0', gid, , home = ''] = ((await tryTool('getent', 'passwd', '--', name)) ?? '').split(':');
-  return uid === '0' ? undefined : { name, uid: Number(uid), gid: Number(gid), dir: join(home, '.config/photoncloud') };
+  const [user] = await listUsers(name);
+  return user?.uid === 0 ? undefined : user;
+}
+
+/** Returns the users of this machine with these names; without names, all. */
+export async function listUsers(...names: string[]): Promise<SudoUser[]> {
+  const lines = ((await tryTool('getent', 'passwd', '--', ...names)) ?? '').split('\n').filter(Boolean);
+  return lines.map((line) => {
+    const [name = '', , uid, gid, , home = ''] = line.split(':');
+    return { name, uid: Number(uid), gid: Number(gid), dir: join(home, '.config/photoncloud') };
+  });
 }
 
 /** Runs `act` as another user. No other work may run meanwhile: the ids belong to the whole process. */

@@ -1,7 +1,7 @@
 // machine reconnect: points the programs of this machine at the address of the cluster's first machine.
 // Guarantees: changes nothing on a machine of another cluster, stops no app, and deletes no store.
 import { existsSync } from 'node:fs';
-import { rename, stat } from 'node:fs/promises';
+import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import {
@@ -13,6 +13,7 @@ import {
   unitPrograms,
 } from '#model/install/installation.ts';
 import { type AgentPaths, defaultConfigFile, pathsOf } from '#model/nodes/node-files.ts';
+import { readPassphrase } from '#pki/ca/passphrase.ts';
 import { clientUrl } from '#plan/install/control-plane.ts';
 import type { DesiredState } from '#plan/apps/instances/remembered.ts';
 import type { NodeState } from '#plan/install/recovery/restore.ts';
@@ -24,8 +25,11 @@ import { removeUnit, startUnit } from '#platform/system/release.ts';
 import { testHandshake } from '#store/etcd/tls-handshake.ts';
 import { StoreCa } from '#install/store/certificates.ts';
 import { writeMemberCertificate } from '#install/store/members.ts';
-import { asUser } from '#install/machine/access.ts';
+import { asUser, listUsers } from '#install/machine/access.ts';
+import { setAside } from '#install/machine/data-directories.ts';
 import type { InstallHost } from '#install/context.ts';
+import { findPassphraseFile } from '#install/control-plane/member-files.ts';
+import { findLostAddress, listenFlag } from '#install/machine/store-address.ts';
 import { askReadiness } from '#install/machine/readiness.ts';
 import { changeSettings } from '#install/machine/settings.ts';
 import { apiInMesh } from '#plan/install/wireguard.ts';
@@ -58,10 +62,12 @@ export async function reconnectMachine(
   const hasNewKey = peer !== undefined && !(await knowsPeer(peer));
   if (!isFirst) await refuseWorkingNode((cluster as ClusterSection).endpoints, hasNewKey ? undefined : ip);
   if (peer) await dialFirst(peer);
+  const lost = await findLostAddress();
   await (isFirst ? moveStore(clusterId, ip) : leaveControlPlane(ip));
   await pointSettings(clusterId, ip, isFirst);
   // Always: a previous run may have ended after it changed the files.
   for (const program of unitProgramNames.filter(isConfigured)) await startUnit(program, 'restart');
+  if (lost) await pointUsers(clusterId, lost.address, ip);
   const state: NodeState = { node_id: (node as { node_id: string }).node_id, workloads: await readWorkloads(paths) };
   terminal.out(`${JSON.stringify(state)}\n`);
   return exitCodes.done;
@@ -81,8 +87,8 @@ async function refuseWorkingNode(endpoints: readonly string[], ip: string | unde
       });
 }
 
-/** Gives the store a certificate for this address. */
-async function moveStore(clusterId: string, ip: string): Promise<void> {
+/** Gives the embedded store a certificate for this address, and lets it listen there from its next start on. */
+export async function moveStore(clusterId: string, ip: string): Promise<void> {
   if (!isConfigured(store))
     throw new PhotonError('unsupported', 'this machine does not run the embedded store', {
       next: 'Name the first machine with --ip. With etcd, replace the member: docs/guides/control-plane.md',
@@ -93,11 +99,20 @@ async function moveStore(clusterId: string, ip: string): Promise<void> {
     });
   if (!(await isOwnAddress(ip))) throw new PhotonError('invalid_argument', `${ip} is no address of this machine`);
   const tls = join(installPaths.store, storeFilesDir);
-  const storeCa = await StoreCa.open({ dir: installPaths.ca, passphrase: undefined }, clusterId, Date.now());
+  const passphrase = await readPassphrase({}, await findPassphraseFile());
+  const storeCa = await StoreCa.open({ dir: installPaths.ca, passphrase }, clusterId, Date.now());
   await asUser(await stat(installPaths.store), async () => {
     storeCa.signLike((await diskFiles.read(join(tls, storeFiles.cert))) ?? '');
     await writeMemberCertificate(tls, ip, storeCa);
   });
+  await pointStore(ip);
+}
+
+/** Names the address in the settings of the embedded store, if this machine has them. */
+export async function pointStore(ip: string): Promise<void> {
+  const { settings } = unitPrograms[store];
+  const flags = await diskFiles.read(settings);
+  if (flags !== undefined) await diskFiles.write(settings, flags.replace(listenFlag, `$1${clientUrl(ip)}`), 0o644);
 }
 
 /**
@@ -113,38 +128,52 @@ async function leaveControlPlane(ip: string): Promise<void> {
   const programs = [controller, etcd, store];
   for (const program of programs) await removeUnit(program);
   for (const path of [installPaths.store, etcdPaths.data, ...programs.map((program) => unitPrograms[program].settings)])
-    await setAside(path);
+    await setAside(path, 'before-restore');
 }
 
-/** Renames a file or a directory, if it exists. `uninstall --purge` still finds it. */
-export async function setAside(path: string): Promise<void> {
-  if (existsSync(path)) await rename(path, `${path}.before-restore-${Math.floor(Date.now() / 1000)}`);
-}
-
-/** Names the address in all settings of this machine. Restarts nothing. */
+/** Names the address in the settings of the CLI, the agent and, last, the controller. Restarts nothing. */
 export async function pointSettings(clusterId: string, ip: string, isFirst: boolean): Promise<void> {
   const cluster = { endpoints: [clientUrl(ip)] };
   const api = `${ip}:${installPorts.controller}`;
-  const flags = await diskFiles.read(unitPrograms[store].settings);
-  if (flags !== undefined) {
-    const pointed = flags.replace(/(--listen-client-urls?[ =])https:\/\/[^\s,"']+/, `$1${clientUrl(ip)}`);
-    await diskFiles.write(unitPrograms[store].settings, pointed, 0o644);
+  await changeSettings(installPaths.config, clusterId, { cluster });
+  if (isConfigured(agent)) {
+    await changeSettings(defaultConfigFile, clusterId, { cluster, controller: { api: [`https://${api}`] } });
+    // The agent prefers the addresses that it has learned.
+    const paths = pathsOf(String((await readTable(defaultConfigFile))['data_dir']));
+    for (const file of [paths.storePlace, paths.controllers]) await diskFiles.remove(file);
   }
+
   const place = await readOwnPlace();
   const own = place ? apiInMesh(place) : { listen: api };
   await changeSettings(unitPrograms[controller].settings, clusterId, { cluster, ...(isFirst && { api: own }) });
-  await changeSettings(installPaths.config, clusterId, { cluster });
-  if (!isConfigured(agent)) return;
-  await changeSettings(defaultConfigFile, clusterId, { cluster, controller: { api: [`https://${api}`] } });
-  // The agent prefers the addresses that it has learned.
-  const paths = pathsOf(String((await readTable(defaultConfigFile))['data_dir']));
-  for (const file of [paths.storePlace, paths.controllers]) await diskFiles.remove(file);
+}
+
+/**
+ * Names the new address in the configuration of each user of this machine that has the previous one. Skips files that
+ * their user cannot change.
+ */
+export async function pointUsers(clusterId: string, previous: string, ip: string): Promise<void> {
+  const point = async (file: string): Promise<void> => {
+    // A pipe would block.
+    if (!(await stat(file)).isFile()) return;
+    const { endpoints } = (await readTable(file))['cluster'] as ClusterSection;
+    if (endpoints.includes(clientUrl(previous)))
+      await changeSettings(file, clusterId, { cluster: { endpoints: [clientUrl(ip)] } });
+  };
+  for (const user of await listUsers())
+    for (const name of ['config.toml', `${clusterId}.toml`])
+      await asUser(user, () => point(join(user.dir, name))).catch(() => undefined);
+}
+
+/** Returns the agent's last desired state; undefined if it has saved none. Throws if that is unreadable. */
+export async function readDesiredState(paths: AgentPaths): Promise<DesiredState | undefined> {
+  const text = await diskFiles.read(paths.desired);
+  return text === undefined ? undefined : (JSON.parse(text) as { desired: DesiredState }).desired;
 }
 
 /** Returns what the agent runs, by its last desired state. Throws if that is unreadable. */
 async function readWorkloads(paths: AgentPaths): Promise<NodeState['workloads']> {
-  const text = await diskFiles.read(paths.desired);
-  const assignments = text === undefined ? [] : (JSON.parse(text) as { desired: DesiredState }).desired.assignments;
+  const { assignments = [] } = (await readDesiredState(paths)) ?? {};
   return assignments
     .filter(({ desired }) => desired === 'running')
     .map(({ instance_id, revision, service }) => ({

@@ -2,7 +2,7 @@
 // Guarantees: no node reaches the store before it is complete and marked as restored, which freezes the cluster.
 // Deletes no store.
 import { existsSync, statSync } from 'node:fs';
-import { readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { readFile, writeFile } from 'node:fs/promises';
 import { connect } from 'node:net';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
@@ -25,6 +25,7 @@ import { storeFilesDir } from '#plan/store/store-tls.ts';
 import { isOwnAddress } from '#platform/net/host-subnets.ts';
 import { diskFiles, fileError } from '#platform/system/files.ts';
 import { readMachineId } from '#platform/system/machine-id.ts';
+import { removeUnit } from '#platform/system/release.ts';
 import { systemctl } from '#platform/system/systemd.ts';
 import { visible } from '#platform/terminal.ts';
 import { Credentials } from '#store/access/credentials.ts';
@@ -37,10 +38,10 @@ import { endNewStore, withNewStore } from '#install/store/new-store.ts';
 import { adminEnvironment } from '#install/machine/admin.ts';
 import type { InstallHost, InstallContext } from '#install/context.ts';
 import { enabledPrograms, isAccepted } from '#install/machine/facts.ts';
-import { pointSettings, setAside } from './reconnect-machine.ts';
+import { createStore, hasMark } from '#install/machine/data-directories.ts';
+import { storeMarks } from '#plan/install/files.ts';
+import { pointSettings, pointStore } from './reconnect-machine.ts';
 
-/** Becomes the store's directory once it is complete. */
-const restoring = `${installPaths.store}.restoring`;
 const ca = { dir: installPaths.ca, passphrase: undefined };
 
 export interface RestoreOptions {
@@ -71,21 +72,19 @@ export interface Unfinished {
   replaced?: Node | undefined;
 }
 
-/**
- * Returns the path of the mark of an unfinished restore: in the store's directory, so that it never describes another
- * store.
- */
-const unfinishedIn = (dir: string): string => join(dir, 'unfinished-restore.json');
+/** Is in the store's directory, so that it never describes another store. */
+const unfinishedFile = join(installPaths.store, 'unfinished-restore.json');
 
 /** Returns the state of an earlier run that has created this machine's store from the same source. */
 export async function readUnfinished({ source }: FoundBackup): Promise<Unfinished | undefined> {
-  const found = JSON.parse((await diskFiles.read(unfinishedIn(installPaths.store))) ?? '{}') as Unfinished;
+  if (hasMark(storeMarks.restoring)) return undefined;
+  const found = JSON.parse((await diskFiles.read(unfinishedFile)) ?? '{}') as Unfinished;
   return found.source === source ? found : undefined;
 }
 
 /** Saves the state for the next run, or deletes it. */
-export function saveUnfinished(state: Unfinished | undefined, dir: string = installPaths.store): Promise<void> {
-  return state ? diskFiles.write(unfinishedIn(dir), JSON.stringify(state), 0o600) : diskFiles.remove(unfinishedIn(dir));
+export function saveUnfinished(state: Unfinished | undefined): Promise<void> {
+  return state ? diskFiles.write(unfinishedFile, JSON.stringify(state), 0o600) : diskFiles.remove(unfinishedFile);
 }
 
 /**
@@ -163,18 +162,16 @@ interface NewMachine {
   isIngress: boolean;
 }
 
-/**
- * Creates this machine's CA and store from a backup. The new store replaces an existing one, which is kept under
- * another name, only once it is complete.
- */
+/** Creates this machine's CA and store from a backup. The store has a mark until it is complete. */
 export async function restoreCluster(host: InstallHost, backup: FoundBackup, machine: NewMachine): Promise<void> {
   const { head, keys } = backup;
   for (const program of await enabledPrograms()) await systemctl('stop', program);
+  // A reboot must not start an incomplete store. `install` creates the unit again.
+  await removeUnit('photoncloud-chainfire');
   await saveCa(head);
   // This machine's own key may be newer.
   if (!existsSync(recoveryFileIn(ca.dir))) await saveBackupKeys(ca.dir, keys);
-  if (existsSync(restoring)) await endNewStore(restoring, host.signal);
-  await rm(restoring, { recursive: true, force: true });
+  if (hasMark(storeMarks.restoring)) await endNewStore(installPaths.store, host.signal);
   const flags = {
     config: '/dev/null',
     cluster: head.cluster_id,
@@ -187,13 +184,14 @@ export async function restoreCluster(host: InstallHost, backup: FoundBackup, mac
   });
   const context = { ...opened, configFile: installPaths.config };
   try {
-    await withNewStore(context, ca, restoring, () => fillStore(context, backup, machine));
+    await createStore(storeMarks.restoring, async () => {
+      await withNewStore(context, ca, installPaths.store, () => fillStore(context, backup, machine));
+      await pointStore(machine.ip);
+      await pointSettings(head.cluster_id, machine.ip, true);
+    });
   } finally {
     await context.store.close();
   }
-  await pointSettings(head.cluster_id, machine.ip, true);
-  await setAside(installPaths.store);
-  await rename(restoring, installPaths.store);
 }
 
 async function saveCa({ authorities, master_keys: masterKeys }: BackupHead): Promise<void> {
@@ -216,12 +214,12 @@ async function fillStore(
         throw new PhotonError('store_unreachable', 'the new store does not respond', { next: 'Run the command again' });
       return act(admin);
     });
-  const file = join(restoring, 'export.jsonl');
+  const file = join(installPaths.store, 'export.jsonl');
   await writeFile(file, store, { mode: 0o600 });
   await withAdmin(async (admin) => {
     await importStore(admin, file, false);
     const replaced = await markRestored(admin, head, machine);
-    await saveUnfinished({ source, hasJoined: machine.hasJoined, replaced }, restoring);
+    await saveUnfinished({ source, hasJoined: machine.hasJoined, replaced });
     const logins = await new Credentials(admin).endRestored(admin.operator);
     if (logins.length > 0)
       admin.terminal.err(
@@ -232,7 +230,7 @@ async function fillStore(
   // Only now the store says which generation of the CA the nodes trust.
   await asAdministrator(context, ca, async (administrator) => {
     await renewOperatorCredentials(context, administrator);
-    await writeMemberFiles(join(restoring, storeFilesDir), machine.ip, administrator.storeCa);
+    await writeMemberFiles(join(installPaths.store, storeFilesDir), machine.ip, administrator.storeCa);
   });
 }
 

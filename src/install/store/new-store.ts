@@ -10,6 +10,7 @@ import { storeFiles, storeFilesDir } from '#plan/store/store-tls.ts';
 import { Machine } from './processes.ts';
 import { type CaSource, StoreCa } from './certificates.ts';
 import { writeMemberFiles } from './members.ts';
+import { dataIn } from '#install/machine/data-directories.ts';
 import type { InstallContext } from '#install/context.ts';
 
 const program = 'photoncloud-chainfire';
@@ -57,7 +58,7 @@ export async function endNewStore(dir: string, signal: AbortSignal): Promise<voi
 async function writeFiles(dir: string, hostname: string, storeCa: StoreCa): Promise<void> {
   const tls = join(dir, storeFilesDir);
   const isOurs = (await diskFiles.read(join(tls, storeFiles.ca))) === storeCa.roots();
-  if (!isOurs && (await diskFiles.list(dir)).length > 0)
+  if (!isOurs && (await dataIn(dir)).length > 0)
     throw new PhotonError('already_exists', 'the directory is not empty, and init never overwrites', {
       where: dir,
       next: advise`Choose another directory with --store-dir. To secure the store of an existing cluster: ${commandFor('secureStore')}`,

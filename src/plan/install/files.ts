@@ -10,6 +10,21 @@ const dataDirs: string[] = [
   etcdPaths.data,
 ];
 
+/** The files that mark the directory of the embedded store as incomplete. */
+export const storeMarks = { creating: '.creating', restoring: '.restoring' } as const;
+export type StoreMark = (typeof storeMarks)[keyof typeof storeMarks];
+
+/** Is part of the name under which data is set aside. */
+export type AsideReason = 'old' | 'before-restore';
+
+/**
+ * Checks whether a name in a data directory is data: not what a new file system has, a mark, or earlier data that was
+ * set aside.
+ */
+export function isData(name: string): boolean {
+  return !/^(lost\+found|(old|before-restore)-\d+)$/.test(name) && !Object.values<string>(storeMarks).includes(name);
+}
+
 /** Checks whether a name in the directory of settings can be a key or a certificate that `init` has created. */
 export function isKeyFile(name: string): boolean {
   return /^(ca|config\.toml|.*\.(key|crt))$/.test(name);

@@ -113,7 +113,7 @@ function planRestore(
   { configured }: MachineFacts,
   { hasJoined, hasStore, hasUnfinishedStore }: ClusterFiles,
 ): Planned<ClusterChange> {
-  const replace = `to replace it: systemctl stop photoncloud-chainfire; mv ${installPaths.store} ${installPaths.store}.old`;
+  const replace = `to replace it: systemctl stop photoncloud-chainfire; mv ${installPaths.store} ${installPaths.store}.old (of a mount point, move its content)`;
   const { settings } = unitPrograms['photoncloud-etcd'];
   const leave = `restore on another machine. If most members are lost permanently, continue here, with this machine's volumes: ${commandLine('uninstall')}; mv ${settings} ${settings}.old`;
   const troubles = [

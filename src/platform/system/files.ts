@@ -109,7 +109,7 @@ async function writeWhole(path: string, content: string, mode: number, group?: n
     const handle = await open(temporary, 'wx', mode);
     try {
       await handle.chmod(mode);
-      if (group !== undefined) await handle.chown(process.getuid?.() ?? 0, group);
+      if (group !== undefined) await handle.chown(process.geteuid?.() ?? 0, group);
       await handle.writeFile(content);
       await handle.sync();
     } finally {

@@ -9,6 +9,7 @@ import { readPassphrase } from '#pki/ca/passphrase.ts';
 import { type Topic, topics } from '#plan/explain/doctor/doctor.ts';
 import type { AgentFacts } from '#plan/explain/doctor/facts.ts';
 import { type Finding, isKnown } from '#plan/core/finding.ts';
+import { describeLostAddress } from '#plan/install/store-address.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { findCutOff, readWireguardState } from '#platform/system/wireguard.ts';
 import { collect } from '#cli/core/command.ts';
@@ -54,8 +55,8 @@ export function addDoctorCommand(program: Command, env: Environment): void {
 /** Runs the checks of these topics, prints the findings, and returns the exit code. */
 async function doctor(context: Context, requested: readonly Topic[], options: DoctorOptions): Promise<number> {
   const { terminal } = context;
-  const findings = await checkMesh(options);
-  // Without the mesh, most checks would only wait for the store, and blame it.
+  const findings = [...(await checkAddress()), ...(await checkMesh(options))];
+  // Without the address or the mesh, most checks would only wait for the store, and blame it.
   if (findings.length > 0 && requested.length === 0)
     terminal.err('skipped the other checks; to run them, name their topics\n');
   else {
@@ -66,6 +67,13 @@ async function doctor(context: Context, requested: readonly Topic[], options: Do
   }
   printResult(context, findings, () => terminal.out(textOf(findings, terminal.colour)));
   return findings.some(({ result }) => result === 'fail') ? exitCodes.failed : exitCodes.done;
+}
+
+/** Returns a finding if this machine no longer has the address of its store. */
+async function checkAddress(): Promise<Finding[]> {
+  const { findLostAddress } = await import('#install/machine/store-address.ts');
+  const lost = await findLostAddress().catch(() => undefined);
+  return lost ? [{ check: 'address', result: 'fail', ...describeLostAddress(lost) }] : [];
 }
 
 /**

@@ -22,6 +22,7 @@ import { openDrivers } from '#agent/loops/drivers.ts';
 import type { NodeLogs } from './api/sources.ts';
 import type { AgentApi } from './api/server.ts';
 import { machineAddresses, machineFacts } from '#agent/nodes/machine-info.ts';
+import { describeAddress } from '#agent/nodes/machine-address.ts';
 import { MachineRenewal } from '#agent/certificates/machine-renewal.ts';
 import { credentialsReader, hasOwnCa, renewalCredentialsReader } from '#agent/certificates/node-certificate.ts';
 import { BuildQueue } from './images/build-queue.ts';
@@ -135,7 +136,13 @@ export async function openInterfaces(config: AgentConfig, log: Log): Promise<Mai
     floatingNetwork,
     wireguard: new Wireguard({ ...networkParts, controllers }),
     machineRenewal: isAgentUnit()
-      ? new MachineRenewal({ clock, log, random, renew: (signal) => renewMachine(config, signal) })
+      ? new MachineRenewal({
+          clock,
+          log,
+          random,
+          renew: (signal) => renewMachine(config, signal),
+          readAddress: () => describeAddress(machineAddresses, config.cluster.endpoints),
+        })
       : undefined,
     ufw: isAgentUnit() ? new Ufw({ ...networkParts, apiPort: apiParts?.apiPort }) : undefined,
     sidecar: createSidecarAdmin,

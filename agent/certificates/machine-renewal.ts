@@ -1,6 +1,7 @@
-// Lets a machine with the CA renew the certificates of its store and its operators, by a command of photoncloud-ctl.
-// Guarantees: the command runs at the agent's start, after each jump of the clock, and every few hours. It never runs
-// twice at once, and is retried until it succeeds.
+// Lets a machine with the CA renew the certificates of its store and its operators, and follow a new address, by a
+// command of photoncloud-ctl.
+// Guarantees: the command runs at the agent's start, after each jump of the clock or change of the address, and every
+// few hours. It never runs twice at once, and is retried until it succeeds.
 import { asPhotonError } from '#model/core/errors.ts';
 import { afterFailure, type Backoff, crashBackoff } from '#plan/core/backoff.ts';
 import type { BasePorts, Timer } from '#platform/ports.ts';
@@ -15,12 +16,15 @@ const jumpMs = 60_000;
 export interface MachineRenewalOptions extends BasePorts {
   /** Runs the command, and returns what it has printed. Returns nothing on a machine without the CA. */
   renew: (signal: AbortSignal) => Promise<string>;
+  /** Returns a text that changes with the address of this machine. Never rejects. */
+  readAddress: () => Promise<string>;
 }
 
-/** When a run began, by both clocks. */
+/** When a run began, by both clocks, and at which address. */
 interface RunStart {
   nowMs: number;
   monotonicMs: number;
+  address: string;
 }
 
 export class MachineRenewal implements Part {
@@ -47,13 +51,15 @@ export class MachineRenewal implements Part {
   }
 
   #runIfDue(): void {
-    if (this.#running || !this.#isDue()) return;
-    this.#running = this.#run().finally(() => (this.#running = undefined));
+    this.#running ??= this.#options
+      .readAddress()
+      .then((address) => (this.#isDue(address) ? this.#run(address) : undefined))
+      .finally(() => (this.#running = undefined));
   }
 
-  #isDue(): boolean {
+  #isDue(address: string): boolean {
     const { clock } = this.#options;
-    if (!this.#last) return true;
+    if (this.#last?.address !== address) return true;
 
     const elapsedMs = clock.monotonic() - this.#last.monotonicMs;
     const hasJumped = Math.abs(clock.now() - this.#last.nowMs - elapsedMs) > jumpMs;
@@ -61,9 +67,9 @@ export class MachineRenewal implements Part {
     return this.#backoff ? clock.monotonic() >= this.#backoff.retryAt : elapsedMs >= everyMs;
   }
 
-  async #run(): Promise<void> {
+  async #run(address: string): Promise<void> {
     const { clock, log, random, renew } = this.#options;
-    this.#last = { nowMs: clock.now(), monotonicMs: clock.monotonic() };
+    this.#last = { nowMs: clock.now(), monotonicMs: clock.monotonic(), address };
     try {
       const output = await renew(this.#closed.signal);
       for (const line of output.split('\n')) if (line !== '') log.info({}, line);
@@ -72,7 +78,7 @@ export class MachineRenewal implements Part {
       if (this.#closed.signal.aborted) return;
       log.warn(
         { err: asPhotonError(thrown) },
-        "could not renew the certificates of this machine's store and operators; retrying",
+        "could not renew the certificates of this machine's store and operators, or follow its address; retrying",
       );
       this.#backoff = afterFailure(crashBackoff, this.#backoff, clock.monotonic(), random.next());
     }

@@ -3,6 +3,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { keyOf } from '#model/core/keys.ts';
 import type { AgentConfig } from '#agent/config/config.ts';
+import { MachineRenewal } from '#agent/certificates/machine-renewal.ts';
+import { systemRandom } from '#platform/random.ts';
+import { silentLog } from '#platform/silent-log.ts';
+import { describeAddress } from './machine-address.ts';
 import { machineAddresses } from './machine-info.ts';
 import { type Bed, cluster, configOf, withBed } from '#agent/testing/testbed.ts';
 
@@ -48,3 +52,30 @@ test('the addresses of this machine are recognized', async () => {
   const own = await machineAddresses.towards(['127.0.0.1']);
   if (own !== undefined) assert.equal(await machineAddresses.has(own), true);
 });
+
+test("the command that follows the store's address runs once after each change, in any order of the changes", () =>
+  withBed(async ({ clock }) => {
+    let own = [previous];
+    let runs = 0;
+    const addresses = {
+      ...machineAddresses,
+      has: (address: string) => Promise.resolve(own.includes(address)),
+      towards: () => Promise.resolve(own[0]),
+    };
+    const renewal = new MachineRenewal({
+      clock,
+      log: silentLog,
+      random: systemRandom,
+      renew: () => Promise.resolve(`run ${++runs}`),
+      readAddress: () => describeAddress(addresses, [`https://${previous}:2379`]),
+    });
+    renewal.start();
+
+    const counts: number[] = [];
+    for (own of [[previous], [next, previous], [next], [], [next]]) {
+      await clock.advance(60_000);
+      counts.push(runs);
+    }
+    await renewal.close();
+    assert.deepEqual(counts, [1, 2, 3, 4, 5]);
+  }));

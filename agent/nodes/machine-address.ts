@@ -12,8 +12,17 @@ export function currentAddress(
   addresses: MachineAddresses,
   storeEndpoints: readonly string[],
 ): Promise<string | undefined> {
-  const hosts = storeEndpoints.map((endpoint) => new URL(endpoint).hostname.replace(/^\[|\]$/g, ''));
-  return addresses.towards(hosts.filter(isIp));
+  return addresses.towards(addressesIn(storeEndpoints));
+}
+
+/** Returns a text that changes if the machine loses or gets an address of the store, or another default route. */
+export async function describeAddress(addresses: MachineAddresses, storeEndpoints: readonly string[]): Promise<string> {
+  const hasStoreAddresses = await Promise.all(addressesIn(storeEndpoints).map((address) => addresses.has(address)));
+  return [...hasStoreAddresses, await addresses.towards([])].join();
+}
+
+function addressesIn(endpoints: readonly string[]): string[] {
+  return endpoints.map((endpoint) => new URL(endpoint).hostname.replace(/^\[|\]$/g, '')).filter(isIp);
 }
 
 export interface AddressOptions {

@@ -68,7 +68,7 @@ test('with a fixed address, problems and doctor name the cause, and their comman
     "sed -i '/^follow_address/d' /etc/photoncloud/node-agent.toml; systemctl restart photoncloud-agent",
   );
   await setAddress(ip);
-  await server.must('systemctl start photoncloud-renew.service || true');
+  await server.must('photoncloud-ctl machine renew');
 
   const command = `photoncloud-ctl cluster reconnect --ip ${ip}`;
   for (const name of ['problems', 'doctor']) {

@@ -110,7 +110,7 @@ function addMachineCommands(program: Command<[], GlobalFlags>, host: InstallHost
     .runAlone(async () => (await import('#install/upgrade/activate.ts')).revert(host));
   machine
     .command('renew')
-    .description("renew the certificates of this machine's store and operators that are due")
+    .description("renew the certificates of this machine's store and operators that are due, and follow a new address")
     .runAlone(async () => (await import('#install/renewal/renew.ts')).renewMachine(host));
   machine
     .command('prepare')

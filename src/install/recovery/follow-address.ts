@@ -11,17 +11,16 @@ import { closingAfter, type InstallHost } from '#install/context.ts';
 import { withStore } from '#install/control-plane/member-files.ts';
 import { adminEnvironment } from '#install/machine/admin.ts';
 import { findLostAddress } from '#install/machine/store-address.ts';
-import { moveStore, pointSettings, pointUsers, readDesiredState } from './reconnect-machine.ts';
+import { moveStore, pointSettings, readDesiredState } from './reconnect-machine.ts';
 
-/** Follows a new address of this machine, if it has one and may follow it. */
-export async function followAddress(host: InstallHost): Promise<void> {
+/** Follows a new address of this machine, if it has one and may follow it. If so, returns true: the agent restarts. */
+export async function followAddress(host: InstallHost): Promise<boolean> {
   const lost = await findLostAddress();
-  if (!lost) return;
+  if (!lost) return false;
   const { clusterId, nodes } = await readKnownNodes();
   const ip = addressToFollow(lost, nodes);
-  if (ip === undefined) return;
+  if (ip === undefined) return false;
 
-  host.terminal.err(`this machine no longer has the address ${lost.address}: moving the cluster to ${ip}\n`);
   await moveStore(clusterId, ip);
   await systemctl('restart', 'photoncloud-chainfire');
 
@@ -33,8 +32,10 @@ export async function followAddress(host: InstallHost): Promise<void> {
   );
 
   await pointSettings(clusterId, ip, true);
+  host.terminal.out(`this machine no longer has the address ${lost.address}: moved the cluster to ${ip}\n`);
+  // The agent ends this command when it stops.
   await systemctl('restart', '--no-block', 'photoncloud-controller', 'photoncloud-agent');
-  await pointUsers(clusterId, lost.address, ip);
+  return true;
 }
 
 async function readKnownNodes(): Promise<{ clusterId: string; nodes: KnownNodes }> {

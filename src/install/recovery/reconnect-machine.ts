@@ -13,7 +13,7 @@ import {
   unitPrograms,
 } from '#model/install/installation.ts';
 import { type AgentPaths, defaultConfigFile, pathsOf } from '#model/nodes/node-files.ts';
-import { readPassphrase } from '#pki/ca/passphrase.ts';
+import { machineCa } from '#pki/ca/machine-ca.ts';
 import { clientUrl } from '#plan/install/control-plane.ts';
 import type { DesiredState } from '#plan/apps/instances/remembered.ts';
 import type { NodeState } from '#plan/install/recovery/restore.ts';
@@ -25,11 +25,10 @@ import { removeUnit, startUnit } from '#platform/system/release.ts';
 import { testHandshake } from '#store/etcd/tls-handshake.ts';
 import { StoreCa } from '#install/store/certificates.ts';
 import { writeMemberCertificate } from '#install/store/members.ts';
-import { asUser, listUsers } from '#install/machine/access.ts';
+import { asUser, findLocalUsers } from '#install/machine/access.ts';
 import { setAside } from '#install/machine/data-directories.ts';
 import type { InstallHost } from '#install/context.ts';
-import { findPassphraseFile } from '#install/control-plane/member-files.ts';
-import { findLostAddress, listenFlag } from '#install/machine/store-address.ts';
+import { listenFlag } from '#install/machine/store-address.ts';
 import { askReadiness } from '#install/machine/readiness.ts';
 import { changeSettings } from '#install/machine/settings.ts';
 import { apiInMesh } from '#plan/install/wireguard.ts';
@@ -62,12 +61,10 @@ export async function reconnectMachine(
   const hasNewKey = peer !== undefined && !(await knowsPeer(peer));
   if (!isFirst) await refuseWorkingNode((cluster as ClusterSection).endpoints, hasNewKey ? undefined : ip);
   if (peer) await dialFirst(peer);
-  const lost = await findLostAddress();
   await (isFirst ? moveStore(clusterId, ip) : leaveControlPlane(ip));
   await pointSettings(clusterId, ip, isFirst);
   // Always: a previous run may have ended after it changed the files.
   for (const program of unitProgramNames.filter(isConfigured)) await startUnit(program, 'restart');
-  if (lost) await pointUsers(clusterId, lost.address, ip);
   const state: NodeState = { node_id: (node as { node_id: string }).node_id, workloads: await readWorkloads(paths) };
   terminal.out(`${JSON.stringify(state)}\n`);
   return exitCodes.done;
@@ -99,8 +96,7 @@ export async function moveStore(clusterId: string, ip: string): Promise<void> {
     });
   if (!(await isOwnAddress(ip))) throw new PhotonError('invalid_argument', `${ip} is no address of this machine`);
   const tls = join(installPaths.store, storeFilesDir);
-  const passphrase = await readPassphrase({}, await findPassphraseFile());
-  const storeCa = await StoreCa.open({ dir: installPaths.ca, passphrase }, clusterId, Date.now());
+  const storeCa = await StoreCa.open(await machineCa(), clusterId, Date.now());
   await asUser(await stat(installPaths.store), async () => {
     storeCa.signLike((await diskFiles.read(join(tls, storeFiles.cert))) ?? '');
     await writeMemberCertificate(tls, ip, storeCa);
@@ -131,11 +127,16 @@ async function leaveControlPlane(ip: string): Promise<void> {
     await setAside(path, 'before-restore');
 }
 
-/** Names the address in the settings of the CLI, the agent and, last, the controller. Restarts nothing. */
+/** Names the address in the settings of the local operators, the agent and, last, the controller. Restarts nothing. */
 export async function pointSettings(clusterId: string, ip: string, isFirst: boolean): Promise<void> {
   const cluster = { endpoints: [clientUrl(ip)] };
   const api = `${ip}:${installPorts.controller}`;
   await changeSettings(installPaths.config, clusterId, { cluster });
+  // A user's broken file must not keep the cluster down.
+  for (const { user } of await findLocalUsers(clusterId))
+    for (const name of ['config.toml', `${clusterId}.toml`])
+      await asUser(user, () => changeSettings(join(user.dir, name), clusterId, { cluster })).catch(() => undefined);
+
   if (isConfigured(agent)) {
     await changeSettings(defaultConfigFile, clusterId, { cluster, controller: { api: [`https://${api}`] } });
     // The agent prefers the addresses that it has learned.
@@ -146,23 +147,6 @@ export async function pointSettings(clusterId: string, ip: string, isFirst: bool
   const place = await readOwnPlace();
   const own = place ? apiInMesh(place) : { listen: api };
   await changeSettings(unitPrograms[controller].settings, clusterId, { cluster, ...(isFirst && { api: own }) });
-}
-
-/**
- * Names the new address in the configuration of each user of this machine that has the previous one. Skips files that
- * their user cannot change.
- */
-export async function pointUsers(clusterId: string, previous: string, ip: string): Promise<void> {
-  const point = async (file: string): Promise<void> => {
-    // A pipe would block.
-    if (!(await stat(file)).isFile()) return;
-    const { endpoints } = (await readTable(file))['cluster'] as ClusterSection;
-    if (endpoints.includes(clientUrl(previous)))
-      await changeSettings(file, clusterId, { cluster: { endpoints: [clientUrl(ip)] } });
-  };
-  for (const user of await listUsers())
-    for (const name of ['config.toml', `${clusterId}.toml`])
-      await asUser(user, () => point(join(user.dir, name))).catch(() => undefined);
 }
 
 /** Returns the agent's last desired state; undefined if it has saved none. Throws if that is unreadable. */

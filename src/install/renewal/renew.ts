@@ -1,5 +1,6 @@
 // machine renew: renews what the CA of this machine has issued for the machine itself, if it is old, has expired or is
 // not valid yet: the certificate of its store, and those of root and of the users to whom `install` has given access.
+// On a single server, it also follows a new address.
 // The agent runs this command by itself, and renews its own certificate (docs/adr/0060-a-machine-with-the-ca-renews-itself.md).
 // Guarantees: reads only files unless something is due. Renews no revoked certificate, and none of another CA.
 import { X509Certificate } from 'node:crypto';
@@ -22,6 +23,7 @@ import { etcd, idsOf, withStore } from '#install/control-plane/member-files.ts';
 import { asUser, findLocalUsers, giveAccess } from '#install/machine/access.ts';
 import { adminEnvironment } from '#install/machine/admin.ts';
 import { requireRoot } from '#install/machine/machine.ts';
+import { followAddress } from '#install/recovery/follow-address.ts';
 import { type Administrator, renewOperatorCredentials } from '#install/store/admin.ts';
 import { StoreCa } from '#install/store/certificates.ts';
 import { writeMemberCertificate } from '#install/store/members.ts';
@@ -39,6 +41,9 @@ export async function renewMachine(host: InstallHost): Promise<number> {
   requireRoot();
   const clusterId = (await readControllerFile())?.cluster.cluster_id;
   if (clusterId === undefined) return exitCodes.done;
+
+  // The store must listen for the rest, and the restarted agent runs this command again.
+  if (await followAddress(host)) return exitCodes.done;
 
   const storeCa = await StoreCa.open(await machineCa(), clusterId, Date.now());
   // First: no client can connect while this certificate is invalid.

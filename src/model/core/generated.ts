@@ -5719,11 +5719,11 @@ export interface RevokedCertificate {
    */
   reason: string;
   /**
-   * When the revocation starts. If it is in the future, the owner replaces the certificate before.
+   * When it was revoked. The revocation applies at once, unless the reason is `renewed`: the owner then has until this time to replace the certificate.
    */
   revoked_at: Timestamp;
   /**
-   * Expiry of the certificate, after which this record is deleted.
+   * Expiry of the certificate, after which this record is deleted, unless the record of a node still lists that certificate.
    */
   until: Timestamp;
   /**

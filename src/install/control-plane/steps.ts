@@ -16,7 +16,7 @@ import { describeMachineChange, failure, planIngressNode } from '#plan/install/m
 import { storeFiles } from '#plan/store/store-tls.ts';
 import { readTable } from '#platform/config.ts';
 import { isOwnAddress } from '#platform/net/host-subnets.ts';
-import { hasTool, runProgram } from '#platform/system/exec.ts';
+import { hasTool } from '#platform/system/exec.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { boundPorts } from '#platform/system/procfs.ts';
 import { removeUnit, startUnit } from '#platform/system/release.ts';

@@ -18,7 +18,7 @@ import { createUsers, changeMachine, requireRelease } from '#install/machine/mac
 import { type Administrator, asAdministrator } from '#install/store/admin.ts';
 import type { StoreCa } from '#install/store/certificates.ts';
 import { writeMemberFiles } from '#install/store/members.ts';
-import { dataIn, setAside } from '#install/machine/data-directories.ts';
+import { dataIn, setAside } from '#install/store/data-directories.ts';
 import type { InstallContext } from '#install/context.ts';
 
 export const etcd = unitPrograms['photoncloud-etcd'];

@@ -22,7 +22,7 @@ import { systemctl } from '#platform/system/systemd.ts';
 import { readState } from '#store/etcd/members.ts';
 import type { StoreOptions } from '#store/options.ts';
 import { insist } from '#install/machine/admin.ts';
-import { clearData, hasCompleteStore, setAside } from '#install/machine/data-directories.ts';
+import { clearData, hasCompleteStore, setAside } from '#install/store/data-directories.ts';
 import { copyBetween } from '#install/store/export-import.ts';
 import { etcd, idsOf, settingsOf, withStore, writeCertificates, writeEtcdSettings } from './member-files.ts';
 import type { InstallContext } from '#install/context.ts';

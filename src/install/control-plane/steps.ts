@@ -21,7 +21,7 @@ import { diskFiles } from '#platform/system/files.ts';
 import { boundPorts } from '#platform/system/procfs.ts';
 import { removeUnit, startUnit } from '#platform/system/release.ts';
 import { addLearner, listMembers, promoteLearner, removeMember } from '#store/etcd/members.ts';
-import { dataIn, deletePaths } from '#install/machine/data-directories.ts';
+import { dataIn, deletePaths } from '#install/store/data-directories.ts';
 import { insist, runAsAdmin } from '#install/machine/admin.ts';
 import type { InstallHost, InstallContext } from '#install/context.ts';
 import { readMachine, tryTool } from '#install/machine/facts.ts';

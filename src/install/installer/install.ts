@@ -43,7 +43,7 @@ import { endNewStore } from '#install/store/new-store.ts';
 import { type BackupHead, createRecoveryKey, recoveryKeyText, saveBackupKeys } from '#install/backup/backup-file.ts';
 import { findSudoUser, giveAccess, hasAccess, type SudoUser } from '#install/machine/access.ts';
 import { insist, runAsAdmin } from '#install/machine/admin.ts';
-import { createStore, dataIn, hasCompleteStore, hasMark, moveEntry } from '#install/machine/data-directories.ts';
+import { createStore, dataIn, hasCompleteStore, hasMark, moveEntry } from '#install/store/data-directories.ts';
 import type { InstallHost } from '#install/context.ts';
 import { type ExternalCaFlags, readExternalCa, requestExternalCa } from './external-ca.ts';
 import { firstLogin } from './first-admin.ts';

@@ -30,7 +30,7 @@ import { diskFiles } from '#platform/system/files.ts';
 import { removeShortLinkScript, removeUnit, scopeDropIns, unitFileOf } from '#platform/system/release.ts';
 import { endTrial } from '#install/upgrade/activate.ts';
 import type { InstallHost } from '#install/context.ts';
-import { deletePaths } from '#install/machine/data-directories.ts';
+import { deletePaths } from '#install/store/data-directories.ts';
 import { tryTool } from '#install/machine/facts.ts';
 import { requireRelease, requireRoot } from '#install/machine/machine.ts';
 

@@ -26,7 +26,7 @@ import { testHandshake } from '#store/etcd/tls-handshake.ts';
 import { StoreCa } from '#install/store/certificates.ts';
 import { writeMemberCertificate } from '#install/store/members.ts';
 import { asUser, findLocalUsers } from '#install/machine/access.ts';
-import { setAside } from '#install/machine/data-directories.ts';
+import { setAside } from '#install/store/data-directories.ts';
 import type { InstallHost } from '#install/context.ts';
 import { listenFlag } from '#install/machine/store-address.ts';
 import { askReadiness } from '#install/machine/readiness.ts';

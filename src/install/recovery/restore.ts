@@ -38,7 +38,7 @@ import { endNewStore, withNewStore } from '#install/store/new-store.ts';
 import { adminEnvironment } from '#install/machine/admin.ts';
 import type { InstallHost, InstallContext } from '#install/context.ts';
 import { enabledPrograms, isAccepted } from '#install/machine/facts.ts';
-import { createStore, hasMark } from '#install/machine/data-directories.ts';
+import { createStore, hasMark } from '#install/store/data-directories.ts';
 import { storeMarks } from '#plan/install/files.ts';
 import { pointSettings, pointStore } from './reconnect-machine.ts';
 

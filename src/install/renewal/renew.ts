@@ -23,7 +23,7 @@ import { etcd, idsOf, withStore } from '#install/control-plane/member-files.ts';
 import { asUser, findLocalUsers, giveAccess } from '#install/machine/access.ts';
 import { adminEnvironment } from '#install/machine/admin.ts';
 import { requireRoot } from '#install/machine/machine.ts';
-import { followAddress } from '#install/recovery/follow-address.ts';
+import { followAddress } from './follow-address.ts';
 import { type Administrator, renewOperatorCredentials } from '#install/store/admin.ts';
 import { StoreCa } from '#install/store/certificates.ts';
 import { writeMemberCertificate } from '#install/store/members.ts';

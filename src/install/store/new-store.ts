@@ -11,7 +11,7 @@ import { Machine } from './processes.ts';
 import type { CaSource } from '#pki/ca/machine-ca.ts';
 import { StoreCa } from './certificates.ts';
 import { writeMemberFiles } from './members.ts';
-import { dataIn } from '#install/machine/data-directories.ts';
+import { dataIn } from './data-directories.ts';
 import type { InstallContext } from '#install/context.ts';
 
 const program = 'photoncloud-chainfire';

@@ -11,7 +11,7 @@ import { closingAfter, type InstallHost } from '#install/context.ts';
 import { withStore } from '#install/control-plane/member-files.ts';
 import { adminEnvironment } from '#install/machine/admin.ts';
 import { findLostAddress } from '#install/machine/store-address.ts';
-import { moveStore, pointSettings, readDesiredState } from './reconnect-machine.ts';
+import { moveStore, pointSettings, readDesiredState } from '#install/recovery/reconnect-machine.ts';
 
 /** Follows a new address of this machine, if it has one and may follow it. If so, returns true: the agent restarts. */
 export async function followAddress(host: InstallHost): Promise<boolean> {

@@ -1,6 +1,6 @@
 // machine renew: renews what the CA of this machine has issued for the machine itself, if it is old, has expired or is
-// not valid yet: the certificate of its store, and those of root and of the users to whom `install` has given access.
-// The agent runs this command by itself, and renews its own certificate (docs/adr/0060-a-machine-with-the-ca-renews-itself.md).
+// not valid yet: the certificates of its store, of root, and of the users that got access from `install`. A single
+// server also follows a new address. The agent runs this command by itself, and renews its own certificate (ADR 60).
 // Guarantees: reads only files unless something is due. Renews no revoked certificate, and none of another CA.
 import { X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
@@ -25,6 +25,7 @@ import { requireRoot } from '#install/machine/machine.ts';
 import type { Administrator } from '#install/store/admin.ts';
 import { StoreCa } from '#install/store/certificates.ts';
 import { writeMemberCertificate } from '#install/store/members.ts';
+import { followAddress } from './follow-address.ts';
 
 /** The certificate with which a user of this machine reaches the store. */
 interface OperatorCertificate {
@@ -40,6 +41,9 @@ export async function renewMachine(host: InstallHost): Promise<number> {
   requireRoot();
   const clusterId = (await readControllerFile())?.cluster.cluster_id;
   if (clusterId === undefined) return exitCodes.done;
+
+  // The store must listen for the rest, and the restarted agent runs this command again.
+  if (await followAddress(host)) return exitCodes.done;
 
   const storeCa = await StoreCa.open(await machineCa(), clusterId, Date.now());
   // First: no client can connect while this certificate is invalid.
@@ -76,7 +80,7 @@ function hostIn(certPem: string): string {
   return hosts.find((host) => host !== 'localhost') ?? 'localhost';
 }
 
-/** Returns the certificates of root, and of the users to whom `install` has given access. */
+/** Returns the certificates of root, and of the users that got access from `install`. */
 async function findOperatorCertificates(host: InstallHost, clusterId: string): Promise<OperatorCertificate[]> {
   const found = (await findLocalUsers(clusterId)).map(
     ({ certPem, user }): OperatorCertificate => ({

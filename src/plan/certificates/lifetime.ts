@@ -1,6 +1,5 @@
 // Validity and renewal times of certificates. Pure: times are Unix milliseconds, `jitter` is a random number in [0, 1).
 import { dayMs, parseTimestamp } from '#model/core/time.ts';
-import type { CertificateView } from '#plan/core/node/snapshot.ts';
 
 const secondMs = 1000;
 
@@ -66,7 +65,7 @@ export function certificateState(
   certificate: Validity & { issuedAt?: number },
   jitter: number,
   now: number,
-): CertificateView['state'] {
+): 'good' | 'renew' | 'expired' | 'not_yet_valid' {
   if (now >= certificate.notAfter) return 'expired';
   if (now < certificate.notBefore) return 'not_yet_valid';
   return now >= renewalAt(certificate, jitter) ? 'renew' : 'good';

@@ -116,6 +116,14 @@ test('a database that an app starts long after its own start is not held', () =>
     assert.deepEqual(await stateOf(bed), ready);
   }));
 
+test('a database whose directory is renamed while it serves keeps the path that its next start opens', () =>
+  withBed(async (bed) => {
+    const disk = await started(bed, serving(old));
+    disk.view = serving(found(old.id, '/pg/moved'));
+    await bed.clock.advance(60_000);
+    assert.deepEqual((await bed.instance('web-0'))?.databases, [recorded]);
+  }));
+
 test('a database in memory is not recorded, as each start creates another', () =>
   withBed(async (bed) => {
     await started(bed, serving({ ...fresh, isInMemory: true }), {});

@@ -8,7 +8,7 @@ import { normalizePath } from '#model/core/path.ts';
 import { dataVolumes } from '#model/volumes/mounts.ts';
 import { runKey } from '#plan/apps/health/readiness-and-crashes.ts';
 import { isLeaving, type LocalInstance } from '#plan/core/node/local-instance.ts';
-import type { DatabaseView } from '#plan/core/node/snapshot.ts';
+import type { DatabaseView, FoundDatabase } from '#plan/core/node/snapshot.ts';
 import { anyDatabase } from '#plan/volumes/database-ids.ts';
 import {
   hasFurtherAddresses,
@@ -43,6 +43,18 @@ interface DatabaseWatchOptions extends TrialOptions {
   closeApp?: CloseApp | undefined;
   /** Called when the view of an instance has changed between two passes. */
   onChange: (name: string) => void;
+}
+
+/**
+ * Returns the databases with the paths at which a server has opened them. If a directory is renamed while its server
+ * serves it, the next start still looks at the previous path.
+ */
+function withOpenedPaths(inUse: readonly FoundDatabase[], before: DatabaseView | undefined): FoundDatabase[] {
+  const served = before?.isServing ? before.inUse : [];
+  return inUse.map((database) => ({
+    ...database,
+    path: (served.find(({ id }) => id === database.id) ?? database).path,
+  }));
 }
 
 /**
@@ -159,7 +171,8 @@ export class DatabaseWatch implements Part {
     // An entrypoint starts several servers, one after another.
     const older = before?.older.length ? before.older : found?.older;
     const decisions = before?.decisions ?? (assignment.databases ?? []).filter(({ id }) => id === anyDatabase);
-    const view = found && { ...found, older: older ?? [], decisions, isLate: ageMs >= lateAfterMs };
+    const inUse = withOpenedPaths(found?.inUse ?? [], before);
+    const view = found && { ...found, inUse, older: older ?? [], decisions, isLate: ageMs >= lateAfterMs };
     // First, so that no app is ready while it is closed.
     const isApplied = pid === undefined || (await this.#applyClosing(watched, pid, view));
     if (this.#watched.get(name) !== watched) return;

@@ -153,7 +153,7 @@ function openImages(config: AgentConfig, { asking, drivers, log, policy, store }
     clock: systemClock,
     log,
     store: engine,
-    disk: () => engineDiskOf(drivers, 'images'),
+    disk: () => engineDiskOf(drivers),
     report: (push) => reportPush(asking, push),
   });
   if (!engine) return { pushed, saved: undefined, transfers: undefined };

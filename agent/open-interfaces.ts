@@ -42,7 +42,9 @@ import { installedProgram } from '#agent/network/sidecars/installed-build.ts';
 import { createSidecarAdmin } from '#agent/network/sidecars/sidecar.ts';
 import { findSidecarUser } from '#agent/network/sidecars/user.ts';
 import { openOwnStore } from './store.ts';
-import { createMeasure, engineDiskOf, unusableDisksOf } from '#agent/explain/usage/measure.ts';
+import { createMeasure, engineDiskOf, storageOf, unusableDisksOf } from '#agent/explain/usage/measure.ts';
+import { measureMtu } from '#agent/nodes/network-paths.ts';
+import { findLowDisks } from '#agent/volumes/low-disks.ts';
 import { UsageMeter } from '#agent/explain/usage/meter.ts';
 import { createKernelMemory } from '#agent/apps/memory/kernel.ts';
 import { startThrashGuard } from '#agent/apps/memory/thrash-guard.ts';
@@ -108,8 +110,10 @@ export async function openInterfaces(config: AgentConfig, log: Log): Promise<Mai
     runWithin: connection.leaseThread.runWithin,
     watchMemory: (onChange) => watchMemory({ drivers, isSystemdUnit, log }, onChange),
     usage: shared.usage,
-    engineDisk: (content) => engineDiskOf(drivers, content),
+    engineDisk: () => engineDiskOf(drivers),
     unusableDisks: () => unusableDisksOf(config.data_dir, drivers),
+    measureMtu,
+    lowDisks: (bindMounts) => findLowDisks(config, [...storageOf(drivers), ...bindMounts]),
 
     // Apps and their data.
     engines,

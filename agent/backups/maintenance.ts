@@ -6,6 +6,7 @@ import type { Maintenance } from '#model/backups/backups.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { isRemote } from '#plan/backups/repository.ts';
+import { IndexStale } from '#platform/system/expired-backups.ts';
 import { maintain } from '#platform/system/maintenance.ts';
 import { Restic, ResticDamaged } from '#platform/system/restic.ts';
 import { type BackupContext, isFinished, maxListed, toSaved } from './session.ts';
@@ -15,7 +16,7 @@ type Work = (context: BackupContext, run: OrderRun) => Promise<Progress>;
 /** Does the maintenance work of an order on a repository, and returns its result. */
 export async function maintainRepository(
   context: BackupContext,
-  { order, signal }: OrderRun,
+  { order, report, signal }: OrderRun,
   maintenance: Maintenance,
 ): Promise<Progress> {
   const { order_id: id, repository } = order;
@@ -32,7 +33,10 @@ export async function maintainRepository(
     return { damaged: [] };
   }
   if (maintenance.work !== 'list') {
-    const { damaged, deleted = [] } = await maintain(restic, maintenance);
+    const { damaged, deleted = [] } = await maintain(restic, maintenance).catch((thrown: unknown) => {
+      if (thrown instanceof IndexStale) report({ is_index_stale: true });
+      throw thrown;
+    });
     return { damaged, deleted };
   }
 

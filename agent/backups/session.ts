@@ -6,6 +6,7 @@ import { withHostPath } from '#agent/grants/host-paths.ts';
 import type { AgentConfig } from '#agent/config/config.ts';
 import type { Copies } from '#agent/volumes/orders/copies.ts';
 import type { OrderRun, OrderTools } from '#agent/volumes/orders/handler.ts';
+import { noteTarget } from '#agent/volumes/low-disks.ts';
 import { refused } from '#agent/core/policy.ts';
 import { InstanceFiles } from '#agent/secrets/instance-files.ts';
 import { ordersDirectory } from '#agent/secrets/memory-directory.ts';
@@ -28,6 +29,7 @@ import { Redactor } from '#plan/secrets/redactor.ts';
 import { secretsDirectoryOf, secretFilesOf, variablesOf } from '#plan/secrets/files-and-variables.ts';
 import type { RestServer } from '#platform/net/rest-relay.ts';
 import type { Clock, MemoryFiles, UnitSpec, VolumeDirectories } from '#platform/ports.ts';
+import { succeeds } from '#platform/promises.ts';
 import { type OpenVolume, confined, type Shown, withOpen } from './sandbox.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { type FileOptions, Restic, type ResticKeys, type Snapshot } from '#platform/system/restic.ts';
@@ -142,7 +144,7 @@ export class Session {
     // In the step `final`, the app is stopped, and the previous step has opened it.
     if (run.order.step === 'final' || purpose === 'append') return session;
     if (server) await openThroughController(server);
-    else await session.#withTarget(async () => session.restic.open(purpose), purpose === 'read');
+    else await session.#withTarget(() => session.#openDirectory(purpose), purpose === 'read');
     return session;
   }
 
@@ -161,6 +163,12 @@ export class Session {
     this.#repository = repository;
     this.#keys = keys;
     this.#cache = cache;
+  }
+
+  async #openDirectory(purpose: 'read' | 'write'): Promise<void> {
+    // The node's own full disk must not prevent a backup.
+    await succeeds(noteTarget(this.#context.config.data_dir, this.#repository));
+    await this.restic.open(purpose);
   }
 
   /**

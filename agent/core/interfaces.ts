@@ -22,7 +22,8 @@ import type {
   Signer,
   Store,
 } from '#platform/ports.ts';
-import type { DiskSpace, UnusableDisk } from '#plan/core/node/snapshot.ts';
+import type { PathFacts } from '#plan/explain/doctor/pairs.ts';
+import type { DiskSpace, LowDisk, UnusableDisk } from '#plan/core/node/snapshot.ts';
 import type { UserIds } from '#agent/processes/users.ts';
 import type { Engines } from './engines.ts';
 import type { LocalPolicy } from './policy.ts';
@@ -114,6 +115,8 @@ export interface AgentInterfaces extends LeasePorts, Partial<Pick<PlanGuardPorts
   ufw?: (Part & { conditions(): ConditionView[] }) | undefined;
   /** Absent if the agent has no machine of its own. */
   wireguard?: WireguardPart;
+  /** Of the path to an address. Never rejects. */
+  measureMtu?: (ip: string) => Promise<PathFacts['mtu']>;
   /** Absent if no controller is configured. */
   signer?: Signer;
   /** The same. Never rejects. */
@@ -150,10 +153,12 @@ export interface AgentInterfaces extends LeasePorts, Partial<Pick<PlanGuardPorts
   usage?: Part;
   /** Creates the part that ranks the apps for the kernel, and reports that the machine has run out of memory. */
   watchMemory?: (onChange: () => void) => Part & { conditions(): ConditionView[] };
-  /** The disk with the engines' images, or their volumes; undefined if it is on another machine, or not known yet. */
-  engineDisk?: (content: 'images' | 'volumes') => Promise<DiskSpace | undefined>;
+  /** The disk with the engines' images; undefined if it is on another machine, or not known yet. */
+  engineDisk?: () => Promise<DiskSpace | undefined>;
   /** Of the disks with `data_dir` and with the engines' storage. Never rejects. */
   unusableDisks?: () => Promise<UnusableDisk[]>;
+  /** Of all disks that the node depends on, with those of these bind mounts. Never rejects. */
+  lowDisks?: (bindMounts: readonly string[]) => Promise<LowDisk[]>;
   /** Learns which volumes are in use. */
   volumes?: Part;
   /** Without it, the agent neither identifies nor checks copies of volumes. */

@@ -98,11 +98,6 @@ test('on a full disk, images go after an hour, one in five minutes, and never wh
     bed.engineDisk = { path: '/var/lib/docker', used_bytes: 95, free_bytes: 5 };
     await bed.clock.advance(2 * searchMs);
     assert.equal(images(bed).length, 3, 'the images were just pulled');
-    const { conditions = [] } = await bed.node();
-    assert.deepEqual(
-      conditions.map(({ type, details }) => [type, details]),
-      [['disk_low', { path: '/var/lib/docker' }]],
-    );
     bed.host.docker.pullMs = 2 * searchMs;
     await bed.assign('web-2', { run: { driver: 'docker', image: 'example/new:1' } });
     bed.clock.jumpWall(dayMs / 12);

@@ -2,7 +2,7 @@
 // Guarantees: an image is offered only if the engine and a controller have just answered. Without a state file, no
 // image is the agent's own. A problem here never delays a pass or a start.
 import { asPhotonError } from '#model/core/errors.ts';
-import { stillPulled, unusedImages, usedPercent } from '#plan/images/unused-images.ts';
+import { stillPulled, unusedImages } from '#plan/images/unused-images.ts';
 import type { PulledImage, UnusedImage } from '#plan/core/node/images-view.ts';
 import type { DiskSpace, NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import { maxImages } from '#api/protocol.ts';
@@ -41,7 +41,6 @@ export class ImageCleaner implements Part {
   #found: { image: UnusedImage; atMs: number } | undefined;
   /** With the images. */
   #disk: DiskSpace | undefined;
-  #volumeDisk: DiskSpace | undefined;
 
   constructor(options: ImageCleanerOptions) {
     this.#options = options;
@@ -98,10 +97,9 @@ export class ImageCleaner implements Part {
   }
 
   /**
-   * Starts a search if one is due. Returns the unused image that a recent one has found, and the fuller of the engine's
-   * two disks. Call in each pass.
+   * Starts a search if one is due. Returns the unused image that a recent one has found. Call in each pass.
    */
-  view(isTrusted: boolean): Pick<NodeSnapshot, 'unusedImage' | 'engineDisk'> {
+  view(isTrusted: boolean): Pick<NodeSnapshot, 'unusedImage'> {
     const nowMs = this.#options.interfaces.clock.monotonic();
     if (isTrusted && nowMs >= this.#searchAtMs) {
       this.#searchAtMs = nowMs + everyMs;
@@ -110,11 +108,7 @@ export class ImageCleaner implements Part {
     const found = this.#found && nowMs - this.#found.atMs < freshMs ? this.#found.image : undefined;
     // It may have been pushed again since the search.
     const isUnused = found && this.#pulled.some(({ id, usedAtMs }) => id === found.id && usedAtMs === found.usedAtMs);
-    const engineDisk =
-      this.#disk && (!this.#volumeDisk || usedPercent(this.#disk) > usedPercent(this.#volumeDisk))
-        ? this.#disk
-        : this.#volumeDisk;
-    return { ...(isUnused && { unusedImage: found }), ...(engineDisk && { engineDisk }) };
+    return isUnused ? { unusedImage: found } : {};
   }
 
   /** Forgets the found image. Call before a removal: if it fails, the next search decides again. */
@@ -126,12 +120,11 @@ export class ImageCleaner implements Part {
     this.#found = undefined;
   }
 
-  /** Measures the engine's disks, looks for an image to remove, and reports if there is one. */
+  /** Measures the engine's disk, looks for an image to remove, and reports if there is one. */
   async #search(): Promise<void> {
     const { interfaces, onFound } = this.#options;
     try {
-      this.#disk = await interfaces.engineDisk?.('images');
-      this.#volumeDisk = await interfaces.engineDisk?.('volumes');
+      this.#disk = await interfaces.engineDisk?.();
       const image = await this.#find();
       if (!image) return;
       this.#found = { image, atMs: interfaces.clock.monotonic() };

@@ -254,6 +254,8 @@ function listParts({ interfaces, config, common, metrics, mark }: Wiring, named:
     localTargets,
     localCalls,
     localPath,
+    named.context.lossyNodes,
+    named.context.sidecarPath,
     signer && new RefusalReports({ ...common, signer, sidecars }),
     new CallReports({ ...common, sidecars, localCalls: () => localCalls.seenCalls() }),
     interfaces.hosts && new TlsReports({ ...common, hosts: interfaces.hosts }),

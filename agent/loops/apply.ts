@@ -28,6 +28,8 @@ import { storeOf } from '#agent/core/engines.ts';
 import type { Marks } from '#agent/volumes/orders/marks.ts';
 import type { LocalCalls } from '#agent/network/firewall/local-calls.ts';
 import type { LocalPath } from '#agent/network/firewall/local-path.ts';
+import type { LossyNodes } from '#agent/network/firewall/lossy-nodes.ts';
+import type { SidecarPath } from '#agent/network/firewall/sidecar-path.ts';
 import type { LocalTargets } from '#agent/network/firewall/local-targets.ts';
 import type { FirewallObserver } from '#agent/network/firewall/observe.ts';
 import type { NodeRanges } from '#agent/network/ranges.ts';
@@ -80,6 +82,8 @@ export interface ApplyContext {
   localTargets: LocalTargets;
   localCalls: LocalCalls;
   localPath: LocalPath;
+  lossyNodes: LossyNodes;
+  sidecarPath: SidecarPath;
   ranges: NodeRanges;
   users: ServiceUsers;
   secretCache: SecretCache;

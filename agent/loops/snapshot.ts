@@ -173,7 +173,7 @@ export class SnapshotMaker {
       // The actual state of the machine.
       engines: machine.engines,
       alive: machine.alive,
-      unusableDisks: this.#context.disks.unusable(),
+      ...this.#context.disks.view(),
       secondWriters: machine.secondWriters,
       networks: machine.networks,
       processUsers,
@@ -213,16 +213,19 @@ export class SnapshotMaker {
     };
   }
 
-  /** Adds what local calls need to the observed firewall: their targets, and the nodes to which the path is blocked. */
+  /** Adds what local calls need to the observed firewall: their targets, and what the tests of their paths have shown. */
   async #withLocalCalls(observed: FirewallSnapshot, reading: StoreReading): Promise<FirewallSnapshot> {
-    const { localCalls, localPath, localTargets } = this.#context;
+    const { localCalls, localPath, localTargets, sidecarPath } = this.#context;
     const local = await localTargets.observe(reading, observed);
     const blockedNodes = await localPath.observe();
-    const isCut = observed.ranges?.others.some(({ node }) => blockedNodes.includes(node));
+    const lossyNodes = this.#context.lossyNodes.list();
+    const isCut = observed.ranges?.others.some(({ node }) => [...blockedNodes, ...lossyNodes].includes(node));
     const whole = {
       ...observed,
       local,
       blockedNodes,
+      lossyNodes,
+      sidecarFailure: sidecarPath.failure(),
       ...(isCut && { recentCalls: await localCalls.recentCalls() }),
     };
     localCalls.note(whole);

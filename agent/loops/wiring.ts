@@ -28,6 +28,8 @@ import { Orders } from '#agent/volumes/orders/orders.ts';
 import { LocalCalls } from '#agent/network/firewall/local-calls.ts';
 import { LastKnown } from '#agent/network/firewall/last-known.ts';
 import { LocalPath } from '#agent/network/firewall/local-path.ts';
+import { LossyNodes } from '#agent/network/firewall/lossy-nodes.ts';
+import { SidecarPath } from '#agent/network/firewall/sidecar-path.ts';
 import { LocalTargets } from '#agent/network/firewall/local-targets.ts';
 import { FirewallObserver } from '#agent/network/firewall/observe.ts';
 import { NodeRanges } from '#agent/network/ranges.ts';
@@ -196,6 +198,7 @@ function createApplyContext({ interfaces, config, common, mark }: Wiring): Apply
   const bundle = new TrustBundle(files, paths.bundle);
   const secretCache = new SecretCache(common);
   interfaces.wireguard?.onChange(() => mark('wireguard'));
+  const localCalls = new LocalCalls(interfaces);
   return {
     interfaces,
     config,
@@ -228,12 +231,18 @@ function createApplyContext({ interfaces, config, common, mark }: Wiring): Apply
     downloads: new Downloads({ clock, onChange: mark }),
     filter: new FirewallObserver({ interfaces, config, paths, onChange: () => mark('packet-filter') }),
     localTargets: new LocalTargets({ ...common, onChange: () => mark('packet-filter') }),
-    localCalls: new LocalCalls(interfaces),
+    localCalls,
     localPath: new LocalPath({
       ...interfaces,
       saved: new LastKnown(files, paths.blockedNodes, ['node']),
       onChange: () => mark('packet-filter'),
     }),
+    lossyNodes: new LossyNodes({
+      ...interfaces,
+      recentCalls: () => localCalls.recentCalls(),
+      onChange: () => mark('packet-filter'),
+    }),
+    sidecarPath: new SidecarPath({ ...interfaces, onChange: () => mark('packet-filter') }),
     ranges: new NodeRanges(interfaces, config),
     users: new ServiceUsers({ config, files, path: paths.users, uid }),
     marks: new Marks(files, paths.marks, () => mark('orders')),

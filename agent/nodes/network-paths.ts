@@ -16,7 +16,7 @@ export type Echo = 'answered' | 'too_large' | 'lost';
 
 /** Tries the ports of a node, and measures the MTU of the path. Never rejects. */
 export async function tryPath({ ip, node_id, ports }: NodeAddress): Promise<PathFacts> {
-  const mtu = measureMtu(ip).catch(() => 'no_tools' as const);
+  const mtu = measureMtu(ip);
   return {
     node_id,
     ports: await Promise.all(ports.map(async (port) => ({ port, state: await tryPort(ip, port) }))),
@@ -38,8 +38,13 @@ async function tryPort(host: string, port: number): Promise<PathFacts['ports'][n
   }
 }
 
-/** Measures the MTU of the path to an address. Uses ping, as Node.js can neither send an echo nor forbid fragments. */
-async function measureMtu(ip: string): Promise<PathFacts['mtu']> {
+/** Measures the MTU of the path to an address. Never rejects. */
+export function measureMtu(ip: string): Promise<PathFacts['mtu']> {
+  return measureByPing(ip).catch(() => 'no_tools');
+}
+
+/** Measures an MTU with ping, as Node.js can neither send an echo nor forbid fragments. */
+async function measureByPing(ip: string): Promise<PathFacts['mtu']> {
   const queryIp = async (...args: string[]): Promise<{ dev?: string; mtu?: number }> =>
     JSON.parse((await runTool('ip', ['-json', ...args])).out || '[]')[0] ?? {};
   const { dev } = await queryIp('route', 'get', ip);

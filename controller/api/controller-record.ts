@@ -23,6 +23,7 @@ export interface PresenceOptions extends ClusterPorts, LeasePorts {
   downMembers: () => string[];
   distrust: () => Controller['distrust'];
   missingPrograms: () => Promise<string[]>;
+  lowTargets: () => NonNullable<Controller['low_targets']>;
 }
 
 export interface Presence {
@@ -52,6 +53,7 @@ export function announce(options: PresenceOptions): Presence {
     const trust = options.storeTrust();
     const down = options.downMembers();
     const distrust = options.distrust();
+    const lowTargets = options.lowTargets();
     const record = {
       controller_id: id,
       name: `${hostname()}:${process.pid}`,
@@ -66,6 +68,7 @@ export function announce(options: PresenceOptions): Presence {
       ...(distrust && { distrust }),
       ...(backup && { backup }),
       ...(missing.length > 0 && { missing_programs: missing }),
+      ...(lowTargets.length > 0 && { low_targets: lowTargets }),
       version,
     };
     const value = encodeRecord(record);

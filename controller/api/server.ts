@@ -28,6 +28,7 @@ import { Keyring } from '#controller/secrets/keyring.ts';
 import { EtcdTlsCheck } from '#controller/store/check-etcd-tls.ts';
 import { watchMembers } from '#controller/store/watch-members.ts';
 import { missingPrograms, Repositories } from '#controller/backups/repositories.ts';
+import { watchTargets } from '#controller/backups/target-space.ts';
 import { startSweeping } from '#controller/access/expired-tokens.ts';
 
 const retryMs = 1000;
@@ -125,6 +126,7 @@ export async function createApi(options: ApiOptions): Promise<Api> {
   const endpoints = options.members ?? options.endpoints;
   const etcdTlsCheck = new EtcdTlsCheck({ endpoints, authorities, clusterId, clock, onChange: () => presence.tell() });
   const memberWatch = watchMembers(options, () => presence.tell());
+  const targetWatch = watchTargets({ ...options, vault }, () => presence.tell());
   const presence = announce({
     ...options,
     ofOurStore: () => (isOlderFormat(storeRefusal) ? undefined : clusterCache.ofOurStore()),
@@ -136,10 +138,11 @@ export async function createApi(options: ApiOptions): Promise<Api> {
     downMembers: memberWatch.down,
     distrust: () => storeRefusal && explainDistrust(storeRefusal),
     missingPrograms,
+    lowTargets: targetWatch.low,
   });
   keyring.start(() => presence.tell());
   clusterCache.onAddressesChange(() => presence.tell());
-  const tasks = [authorities.onChange(() => presence.tell()), startSweeping(options), memberWatch];
+  const tasks = [authorities.onChange(() => presence.tell()), startSweeping(options), memberWatch, targetWatch];
   return {
     address: listener.address,
     vault,

@@ -9,10 +9,11 @@ import { embed } from '#model/core/embed.ts';
 import { withVariables } from '#model/core/shell-word.ts';
 import { killedFirst } from '#model/apps/oom-score.ts';
 import type { TargetKeys } from '#model/backups/backups.ts';
-import { PhotonError } from '#model/core/errors.ts';
+import { type ErrorCode, PhotonError } from '#model/core/errors.ts';
 import type { BackupRepository, BackupStorage } from '#model/core/generated.ts';
 import { type RestServer, sendRest } from '#platform/net/rest-relay.ts';
 import type { Clock, Timer } from '#platform/ports.ts';
+import { targetFull, writeFailed } from '#platform/system/restic.ts';
 import { dependent, loginEnvironment, sshFlags, withoutKeys, withSshKey } from '#platform/system/target-login.ts';
 
 type Access = 'append-only' | 'full';
@@ -125,22 +126,19 @@ class Rclone {
     // all data.
     if (request.path.endsWith('/') ? response.status === 200 : response.status < 500) return response;
     response.body.destroy();
-    throw this.#failure('failed');
+    if (request.method !== 'POST') throw this.#failure('failed');
+    throw this.#failure(writeFailed, targetFull.test(this.#recentOutput) ? 'disk_full' : 'process_failed');
   };
 
   end(): void {
     this.#ended.abort();
   }
 
-  #failure(what: string): PhotonError {
+  #failure(what: string, code: ErrorCode = 'process_failed'): PhotonError {
     const next = advice.find(([pattern]) => pattern.test(this.#recentOutput))?.[1];
-    return new PhotonError(
-      'process_failed',
-      `the controller's rclone ${what}:${this.#recentOutput || ' it gave no reason'}`,
-      {
-        next,
-      },
-    );
+    return new PhotonError(code, `the controller's rclone ${what}:${this.#recentOutput || ' it gave no reason'}`, {
+      next,
+    });
   }
 }
 

@@ -8,7 +8,7 @@ import { after, before, test } from 'node:test';
 import { openThroughController } from '#api/repository-client.ts';
 import { startTestApi, type TestApi } from '#controller/api/users/testing/api.ts';
 import { condaProgram } from '#testing/real-parts.ts';
-import { createScratch, freePort, type Scratch, startProgram, waitFor } from '#testing/scratch.ts';
+import { createScratch, freePort, type Scratch, waitFor } from '#testing/scratch.ts';
 import { type TargetKeys, unfinishedTag } from '#model/backups/backups.ts';
 import type { BackupRepository, BackupStorage } from '#model/core/generated.ts';
 import { contentOf } from '#platform/net/rest-relay.ts';
@@ -18,6 +18,7 @@ import { damages, flipByte } from '#platform/system/testing/damage.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { Rclones } from './rclone.ts';
 import { Repository } from './repository.ts';
+import { publicKeyOf, startSftp } from '#controller/backups/testing/sftp.ts';
 import { orderedRepository } from '#controller/backups/testing/ordered.ts';
 
 let api: TestApi;
@@ -26,30 +27,11 @@ let storage: BackupStorage;
 let keys: TargetKeys;
 const rclones = new Rclones(systemClock);
 
-const publicKey = (name: string): string => readFileSync(`${scratch.dir}/${name}.pub`, 'utf8').split(' ', 2).join(' ');
-
 before(async () => {
   [api, scratch] = await Promise.all([startTestApi(), createScratch('repositories')]);
-  const { dir } = scratch;
-  const port = await freePort();
-  // rclone prefers the host key that is not pinned.
-  for (const [name, type] of Object.entries({ user: 'ed25519', pinned: 'ed25519', other: 'ecdsa' }))
-    await runProgram('ssh-keygen', ['-q', '-t', type, '-N', '', '-f', `${dir}/${name}`]);
-  mkdirSync('/run/sshd', { recursive: true });
-  writeFileSync(
-    `${dir}/config`,
-    `ListenAddress 127.0.0.1:${port}\nHostKey ${dir}/pinned\nHostKey ${dir}/other\nAuthorizedKeysFile ${dir}/user.pub
-    StrictModes no\nPidFile none\nSubsystem sftp internal-sftp\nForceCommand internal-sftp\n`,
-  );
-  const sshd = startProgram(scratch, {
-    name: 'sshd',
-    command: '/usr/sbin/sshd',
-    args: ['-Def', `${dir}/config`],
-    logFile: `${dir}/log`,
-  });
-  await waitFor('sshd', () => sshd.log().includes('listening'));
-  storage = { type: 'sftp', location: `sftp://root@127.0.0.1:${port}${dir}/far`, host_key: publicKey('pinned') };
-  keys = { private_key: readFileSync(`${dir}/user`, 'utf8') };
+  const sftp = await startSftp(scratch);
+  storage = sftp.storageAt(`${scratch.dir}/far`);
+  keys = sftp.keys;
 });
 after(async () => {
   rclones.close();
@@ -122,7 +104,7 @@ test('after the loss of a controller, a retry at the next one completes a partia
 });
 
 test('rclone does not reach a server with another host key', async () => {
-  const { server } = await orderedRepository(api, { ...storage, host_key: publicKey('user') }, keys);
+  const { server } = await orderedRepository(api, { ...storage, host_key: publicKeyOf(scratch, 'user') }, keys);
   assert.match((await server({ method: 'GET', path: '/keys/' })).reason ?? '', /Host key verification failed/);
   await assert.rejects(openThroughController(server), {
     code: 'process_failed',
@@ -401,7 +383,7 @@ test('a target is saved only if a file can be written there, so a typo leaves a 
   assert.match(await testOf({}), /^passed .*"warnings":\[\]/);
   assert.deepEqual(readdirSync(`${scratch.dir}/far-tried/_test/locks`), []);
   assert.match(await testOf(wrongKey), /^failed .*nothing was saved.*refuses its keys/);
-  assert.match(await testOf({ hostKey: publicKey('user'), keepKeys: true }), /^failed .*another host key/);
+  assert.match(await testOf({ hostKey: publicKeyOf(scratch, 'user'), keepKeys: true }), /^failed .*another host key/);
   assert.match(await testOf({ location: storage.location.replace(scratch.dir, '/proc') }), /^failed .*rclone/);
   assert.equal(await statusOfTest(), 200);
   assert.match(await testOf({ ...wrongKey, skipTest: true }), /^passed /);

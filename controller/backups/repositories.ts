@@ -15,6 +15,7 @@ import { isRemote, repositoryOf } from '#plan/backups/repository.ts';
 import { type RestServer, serveRest } from '#platform/net/rest-relay.ts';
 import type { Clock } from '#platform/ports.ts';
 import { findProgram } from '#platform/system/exec.ts';
+import { IndexStale } from '#platform/system/expired-backups.ts';
 import { ResticDamaged, type ResticOptions, ResticUnfinished } from '#platform/system/restic.ts';
 import { openRepository } from '#store/secrets/backups.ts';
 import type { Vault } from '#store/secrets/vault.ts';
@@ -118,12 +119,18 @@ export class Repositories {
     }
   }
 
-  /** Does the work as `Repository.maintain`. */
-  maintain(maintenance: RemoteMaintenance, signal: AbortSignal): Promise<MaintenanceResult> {
+  /** Does the work as `Repository.maintain`. Damage and a stale index are part of the result. */
+  async maintain(maintenance: RemoteMaintenance, signal: AbortSignal): Promise<MaintenanceResult> {
     const options = { signal: AbortSignal.any([signal, this.#closed.signal]) };
-    return this.#maintaining.add(async () =>
-      (await this.#repository(maintenance.repository, options)).maintain(maintenance),
-    );
+    try {
+      return await this.#maintaining.add(async () =>
+        (await this.#repository(maintenance.repository, options)).maintain(maintenance),
+      );
+    } catch (thrown) {
+      if (thrown instanceof IndexStale) return { problem: thrown.explain(), isIndexStale: true };
+      if (thrown instanceof ResticDamaged) return { problem: thrown.explain(), isDamaged: true };
+      throw thrown;
+    }
   }
 
   /**

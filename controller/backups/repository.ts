@@ -13,7 +13,14 @@ import type { LoginTest } from '#model/secrets/secrets.ts';
 import { addsBackups, repositoryAccessOf } from '#plan/backups/node-access.ts';
 import { folderIn } from '#plan/backups/repository.ts';
 import { postdatedSnapshots, surplusOfArchive } from '#plan/backups/second-writer.ts';
-import { contentOf, type RestRequest, type RestResponse, type RestServer } from '#platform/net/rest-relay.ts';
+import {
+  contentOf,
+  listFolder,
+  maxListingBytes,
+  type RestRequest,
+  type RestResponse,
+  type RestServer,
+} from '#platform/net/rest-relay.ts';
 import { maintain, stillInUse } from '#platform/system/maintenance.ts';
 import { Restic, type ResticKeys, type ResticOptions, type Snapshot } from '#platform/system/restic.ts';
 import { lastClusterBackupMs } from '#store/secrets/cluster-backups.ts';
@@ -21,8 +28,6 @@ import type { Rclones } from './rclone.ts';
 
 /** restic aims at 16 MiB. The list of a huge directory is never split. */
 const maxFileBytes = 134_217_728;
-/** A node can add files until a listing would exhaust the controller's memory. */
-const maxListingBytes = 8_388_608;
 const done: RestResponse = { status: 200, body: [] };
 const denied = (message: string): PhotonError => new PhotonError('api_denied', message);
 
@@ -50,7 +55,7 @@ export class Repository {
     const restic = this.#restic({});
     await restic.open(addsBackups(task) ? 'write' : 'read');
     if (task === 'verify') await restic.unlock();
-    await list(this.#appendOnly, 'keys');
+    await listFolder(this.#appendOnly, 'keys');
   }
 
   /**
@@ -131,7 +136,7 @@ export class Repository {
    * could match them.
    */
   async #checkShortId(id: string): Promise<void> {
-    const listing = await contentOf(await list(this.#appendOnly, 'snapshots'), maxListingBytes);
+    const listing = await contentOf(await listFolder(this.#appendOnly, 'snapshots'), maxListingBytes);
     const files = JSON.parse(String(listing)) as { name: string }[];
     if (files.some(({ name }) => name !== id && name.startsWith(id.slice(0, 8))))
       throw denied('another snapshot has this short id');
@@ -146,7 +151,7 @@ export class Repository {
     const { forget, keep, recorded, saved, since = '' } = work;
     // An upload may still be under way, even at another controller. restic must prune by the index files that it has
     // checked.
-    const indexes = await list(this.#full, 'index');
+    const indexes = await listFolder(this.#full, 'index');
     const restic = this.#restic({
       server: async (request) => (request.path === '/index/' ? indexes : this.#full(request)),
     });
@@ -163,8 +168,7 @@ export class Repository {
     if (staying.length === snapshots.length) return { staying, hasSecondWriter };
 
     await restic.unlock();
-    // restic keeps any one copy of a blob, unread. A forged index could offer garbage as the second copy.
-    if (await restic.hasDuplicates()) await restic.check('content');
+    await restic.checkDuplicates();
     const deleted = snapshots.map(({ id }) => id).filter((id) => !staying.includes(id));
     // Nodes take no locks, so restic would delete the data of the other cluster's running backup.
     await restic.forget(deleted, { keepsData: hasSecondWriter });
@@ -193,21 +197,4 @@ export class Repository {
     if (lastMs > (parseTimestamp(restoredAt) ?? 0))
       throw stillInUse(`it has saved a backup of the cluster at ${timestamp(lastMs)}`);
   }
-}
-
-/** Returns the listing of a folder, as a response that can be read repeatedly. */
-async function list(server: RestServer, folder: string): Promise<RestResponse> {
-  const response = await server({
-    method: 'GET',
-    path: `/${folder}/`,
-    headers: { accept: 'application/vnd.x.restic.rest.v2' },
-  });
-  const body: Buffer[] = [];
-  let size = 0;
-  for await (const chunk of response.body) {
-    if ((size += chunk.length) > maxListingBytes)
-      throw new PhotonError('too_large', `the repository has too many files in ${folder}/`);
-    body.push(chunk);
-  }
-  return { ...response, body };
 }

@@ -20,7 +20,7 @@ import type { Identity } from '#mesh-agent/config/identity.ts';
 import type { Limits } from '#mesh-agent/io/limits.ts';
 import type { MeshMetrics } from '#mesh-agent/telemetry/metrics.ts';
 import { keyOfEndpoint, type Route, type Routing } from './route-table.ts';
-import { leavingName, serverNameOfPart } from '#mesh-agent/io/server-names.ts';
+import { leavingName, serverNameOfPart, watchingName } from '#mesh-agent/io/server-names.ts';
 import { Silence } from '#mesh-agent/io/silence.ts';
 import { resetStream } from '#mesh-agent/io/splice.ts';
 import { UnansweredConnections } from './unanswered.ts';
@@ -82,7 +82,8 @@ export class Connections {
     this.#routing = routing;
     this.unreached = new Unreached({
       ...options,
-      listens: (way) => this.#listens(way),
+      reachesSidecar: (target, way) =>
+        way.transport === 'plain' ? this.#listens(way) : this.#connects(target, way, watchingName),
       connects: (target, way) => this.#connects(target, way),
     });
     this.#unanswered = new UnansweredConnections<Destination>({
@@ -215,11 +216,12 @@ export class Connections {
 
   /**
    * Checks whether the endpoint is reachable, with a handshake as in a call: a network path that drops only large
-   * packets would pass a bare TCP connection. An error of identity still counts as reachable.
+   * packets would pass a bare TCP connection. An error of identity still counts as reachable. With `serverName`, the
+   * sidecar serves the connection itself.
    */
-  #connects(target: string, way: Way): Promise<boolean> {
+  #connects(target: string, way: Way, serverName?: string): Promise<boolean> {
     const { discovery, identity } = this.#options;
-    const own = { identity: identity(), revoked: discovery.revoked(), onRefused: () => undefined };
+    const own = { serverName, identity: identity(), revoked: discovery.revoked(), onRefused: () => undefined };
     return dial({ ...this.#dialOptions(target, way), ...own }).then(
       ({ stream }) => Boolean(stream.destroy()),
       (thrown: unknown) => thrownFailure(thrown).code !== 'connect_failed',

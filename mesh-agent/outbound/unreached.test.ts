@@ -19,7 +19,7 @@ function duringCut(change: Partial<Endpoint> = {}) {
     clock,
     nodeId: 'near',
     discovery: { watched: () => ({ endpoints: [endpoint] }) as unknown as Target },
-    listens: async () => ++path.tests > 0 && !path.isCut,
+    reachesSidecar: async () => ++path.tests > 0 && !path.isCut,
     connects: async () => ++path.attempts > 0 && !path.isCut,
   });
   return { clock, endpoint, path, unreached };
@@ -118,4 +118,50 @@ test('a sidecar reports a cut on a connection that has been open for half an hou
   pooled.write('query');
   await clock.runUntil('the report', () => agent.services()[0]?.unreached, 1000);
   assert.deepEqual(agent.services()[0]?.unreached, reported);
+});
+
+test('a sidecar reports a path that drops the large packets of an open connection, and its test reaches no app', async (t) => {
+  const clock = new MeshClock();
+  const mesh = await Mesh.create('prod', clock);
+  t.after(() => mesh.close());
+  let appConnections = 0;
+  const app = createServer((socket) => {
+    appConnections++;
+    socket
+      .on('error', () => undefined)
+      .resume()
+      .write('hello');
+  });
+  const [port, meshPort] = [await freePort('127.0.0.1'), await freePort('127.0.0.1')];
+  const path = { mtu: Infinity, ended: 0 };
+  const router = createServer((near) => {
+    const far = connect(meshPort, '127.0.0.1');
+    near.on('data', (bytes) => (bytes.length > path.mtu ? near.pause() : far.write(bytes)));
+    near.on('error', () => undefined).on('close', () => far.destroy() && path.ended++);
+    far.on('error', () => undefined).pipe(near);
+  });
+  for (const server of [app, router]) {
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    t.after(() => void server.close());
+  }
+  await mesh.service('db', { protocol: 'tcp', ports: { tcp: 5432 } });
+  await mesh.access('app-db', 'app', 'db', 'allow');
+  await mesh.instance('db', 'db-0', (router.address() as AddressInfo).port, { node_id: 'far' });
+  for (const name of ['app', 'db']) await mesh.placeIdentity(name);
+  const instances = [{ id: 'db-0', app: (app.address() as AddressInfo).port, mesh: meshPort }];
+  await mesh.place({ name: 'db', nodeId: 'far', protocol: 'tcp', instances });
+  await mesh.place({ name: 'app', nodeId: 'near', upstreams: [{ service: 'db', port }] });
+  const agent = await clock.runDuring(mesh.start());
+  const unreached = () => agent.services().find((service) => service.unreached)?.unreached;
+
+  const pooled = connect(port, '127.0.0.1');
+  mesh.onClose(() => void pooled.resetAndDestroy());
+  await clock.runDuring(once(pooled, 'data'), 10);
+  await clock.runUntil('the test of the idle connection', () => path.ended > 0, 100);
+  assert.deepEqual([appConnections, unreached()], [1, undefined]);
+
+  path.mtu = 1400;
+  pooled.write(Buffer.alloc(4000));
+  await clock.runUntil('the report', unreached, 1000);
+  assert.deepEqual(unreached(), reported);
 });

@@ -18,8 +18,8 @@ export interface Destination {
 }
 
 export interface UnreachedOptions {
-  /** Checks whether an endpoint accepts a TCP connection. Never rejects. */
-  listens: (way: Way) => Promise<boolean>;
+  /** Checks whether the sidecar of an endpoint is reached, without a connection to its app. Never rejects. */
+  reachesSidecar: (target: string, way: Way) => Promise<boolean>;
   /** Checks whether a call gets a connection, with its handshake. Never rejects. */
   connects: (target: string, way: Way) => Promise<boolean>;
   discovery: Pick<Discovery, 'watched'>;
@@ -58,7 +58,7 @@ export class Unreached {
   }
 
   /**
-   * Tests with a new TCP connection whether the endpoints of unanswered connections are still reachable. In a network
+   * Tests with a new connection whether the endpoints of unanswered connections are still reachable. In a network
    * partition, TCP retransmits for 15 minutes, and an app with a pool opens no new connection meanwhile.
    */
   unanswered(connections: readonly Destination[]): void {
@@ -67,7 +67,7 @@ export class Unreached {
       // A sidecar ignores an empty connection, while MariaDB blocks the caller after a hundred.
       const hasSidecar = this.#endpointOf({ target, way })?.meshPort === way.address.port;
       if (!hasSidecar || this.#suspects.has(key)) continue;
-      void this.#options.listens(way).then((listens) => listens || this.failed(target, way));
+      void this.#options.reachesSidecar(target, way).then((isReached) => isReached || this.failed(target, way));
     }
   }
 

@@ -7,7 +7,7 @@ import type { StoredImage } from '#plan/core/node/images-view.ts';
 import type { HookTarget, ServedView } from '#plan/core/node/snapshot.ts';
 import type { AddressPair, LocalConnection } from '#plan/network/firewall/local-connections.ts';
 import type { Cgroup, FirewallRules } from '#plan/core/node/firewall-rules.ts';
-import type { FirewallView } from '#plan/core/node/network-view.ts';
+import type { FirewallView, SidecarFailure } from '#plan/core/node/network-view.ts';
 import type { ProbeTarget } from '#plan/apps/health/probing.ts';
 import type { RegistryPassword } from '#plan/secrets/registry-logins.ts';
 import type { CallCount } from '#plan/explain/usage/error-rates.ts';
@@ -433,6 +433,11 @@ export interface Firewall {
    * firewall. Undefined if the table was written meanwhile.
    */
   probeLocalCall(pid: number, address: string): Promise<boolean | undefined>;
+  /**
+   * Tests whether the network of a process reaches its sidecar, and returns the failure. Rejects if the test cannot
+   * run.
+   */
+  probeSidecar(pid: number, dnsAddress: string): Promise<SidecarFailure | undefined>;
   /** These calls while they are open, also those of other agents on the machine. */
   localConnections(): Promise<LocalConnection[]>;
   /** The calls of the last minutes, since the table was written, that it has passed and refused. */

@@ -24,7 +24,7 @@ import { ApiMismatch } from '#plan/apps/instances/engine-api.ts';
 import { isOwnAddress } from '#platform/net/host-subnets.ts';
 import type { UnitNetwork } from '#platform/ports.ts';
 import { diskFiles } from '#platform/system/files.ts';
-import { listTable } from '#platform/system/nftables.ts';
+import { listDroppingChains, listTable } from '#platform/system/nftables.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { type AgentConfig, pathsOf } from '#agent/config/config.ts';
 import { savedEndpoints } from '#store/endpoint-discovery.ts';
@@ -153,6 +153,7 @@ class NetworkTrial {
           : (this.#config.docker.network_pool ?? defaultNetworkPool),
       app: { byRoot, byUser, byService: bit(0) },
       ...(hasSidecar && { names: { resolves: bit(1), calls: bit(2) } }),
+      droppingChains: { input: await listDroppingChains('input'), forward: await listDroppingChains('forward') },
       outside: { hosts: outside.map((target) => `${target.host}:${target.port}`), isReached: bit(3) },
     };
   }

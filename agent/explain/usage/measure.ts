@@ -3,7 +3,7 @@
 import { constants } from 'node:fs';
 import { access, stat, statfs } from 'node:fs/promises';
 import type { DriverName } from '#model/core/generated.ts';
-import type { Driver, StorageDirectories } from '#agent/core/driver.ts';
+import type { Driver } from '#agent/core/driver.ts';
 import { isFull } from '#plan/volumes/disk-space.ts';
 import type { DiskSpace, UnusableDisk } from '#plan/core/node/snapshot.ts';
 import type { Unit } from '#plan/core/unit.ts';
@@ -43,15 +43,9 @@ export function createMeasure(dataDir: string, drivers: readonly Driver[]): Meas
   };
 }
 
-/**
- * Returns the disk with the node's images, or with its volumes; undefined if it is on another machine, or not known
- * yet.
- */
-export async function engineDiskOf(
-  drivers: readonly Driver[],
-  content: keyof StorageDirectories,
-): Promise<DiskSpace | undefined> {
-  return (await spaceOf(drivers.flatMap((driver) => driver.storageDirectories?.()[content] ?? [])))[0];
+/** Returns the disk with the node's images; undefined if it is on another machine, or not known yet. */
+export async function engineDiskOf(drivers: readonly Driver[]): Promise<DiskSpace | undefined> {
+  return (await spaceOf(drivers.flatMap((driver) => driver.storageDirectories?.().images ?? [])))[0];
 }
 
 /** Returns the disks of `dataDir` and of the drivers' storage that are full or read-only. */
@@ -73,7 +67,8 @@ function writeError(path: string): Promise<string | undefined> {
   );
 }
 
-function storageOf(drivers: readonly Driver[]): string[] {
+/** Returns the directories with the drivers' volumes and images. */
+export function storageOf(drivers: readonly Driver[]): string[] {
   const all = drivers.map((driver) => driver.storageDirectories?.() ?? {});
   return [...new Set(all.flatMap(({ images, volumes }) => [volumes, images]))].filter((path) => path !== undefined);
 }

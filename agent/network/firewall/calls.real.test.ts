@@ -229,6 +229,21 @@ test('a call that has begun without the rules is checked once they are back, als
   }
 });
 
+test('a test from a container shows that another table drops its way to the sidecar, and names the chain', async (t) => {
+  const probe = () => peers.near.ask({ do: 'probe_sidecar', pid: peers.web.pid, address: '10.211.0.1' });
+  const nft = (script: string) => inNet(machines[0].netns, 'nft', script);
+  await peers.near.ask({ do: 'listen', host: web.gateway, port: namesPort, udp: true });
+  assert.equal(await probe(), undefined);
+
+  await nft('table inet mine { chain input { type filter hook input priority 0; policy drop; }; }');
+  t.after(() => nft('delete table inet mine'));
+  assert.deepEqual(await probe(), { resolves: false, chains: ['inet mine input'] });
+  await nft('add rule inet mine input meta l4proto udp accept');
+  assert.deepEqual(await probe(), { resolves: true, chains: ['inet mine input'] });
+  await nft(`add rule inet mine input iifname "br-*" ip saddr ${ranges[0]} accept`);
+  assert.equal(await probe(), undefined);
+});
+
 test("a test packet counts if a container answers it, and not if another machine's firewall does", async () => {
   const probe = (address: string): Promise<unknown> => peers.near.ask({ do: 'probe', pid: peers.web.pid, address });
   assert.deepEqual(

@@ -8,7 +8,7 @@ import { createServer } from 'node:net';
 import { addressOfNumber } from '#model/core/address.ts';
 import { parseServiceRange } from '#model/network/service-range.ts';
 import type { Cgroup, FirewallRules } from '#plan/core/node/firewall-rules.ts';
-import type { FirewallView } from '#plan/core/node/network-view.ts';
+import type { FirewallView, SidecarFailure } from '#plan/core/node/network-view.ts';
 import type { Firewall } from '#platform/ports.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import {
@@ -17,6 +17,7 @@ import {
   expectedTable,
   hasOtherTables,
   isProbeAnswered,
+  listDroppingChains,
   listNotedCalls,
   listTable,
   removeLocalRange,
@@ -30,6 +31,7 @@ import {
   canForward,
   hasDockerRules,
   listLocalConnections,
+  probeSidecar,
   readDockerChain,
   removeDockerRule,
   resetConnections,
@@ -203,6 +205,11 @@ class NftTable implements Firewall {
 
     const wasRewritten = applying !== this.#applying;
     return wasRewritten ? undefined : false;
+  }
+
+  async probeSidecar(pid: number, dnsAddress: string): Promise<SidecarFailure | undefined> {
+    const { calls, resolves } = await probeSidecar(pid, dnsAddress);
+    return calls && resolves ? undefined : { resolves, chains: await listDroppingChains('input') };
   }
 
   notedCalls(): ReturnType<Firewall['notedCalls']> {

@@ -3,7 +3,7 @@ import type { Firewall } from '#platform/ports.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Life } from './gate.ts';
 import type { SimulatedMachine } from './machine.ts';
-import type { FirewallView } from '#plan/core/node/network-view.ts';
+import type { FirewallView, SidecarFailure } from '#plan/core/node/network-view.ts';
 import { tableScript } from '#plan/network/nftables/table.ts';
 
 export class SimulatedFirewall {
@@ -14,6 +14,8 @@ export class SimulatedFirewall {
   /** Undefined: Docker has no chain for the rules of others. */
   forwarding: 'closed' | 'open' | undefined;
   isDockerFlushed = false;
+  /** Set if another firewall keeps containers from their sidecar. */
+  sidecarFailure: SidecarFailure | undefined;
   /** Text of each table, by name. */
   readonly tables = new Map<string, string>();
   readonly local = new Set<string>();
@@ -79,6 +81,7 @@ export class SimulatedFirewall {
       restoreDockerChains: () => pass('restoreDockerChains', () => void (this.isDockerFlushed = false)),
       allowLocalCalls: () => pass('allowLocalCalls', () => void (this.forwarding = 'open')),
       probeLocalCall: () => pass('probeLocalCall', () => this.forwarding === 'open'),
+      probeSidecar: () => Promise.resolve(this.sidecarFailure),
       localConnections: () => Promise.resolve([]),
       notedCalls: () => Promise.resolve({ passed: [], refused: [] }),
       resetConnections: () => Promise.resolve(),

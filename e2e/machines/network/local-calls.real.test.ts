@@ -247,6 +247,29 @@ test('while a firewall drops packets between bridges, new calls pass the sidecar
   await withoutSidecar(async (db) => assert.match(await greeting('front', db, 5000), /^5000 db-/));
 });
 
+test('an nftables.conf that drops by default is a critical problem, and the rules that doctor advises end it', async (t) => {
+  const load = (rules: string): Promise<string> =>
+    machine.must('nft -f -', {
+      input: `table inet mine {}; delete table inet mine
+        table inet mine { chain input { type filter hook input priority 0; policy drop
+          ${rules}
+          ct state established,related accept; iifname { "lo", "eth0" } accept; }; }\n`,
+    });
+  const problems = (): Promise<string> => ctl('problems');
+  t.after(() => machine.run('nft delete table inet mine'));
+
+  await load('');
+  await waitFor('the problem', async () => /resolve no name.*chain inet mine input.*doctor/s.test(await problems()));
+  assert.equal(await greeting('front', 'db', 5000), '');
+  assert.match(await ctl('doctor', 'network'), /FAIL +sidecars +node-1: .*chain inet mine input/);
+
+  const { stdout } = await machine.run('photoncloud-ctl doctor machine');
+  assert.match(stdout, /FAIL +names .*chain inet mine input/);
+  await load(/ct state .* accept/.exec(stdout)?.[0] ?? assert.fail(stdout));
+  await waitFor('the end of the problem', async () => !/reach their sidecar/.test(await problems()));
+  assert.match(await greeting('front', 'db', 5000), /^5000 db-/);
+});
+
 /** Serves Docker's API, and reports the backend nftables. */
 const nftablesDocker = `const http = require('http');
   http.createServer((asked, answer) => {

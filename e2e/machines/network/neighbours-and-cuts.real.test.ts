@@ -220,3 +220,24 @@ test('a cut between two nodes shows in problems, status and why, with the calls 
   await waitFor('the end of the problems', async () => (await cutProblems()).length === 0);
   assert.match(await ctl('status'), /^web .* ok$/m);
 });
+
+test('a path that drops large packets is a problem of the calls that take it, and doctor names its MTU', async () => {
+  const database = await addressOf(far, 'shop-db');
+  await waitFor('a call in the kernel', () => calls('shop-app', database));
+  await far.must(`nft 'table ip narrow { chain in { type filter hook prerouting priority -500;
+    ip saddr ${near.ip} ip length > 1300 drop; }; }'`);
+
+  await waitFor('the problem', async () => {
+    await calls('shop-app', database);
+    assert.match(
+      (await cutProblems()).join('\n'),
+      /node-2: its path to node-3 drops large packets.*shop-app to shop-db/,
+    );
+    return true;
+  });
+  const { stdout } = await cluster.admin.ctl(['doctor', 'network', '--node=node-2', '--node=node-3']);
+  assert.match(stdout, /FAIL +mtu +the path between node-2 and node-3 silently drops packets above 12\d\d bytes/);
+
+  await far.must('nft delete table ip narrow');
+  await waitFor('the end of the problems', async () => (await cutProblems()).length === 0);
+});

@@ -40,13 +40,16 @@ export function addBackupCommands(program: Command, stdin: () => Promise<Uint8Ar
   group.command('list [service|stack]').run((context, slots) => list(context, slots));
   group
     .command('delete [service]')
+    .option('--expired', 'delete the backups that the retention no longer keeps, even if the target is full')
     .option('--damaged', 'delete the backups that a repair has found damaged')
     .option('--inherited', 'delete the backups from before the last restore of the cluster')
     .option('--keep-files', 'only remove inherited backups from the lists of this cluster')
     .addOption(yesFlag())
-    .run((context, slots, { damaged, inherited, keepFiles, yes }) => {
-      if (damaged === inherited) throw new PhotonError('invalid_argument', 'give either --damaged or --inherited');
-      return deleteBackups(context, { slots, which: damaged ? 'damaged' : 'inherited', keepFiles }, yes);
+    .run((context, slots, options) => {
+      const [which, another] = (['expired', 'damaged', 'inherited'] as const).filter((flag) => options[flag]);
+      if (which === undefined || another !== undefined)
+        throw new PhotonError('invalid_argument', 'give one of --expired, --damaged and --inherited');
+      return deleteBackups(context, { slots, which, keepFiles: options.keepFiles }, options.yes);
     });
   group
     .command('access <service> [id]')

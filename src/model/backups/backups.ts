@@ -45,7 +45,15 @@ export interface Maintained {
   isIntact?: boolean;
 }
 
-export type MaintenanceResult = Maintained | { problem: string };
+export interface MaintenanceFailure {
+  problem: string;
+  /** Damage in the repository is the cause. */
+  isDamaged?: boolean | undefined;
+  /** The index of the repository lists data that the work has deleted. */
+  isIndexStale?: boolean | undefined;
+}
+
+export type MaintenanceResult = Maintained | MaintenanceFailure;
 
 /** The tag of a snapshot that only uploads data before a stop. */
 export const unfinishedTag = 'unfinished';

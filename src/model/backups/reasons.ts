@@ -2,9 +2,10 @@
 import { type Advice, advise, commandFor } from '#model/core/advice.ts';
 import { bytesText } from '#model/core/bytes.ts';
 import { count } from '#model/core/count.ts';
-import { phaseTexts } from '#model/core/phrases.ts';
+import { phaseTexts, shortageText } from '#model/core/phrases.ts';
 import { fact, row } from '#model/core/reason-row.ts';
 import { releaseVolumeCommand, restoreCommand } from '#model/core/commands.ts';
+import { freeTargetAdvice } from './words.ts';
 
 const failed = (verb: string, advice: (slot: string) => string | Advice) =>
   row(
@@ -69,6 +70,13 @@ export const backupReasons = {
     ({ target }) =>
       `the target ${target} is a directory, which is no protection: root on a node can delete its backups`,
     advise`back up to S3 or SFTP instead: ${commandFor('addBackupTarget', { name: 'NAME', location: 'LOCATION' })}`,
+  ),
+  /** `path`: that of a directory target. */
+  backup_target_low: row(
+    { target: 'text', path: 'text?', resource: 'text' },
+    ({ path, resource, target }) =>
+      `the backup target ${target}${path === undefined ? '' : ` (${path})`} ${shortageText(resource)}`,
+    freeTargetAdvice,
   ),
   backup_programs_missing: row(
     { controller: 'text', programs: 'texts' },

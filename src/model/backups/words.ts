@@ -1,4 +1,5 @@
-// Describes the content of a backup, in the same words for all lists.
+// Describes the content of a backup and the remedy for a full target, in the same words everywhere.
+import { advise, commandFor } from '#model/core/advice.ts';
 import type { BackupContent } from '#model/core/generated.ts';
 
 export const contentWords: Record<BackupContent, string> = {
@@ -10,6 +11,8 @@ export const contentWords: Record<BackupContent, string> = {
 
 export const changingFilesAdvice =
   'a copy of changing files may be inconsistent; to stop the app briefly for it, set backup.stop: true';
+
+export const freeTargetAdvice = advise`add space to it, or lower backup.keep and run: ${commandFor('deleteExpiredBackups')}`;
 
 /** Returns a line with that advice if one of these backups needs it, else an empty text. */
 export function changingFilesNote(rows: readonly { backup_content?: BackupContent }[]): string {

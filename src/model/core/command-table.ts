@@ -246,6 +246,7 @@ const localCommands = {
   createSecret: ['secret create', { name: arg, stack: inStack, file: option('--from-file'), user: option('--basic-auth') }],
   databaseShell: ['db shell', { server: arg, database: option('-d'), clientArguments: optionalArgs }],
   deleteDamagedBackups: ['backup delete --damaged', { slots: arg }],
+  deleteExpiredBackups: ['backup delete --expired'],
   deleteInheritedBackups: ['backup delete --inherited'],
   detachDatabase: ['db detach', { service: arg, env: option('--env') }],
   disallowDatabases: ['db disallow', { server: arg, stack: arg }],

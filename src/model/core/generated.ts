@@ -35,7 +35,7 @@ export type WalSegment = string;
 /**
  * `repair` reads the whole repository, and repairs it if it is damaged. `recheck` finds the damaged backups that a later one has made whole. `list` finds inherited backups. Only a user requests the others.
  */
-export type MaintenanceWork = 'repair' | 'recheck' | 'list' | 'delete_damaged' | 'delete_inherited';
+export type MaintenanceWork = 'repair' | 'recheck' | 'list' | 'delete_damaged' | 'delete_expired' | 'delete_inherited';
 /**
  * A node id: DNS labels joined by dots, 63 characters at most.
  */
@@ -59,8 +59,13 @@ export type Maintenance = {
    * From then on, no backup of that repository starts until the work has ended.
    */
   due_at: Timestamp;
+  expired?: ExpiredBackups;
   /**
-   * Why the last attempt has failed. A deletion is not retried.
+   * The index of the repository lists data that this work has deleted. It is retried, and no backup starts meanwhile.
+   */
+  is_index_stale?: boolean;
+  /**
+   * Why the last attempt has failed. A deletion is retried only with `is_index_stale`.
    */
   problem?: string;
   /**
@@ -752,6 +757,21 @@ export interface ArchiveAttempt {
    * Failed attempts in a row.
    */
   failures?: number;
+}
+/**
+ * For `delete_expired`: what an operator has confirmed.
+ */
+export interface ExpiredBackups {
+  /**
+   * The newest backup. If the target lacks it, the old ones stay.
+   */
+  saved: SnapshotId;
+  /**
+   * The backups to delete.
+   *
+   * @maxItems 1000
+   */
+  forget: SnapshotId[];
 }
 /**
  * With its RunSpec, everything that an agent needs to run one instance: key `assignments/{node_id}/{service}/{instance_id}`. The controller writes and deletes it in one transaction with its instance.
@@ -2973,6 +2993,20 @@ export interface Controller {
    * Version of the controller.
    */
   version: string;
+  /**
+   * The SFTP targets whose file system is almost full.
+   *
+   * @maxItems 32
+   *
+   * Items: One of them.
+   */
+  low_targets?: {
+    target: DnsLabel;
+    /**
+     * What it is running out of.
+     */
+    resource: 'space' | 'inodes';
+  }[];
   /**
    * Programs that S3 and SFTP targets need, and that its machine lacks.
    *
@@ -5434,6 +5468,10 @@ export interface OrderStatus {
    */
   inconclusive?: boolean;
   /**
+   * After a failed `delete_expired`: the index of the repository lists data that is deleted.
+   */
+  is_index_stale?: boolean;
+  /**
    * restic has met damage in the repository. If the step has failed, that is the cause.
    */
   is_damaged?: boolean;
@@ -7594,6 +7632,7 @@ export interface VolumeOrder {
      * @maxItems 1000
      */
     damaged?: SnapshotId[];
+    expired?: ExpiredBackups;
     /**
      * When the cluster was restored. A later snapshot in an inherited repository belongs to another cluster.
      */

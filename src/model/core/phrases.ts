@@ -51,3 +51,7 @@ export const phaseTexts: Readonly<Record<string, string>> = {
 export function tieText(volume: string | undefined): string {
   return volume === undefined ? 'it was placed by hand' : `the data of ${volume} is there`;
 }
+
+/** Says that a file system is running out of `space` or `inodes`. */
+export const shortageText = (resource: string | undefined): string =>
+  resource === 'inodes' ? 'has almost no free inodes' : 'is almost full';

@@ -47,6 +47,9 @@ const unroutedOf = (cause: unknown) =>
 
 const repairPath = advise`check the network and the firewalls between the two machines; to test their paths: ${commandFor('diagnoseCluster', { topics: ['network'] })}`;
 
+const dropsByDefault = (chains: readonly string[]): string =>
+  `nftables has the policy drop in the chain ${chains.join(', and in ')}`;
+
 export const networkReasons = {
   // Virtual addresses and names.
   addresses_used_up: row(
@@ -157,10 +160,24 @@ export const networkReasons = {
     `check that those nodes run, that UDP port ${wireguardPort} is open between the machines, and that their firewalls forward packets between the interface photoncloud0 and the bridges of Docker`,
     'notice',
   ),
-  /** `calls`: results of `callText`. */
+  /** `fails`: `names` or `calls`. */
+  sidecar_unreachable: row(
+    { fails: 'text', chains: 'texts' },
+    ({ chains, fails }) => {
+      const effect =
+        fails === 'names' ? 'they resolve no name, and their calls by name fail' : 'their calls through it fail';
+      return `its containers do not reach their sidecar, so ${effect}${chains.length === 0 ? '' : `: ${dropsByDefault(chains)}`}`;
+    },
+    advise`check the firewall of the node; to test it, and to get the rule that it lacks, run there as root: ${commandFor('diagnoseHere')}`,
+    'critical',
+  ),
+  /** `calls`: results of `callText`. `cause`: `mtu`, if that is known. */
   node_unreachable: row(
-    { peer: 'text', calls: 'texts' },
-    ({ calls, peer }) => `it cannot reach ${peer}, so these calls fail: ${listed(calls)}`,
+    { peer: 'text', calls: 'texts', cause: 'text?' },
+    ({ calls, cause, peer }) =>
+      cause === 'mtu'
+        ? `its path to ${peer} drops large packets, so these calls hang if they send any: ${listed(calls)}`
+        : `it cannot reach ${peer}, so these calls fail: ${listed(calls)}`,
     repairPath,
     'critical',
   ),
@@ -268,6 +285,14 @@ export const networkReasons = {
     { pool: 'text' },
     () => 'a container resolved a name, but did not reach the sidecar at its address',
     (_, { pool }) => `let the firewall accept connections from containers. With ufw: ufw allow in on br-+ from ${pool}`,
+    'critical',
+  ),
+  /** `chains`: each as `FAMILY TABLE CHAIN`. */
+  chain_drops: row(
+    { chains: 'texts', pool: 'text' },
+    ({ chains }) => dropsByDefault(chains),
+    (_, { pool }) =>
+      `add these rules at the top of that chain in /etc/nftables.conf, and load that file again: ct state established,related accept; iifname "br-*" ip saddr ${pool} accept`,
     'critical',
   ),
   no_way_out: row(

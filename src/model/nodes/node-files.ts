@@ -33,6 +33,8 @@ export function pathsOf(dataDir: string) {
     networks: `${dataDir}/state/networks.json`,
     addresses: `${dataDir}/state/addresses.json`,
     blockedNodes: `${dataDir}/state/blocked-nodes.json`,
+    /** A file for each directory target that the node has written to, with its location. */
+    backupTargets: `${dataDir}/state/backup-targets`,
     takenOver: `${dataDir}/state/taken-over.json`,
     secondWriters: `${dataDir}/state/second-writers.json`,
     /** What the agent last wrote to each file of `meshConfig`, as `SERVICE.json`. */

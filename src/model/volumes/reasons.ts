@@ -1,7 +1,7 @@
 // Reasons that are about volumes, their copies and their disks.
 import { advise, commandFor, joinAdvice } from '#model/core/advice.ts';
 import { failure } from '#model/core/failures.ts';
-import { tieText } from '#model/core/phrases.ts';
+import { shortageText, tieText } from '#model/core/phrases.ts';
 import { fact, row } from '#model/core/reason-row.ts';
 import { releaseVolumeCommand, restoreCommand, restoreToTimeCommand } from '#model/core/commands.ts';
 
@@ -199,9 +199,12 @@ export const volumeReasons = {
   ),
   // Disks.
   disk_low: row(
-    { path: 'text' },
-    ({ path }) => `the disk with ${path} is almost full`,
-    'free disk space on the node: docker system df shows what Docker uses. The agent removes unused images by itself, but only those that it has pulled',
+    { path: 'text', resource: 'text?' },
+    ({ path, resource }) => `the disk with ${path} ${shortageText(resource)}`,
+    (_, { resource }) =>
+      resource === 'inodes'
+        ? 'delete files on the node: du --inodes -x shows which directories have many'
+        : 'free disk space on the node: docker system df shows what Docker uses. The agent removes unused images by itself, but only those that it has pulled',
   ),
   disk_full: failure('free disk space on the node', 'critical'),
   no_space: row(

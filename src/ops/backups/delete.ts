@@ -1,7 +1,7 @@
-// Deletes the backups that no retention deletes for a user: inherited ones, and damaged ones before their time.
+// Deletes backups for an operator: inherited ones, damaged ones before their time, and expired ones without a new backup.
 // Guarantees: nothing is deleted without a confirmation. A service that exists keeps its inherited backups until one of
 // its own has passed its check. The files of another cluster stay until it has had time to show that it still runs.
-import { advise, commandFor } from '#model/core/advice.ts';
+import { advise, commandFor, commandName } from '#model/core/advice.ts';
 import { count } from '#model/core/count.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { ClusterMeta } from '#model/core/generated.ts';
@@ -10,7 +10,8 @@ import type { OpContext } from '#ops/core/context.ts';
 import { changeRecord } from '#ops/store/change.ts';
 import { readSnapshot } from '#ops/store/snapshot.ts';
 import { type Catalog, distinctPlaces, type Place, placeOf, withWork } from '#plan/backups/damage.ts';
-import { inheritedPlacesOf, withoutPlace } from '#plan/backups/inherited.ts';
+import { expiriesOf, withDeletion } from '#plan/backups/expired.ts';
+import { inheritedPlacesOf, isOwnAt, withoutPlace } from '#plan/backups/inherited.ts';
 import { isInherited } from '#plan/backups/repository.ts';
 import { minRetentionDaysOf } from '#plan/backups/retention.ts';
 import { whyReadOnly } from '#plan/backups/settings.ts';
@@ -20,7 +21,8 @@ import { slotsNamed } from './backups.ts';
 export interface BackupDeletion {
   /** `SERVICE` or `SERVICE/SLOT`, also of a deleted service. Absent: all, and the inherited backups of the cluster. */
   slots?: string | undefined;
-  which: 'damaged' | 'inherited';
+  /** `expired`: those that the present retention does not keep. Otherwise only a new backup deletes them. */
+  which: 'damaged' | 'expired' | 'inherited';
   /** Only removes inherited backups from the lists, because another cluster still uses them. */
   keepFiles?: boolean | undefined;
   confirm?: boolean | undefined;
@@ -34,7 +36,7 @@ export interface DeletionStarted {
 }
 
 /**
- * Starts the deletion of damaged or inherited backups, with those of WAL. Throws `not_found` if there are none,
+ * Starts the deletion of expired backups, or of damaged or inherited ones with those of WAL. Throws `not_found` if there are none,
  * `conflict` in a drill, for the only good backups of a service, or within the minimum retention after the restore, and
  * without `confirm` `unconfirmed`.
  * @role operator, changes
@@ -48,9 +50,13 @@ export async function deleteBackups(context: OpContext, input: BackupDeletion): 
   const refusal = whyReadOnly(meta);
   if (refusal) throw new PhotonError('conflict', refusal);
 
+  const isSelected = ({ service, slot }: Catalog): boolean =>
+    !selected || (selected.service === service && (selected.slot ?? slot) === slot);
+  if (which === 'expired') return deleteExpired(context, tables, isSelected, input);
+
   const records = [...entriesOf(tables.backups), ...entriesOf(tables.archives)]
     .map(({ record }): Catalog => record)
-    .filter(({ service, slot }) => !selected || (selected.service === service && (selected.slot ?? slot) === slot))
+    .filter(isSelected)
     .filter((record) => placesOf(meta, record, which).length > 0);
   const includesCluster = which === 'inherited' && !selected && !keepFiles && meta?.restore?.folder !== undefined;
   if (records.length === 0 && !includesCluster)
@@ -58,7 +64,7 @@ export async function deleteBackups(context: OpContext, input: BackupDeletion): 
   if (which === 'inherited') for (const record of records) refuseLastBackups(tables, record);
   const nowMs = context.clock.now();
   if (which === 'inherited' && !keepFiles) refuseEarlyDeletion(tables, nowMs);
-  if (!input.confirm) throw unconfirmed(meta, records, input, includesCluster);
+  if (!input.confirm) throw unconfirmed(meta, records, { keepFiles, which }, includesCluster);
 
   // Only the records change here: they forget the backups, or get the order to delete their files.
   const markForDeletion = <R extends Catalog>(record: R): R =>
@@ -80,6 +86,38 @@ export async function deleteBackups(context: OpContext, input: BackupDeletion): 
     }));
   const repositories = records.flatMap((record) => placesOf(meta, record, which).map(({ repository }) => repository));
   return { repositories: [...new Set(repositories)], includes_cluster: includesCluster };
+}
+
+/** Starts the deletion of the expired backups of the selected slots. Throws `not_found` and `unconfirmed`. */
+async function deleteExpired(
+  context: OpContext,
+  tables: ClusterTables,
+  isSelected: (record: Catalog) => boolean,
+  { confirm, slots }: BackupDeletion,
+): Promise<DeletionStarted> {
+  const expiries = entriesOf(tables.backups)
+    .filter(({ record }) => isSelected(record))
+    .flatMap(({ record }) => expiriesOf(tables, record).map((expiry) => ({ ...expiry, record })));
+  const minimum = advise`A target's minimum retention keeps one backup a day, whatever backup.keep says. To lower it, repeat ${commandName('addBackupTarget')} with --keep-keys --min-retention DAYS`;
+  if (expiries.length === 0)
+    throw new PhotonError('not_found', `there are no expired backups${slots === undefined ? '' : ` of ${slots}`}`, {
+      next: advise`Lower backup.keep of a service first. ${minimum}`,
+    });
+  if (!confirm) {
+    const effects = expiries.map(({ expired, record, target }) => {
+      const total = record.snapshots.filter((backup) => isOwnAt(backup, target.name)).length;
+      return `${expired.forget.length} of ${count(total, 'backup')} of ${record.service}/${record.slot} in ${target.name}`;
+    });
+    throw new PhotonError('unconfirmed', `this deletes ${effects.join(', ')}. ${minimum.text}`, {
+      next: 'To confirm, add --yes',
+    });
+  }
+
+  for (const { record, ...expiry } of expiries)
+    await changeRecord(context, 'backup', [record.service, record.slot], (stored) =>
+      withDeletion(stored, expiry, context.clock.now()),
+    );
+  return { repositories: [...new Set(expiries.map(({ record }) => record.repository))], includes_cluster: false };
 }
 
 /**
@@ -129,7 +167,7 @@ function refuseLastBackups({ backups, meta, volumes }: ClusterTables, { service,
 function unconfirmed(
   meta: ClusterMeta | undefined,
   records: readonly Catalog[],
-  { keepFiles, which }: BackupDeletion,
+  { keepFiles, which }: { keepFiles: boolean | undefined; which: 'damaged' | 'inherited' },
   includesCluster: boolean,
 ): PhotonError {
   const names = [...new Set(records.map(({ service }) => service))].sort();

@@ -300,6 +300,8 @@ function redactNode(scope: StackScope, node: t.Node): t.Node {
 function redactCondition(scope: StackScope, condition: t.Condition): t.Condition[] {
   // The status of a service has its own calls and routes.
   if (condition.reason === 'node_unreachable' || condition.reason === 'route_errors') return [];
+  // Its path may be the bind mount of another stack.
+  if (condition.reason === 'disk_low') return [];
   const reason = readReason(condition.reason, condition.details);
   if (reason?.code !== 'memory_exhausted') return [condition];
 

@@ -51,16 +51,18 @@ export const areAllDamaged = (record: Backup): boolean =>
 export const damagedAt = ({ damaged = [] }: Catalog, place: Place): string[] =>
   damaged.flatMap((snapshot) => (isAt(snapshot, place) ? snapshot.id : []));
 
-export const isDeletion = ({ work }: Work): boolean => work === 'delete_damaged' || work === 'delete_inherited';
+export const isDeletion = ({ work }: Work): boolean => work.startsWith('delete_');
+
+/** Checks whether work is retried after a failure. A user waits for the result of a deletion, and decides that. */
+export const isRetried = (work: Work): boolean => !isDeletion(work) || work.is_index_stale === true;
 
 export const dueMsOf = (work: Work): number => parseTimestamp(work.due_at) ?? 0;
 
 /**
- * Checks whether it is time for maintenance work on a repository, which may already be under way. A deletion that has a
- * problem is never due.
+ * Checks whether it is time for maintenance work on a repository, which may already be under way.
  */
 export function isDue(work: Work, nowMs: number): boolean {
-  return dueMsOf(work) <= nowMs && !(isDeletion(work) && work.problem !== undefined);
+  return dueMsOf(work) <= nowMs && (work.problem === undefined || isRetried(work));
 }
 
 /** Checks whether maintenance is due or running on the repository that a record writes to. Backups wait for it. */
@@ -69,16 +71,37 @@ export function awaitsMaintenance({ maintenance = [], repository }: Catalog, now
 }
 
 /**
+ * Returns the deletion that has left the index of a slot's repository at `target` stale, if there is one. A directory
+ * counts only on the slot's node.
+ */
+export function staleIndexAt(record: Backup, target: string): Work | undefined {
+  return record.maintenance?.find(
+    (task) =>
+      task.is_index_stale &&
+      isAt(task, placeOf(record, { target })) &&
+      (task.node_id ?? record.node_id) === record.node_id,
+  );
+}
+
+/**
  * Returns the record with a maintenance task of this kind for a repository, due at `dueMs`. If the record already has
- * such a task, a deletion is replaced, and any other task stays as it is.
+ * such a task, a deletion is replaced, and any other task stays as it is. `more`: further fields of the task.
  */
 export function withWork<R extends Catalog>(
   record: R,
   kind: Work['work'],
   { node_id: node, repository, target }: Place,
   dueMs: number,
+  more: Pick<Work, 'expired' | 'is_index_stale'> = {},
 ): R {
-  const work: Work = { work: kind, target, repository, ...(node && { node_id: node }), due_at: timestamp(dueMs) };
+  const work: Work = {
+    work: kind,
+    target,
+    repository,
+    ...(node && { node_id: node }),
+    due_at: timestamp(dueMs),
+    ...more,
+  };
   const { maintenance = [] } = record;
   const others = maintenance.filter((task) => task.work !== kind || !isAt(task, work));
   const isAlreadyPlanned = others.length < maintenance.length;

@@ -2,10 +2,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { MaintenanceResult } from '#model/backups/backups.ts';
 import type { Backup, BackupStorage, ClusterMeta, VolumeOrder } from '#model/core/generated.ts';
-import { timestamp } from '#model/core/time.ts';
+import { dayMs, timestamp } from '#model/core/time.ts';
 import type { OrderStatus } from '#model/volumes/orders.ts';
 import { RestoringCluster, withData } from '#plan/moves/testing/restoring-cluster.ts';
-import { dueMsOf, withWork } from './damage.ts';
+import { dueMsOf, unchecked, withWork } from './damage.ts';
+import { expiriesOf, withDeletion } from './expired.ts';
 import { agesOf, backupFindings } from './findings.ts';
 import { foldersAfterRestore } from './repository.ts';
 
@@ -344,4 +345,85 @@ test('the snapshot of a failed attempt is not taken for that of another cluster'
   saveNext(cluster, '00000001', ['ffffffff']);
   saveNext(cluster, '00000002');
   assert.deepEqual([cluster.forgotten, cluster.findings], [[`${original} ${first}`], []]);
+});
+
+/** It has four readable backups of the last hours, and a retention of one. Its next backup is due in a day. */
+function withLoweredRetention(storage = remote): Cluster {
+  const cluster = new Cluster(storage);
+  const snapshots = [4, 3, 2, 1].map((number, age) => {
+    const at = timestamp(cluster.nowMs - age * 3_600_000);
+    return { id: `0000000${number}`, target: 'far', at, readable_at: at };
+  });
+  cluster.put('backup', { ...cluster.record, snapshots }, 'db', '0');
+  cluster.settle();
+  return cluster;
+}
+
+/** As `backup delete --expired`. */
+function requestDeletion(cluster: Cluster): void {
+  const [expiry = assert.fail('nothing has expired')] = expiriesOf(cluster.tables, cluster.record);
+  cluster.put('backup', withDeletion(cluster.record, expiry, cluster.nowMs), 'db', '0');
+  cluster.settle();
+}
+
+const idsIn = ({ record }: Cluster): string[] => record.snapshots.map(({ id }) => id);
+
+test('after a failed backup, a lower retention deletes nothing until an operator applies it', () => {
+  for (const storage of [remote, directory]) {
+    const cluster = withLoweredRetention(storage);
+    cluster.wait(dayS);
+    cluster.report({ state: 'failed', problem: 'no space left on device' });
+    assert.deepEqual([idsIn(cluster).length, cluster.asked, cluster.orders()], [4, [], []]);
+
+    requestDeletion(cluster);
+    const [work] = storage === remote ? cluster.plan().maintenance.values() : [cluster.order.maintenance];
+    assert.deepEqual(work?.expired, { saved: '00000004', forget: ['00000003', '00000002', '00000001'] });
+    if (storage === remote) cluster.endMaintenance({ damaged: [] });
+    else cluster.report({ damaged: [], deleted: ['00000004'] });
+    assert.deepEqual(idsIn(cluster), ['00000004']);
+  }
+});
+
+test('without a new backup, the last readable one, the minimum retention and those of a second writer stay', () => {
+  const cluster = withLoweredRetention();
+  const { record } = cluster;
+  const expired = (change: Partial<Backup>) =>
+    expiriesOf(cluster.tables, { ...record, ...change }).flatMap((expiry) => expiry.expired.forget);
+  const [newest = assert.fail(), ...earlier] = record.snapshots;
+
+  assert.deepEqual(expired({ snapshots: [unchecked(newest), ...earlier] }), ['00000002', '00000001']);
+  assert.deepEqual(expired({ second_writer_at: newest.at }), []);
+  assert.deepEqual(expired({ service: 'deleted' }), []);
+
+  const daily = record.snapshots.map((backup, age) => ({ ...backup, at: timestamp(cluster.nowMs - age * dayMs) }));
+  cluster.put(
+    'backup-target',
+    { name: 'far', storage: remote, created_at: timestamp(0), min_retention_days: 3 },
+    'far',
+  );
+  assert.deepEqual(expired({ snapshots: daily }), ['00000001']);
+});
+
+test('no backup starts while a deletion has left the index stale, and that deletion is retried until it succeeds', () => {
+  const cluster = withLoweredRetention();
+  requestDeletion(cluster);
+  cluster.endMaintenance({ problem: 'the target is full', isIndexStale: true });
+  cluster.wait(dayS);
+  cluster.endMaintenance({ problem: 'the target is unreachable' });
+  assert.deepEqual([cluster.orders(), cluster.record.obstacle], [[], 'the target is unreachable']);
+
+  requestDeletion(cluster);
+  cluster.endMaintenance({ problem: 'the target is unreachable' });
+  assert.deepEqual(cluster.orders(), []);
+  cluster.wait(3600);
+  cluster.endMaintenance({ damaged: [] });
+  assert.deepEqual([idsIn(cluster), cluster.order.task], [['00000004'], 'backup']);
+});
+
+test('any other failed deletion is not retried, and delays no backup', () => {
+  const cluster = withLoweredRetention();
+  requestDeletion(cluster);
+  cluster.endMaintenance({ problem: 'the target refuses to delete' });
+  cluster.wait(dayS);
+  assert.deepEqual([cluster.asked, cluster.order.task], [[], 'backup']);
 });

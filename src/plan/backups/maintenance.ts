@@ -1,7 +1,7 @@
 // Has the maintenance of repositories done, and records its results (ADR 52). Pure.
 // Guarantees: at an S3 or SFTP target, only the controller repairs and deletes. No backup uses a repository meanwhile.
 // A drill does nothing, and a restored cluster nothing that was requested before the restore.
-import { type Maintained, type Maintenance, maxDamaged } from '#model/backups/backups.ts';
+import { type Maintained, type Maintenance, type MaintenanceFailure, maxDamaged } from '#model/backups/backups.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import type { Archive, Backup, BackupTarget, SavedSnapshot, VolumeOrder } from '#model/core/generated.ts';
 import { dayMs, parseTimestamp, timestamp } from '#model/core/time.ts';
@@ -10,7 +10,20 @@ import type { Entry } from '#model/store/entry.ts';
 import { planAction, remove, replace } from '#plan/core/cluster/context.ts';
 import { type ClusterTables, entriesOf } from '#plan/core/cluster/snapshot.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
-import { type Catalog, damagedAt, dueMsOf, isAt, isDeletion, isDue, placeOf, unchecked, type Work } from './damage.ts';
+import {
+  type Catalog,
+  damagedAt,
+  dueMsOf,
+  isAt,
+  isDeletion,
+  isDue,
+  isRetried,
+  placeOf,
+  unchecked,
+  withRepair,
+  type Work,
+} from './damage.ts';
+import { withoutExpired } from './expired.ts';
 import { withoutPlace } from './inherited.ts';
 import { isRemote, repositoryOf } from './repository.ts';
 import { pauseAfterMs } from './schedule.ts';
@@ -19,7 +32,7 @@ import { isMoving } from './slot-data.ts';
 
 /** `snapshots`: after `list`. */
 type Success = Maintained & { snapshots?: SavedSnapshot[] };
-type Result = Success | { problem: string };
+type Result = Success | MaintenanceFailure;
 
 /** One piece of work that is due. */
 interface DueWork {
@@ -134,11 +147,9 @@ function planWork(dueWork: DueWork): void {
 
   const others = entry.record.maintenance?.filter((task) => task !== work) ?? [];
   if ('problem' in result) {
-    const problem = result.problem.slice(0, 1000);
-    return write(context, entry, problem, {
-      ...entry.record,
-      maintenance: [...others, withFailure(work, problem, nowMs)],
-    });
+    const failed = { ...entry.record, maintenance: [...others, withFailure(work, result, nowMs)] };
+    const needsRepair = result.isDamaged && work.work === 'delete_expired';
+    return write(context, entry, result.problem.slice(0, 1000), needsRepair ? withRepair(failed, work, nowMs) : failed);
   }
   const record = recordAfter({ ...entry.record, maintenance: others }, work, result, nowMs);
   write(context, entry, `its maintenance has ended: ${work.work}`, record);
@@ -146,12 +157,18 @@ function planWork(dueWork: DueWork): void {
 
 /**
  * Returns a maintenance task with one more failure, and the time of its retry. The pause doubles up to a day, because
- * each repair downloads the whole repository. A deletion is not retried.
+ * each repair downloads the whole repository.
  */
-function withFailure(work: Work, problem: string, nowMs: number): Work {
+function withFailure({ is_index_stale: wasStale, ...work }: Work, failure: MaintenanceFailure, nowMs: number): Work {
   const failures = (work.failures ?? 0) + 1;
-  if (isDeletion(work)) return { ...work, problem, failures };
-  return { ...work, problem, failures, due_at: timestamp(nowMs + pauseAfterMs(failures, dayMs)) };
+  const failed: Work = { ...work, problem: failure.problem.slice(0, 1000), failures };
+  // The repair that follows damage writes a new index.
+  if (work.expired && !failure.isDamaged && (wasStale || failure.isIndexStale)) failed.is_index_stale = true;
+  if (!isRetried(failed)) return failed;
+
+  // Backups wait for a stale index, so its pause is as short as theirs.
+  const pauseMs = failed.is_index_stale ? pauseAfterMs(failures) : pauseAfterMs(failures, dayMs);
+  return { ...failed, due_at: timestamp(nowMs + pauseMs) };
 }
 
 /**
@@ -165,6 +182,7 @@ function requestWork(dueWork: DueWork, target: BackupTarget): Result | undefined
   const maintenance: Maintenance = {
     work: work.work,
     damaged: damagedAt(entry.record, work),
+    ...(work.expired && { expired: work.expired }),
     ...(restoredAt !== undefined && { restored_at: restoredAt }),
   };
   const repository = repositoryOf(work, target);
@@ -202,18 +220,19 @@ function requestFromNode(
 
   const { damaged, deleted = [], problem, snapshots = [], state = 'running' } = order.status ?? {};
   if (state === 'running') return undefined;
-  return state === 'done' && damaged
-    ? { damaged, deleted, snapshots }
-    : { problem: problem ?? 'the agent reported no result' };
+  if (state === 'done' && damaged) return { damaged, deleted, snapshots };
+  const { is_damaged: isDamaged, is_index_stale: isIndexStale } = order.status ?? {};
+  return { problem: problem ?? 'the agent reported no result', isDamaged, isIndexStale };
 }
 
 /**
  * Returns a backup or archive record after a successful maintenance task. A listing adds the backups that it has found,
- * and `delete_inherited` removes those of its repository. Any other task replaces the list of that repository's damaged
+ * `delete_inherited` removes those of its repository, and `delete_expired` those that it names. Any other task replaces the list of that repository's damaged
  * snapshots, and removes the deleted ones; only a snapshot that was known to be damaged counts as deleted.
  */
 function recordAfter(record: Catalog, work: Work, result: Success, nowMs: number): Catalog {
   if (work.work === 'delete_inherited') return withoutPlace(record, work);
+  if (work.work === 'delete_expired') return 'snapshots' in record ? withoutExpired(record, work) : record;
   if (work.work === 'list')
     return 'snapshots' in record ? withFound(record, work, result.snapshots ?? [], nowMs) : record;
 

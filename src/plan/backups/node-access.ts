@@ -2,6 +2,7 @@
 // Guarantees: no path leaves the repository. Only a backup adds files, and never a key, the configuration or a lock.
 // Nothing is deleted.
 import type { VolumeOrder } from '#model/core/generated.ts';
+import { parseRepositoryPath } from './repository.ts';
 
 export const addsBackups = (task: VolumeOrder['task']): boolean => task === 'backup' || task === 'archive';
 
@@ -15,8 +16,9 @@ export function repositoryAccessOf(
   method: string,
   path: string,
 ): 'read' | 'add' | 'ignore' | 'refuse' {
-  const [isValid, folder, name] = /^\/(?:config|(data|index|keys|locks|snapshots)\/([0-9a-f]{64})?)$/.exec(path) ?? [];
-  if (!isValid) return 'refuse';
+  const parsed = parseRepositoryPath(path);
+  if (!parsed) return 'refuse';
+  const { folder, name } = parsed;
   if (method === 'GET' || (method === 'HEAD' && !path.endsWith('/'))) return 'read';
   if (name === undefined || folder === 'keys') return 'refuse';
   if (folder === 'locks') return 'ignore';

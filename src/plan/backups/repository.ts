@@ -62,6 +62,15 @@ export function repositoryOf(
 /** Returns whether only the controllers reach a target. Nodes write to a directory themselves. */
 export const isRemote = ({ storage }: Pick<BackupTarget, 'storage'>): boolean => storage.type !== 'directory';
 
+/**
+ * Parses a path of restic's REST protocol; undefined if no repository has it. A listing has no `name`, and the file
+ * `config` has no `folder` either.
+ */
+export function parseRepositoryPath(path: string): { folder?: string; name?: string } | undefined {
+  const match = /^\/(?:config|(?<folder>data|index|keys|locks|snapshots)\/(?<name>[0-9a-f]{64})?)$/.exec(path);
+  return match?.groups;
+}
+
 /** Returns the location of a repository for `restic --repo`. */
 export function resticLocation({ path, storage: { location, type } }: BackupRepository): string {
   // After a single slash, restic takes the path of an SFTP server as relative to the user's home.

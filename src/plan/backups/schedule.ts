@@ -11,18 +11,16 @@ import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import { planAction, remove } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { entriesOf, type Schedule } from '#plan/core/cluster/snapshot.ts';
-import { backupBeforeUpdate } from '#plan/apps/rollouts/requested-revision.ts';
 import { expectedOn } from '#plan/volumes/copies.ts';
 import { verifiedSlotOf } from './archives.ts';
 import { advanceAttempt } from './backup-and-verify.ts';
-import { awaitsMaintenance, isDamaged, placeOf } from './damage.ts';
-import { isOwnAt, withOwnRepository } from './inherited.ts';
-import { precedesLoss } from './missing-databases.ts';
-import { minRetentionDaysOf, type Snapshot, surplusSnapshots, withLastOf } from './retention.ts';
+import { awaitsMaintenance, isDamaged, placeOf, staleIndexAt } from './damage.ts';
+import { expiringWith } from './expired.ts';
+import { withOwnRepository } from './inherited.ts';
+import { type Snapshot, withLastOf } from './retention.ts';
 import { planPrunes } from './prune.ts';
 import { isInherited, previousPathsOf, repositoryOf, repositoryPathOf } from './repository.ts';
 import { endRequests, openRequests, resultWrites } from './requests.ts';
-import { isSpared } from './second-writer.ts';
 import { backupSettingsOf, ownSettingsOf, whyReadOnly } from './settings.ts';
 import {
   type Approach,
@@ -69,7 +67,7 @@ export function planBackups(context: PlanContext): void {
   }
 
   for (const [key, subject] of subjects)
-    if (canSchedule && !tables.invalid.has(key) && !hasInvalidStack(context, subject.service))
+    if (canSchedule && !tables.invalid.has(key) && !hasInvalidStack(tables, subject.service))
       planSlot(context, key, subject, busyLanes);
 
   const archives = entriesOf(tables.archives).flatMap(({ record }) => verifiedSlotOf(record) ?? []);
@@ -362,7 +360,7 @@ function startOf(
   const refusal = whyReadOnly(context.snapshot.tables.meta?.record);
   if (refusal) return { problem: refusal };
   if (awaitsMaintenance(record, context.snapshot.nowMs))
-    return { problem: 'its repository is being checked or repaired', isPassing: true };
+    return { problem: 'its repository is being checked, repaired or pruned', isPassing: true };
 
   const snapshot =
     asked.task === 'verify' ? record.snapshots.find(({ id }) => id === (asked.snapshot ?? id)) : undefined;
@@ -375,6 +373,9 @@ function startOf(
       problem: `there is no backup target${name === undefined ? '' : ` ${name}`}; add it with ${commandName('addBackupTarget').text}`,
     };
   }
+
+  const staleIndex = asked.task === 'backup' ? staleIndexAt(record, target.name) : undefined;
+  if (staleIndex?.problem !== undefined) return { problem: staleIndex.problem };
 
   const approach = approachOf(context, subject, asked.task);
   if ('problem' in approach) return approach;
@@ -401,24 +402,9 @@ function planStart(
   const task = snapshot ? 'verify' : 'backup';
   const id = `${task}-${sha256Hex(`${nonce} ${key} ${expect}`).slice(0, 12)}`;
 
-  const backupsAtTarget = record.snapshots.filter((backup) => isOwnAt(backup, target.name));
   const volumes = sourcesOf(tables, subject, app).map((source) => ({ source, service }));
-  const backupsWithLastOf = withLastOf(record, volumes);
-  const isLastBackupOfVolume = ({ id: backupId }: Snapshot): boolean =>
-    backupsWithLastOf.some(
-      (backup) => backup.id === backupId && backup.last_of?.some((source) => subject.volume.sources.includes(source)),
-    );
-  // Despite the retention, a backup stays if it may be the only one with a volume or a missing database, or if another
-  // cluster that writes to the repository may need it.
-  const mustStay = (backup: Snapshot): boolean =>
-    isLastBackupOfVolume(backup) ||
-    precedesLoss(record, backup) ||
-    isSpared(record, parseTimestamp(backup.at) ?? 0, nowMs);
-  const idsToDelete = (): string[] => {
-    const retention = { keep: subject.settings.keep, minDays: minRetentionDaysOf(target) };
-    const surplus = surplusSnapshots(backupsAtTarget, retention, nowMs, backupBeforeUpdate(tables, service));
-    return surplus.flatMap((backup) => (mustStay(backup) ? [] : backup.id));
-  };
+  const idsToDelete = (): string[] =>
+    expiringWith(tables, subject, { ...record, snapshots: withLastOf(record, volumes) }, target, nowMs);
 
   const order: VolumeOrder = {
     node_id: node,

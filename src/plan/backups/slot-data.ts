@@ -5,6 +5,7 @@ import { isGlobal, replicasOf } from '#model/apps/defaults.ts';
 import { dataVolumes, isMachineFile, replicatedVolumeOf, runOfSlot } from '#model/volumes/mounts.ts';
 import { resolveRun } from '#model/apps/run.ts';
 import type { Assignment, Service, Volume } from '#model/core/generated.ts';
+import { keyOf } from '#model/core/keys.ts';
 import { runOfRevision } from '#plan/grants/authors.ts';
 import { isImageVolume } from '#model/volumes/slot-volumes.ts';
 import { workloadOfAssignment } from '#plan/grants/grants.ts';
@@ -202,6 +203,6 @@ export function withoutInstance(
  * Checks whether the record of a service's stack is invalid. Its backup settings are then unknown, and a fallback to
  * those of the cluster might delete backups that the stack keeps.
  */
-export function hasInvalidStack(context: PlanContext, { stack }: Service): boolean {
-  return stack !== undefined && context.snapshot.tables.invalid.has(context.key('stack', stack));
+export function hasInvalidStack({ clusterId, invalid }: ClusterTables, { stack }: Service): boolean {
+  return stack !== undefined && invalid.has(keyOf(clusterId, 'stack', stack));
 }

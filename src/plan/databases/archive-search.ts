@@ -65,7 +65,7 @@ function afterSearch(context: PlanContext, searching: Move): Move | undefined {
 /** Returns why no node can search a slot's archive until an operator acts; undefined if waiting may be enough. */
 function whyNotSearched(context: PlanContext, slot: ArchivedSlot): string | undefined {
   if (hasInvalidTarget(context.snapshot.tables)) return 'the record of a backup target is invalid';
-  if (hasInvalidStack(context, slot.service)) return 'the record of its stack is invalid';
+  if (hasInvalidStack(context.snapshot.tables, slot.service)) return 'the record of its stack is invalid';
   const approach = withoutInstance(context, slot, 'verify');
   return 'problem' in approach && !approach.isPassing ? approach.problem : undefined;
 }

@@ -155,7 +155,7 @@ export function planArchives(context: PlanContext): void {
       if (!needsArchive && !tables.archives.get(name)?.has(volume.slot)) continue;
 
       owners.add(ownerOf(slot.volume));
-      if (!tables.invalid.has(context.key('archive', name, volume.slot)) && !hasInvalidStack(context, slot.service))
+      if (!tables.invalid.has(context.key('archive', name, volume.slot)) && !hasInvalidStack(tables, slot.service))
         planSlot(context, slot, orders);
     }
   }

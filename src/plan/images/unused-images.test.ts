@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import type { NodeAction, NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import { planNode } from '#plan/loops/node/node.ts';
 import { assignment, nodeState } from '#plan/loops/node/testing/fixtures.ts';
-import { type ImageFacts, isAlmostFull, stillPulled, unusedImages } from './unused-images.ts';
+import { type ImageFacts, stillPulled, unusedImages } from './unused-images.ts';
 import type { PulledImage, StoredImage } from '#plan/core/node/images-view.ts';
 
 const hourMs = 3_600_000;
@@ -88,10 +88,6 @@ test('an image that another program has used is no longer the own one, even afte
     ],
   );
   assert.deepEqual(removed({ pulled: left, stored: [stored('a')] }), []);
-});
-
-test('a disk is almost full from 90 % on', () => {
-  assert.deepEqual([89, 90, 100].map(disk).map(isAlmostFull), [false, true, true]);
 });
 
 const removals = (change: Partial<NodeSnapshot>): NodeAction[] => {

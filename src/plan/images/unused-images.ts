@@ -96,15 +96,8 @@ export function unusedImages({ pulled, stored, needed, disk, settings, nowMs }: 
 }
 
 /** Returns how full a disk is. Like `df`, it leaves out the space that only root can use. */
-export function usedPercent({ free_bytes: free, used_bytes: used }: DiskSpace): number {
+function usedPercent({ free_bytes: free, used_bytes: used }: DiskSpace): number {
   return (100 * used) / Math.max(1, free + used);
-}
-
-const almostFullPercent = 90;
-
-/** Checks whether the disk is so full that unused images go early. */
-export function isAlmostFull(disk: DiskSpace): boolean {
-  return usedPercent(disk) >= almostFullPercent;
 }
 
 /**

@@ -14,7 +14,7 @@ import {
 import type { AddressInfo } from 'node:net';
 import type { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import { PhotonError } from '#model/core/errors.ts';
+import { type ErrorCode, PhotonError } from '#model/core/errors.ts';
 
 export interface RestRequest {
   method: string;
@@ -59,6 +59,8 @@ export function sendRest(
     // Unlike a pipeline, this keeps the caller's connection open for the reason of a failure.
     if (body) body.on('error', (error) => sent.destroy(error)).pipe(sent);
     else sent.end();
+    // After an early refusal, restic hangs until it has sent the rest of its file.
+    sent.once('close', () => body?.unpipe(sent).resume());
   });
 }
 
@@ -72,6 +74,26 @@ export async function contentOf({ body }: RestResponse, maxBytes = 2 ** 20): Pro
     chunks.push(chunk);
   }
   return Buffer.concat(chunks);
+}
+
+/** A node can add files until a listing would exhaust the controller's memory. */
+export const maxListingBytes = 8_388_608;
+
+/** Returns the listing of a folder, as a response that can be read repeatedly. Throws `too_large`. */
+export async function listFolder(server: RestServer, folder: string): Promise<RestResponse> {
+  const response = await server({
+    method: 'GET',
+    path: `/${folder}/`,
+    headers: { accept: 'application/vnd.x.restic.rest.v2' },
+  });
+  const body: Buffer[] = [];
+  let size = 0;
+  for await (const chunk of response.body) {
+    if ((size += chunk.length) > maxListingBytes)
+      throw new PhotonError('too_large', `the repository has too many files in ${folder}/`);
+    body.push(chunk);
+  }
+  return { ...response, body };
 }
 
 /** Responds with what `server` returns or throws. Never rejects. */
@@ -93,9 +115,12 @@ export async function serveRest(server: RestServer, asked: IncomingMessage, resp
   socket.off('close', abort);
 }
 
+/** restic retries a 502 for a quarter of an hour. */
+const statusByCode: Partial<Record<ErrorCode, number>> = { api_denied: 403, disk_full: 507 };
+
 function failureOf(error: Error): RestResponse {
   if (!(error instanceof PhotonError)) return { status: 502, reason: error.message, body: [] };
-  return { status: error.code === 'api_denied' ? 403 : 502, reason: error.explain(), body: [] };
+  return { status: statusByCode[error.code] ?? 502, reason: error.explain(), body: [] };
 }
 
 /**

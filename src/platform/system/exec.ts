@@ -82,7 +82,7 @@ export function runTool(
 export interface ProgramOptions {
   input?: string | Buffer | Readable;
   /** Added to the environment. */
-  env?: Record<string, string>;
+  env?: NodeJS.ProcessEnv;
   /** Ends the program. */
   signal?: AbortSignal;
 }

@@ -4,6 +4,7 @@
 import { access, readFile } from 'node:fs/promises';
 import { embed } from '#model/core/embed.ts';
 import { PhotonError } from '#model/core/errors.ts';
+import { trialHost } from '#model/network/trial.ts';
 import { localMark, type LocalConnection, parseLocalConnections } from '#plan/network/firewall/local-connections.ts';
 import { probePort } from '#plan/network/nftables/local-calls.ts';
 import type { FirewallView } from '#plan/core/node/network-view.ts';
@@ -25,6 +26,8 @@ const peersAtOnce = 200;
 const reloadMs = 120_000;
 /** The kernel repeats a lost SYN after one second. */
 const probeS = 2;
+/** A sidecar that has just started delays a query for up to two seconds. */
+const sidecarS = 3;
 
 const iptables = (...args: string[]) => runTool('iptables', ['--wait', '2', ...args]);
 
@@ -143,18 +146,26 @@ const probeProgram = embed(import.meta, './send-probe.pl');
  * Sends a test packet from the network of a process, waits for any answer or a timeout, and returns the source port.
  */
 export async function sendProbe(pid: number, address: string): Promise<number> {
-  const { status, out, error } = await runTool('nsenter', [
-    '--net',
-    `--target=${pid}`,
-    'perl',
-    '-e',
-    probeProgram,
-    address,
-    String(probePort),
-    String(probeS),
-  ]);
+  return Number(await runProbe(pid, probeProgram, [address, String(probePort), String(probeS)]));
+}
+
+const sidecarProgram = embed(import.meta, './probe-sidecar.pl');
+
+/**
+ * Sends a DNS query from the network of a process to its sidecar, and opens a connection to the port that takes its
+ * calls too. Returns which of them have succeeded.
+ */
+export async function probeSidecar(pid: number, dnsAddress: string): Promise<{ resolves: boolean; calls: boolean }> {
+  const succeeded = await runProbe(pid, sidecarProgram, [dnsAddress, trialHost, String(sidecarS)]);
+  return { resolves: succeeded.includes('udp'), calls: succeeded.includes('tcp') };
+}
+
+/** Runs a Perl program in the network of a process, and returns its output. */
+async function runProbe(pid: number, program: string, args: readonly string[]): Promise<string> {
+  const command = ['perl', '-e', program, ...args];
+  const { status, out, error } = await runTool('nsenter', ['--net', `--target=${pid}`, ...command]);
   if (status !== 0) throw new PhotonError('filter_failed', `could not send a test packet: ${error.trim()}`);
-  return Number(out);
+  return out;
 }
 
 /** Closes the TCP sockets with these peers in the network of a process. Each peer gets a reset. */

@@ -4,6 +4,7 @@
 import { type Maintained, type Maintenance, maxDamaged } from '#model/backups/backups.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
+import { deleteExpired } from './expired-backups.ts';
 import type { Restic } from './restic.ts';
 
 /**
@@ -12,11 +13,15 @@ import type { Restic } from './restic.ts';
  */
 export async function maintain(
   restic: Restic,
-  { damaged = [], restored_at: restoredAt, work }: Maintenance,
+  { damaged = [], expired, restored_at: restoredAt, work }: Maintenance,
 ): Promise<Maintained> {
   if (work === 'repair')
     return (await restic.repair()) ? { damaged: await findDamaged(restic) } : { damaged: [], isIntact: true };
   if (work === 'delete_inherited') return deleteInherited(restic, parseTimestamp(restoredAt ?? '') ?? 0);
+  if (work === 'delete_expired' && expired) {
+    await deleteExpired(restic, expired);
+    return { damaged };
+  }
 
   // A later backup may have stored the lost data again.
   const found = await findDamaged(restic, damaged);

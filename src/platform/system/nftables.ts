@@ -18,6 +18,7 @@ const noTable = /No such file or directory/;
 const noRoute = /No such process/;
 /** Two programs that undo each other's changes must not keep this machine busy. */
 const reportEveryMs = 1000;
+const maxChains = 4;
 /** The kernel adds elements to these. */
 const changingSets: readonly unknown[] = [notedSets.passed, notedSets.refused, answeredSet];
 
@@ -25,6 +26,7 @@ const changingSets: readonly unknown[] = [notedSets.passed, notedSets.refused, a
 interface Listed {
   nftables: {
     table?: { name: string };
+    chain?: { family: string; table: string; name: string; hook?: string; policy?: string };
     set?: { name: string; elem?: unknown[] };
     rule?: { chain: string; expr: { match?: { right: { prefix?: { addr: string; len: number } } } }[] };
   }[];
@@ -175,6 +177,20 @@ export async function hasOtherTables(table: string): Promise<boolean> {
   if (error !== undefined) throw failure('nft', error);
   const names = (JSON.parse(out) as Listed).nftables.map((entry) => entry.table?.name ?? '');
   return names.some((name) => name !== table && name.startsWith(tablePrefix));
+}
+
+/**
+ * Returns the chains at a hook that drop IPv4 packets by default, each as `FAMILY TABLE CHAIN`; none if that is unknown.
+ * Those of iptables are left out: ufw and Docker set that policy on a machine that works.
+ */
+export async function listDroppingChains(at: 'forward' | 'input'): Promise<string[]> {
+  const { out, error } = await run('nft', ['-j', 'list', 'chains']).catch(() => ({ out: '', error: 'unknown' }));
+  if (error !== undefined) return [];
+  return (JSON.parse(out) as Listed).nftables
+    .flatMap(({ chain }) => (chain?.hook === at && chain.policy === 'drop' ? chain : []))
+    .filter(({ family, name }) => ['inet', 'ip'].includes(family) && name !== at.toUpperCase())
+    .map(({ family, name, table }) => `${family} ${table} ${name}`)
+    .slice(0, maxChains);
 }
 
 /** Removes the route of `addLocalRange`, unless another agent of this machine still has a table. */

@@ -6,6 +6,7 @@ import { once } from 'node:events';
 import { mkdtemp, rm, stat } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { killedFirst } from '#model/apps/oom-score.ts';
+import { freeTargetAdvice } from '#model/backups/words.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { BackupRepository } from '#model/core/generated.ts';
 import { parseJson } from '#model/core/json.ts';
@@ -15,8 +16,9 @@ import { contentOf, type RestServer, withRestLocation } from '#platform/net/rest
 import type { Clock } from '#platform/ports.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import type { TargetKeys } from '#model/backups/backups.ts';
+import { directoryServer } from './directory-repository.ts';
 import { findProgram, tryKill } from './exec.ts';
-import { dependent, loginEnvironment, sshFlags, withoutKeys, withSshKey } from './target-login.ts';
+import { dependent, loginEnvironment, pinnedSshFlags, withoutKeys, withSshKey } from './target-login.ts';
 
 export interface ResticKeys extends TargetKeys {
   password: string;
@@ -97,6 +99,8 @@ interface Ended {
   hasUnread: boolean;
   /** Whether any line has reported damage. */
   isDamaged: boolean;
+  /** Whether any line has reported a lack of space. */
+  isOutOfSpace: boolean;
   /** The packs that errors have named. */
   packs: Set<string>;
 }
@@ -132,6 +136,10 @@ const refusedKeys = /access denied|access key id|signature .{0,100} does not mat
 const noRepository = /repository does not exist|key does not exist|no such file|file does not exist/i;
 const serverFailed = /unexpected HTTP response \(5\d\d\)|server response unexpected: 5\d\d|connection refused/i;
 const locked = /already locked/;
+/** How disks and S3 servers say that they are full. SFTP has only a general failure for that. */
+export const targetFull = /no space left|quota ?exceeded|storage ?full|insufficient ?storage|SSH_FX_FAILURE/i;
+/** How the controller reports any failed write, as S3 servers have many other words for a lack of space. */
+export const writeFailed = 'could not write a file';
 const damageSigns = [
   /ciphertext verification failed|invalid data returned|contains errors|LoadIndex returned errors/,
   /not found in (the )?(repository|index)|Unknown blob|index is not complete|packs from index missing|tree \w{64} is not known/,
@@ -178,6 +186,16 @@ export class Restic {
     this.#repository = repository;
     this.#keys = keys;
     this.#options = options;
+  }
+
+  /** Returns the server of the repository's files. Only for a directory, or with the option `server`. */
+  server(): RestServer {
+    return this.#options.server ?? directoryServer(resticLocation(this.#repository));
+  }
+
+  /** Returns a client that reaches the same repository through another server. */
+  through(server: RestServer): Restic {
+    return new Restic(this.#repository, this.#keys, { ...this.#options, server });
   }
 
   async program(): Promise<string> {
@@ -329,8 +347,16 @@ export class Restic {
     await this.#runOrThrow('check', ['check', ...(depth ? ['--read-data'] : [])]);
   }
 
+  /**
+   * Reads all data if the index lists a blob twice, and throws if it is damaged. Call it before a prune, which keeps any
+   * one copy of a blob, unread: a forged index could offer garbage as the second copy.
+   */
+  async checkDuplicates(): Promise<void> {
+    if (await this.#hasDuplicates()) await this.check('content');
+  }
+
   /** Returns whether the index files list a blob twice, or cannot be read. */
-  async hasDuplicates(): Promise<boolean> {
+  async #hasDuplicates(): Promise<boolean> {
     // The list may be too long for this process. Without its last line, one of the programs has failed.
     // Prints the first duplicate line. The marker `whole` is one, and sorts after all blobs.
     const script = `{ "$@" && printf 'whole\\nwhole\\n'; } | sort | uniq -d | head -n 1`;
@@ -452,6 +478,11 @@ export class Restic {
     this.#options.onDamage?.(error);
   }
 
+  /** Deletes the data that no snapshot needs. Unless it `repacks`, it writes no pack, and those partly in use stay. */
+  async prune({ repacks, signal }: { repacks: boolean; signal: AbortSignal }): Promise<void> {
+    await this.#runOrThrow('free space in', ['prune', ...(repacks ? [] : ['--max-repack-size=0'])], { signal });
+  }
+
   /** Deletes the file of a snapshot. No command of restic deletes one that it cannot read. */
   async #deleteUnreadable(id: string): Promise<void> {
     const { output } = await this.#runOrThrow('list', ['list', 'snapshots', '--no-lock'], { hasOutput: true });
@@ -460,10 +491,7 @@ export class Restic {
       .find((line) => line.startsWith(id));
     if (name === undefined) return;
 
-    const { server } = this.#options;
-    const path = `/snapshots/${name}`;
-    if (!server) return rm(resticLocation(this.#repository) + path);
-    const response = await server({ method: 'DELETE', path });
+    const response = await this.server()({ method: 'DELETE', path: `/snapshots/${name}` });
     await contentOf(response);
     if (response.status !== 200)
       throw this.#failure('delete old backups in', `the target responded with ${response.status}`);
@@ -480,7 +508,7 @@ export class Restic {
    * Converts the output of a failed restic to an error, whose class says whether the repository is locked, damaged or
    * unreachable.
    */
-  #explain(verb: string, { code, isDamaged, lines }: Ended): PhotonError {
+  #explain(verb: string, { code, isDamaged, isOutOfSpace, lines }: Ended): PhotonError {
     const errorOutput = lines.join('\n');
     const [, holder, since] =
       /already locked[ a-z]{0,20} by (PID \d+ on \S{1,255})(?: .{0,500})?\nlock was created at (\S+ \S+)/.exec(
@@ -495,7 +523,10 @@ export class Restic {
     );
     const text = why ?? (messageLines.slice(-3).join('; ').slice(0, 500) || `restic exited with ${code ?? 'a signal'}`);
     const isUnfinished = !why && (code === null || verb === 'open' || serverFailed.test(errorOutput));
-    return this.#failure(verb, withoutKeys(text, this.#keys), next, isUnfinished ? ResticUnfinished : PhotonError);
+    // A restore writes to the node's disk, not to the target.
+    const mayBeFull = verb !== 'restore from' && (isOutOfSpace || errorOutput.includes(writeFailed));
+    const advice = next ?? (mayBeFull ? `If the target is full, ${freeTargetAdvice.text}` : undefined);
+    return this.#failure(verb, withoutKeys(text, this.#keys), advice, isUnfinished ? ResticUnfinished : PhotonError);
   }
 
   #failure(verb: string, why: string, next?: string, kind = PhotonError): PhotonError {
@@ -523,7 +554,7 @@ export class Restic {
     const restic = ['nice', 'ionice', '-t', '-c2', '-n7', ...dependent, await this.program(), ...caching];
     if (type !== 'sftp' || server) return [...restic, ...args];
     const url = new URL(location);
-    const flags = sshFlags(url, ['UserKnownHostsFile=/dev/null', `KnownHostsCommand=/bin/echo target ${hostKey}`]);
+    const flags = pinnedSshFlags(url, hostKey);
     // If ssh ends quickly, restic closes its error output unread. So ssh writes to that of restic. The option allows no
     // double quotes.
     const ssh = `sh -fc 'IFS=; exec ssh $@ 2>&9' sh ${flags} ${url.hostname.replaceAll(/[[\]]/g, '')} -s sftp`;
@@ -572,6 +603,7 @@ export class Restic {
       summary: undefined,
       hasUnread: false,
       isDamaged: false,
+      isOutOfSpace: false,
       packs: new Set(),
     };
 
@@ -579,7 +611,10 @@ export class Restic {
     const signalRestic = (name: NodeJS.Signals): void => {
       if (child.pid !== undefined) tryKill(-child.pid, name);
     };
+    let isInterrupted = false;
     const interrupt = (): void => {
+      if (isInterrupted) return;
+      isInterrupted = true;
       signalRestic('SIGINT');
       timers.push(clock.after(cleanUpMs, () => signalRestic('SIGKILL')));
     };
@@ -609,6 +644,8 @@ export class Restic {
           // Retries do not help against a missing bucket or refused keys.
           if (limitMs && text.includes('retrying') && (noBucket.test(text) || refusedKeys.test(text)))
             signalRestic('SIGKILL');
+          // Nor against a full target, which an operator can free only after this command.
+          if (text.includes('retrying') && targetFull.test(text)) interrupt();
         }
       };
       stream.on('data', hasOutput && stream === child.stdout ? keepOutput : readMessages);
@@ -665,6 +702,7 @@ function readLine(line: string, ended: Ended, onProgress: FileOptions['onProgres
     type === 'error' ? `${item}: ${error?.message ?? JSON.stringify(error)}` : (message?.message ?? line)
   ).trimEnd();
   if (showsDamage(text)) ended.isDamaged = true;
+  if (targetFull.test(text)) ended.isOutOfSpace = true;
   const [, pack] =
     /^pack ([0-9a-f]{64})(?!: does not exist|: not referenced| contained in| contains a mix)/.exec(text) ?? [];
   if (pack !== undefined) ended.packs.add(pack);

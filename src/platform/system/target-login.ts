@@ -45,6 +45,11 @@ export function sshFlags({ port, username }: URL, more: string[]): string {
   return `-F /dev/null ${settings.map((setting) => `'-o${setting}'`).join(' ')}`;
 }
 
+/** Returns the flags of ssh that accept only this key of the server. */
+export function pinnedSshFlags(url: URL, hostKey: string): string {
+  return sshFlags(url, ['UserKnownHostsFile=/dev/null', `KnownHostsCommand=/bin/echo target ${hostKey}`]);
+}
+
 /** Replaces the keys in the output of a program. */
 export function withoutKeys(text: string, keys: TargetKeys): string {
   const secrets = Object.values(keys).filter((value) => typeof value === 'string' && value !== '') as string[];

@@ -29,6 +29,7 @@ export type Request =
   | { do: 'view'; range: string }
   | { do: 'noted' }
   | { do: 'probe'; pid: number; address: string }
+  | { do: 'probe_sidecar'; pid: number; address: string }
   | { do: 'subscribe' }
   /** Returns how often the firewall reported a removal since the last request. */
   | { do: 'removals' }
@@ -115,6 +116,8 @@ async function answer(request: Request): Promise<unknown> {
       return filter.notedCalls();
     case 'probe':
       return filter.probeLocalCall(request.pid, request.address);
+    case 'probe_sidecar':
+      return filter.probeSidecar(request.pid, request.address);
     case 'subscribe':
       filter.subscribe(() => removals++);
       return undefined;

@@ -148,10 +148,11 @@ export const dataTexts: CommandTexts = {
     examples: { 'Test the newest backup': 'backup verify shop-db' },
   },
   'backup delete': {
-    summary: 'delete damaged or inherited backups',
-    text: 'Delete the backups that a repair has found damaged, or those that a restored cluster has inherited. The command asks first. Other backups are deleted by their retention.',
+    summary: 'delete expired, damaged or inherited backups',
+    text: 'Delete the backups that the retention no longer keeps, those that a repair has found damaged, or those that a restored cluster has inherited. The command asks first. Without it, expired backups are deleted after the next successful backup.',
     args: { service: 'only those of this service; by default, of all services' },
     examples: {
+      'Free space in a full target, after lowering backup.keep': 'backup delete --expired',
       'Delete the damaged backups of a service': 'backup delete shop-db --damaged',
       'Free the space of the backups from before a disaster recovery': 'backup delete --inherited',
     },

@@ -3,7 +3,7 @@ import { keyOf } from '#model/core/keys.ts';
 import { dayMs, timestamp } from '#model/core/time.ts';
 import { readRecords } from '#ops/store/read.ts';
 import { MemoryAgents, type MemoryNode } from '#ops/testing/agents.ts';
-import { collect, putAs, settle } from '#ops/testing/context.ts';
+import { collect, putAs, settle, type TestOpContext } from '#ops/testing/context.ts';
 import type { Tour } from '#ops/testing/tour.ts';
 
 const at = '2026-12-01T00:00:00Z';
@@ -98,6 +98,8 @@ export const tour: Tour = async (ops, context) => {
   }
 
   await assert.rejects(ops.deleteBackups(context, { which: 'damaged' }), /this deletes 1 damaged backup of db/);
+  await deleteExpired(ops, context, recordOf('db'));
+  await putAs(context, keyOf('demo', 'backup', 'db', '0'), { ...recordOf('db'), damaged });
   const restoredBefore = (days: number) => {
     const time = timestamp(context.clock.now() - days * dayMs);
     const restore = { backup_at: time, restored_at: time, confirmed: true, folder: 'demo_1' };
@@ -192,3 +194,24 @@ export const tour: Tour = async (ops, context) => {
   await assert.rejects(testOn({ n1: has, n2: {} }), /could not find .srv.backups on n2$/);
   await assert.rejects(testOn({}), /could not ask node.n1/);
 };
+
+/** Applies the retention to ten backups of one hour, of a slot that has this record otherwise. */
+async function deleteExpired(
+  ops: Parameters<Tour>[0],
+  context: TestOpContext,
+  record: { service: string; created_at: string },
+): Promise<void> {
+  const input = { slots: record.service, which: 'expired' } as const;
+  await assert.rejects(ops.deleteBackups(context, input), { code: 'not_found' });
+
+  const { created_at: at, service } = record;
+  const volumeKey = keyOf('demo', 'volume', service, '0');
+  const snapshots = Array.from({ length: 10 }, (_, index) => ({ id: `0000000${index}`, target: 'far', at }));
+  await putAs(context, volumeKey, { service, slot: '0', node_id: 'lost', sources: ['data'], created_at: at });
+  await putAs(context, keyOf('demo', 'backup', service, '0'), { ...record, snapshots });
+  await assert.rejects(ops.deleteBackups(context, input), /this deletes 6 of 10 backups of db\/0 in far/);
+
+  await ops.deleteBackups(context, { ...input, confirm: true });
+  const [listed] = await ops.listBackups(context, { slots: service });
+  assert.equal(listed?.maintenance?.[0]?.expired?.forget.length, 6);
+}

@@ -58,8 +58,8 @@ import { reportUnusable } from '#plan/ingress/node/unusable-routes.ts';
 import { appliedRevision } from '#plan/ingress/node/caddy.ts';
 import { floatingReport, keepalivedProblem } from '#plan/ingress/node/keepalived.ts';
 import { servicesWithoutNames } from '#plan/network/names/resolv-conf.ts';
-import { isAlmostFull } from '#plan/images/unused-images.ts';
 import { unreachableNodes } from '#plan/network/cuts/node-conditions.ts';
+import { sidecarPathProblem } from '#plan/network/cuts/sidecar-path.ts';
 import { localCallsProblem } from '#plan/network/firewall/local-path.ts';
 import { filterFailureOf, filterGate, filterProblem } from '#plan/network/firewall/updates.ts';
 import { trustedHere } from '#plan/certificates/trust-bundle.ts';
@@ -479,6 +479,7 @@ export const agentConditions = [
   'memory_exhausted',
   'disk_full',
   'disk_low',
+  'backup_target_low',
   'disk_read_only',
   'pool_unmounted',
   'copy_diverged',
@@ -502,6 +503,7 @@ export const agentConditions = [
   'local_calls_off',
   'remote_calls_off',
   'node_unreachable',
+  'sidecar_unreachable',
   'outside_range',
   'range_in_use',
   'names_off',
@@ -585,8 +587,11 @@ function* engineProblems(snapshot: NodeSnapshot): Generator<NodeProblem> {
 
 /** Yields the disks that are full, almost full or read-only, and the copies of volumes that have diverged. */
 function* storageProblems(snapshot: NodeSnapshot): Generator<NodeProblem> {
-  const { engineDisk, unusableDisks = [] } = snapshot;
-  if (engineDisk && isAlmostFull(engineDisk)) yield ['disk_low', reasonOf('disk_low', { path: engineDisk.path })];
+  const { lowDisks = [], unusableDisks = [] } = snapshot;
+  for (const { path, resource, target } of lowDisks) {
+    if (target === undefined) yield ['disk_low', reasonOf('disk_low', { path, resource })];
+    else yield ['backup_target_low', reasonOf('backup_target_low', { target, path, resource })];
+  }
 
   for (const { path, problem } of unusableDisks) {
     if (problem === 'full') yield ['disk_full', reasonOf('no_space', { path })];
@@ -677,7 +682,8 @@ function* networkProblems(snapshot: NodeSnapshot): Generator<NodeProblem> {
   }
 
   const reasons = [
-    localCallsProblem(snapshot),
+    // Without the sidecars, calls are not just slower.
+    sidecarPathProblem(snapshot) ?? localCallsProblem(snapshot),
     ...routingProblems(snapshot),
     ...secondWriterProblems(snapshot),
     ...unreachableNodes(snapshot),

@@ -52,6 +52,14 @@ export interface ContainerRanges {
   inOwn?: readonly string[];
 }
 
+/** A container has not reached its sidecar. */
+export interface SidecarFailure {
+  /** Whether its DNS query got a response. If so, its connection has failed. */
+  resolves: boolean;
+  /** The chains of other programs that drop incoming packets by default. */
+  chains: string[];
+}
+
 /** Everything that `planFirewall` reads besides the instances. */
 export interface FirewallSnapshot {
   /** Unknown if this agent may not read it, or has no `nft`. */
@@ -83,7 +91,11 @@ export interface FirewallSnapshot {
   local?: { callers: ByTarget; services: ReadonlyMap<string, CalledService>; isListed: boolean } | undefined;
   /** The nodes, also this one, to whose containers test packets do not get through. Absent: none. */
   blockedNodes?: readonly string[];
-  /** The recent calls in the kernel, by the addresses of their containers. Only read while a node is blocked. */
+  /** The nodes to which WireGuard loses large packets without an error. Absent: none. */
+  lossyNodes?: readonly string[];
+  /** Set while the tests from containers to their sidecar keep failing. */
+  sidecarFailure?: SidecarFailure | undefined;
+  /** The recent calls in the kernel, by the addresses of their containers. Only read while a node is blocked or lossy. */
   recentCalls?: readonly { caller: string; target: string }[];
   /** Absent: none. */
   ranges?: ContainerRanges;

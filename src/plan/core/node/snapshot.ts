@@ -41,6 +41,14 @@ export interface UnusableDisk {
   problem: 'full' | 'read_only';
 }
 
+/** A disk that is almost full. */
+export interface LowDisk {
+  path: string;
+  resource: 'inodes' | 'space';
+  /** The backup target whose directory `path` is. */
+  target?: string;
+}
+
 /** The results of the probes of one unit so far. */
 export interface ProbeState {
   /** The probed unit. Another unit starts with a new state. */
@@ -450,8 +458,7 @@ export interface NodeSnapshot {
   images: ReadonlySet<string>;
   /** An image that this node may remove now. */
   unusedImage?: UnusedImage;
-  /** The fuller one of the disks with Docker's volumes and images; absent if both are unknown. */
-  engineDisk?: DiskSpace;
+  lowDisks?: readonly LowDisk[];
   unusableDisks?: readonly UnusableDisk[];
   secondWriters?: readonly SecondWriter[] | undefined;
   memory: ReadonlyMap<string, InstanceMemory>;

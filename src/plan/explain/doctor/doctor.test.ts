@@ -442,6 +442,21 @@ describe('doctor', () => {
       ['names', 'fail', /did not reach the sidecar/, /ufw allow in on br-\+ from 10\.210/],
     ],
     [
+      'an nftables.conf that drops by default',
+      machine({
+        trial: {
+          value: {
+            ...packets,
+            names: { resolves: false, calls: false },
+            outside: { ...packets.outside, isReached: false },
+            droppingChains: { input: ['inet filter input'], forward: ['inet filter forward'] },
+          },
+        },
+      }),
+      ['names', 'fail', /policy drop in the chain inet filter input$/, /"br-\*" ip saddr 10\.210\.0\.0\/16 accept/],
+      ['way_out', 'fail', /policy drop in the chain inet filter forward$/, /nftables\.conf/],
+    ],
+    [
       'an agent that cannot load its rules',
       (facts) => {
         machine({ trial: { value: { ...packets, names: { resolves: false, calls: false } } } })(facts);

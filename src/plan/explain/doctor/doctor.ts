@@ -17,7 +17,7 @@ import { checkHolders } from './own-certificates.ts';
 import { checkCaddyVersions, checkIngress } from './ingress.ts';
 import { checkDaemons, checkFaults } from './faults.ts';
 import { checkMachine } from './machine.ts';
-import { checkNetwork } from './network.ts';
+import { checkNetwork, checkSidecarPaths } from './network.ts';
 import { checkOs } from './os.ts';
 import { checkPairs } from './pairs.ts';
 import { noSinglePoint, type SinglePoint } from './single-points.ts';
@@ -46,7 +46,11 @@ const checksByTopic: Readonly<Record<Topic, (facts: DoctorFacts) => Finding[]>> 
   machine: checkHost,
   availability: ({ singlePoints }) => checkIfKnown('availability', singlePoints, checkAvailability),
   ingress: (facts) => (facts.ingress ? [...checkIngress(facts.ingress), ...checkFloatingAddress(facts)] : []),
-  network: ({ pairs }) => checkIfKnown('pairs', pairs, checkPairs),
+  network: ({ pairs, store: { nodes } }) =>
+    checkIfKnown('pairs', pairs, (tried) => [
+      ...checkPairs(tried),
+      ...checkSidecarPaths(isKnown(nodes) ? nodes.value.filter(({ node_id: id }) => tried.has(id)) : []),
+    ]),
   os: ({ systems }) => checkIfKnown('os', systems, checkOs),
 };
 

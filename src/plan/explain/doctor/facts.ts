@@ -142,6 +142,8 @@ export interface Packets {
   app: { byRoot: boolean; byUser: boolean; byService: boolean };
   /** Absent if no sidecar runs, because no service needs one. */
   names?: { resolves: boolean; calls: boolean };
+  /** The chains of other programs that drop packets by default, at each hook. */
+  droppingChains?: Record<'forward' | 'input', string[]>;
   /** `hosts`: other machines that this machine itself reaches. */
   outside: { hosts: readonly string[]; isReached: boolean };
 }

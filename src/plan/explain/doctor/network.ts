@@ -51,7 +51,7 @@ export function checkNetwork(
     ...checkFindings(
       'names',
       [
-        packets && namesTrouble(packets, likelyCause ?? reportedAs('names_off')[0]),
+        packets && namesTrouble(packets, likelyCause ?? reportedAs('names_off')[0] ?? dropAt('input', packets)),
         ...troublesOf(nodes, () => reportedAs('names_off', 'names_missing')),
       ],
       trialCount,
@@ -59,6 +59,23 @@ export function checkNetwork(
     ),
     ...checkFindings('way_out', [packets && wayOutTrouble(packets)], trialCount, 'a container reached another machine'),
   ];
+}
+
+/** Returns a finding for each of these nodes whose own tests show that its containers do not reach their sidecar. */
+export function checkSidecarPaths(nodes: readonly Node[]): Finding[] {
+  const troubles = nodes.flatMap(({ conditions = [], node_id: node }) =>
+    conditions
+      .filter(({ type }) => type === 'sidecar_unreachable')
+      .map((condition) => troubleOfFinding(conditionFinding(node, condition)))
+      .map((trouble) => ({ ...trouble, message: `${node}: ${trouble.message}` })),
+  );
+  return checkFindings('sidecars', troubles, 0, '');
+}
+
+/** Returns the chains of another firewall that drop by default at a hook, as the likely cause of lost packets. */
+function dropAt(hook: 'forward' | 'input', { droppingChains, pool }: Packets): Trouble | undefined {
+  const chains = droppingChains?.[hook] ?? [];
+  return chains.length === 0 ? undefined : troubleOf(reasonOf('chain_drops', { chains, pool }));
 }
 
 function rulesTrouble(isolation: MachineFacts['isolation']): Trouble | undefined {
@@ -94,8 +111,14 @@ function namesTrouble({ names, pool }: Packets, cause: Trouble | undefined): Tro
 }
 
 /** Returns a problem if a container could not reach the other machines that this machine itself reaches. */
-function wayOutTrouble({ outside: { hosts, isReached }, pool }: Packets): Trouble | undefined {
-  if (hosts.length > 0) return isReached ? undefined : troubleOf(reasonOf('no_way_out', { hosts: [...hosts], pool }));
+function wayOutTrouble(packets: Packets): Trouble | undefined {
+  const {
+    outside: { hosts, isReached },
+    pool,
+  } = packets;
+  if (hosts.length > 0 && isReached) return undefined;
+  if (hosts.length > 0)
+    return withCause(dropAt('forward', packets), troubleOf(reasonOf('no_way_out', { hosts: [...hosts], pool })));
   return notChecked({
     unknown: 'this machine reaches no store or DNS server on another machine',
     next: 'nothing if the machine has no network beyond the cluster',

@@ -74,7 +74,7 @@ function unsavedFindings({ stacks, tables }: IndexedFacts): ClusterFinding[] {
   return [findingOf('cluster', explain('no_backup_target', { services })), ...findings];
 }
 
-/** Finds the targets that an intruder can erase, and the controllers that cannot use the remote ones. */
+/** Finds the targets that an intruder can erase or that are almost full, and the controllers that cannot use the remote ones. */
 export function targetFindings(targets: readonly BackupTarget[], controllers: readonly Controller[]): ClusterFinding[] {
   const unprotected = targets
     .filter((target) => !isRemote(target))
@@ -86,5 +86,10 @@ export function targetFindings(targets: readonly BackupTarget[], controllers: re
   const lacking = controllers.flatMap(({ controller_id: id, missing_programs: programs, name = id }) =>
     programs ? findingOf('cluster', explain('backup_programs_missing', { controller: name, programs })) : [],
   );
-  return [...unprotected, ...lacking];
+  const reported = controllers.flatMap((controller) => controller.low_targets ?? []);
+  const low = targets.flatMap(({ name }) => {
+    const shortage = reported.find(({ target }) => target === name);
+    return shortage ? findingOf('cluster', explain('backup_target_low', shortage)) : [];
+  });
+  return [...unprotected, ...lacking, ...low];
 }

@@ -78,3 +78,30 @@ test('an unhealthy instance is a problem even if its node has no record', () => 
   });
   assert.deepEqual(lines(cluster), ['warning service/db probe_failed']);
 });
+
+test('containers that do not reach their sidecar are critical, with the chain that drops and the test to run', () => {
+  const cluster = running();
+  const reason = explain('sidecar_unreachable', { fails: 'names', chains: ['inet filter input'] });
+  report(cluster, { type: 'sidecar_unreachable', ...reason });
+  assert.deepEqual(lines(cluster), ['critical node/worker sidecar_unreachable']);
+  assert.match(JSON.stringify(askProblems(cluster)), /drop in the chain inet filter input.*photoncloud-ctl doctor/);
+});
+
+test('an almost full directory is a problem only while it is a backup target', () => {
+  const cluster = running();
+  const addTarget = (location: string): void =>
+    cluster.put(
+      'backup-target',
+      { name: 'usb', storage: { type: 'directory', location }, created_at: timestamp(0) },
+      'usb',
+    );
+  const reason = explain('backup_target_low', { target: 'usb', path: '/mnt/usb', resource: 'inodes' });
+  report(cluster, { type: 'backup_target_low', ...reason });
+  assert.deepEqual(lines(cluster), []);
+
+  addTarget('/mnt/usb');
+  assert.deepEqual(lines(cluster), ['warning node/worker backup_target_low']);
+  assert.match(JSON.stringify(askProblems(cluster)), /almost no free inodes.*backup delete --expired/);
+  addTarget('/mnt/larger');
+  assert.deepEqual(lines(cluster), []);
+});

@@ -67,11 +67,17 @@ function reportedFindings(facts: IndexedFacts, { conditions = [], node_id: node 
   return conditions.flatMap((condition) => {
     const { type } = condition;
     if (type === 'node_lost' || type === 'mass_loss' || isRouteReport(condition)) return [];
-    if (repeatsRecord(facts, condition)) return [];
+    if (repeatsRecord(facts, condition) || isOfFormerTarget(facts, condition)) return [];
 
     const finding = conditionFinding(node, condition);
     return caddyFaults.has(type) && !hasRoutes ? { ...finding, severity: 'warning' } : finding;
   });
+}
+
+/** Checks whether a condition is about a directory that is no longer a backup target, which its node cannot know. */
+function isOfFormerTarget({ tables }: IndexedFacts, { details = {}, type }: Condition): boolean {
+  if (type !== 'backup_target_low') return false;
+  return tables.backupTargets.get(String(details['target']))?.record.storage.location !== details['path'];
 }
 
 /** By `TYPE/REASON`: the causes that make a condition critical, although its other causes are warnings. */

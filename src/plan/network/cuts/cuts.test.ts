@@ -30,6 +30,10 @@ test('a node names the calls that its sidecars do not get through, and those in 
   assert.deepEqual(unreachableNodes({ mesh: { served }, firewall }), [
     reasonOf('node_unreachable', { peer: 'b', calls: ['app to db', 'web to api'] }),
   ]);
+  const lossy = { mesh: { served: new Map() }, firewall: { ...firewall, blockedNodes: [], lossyNodes: ['c'] } };
+  assert.deepEqual(unreachableNodes(lossy), [
+    reasonOf('node_unreachable', { peer: 'c', calls: ['app to cache'], cause: 'mtu' }),
+  ]);
   const idle = { mesh: { served: new Map() }, firewall: { ...firewall, recentCalls: [] } };
   assert.deepEqual(unreachableNodes(idle), []);
 });

@@ -2,9 +2,11 @@
 // Guarantees: each named call was made, and its way was then tried several times without success.
 import { type Reason, reasonOf } from '#model/explain/reasons.ts';
 import { callText } from '#model/network/failing-calls.ts';
+import { isInRange } from '#model/network/wireguard.ts';
+import type { ContainerRanges } from '#plan/core/node/network-view.ts';
 import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import { containersElsewhere } from '#plan/network/firewall/containers.ts';
-import { networkAt } from '#plan/network/firewall/local-connections.ts';
+import { type AddressPair, networkAt } from '#plan/network/firewall/local-connections.ts';
 
 type CallsSnapshot = Pick<NodeSnapshot, 'firewall'> & { mesh: Pick<NodeSnapshot['mesh'], 'served'> };
 
@@ -12,6 +14,8 @@ interface FailingCall {
   source: string;
   target: string;
   node: string;
+  /** Only its large packets get lost. */
+  isLossy?: boolean;
 }
 
 /** A node has room for 64 conditions, and each for 64 texts. */
@@ -26,26 +30,40 @@ export function unreachableNodes(snapshot: CallsSnapshot): Reason<'node_unreacha
   const sidecarCalls = [...snapshot.mesh.served].flatMap(([source, { unreached = [] }]) =>
     unreached.map((call) => ({ source, ...call })),
   );
-  const byNode = Map.groupBy([...sidecarCalls, ...failingInKernel(snapshot)], ({ node }) => node);
+  const failing: FailingCall[] = [...sidecarCalls, ...failingInKernel(snapshot)];
+  const byNode = Map.groupBy(failing, ({ node }) => node);
   return [...byNode]
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .slice(0, maxNodes)
     .map(([peer, calls]) =>
-      reasonOf('node_unreachable', { peer, calls: [...new Set(calls.map(callText))].sort().slice(0, maxCalls) }),
+      reasonOf('node_unreachable', {
+        peer,
+        calls: [...new Set(calls.map(callText))].sort().slice(0, maxCalls),
+        ...(calls.some(({ isLossy }) => isLossy) && { cause: 'mtu' }),
+      }),
     );
+}
+
+/** Returns the nodes whose containers these calls reach over WireGuard, sorted. */
+export function calledNodes({ others }: ContainerRanges, calls: readonly AddressPair[]): string[] {
+  const targets = [...new Set(calls.map(({ target }) => target))];
+  const called = others.filter(({ isDirect, range }) => isDirect && targets.some((target) => isInRange(range, target)));
+  return [...new Set(called.map(({ node }) => node))];
 }
 
 /**
  * Returns the recent direct calls from containers here to containers on blocked nodes, which test packets do not reach.
- * Calls by name switch to the sidecars then, but calls to a container's IP address still take that path.
+ * Calls by name switch to the sidecars then, but calls to a container's IP address still take that path. The
+ * calls to lossy nodes count too.
  */
 function failingInKernel({ firewall }: CallsSnapshot): FailingCall[] {
   if (!firewall?.recentCalls) return [];
-  const { blockedNodes = [], lastNetworks = [], local, recentCalls } = firewall;
+  const { blockedNodes = [], lastNetworks = [], local, lossyNodes = [], recentCalls } = firewall;
   const blockedByAddress = new Map<string, Omit<FailingCall, 'source'>>();
   for (const target of local?.services.keys() ?? [])
     for (const { address, node } of containersElsewhere(firewall, target))
       if (blockedNodes.includes(node)) blockedByAddress.set(address, { target, node });
+      else if (lossyNodes.includes(node)) blockedByAddress.set(address, { target, node, isLossy: true });
 
   return recentCalls.flatMap(({ caller: callerAddress, target: targetAddress }) => {
     const callee = blockedByAddress.get(targetAddress);

@@ -8,7 +8,14 @@ export interface CallEnd {
   service: string;
 }
 
-const obstacles = new Set(['wireguard_failed', 'outside_range', 'range_in_use', 'local_calls_off', 'remote_calls_off']);
+const obstacles = new Set([
+  'wireguard_failed',
+  'outside_range',
+  'range_in_use',
+  'local_calls_off',
+  'remote_calls_off',
+  'sidecar_unreachable',
+]);
 
 /** Returns the conditions of a node that keep some or all of its containers from those of other nodes. */
 export function routingConditionsOf({ conditions = [] }: Node): Condition[] {

@@ -1,0 +1,96 @@
+// Decides which backups of a slot have expired: after a new backup, or without one for an operator. Pure.
+// Guarantees: without a new backup, the newest one stays, and the present time decides nothing.
+import type { Backup, BackupTarget, ExpiredBackups } from '#model/core/generated.ts';
+import { parseTimestamp } from '#model/core/time.ts';
+import { backupBeforeUpdate } from '#plan/apps/rollouts/requested-revision.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import { isAt, placeOf, staleIndexAt, withWork, type Work } from './damage.ts';
+import { isOwnAt } from './inherited.ts';
+import { precedesLoss } from './missing-databases.ts';
+import { isInherited, isRemote } from './repository.ts';
+import { minRetentionDaysOf, type Snapshot, sparingLastDumps, surplusSnapshots } from './retention.ts';
+import { isSpared } from './second-writer.ts';
+import { backupSettingsOf } from './settings.ts';
+import { hasInvalidStack, type Subject } from './slot-data.ts';
+
+/** The expired backups of a slot at one target. */
+export interface Expiry {
+  target: BackupTarget;
+  expired: ExpiredBackups;
+}
+
+/**
+ * Returns the ids of the backups at a target that expire with a backup of the time `newestMs`. `record` has the earlier
+ * backups, and their `last_of` already counts that one.
+ */
+export function expiringWith(
+  tables: ClusterTables,
+  { settings, volume }: Pick<Subject, 'settings' | 'volume'>,
+  record: Backup,
+  target: BackupTarget,
+  newestMs: number,
+): string[] {
+  // Despite the retention, a backup stays if it may be the only one with a volume or a missing database, or if another
+  // cluster that writes to the repository may need it.
+  const mustStay = (backup: Snapshot): boolean =>
+    backup.last_of?.some((source) => volume.sources.includes(source)) ||
+    precedesLoss(record, backup) ||
+    isSpared(record, parseTimestamp(backup.at) ?? 0, newestMs);
+
+  const backupsAtTarget = record.snapshots.filter((backup) => isOwnAt(backup, target.name));
+  const retention = { keep: settings.keep, minDays: minRetentionDaysOf(target) };
+  const surplus = surplusSnapshots(backupsAtTarget, retention, newestMs, backupBeforeUpdate(tables, record.service));
+  return surplus.flatMap((backup) => (mustStay(backup) ? [] : backup.id));
+}
+
+/**
+ * Returns the backups of a slot that would have expired with its newest one at each target, under the present
+ * retention. A slot whose settings are unknown has none, such as that of a deleted service.
+ */
+export function expiriesOf(tables: ClusterTables, record: Backup): Expiry[] {
+  const service = tables.services.get(record.service)?.record;
+  const volume = tables.volumes.get(record.service)?.get(record.slot)?.record;
+  if (!service || !volume || !tables.meta || service.stack !== record.stack) return [];
+  if (hasInvalidStack(tables, service) || isInherited(tables.meta.record, record.repository)) return [];
+  // Nodes take no locks, so a prune would delete the data of another cluster's running backup.
+  if (record.second_writer_at !== undefined && record.second_writer_at >= (record.saved_at ?? '')) return [];
+
+  const subject = { settings: backupSettingsOf(service, tables), volume };
+  return [...tables.backupTargets.values()].flatMap(({ record: target }) => {
+    const recorded = record.snapshots.filter((backup) => isOwnAt(backup, target.name) && backup.found_at === undefined);
+    const [newest] = recorded;
+    if (!newest) return [];
+
+    const earlier = record.snapshots.flatMap((backup) => (backup === newest ? [] : withoutChecksOf(newest, backup)));
+    const newestMs = parseTimestamp(newest.at) ?? 0;
+    const expiring = expiringWith(tables, subject, { ...record, snapshots: earlier }, target, newestMs);
+    const forget = sparingLastDumps(expiring, recorded);
+    const isNeeded = forget.length > 0 || staleIndexAt(record, target.name) !== undefined;
+    return isNeeded ? [{ target, expired: { saved: newest.id, forget } }] : [];
+  });
+}
+
+/** Returns a backup without the checks that `newest` has passed too, as it is not the last one to pass them. */
+function withoutChecksOf(newest: Snapshot, backup: Snapshot): Snapshot {
+  const remaining = { ...backup };
+  for (const check of ['readable_at', 'verified_at'] as const) if (newest[check] !== undefined) delete remaining[check];
+  return remaining;
+}
+
+/** Returns the record with the task that deletes these backups. */
+export function withDeletion(record: Backup, { expired, target }: Expiry, nowMs: number): Backup {
+  const place = { ...placeOf(record, { target: target.name }), ...(!isRemote(target) && { node_id: record.node_id }) };
+  const more = { expired, ...(staleIndexAt(record, target.name) && { is_index_stale: true }) };
+  return withWork(record, 'delete_expired', place, nowMs, more);
+}
+
+/** Returns the record without the backups that this task has deleted. */
+export function withoutExpired(record: Backup, work: Work): Backup {
+  const stays = (backup: Pick<Snapshot, 'id' | 'repository' | 'target'>): boolean =>
+    !isAt(placeOf(record, backup), work) || !work.expired?.forget.includes(backup.id);
+  return {
+    ...record,
+    snapshots: record.snapshots.filter(stays),
+    ...(record.damaged && { damaged: record.damaged.filter(stays) }),
+  };
+}

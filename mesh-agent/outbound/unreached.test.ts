@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { test } from 'node:test';
-import { freePort } from '#testing/scratch.ts';
+import { freePort, waitFor } from '#testing/scratch.ts';
 import type { Endpoint, Target } from '#mesh-agent/discovery/discovery.ts';
 import { Mesh, MeshClock } from '#mesh-agent/testing/fixture.ts';
 import { UnansweredConnections } from './unanswered.ts';
@@ -133,10 +133,10 @@ test('a sidecar reports a path that drops the large packets of an open connectio
       .write('hello');
   });
   const [port, meshPort] = [await freePort('127.0.0.1'), await freePort('127.0.0.1')];
-  const path = { mtu: Infinity, ended: 0 };
+  const path = { mtu: Infinity, ended: 0, stalled: new Set<unknown>() };
   const router = createServer((near) => {
     const far = connect(meshPort, '127.0.0.1');
-    near.on('data', (bytes) => (bytes.length > path.mtu ? near.pause() : far.write(bytes)));
+    near.on('data', (bytes) => (bytes.length > path.mtu ? path.stalled.add(near.pause()) : far.write(bytes)));
     near.on('error', () => undefined).on('close', () => far.destroy() && path.ended++);
     far.on('error', () => undefined).pipe(near);
   });
@@ -156,12 +156,17 @@ test('a sidecar reports a path that drops the large packets of an open connectio
 
   const pooled = connect(port, '127.0.0.1');
   mesh.onClose(() => void pooled.resetAndDestroy());
-  await clock.runDuring(once(pooled, 'data'), 10);
-  await clock.runUntil('the test of the idle connection', () => path.ended > 0, 100);
+  pooled.write('query');
+  await once(pooled, 'data');
+  await clock.advance(10_000);
+  await waitFor('the test of the idle connection', () => path.ended > 0);
   assert.deepEqual([appConnections, unreached()], [1, undefined]);
 
   path.mtu = 1400;
   pooled.write(Buffer.alloc(4000));
-  await clock.runUntil('the report', unreached, 1000);
+  await waitFor('the loss of the data', () => path.stalled.size === 1);
+  await clock.advance(5000);
+  await waitFor('the loss of the test', () => path.stalled.size === 2);
+  await clock.runUntil('the report', unreached, 10_000);
   assert.deepEqual(unreached(), reported);
 });

@@ -34,8 +34,9 @@ export class SidecarPath implements Part {
 
   /** Starts a test if one is due. Without a container to test, no call fails. */
   follow({ snapshot, work }: PassResult): void {
+    if (this.#options.clock.monotonic() < this.#dueMs) return;
     const probes = sidecarProbesOf(snapshot, work);
-    if (!probes || this.#options.clock.monotonic() < this.#dueMs) return;
+    if (!probes) return;
 
     const probe = probes[this.#tests % probes.length];
     if (probe) void this.#test(probe);

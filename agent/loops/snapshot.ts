@@ -213,7 +213,9 @@ export class SnapshotMaker {
     };
   }
 
-  /** Adds what local calls need to the observed firewall: their targets, and what the tests of their paths have shown. */
+  /**
+   * Adds what local calls need to the observed firewall: their targets, and what the tests of their paths have shown.
+   */
   async #withLocalCalls(observed: FirewallSnapshot, reading: StoreReading): Promise<FirewallSnapshot> {
     const { localCalls, localPath, localTargets, sidecarPath } = this.#context;
     const local = await localTargets.observe(reading, observed);

@@ -1,4 +1,5 @@
-// A real SFTP server on loopback, which ends with its scratch directory. Its keys there are `user`, `pinned` and `other`.
+// A real SFTP server on loopback, which ends with its scratch directory. Its keys there are `user`, `pinned` and
+// `other`.
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import type { BackupStorage } from '#model/core/generated.ts';
 import { runProgram } from '#platform/system/exec.ts';

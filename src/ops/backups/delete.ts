@@ -1,4 +1,5 @@
-// Deletes backups for an operator: inherited ones, damaged ones before their time, and expired ones without a new backup.
+// Deletes backups for an operator: inherited ones, damaged ones before their time, and expired ones without a new
+// backup.
 // Guarantees: nothing is deleted without a confirmation. A service that exists keeps its inherited backups until one of
 // its own has passed its check. The files of another cluster stay until it has had time to show that it still runs.
 import { advise, commandFor, commandName } from '#model/core/advice.ts';
@@ -36,9 +37,9 @@ export interface DeletionStarted {
 }
 
 /**
- * Starts the deletion of expired backups, or of damaged or inherited ones with those of WAL. Throws `not_found` if there are none,
- * `conflict` in a drill, for the only good backups of a service, or within the minimum retention after the restore, and
- * without `confirm` `unconfirmed`.
+ * Starts the deletion of expired backups, or of damaged or inherited ones with those of WAL. Throws `not_found` if
+ * there are none, `conflict` in a drill, for the only good backups of a service, or within the minimum retention after
+ * the restore, and without `confirm` `unconfirmed`.
  * @role operator, changes
  */
 export async function deleteBackups(context: OpContext, input: BackupDeletion): Promise<DeletionStarted> {

@@ -227,8 +227,9 @@ function requestFromNode(
 
 /**
  * Returns a backup or archive record after a successful maintenance task. A listing adds the backups that it has found,
- * `delete_inherited` removes those of its repository, and `delete_expired` those that it names. Any other task replaces the list of that repository's damaged
- * snapshots, and removes the deleted ones; only a snapshot that was known to be damaged counts as deleted.
+ * `delete_inherited` removes those of its repository, and `delete_expired` those that it names. Any other task replaces
+ * the list of that repository's damaged snapshots, and removes the deleted ones; only a snapshot that was known to be
+ * damaged counts as deleted.
  */
 function recordAfter(record: Catalog, work: Work, result: Success, nowMs: number): Catalog {
   if (work.work === 'delete_inherited') return withoutPlace(record, work);

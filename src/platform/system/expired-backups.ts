@@ -122,8 +122,8 @@ class IndexChange {
   };
 
   /**
-   * Replaces the index and deletes the unused packs. If the target refuses the index, the packs make room for it. Throws
-   * `IndexStale` if that fails too.
+   * Replaces the index and deletes the unused packs. If the target refuses the index, the packs make room for it.
+   * Throws `IndexStale` if that fails too.
    */
   async apply(): Promise<void> {
     try {

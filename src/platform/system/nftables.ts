@@ -180,8 +180,8 @@ export async function hasOtherTables(table: string): Promise<boolean> {
 }
 
 /**
- * Returns the chains at a hook that drop IPv4 packets by default, each as `FAMILY TABLE CHAIN`; none if that is unknown.
- * Those of iptables are left out: ufw and Docker set that policy on a machine that works.
+ * Returns the chains at a hook that drop IPv4 packets by default, each as `FAMILY TABLE CHAIN`; none if that is
+ * unknown. Those of iptables are left out: ufw and Docker set that policy on a machine that works.
  */
 export async function listDroppingChains(at: 'forward' | 'input'): Promise<string[]> {
   const { out, error } = await run('nft', ['-j', 'list', 'chains']).catch(() => ({ out: '', error: 'unknown' }));

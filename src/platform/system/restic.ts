@@ -348,8 +348,8 @@ export class Restic {
   }
 
   /**
-   * Reads all data if the index lists a blob twice, and throws if it is damaged. Call it before a prune, which keeps any
-   * one copy of a blob, unread: a forged index could offer garbage as the second copy.
+   * Reads all data if the index lists a blob twice, and throws if it is damaged. Call it before a prune, which keeps
+   * any one copy of a blob, unread: a forged index could offer garbage as the second copy.
    */
   async checkDuplicates(): Promise<void> {
     if (await this.#hasDuplicates()) await this.check('content');

@@ -95,7 +95,9 @@ export interface FirewallSnapshot {
   lossyNodes?: readonly string[];
   /** Set while the tests from containers to their sidecar keep failing. */
   sidecarFailure?: SidecarFailure | undefined;
-  /** The recent calls in the kernel, by the addresses of their containers. Only read while a node is blocked or lossy. */
+  /**
+   * The recent calls in the kernel, by the addresses of their containers. Only read while a node is blocked or lossy.
+   */
   recentCalls?: readonly { caller: string; target: string }[];
   /** Absent: none. */
   ranges?: ContainerRanges;

@@ -74,7 +74,10 @@ function unsavedFindings({ stacks, tables }: IndexedFacts): ClusterFinding[] {
   return [findingOf('cluster', explain('no_backup_target', { services })), ...findings];
 }
 
-/** Finds the targets that an intruder can erase or that are almost full, and the controllers that cannot use the remote ones. */
+/**
+ * Finds the targets that an intruder can erase or that are almost full, and the controllers that cannot use the remote
+ * ones.
+ */
 export function targetFindings(targets: readonly BackupTarget[], controllers: readonly Controller[]): ClusterFinding[] {
   const unprotected = targets
     .filter((target) => !isRemote(target))

@@ -16,9 +16,10 @@ type Work = (context: BackupContext, run: OrderRun) => Promise<Progress>;
 /** Does the maintenance work of an order on a repository, and returns its result. */
 export async function maintainRepository(
   context: BackupContext,
-  { order, report, signal }: OrderRun,
+  run: OrderRun,
   maintenance: Maintenance,
 ): Promise<Progress> {
+  const { order, signal } = run;
   const { order_id: id, repository } = order;
   if (!repository) throw new PhotonError('invalid_record', 'an order for maintenance needs a repository');
   const server = isRemote(repository) ? context.reachRepository(id, signal) : undefined;
@@ -34,7 +35,7 @@ export async function maintainRepository(
   }
   if (maintenance.work !== 'list') {
     const { damaged, deleted = [] } = await maintain(restic, maintenance).catch((thrown: unknown) => {
-      if (thrown instanceof IndexStale) report({ is_index_stale: true });
+      if (thrown instanceof IndexStale) run.report({ is_index_stale: true });
       throw thrown;
     });
     return { damaged, deleted };

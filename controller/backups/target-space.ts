@@ -60,7 +60,7 @@ export async function measureSftp(
 ): Promise<DiskAmounts> {
   const url = new URL(location);
   const sftp = `exec timeout ${answerS} sftp -b - ${pinnedSshFlags(url, hostKey)} "$1"`;
-  const [program = '', ...args] = [...dependent, ...withSshKey, 'sh', '-c', sftp, 'sh', url.hostname];
+  const [program, ...args] = [...dependent, ...withSshKey, 'sh', '-c', sftp, 'sh', url.hostname];
   const input = `df ${url.pathname}\ndf -i ${url.pathname}\n`;
   const output = await runProgram(program, args, { env: loginEnvironment(keys), input });
 

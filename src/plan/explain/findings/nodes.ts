@@ -67,7 +67,7 @@ function reportedFindings(facts: IndexedFacts, { conditions = [], node_id: node 
   return conditions.flatMap((condition) => {
     const { type } = condition;
     if (type === 'node_lost' || type === 'mass_loss' || isRouteReport(condition)) return [];
-    if (repeatsRecord(facts, condition) || isOfFormerTarget(facts, condition)) return [];
+    if (repeatsRecord(facts, condition) || isOfPreviousTarget(facts, condition)) return [];
 
     const finding = conditionFinding(node, condition);
     return caddyFaults.has(type) && !hasRoutes ? { ...finding, severity: 'warning' } : finding;
@@ -75,7 +75,7 @@ function reportedFindings(facts: IndexedFacts, { conditions = [], node_id: node 
 }
 
 /** Checks whether a condition is about a directory that is no longer a backup target, which its node cannot know. */
-function isOfFormerTarget({ tables }: IndexedFacts, { details = {}, type }: Condition): boolean {
+function isOfPreviousTarget({ tables }: IndexedFacts, { details = {}, type }: Condition): boolean {
   if (type !== 'backup_target_low') return false;
   return tables.backupTargets.get(String(details['target']))?.record.storage.location !== details['path'];
 }

@@ -24,6 +24,7 @@ export interface PresenceOptions extends ClusterPorts, LeasePorts {
   expiring: () => NonNullable<Controller['expiring']>;
   distrust: () => Controller['distrust'];
   missingPrograms: () => Promise<string[]>;
+  lowTargets: () => NonNullable<Controller['low_targets']>;
 }
 
 export interface Presence {
@@ -54,6 +55,7 @@ export function announce(options: PresenceOptions): Presence {
     const down = options.downMembers();
     const expiring = options.expiring();
     const distrust = options.distrust();
+    const lowTargets = options.lowTargets();
     const record = {
       controller_id: id,
       name: `${hostname()}:${process.pid}`,
@@ -69,6 +71,7 @@ export function announce(options: PresenceOptions): Presence {
       ...(distrust && { distrust }),
       ...(backup && { backup }),
       ...(missing.length > 0 && { missing_programs: missing }),
+      ...(lowTargets.length > 0 && { low_targets: lowTargets }),
       version,
     };
     const value = encodeRecord(record);

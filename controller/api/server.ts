@@ -29,6 +29,7 @@ import { Keyring } from '#controller/secrets/keyring.ts';
 import { EtcdTlsCheck } from '#controller/store/check-etcd-tls.ts';
 import { watchMembers } from '#controller/store/watch-members.ts';
 import { missingPrograms, Repositories } from '#controller/backups/repositories.ts';
+import { watchTargets } from '#controller/backups/target-space.ts';
 import { startSweeping } from '#controller/access/expired-tokens.ts';
 
 const retryMs = 1000;
@@ -127,6 +128,7 @@ export async function createApi(options: ApiOptions): Promise<Api> {
   const etcdTlsCheck = new EtcdTlsCheck({ endpoints, authorities, clusterId, clock, onChange: () => presence.tell() });
   const memberWatch = watchMembers(options, () => presence.tell());
   const expiryWatch = watchExpiry({ ...options, endpoints, vault }, () => presence.tell());
+  const targetWatch = watchTargets({ ...options, vault }, () => presence.tell());
   const presence = announce({
     ...options,
     ofOurStore: () => (isOlderFormat(storeRefusal) ? undefined : clusterCache.ofOurStore()),
@@ -139,10 +141,12 @@ export async function createApi(options: ApiOptions): Promise<Api> {
     expiring: expiryWatch.expiring,
     distrust: () => storeRefusal && explainDistrust(storeRefusal),
     missingPrograms,
+    lowTargets: targetWatch.low,
   });
   keyring.start(() => presence.tell());
   clusterCache.onAddressesChange(() => presence.tell());
-  const tasks = [authorities.onChange(() => presence.tell()), startSweeping(options), memberWatch, expiryWatch];
+  const watches = [memberWatch, expiryWatch, targetWatch];
+  const tasks = [authorities.onChange(() => presence.tell()), startSweeping(options), ...watches];
   return {
     address: listener.address,
     vault,

@@ -50,12 +50,17 @@ export interface CertificatePlace {
   identity: SpiffeIdentity;
 }
 
+/** Without this pause, a node whose clock is wrong would request one certificate after another. */
+const repeatAfterMs = 600_000;
+
 export class Certificates {
   readonly #place: CertificatePlace;
   #current: StoredCertificate | undefined;
   #names: string[] = [];
   /** By directory: caches the parsed files, which are read often and rarely change. */
   #known: ReadonlyMap<string, ReadCertificate> = new Map();
+  /** The state of the last issued certificate when it arrived, and the monotonic time. */
+  #arrival: { state: CertificateView['state'] | undefined; atMs: number } | undefined;
 
   constructor(place: CertificatePlace) {
     this.#place = place;
@@ -108,6 +113,7 @@ export class Certificates {
 
   /** Creates a key, requests a certificate for it, and stores both beside the previous one. */
   async issue(signer: Signer, service?: string): Promise<void> {
+    this.#refuseRepeat();
     const key = generateKey();
     const inUse = this.#current?.fingerprint;
     const request = {
@@ -131,6 +137,17 @@ export class Certificates {
     }
     await this.#place.bundle.add(signed.bundlePem);
     await this.place(key, signed);
+    this.#arrival = { state: this.current()?.state, atMs: this.#place.clock.monotonic() };
+  }
+
+  /** Throws `certificate_invalid` for a while after a certificate has arrived that this clock wants replaced at once. */
+  #refuseRepeat(): void {
+    const { atMs = 0, state = 'good' } = this.#arrival ?? {};
+    const isRecent = this.#place.clock.monotonic() - atMs < repeatAfterMs;
+    if (state === 'good' || !isRecent || state !== this.current()?.state) return;
+    throw new PhotonError('certificate_invalid', 'by this clock, a new certificate is already due for renewal', {
+      next: 'Check the clocks of this machine and of the controllers',
+    });
   }
 
   /**

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import type { ServerResponse } from 'node:http';
 import { test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from 'node:tls';
 import { patienceMs } from '#testing/scratch.ts';
 import { selfSigned } from '#pki/ca/issue.ts';
@@ -59,4 +60,29 @@ test('a refused change of the protocol ends the connection, even if the client k
   assert.match(String(client.read() ?? (await once(client, 'data'))[0]), /^HTTP\/1\.1 404/);
   client.destroy();
   await listener.close(0);
+});
+
+test('handshakes continue after the wall clock is set back', async (t) => {
+  const listener = await openHttpsListener({
+    listen: '127.0.0.1:0',
+    context: { cert, key },
+    timeoutMs: 2 * patienceMs,
+    most: 100,
+    onRequest: async () => undefined,
+    onDropped: () => undefined,
+    next: '',
+  });
+  t.after(() => listener.close(0));
+  const shakeHands = async (): Promise<void> => {
+    const client = connect({ host: '127.0.0.1', port: listener.address.port, rejectUnauthorized: false });
+    await once(client, 'secureConnect', { signal: AbortSignal.timeout(patienceMs) }).finally(() => client.destroy());
+  };
+
+  const nowMs = Date.now();
+  const now = t.mock.method(Date, 'now', () => nowMs);
+  await shakeHands();
+  // Lets the queue become idle.
+  await sleep(50);
+  now.mock.mockImplementation(() => nowMs - 3_600_000);
+  await Promise.all(Array.from({ length: 12 }, shakeHands));
 });

@@ -8,6 +8,7 @@ import { type IncomingMessage, ServerResponse } from 'node:http';
 import { createServer, type Server } from 'node:https';
 import { type AddressInfo, createServer as createTcpServer, type ListenOptions, Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { SecureContextOptions, TLSSocket } from 'node:tls';
 import PQueue from 'p-queue';
 import { contain, containEach } from '#platform/exceptions.ts';
@@ -60,6 +61,8 @@ export interface HttpsListener {
 }
 
 const maxHeaderBytes = 8192;
+/** For how long a handshake keeps its place in the queue. */
+const handshakeTurnMs = 10;
 
 /**
  * Starts an HTTPS server that asks for client certificates, and limits its connections. Rejects with `port_taken` if it
@@ -189,7 +192,8 @@ interface Party {
  * strangers' limit to the clients', and `countStream`, which counts an HTTP/2 stream as one more connection.
  */
 function limitConnections(server: Server, { clientOf, most }: HttpsOptions) {
-  const handshakeQueue = new PQueue({ interval: 10, intervalCap: 4 });
+  // Not p-queue's `interval`, which stops for as long as the wall clock is set back.
+  const handshakeQueue = new PQueue({ concurrency: 4 });
   const strangers = new ConnectionRoom(most);
   const clients = new ConnectionRoom(most);
   /** By the other side's address and port. */
@@ -199,22 +203,28 @@ function limitConnections(server: Server, { clientOf, most }: HttpsOptions) {
   const onConnection = async (socket: Socket): Promise<void> => {
     const remoteEndpoint = remoteEndpointOf(socket);
     const closed = new AbortController();
+    let hasBegun = false;
     // Not during a TLS callback: Node crashes if the connection disappears during an OpenSSL call.
     const guest: Guest = { isSilent: true, destroy: () => setImmediate(() => socket.destroy()) };
     const party: Party = { connection: guest, streams: new Set(), room: strangers, sender: senderOf(remoteOf(socket)) };
     const forget = (): void => {
       party.room.leave(guest);
       if (parties.get(remoteEndpoint) === party) parties.delete(remoteEndpoint);
-      closed.abort();
+      // A handshake that has begun keeps its place, so that closing early starts no more of them.
+      if (!hasBegun) closed.abort();
     };
     socket.once('close', contain('api_connection', { destroy: forget }, forget));
     parties.set(remoteEndpoint, party);
     const openOfSender = strangers.enter(party.sender, guest);
     // Addresses with few connections do not wait behind the others.
-    const handshake = handshakeQueue.add(() => startHandshake?.call(server, socket), {
-      priority: -openOfSender,
-      signal: closed.signal,
-    });
+    const handshake = handshakeQueue.add(
+      () => {
+        hasBegun = true;
+        startHandshake?.call(server, socket);
+        return sleep(handshakeTurnMs);
+      },
+      { priority: -openOfSender, signal: closed.signal },
+    );
     await handshake.catch((thrown: unknown) => {
       if (!closed.signal.aborted) throw thrown;
     });

@@ -1,11 +1,11 @@
 #!/usr/bin/env node
 // photoncloud-agent --config FILE: runs the agent of one node. `join` first gives the machine an identity.
 import { existsSync } from 'node:fs';
-import { systemClock } from '#platform/time/clock.ts';
+import { systemClock, systemTrustedTime } from '#platform/time/clock.ts';
 import { continueAfterExceptions } from '#platform/exceptions.ts';
 import { runTool } from '#platform/system/exec.ts';
 import { missingMountOf } from '#platform/system/fstab.ts';
-import { makeDirectory } from '#platform/system/files.ts';
+import { diskFiles, makeDirectory } from '#platform/system/files.ts';
 import { createLog } from '#platform/log.ts';
 import { runMain } from '#platform/program/main.ts';
 import { createRegistry, serveHealth } from '#platform/net/health-server.ts';
@@ -27,6 +27,7 @@ import { defaultDataDir } from '#model/nodes/node-files.ts';
 import { whenAborted } from '#platform/promises.ts';
 import { runJoin, say } from './join-command.ts';
 import { type MainInterfaces, openInterfaces } from './open-interfaces.ts';
+import { keepTrustedTime } from '#platform/time/trusted-time.ts';
 
 const stopGraceMs = 15_000;
 
@@ -66,6 +67,8 @@ async function serve(
   stopped: Promise<undefined>,
   cancelForcedExit: () => void,
 ): Promise<void> {
+  const timePorts = { clock: systemClock, files: diskFiles, log };
+  const timeKeeper = await keepTrustedTime(systemTrustedTime, pathsOf(config.data_dir).time, timePorts);
   const interfaces = await openInterfaces(config, log);
   const registry = createRegistry();
   createUsageMetrics(registry, () => interfaces.usage.sample());
@@ -93,6 +96,7 @@ async function serve(
     log.info({}, 'stopping; apps on this node continue to run');
   }
 
+  timeKeeper.cancel();
   await agent.stop(stopGraceMs);
   await health.close();
   await closeInterfaces(interfaces);

@@ -26,6 +26,8 @@ import {
   removeKey,
 } from '#plan/core/cluster/snapshot.ts';
 import { isFreezable, otherInputs, type RecordInput, serviceInput } from './record-trial.ts';
+import { toleratedMs } from '#model/core/time.ts';
+import { firstSeenAhead } from '#plan/core/cluster/timers.ts';
 
 /** An agent that can't reach its store asks a controller for the new address at least every 45 seconds. */
 const findStoreMs = 60_000;
@@ -64,10 +66,15 @@ export class ClusterView {
   /** When every running agent has had the time to find the store. */
   #foundMs = Number.NEGATIVE_INFINITY;
   #loggedRevision = 0;
+  /** The wall clock minus the monotonic clock, at the last snapshot. */
+  #clockOffsetMs: number;
+  #clockJumpedMs = Number.NEGATIVE_INFINITY;
+  #aheadSinceMs = new Map<number, number>();
 
   constructor(clusterId: string, ports: { clock: Clock; random: Random; log: Log }) {
     this.tables = emptyTables(clusterId);
     this.#clock = ports.clock;
+    this.#clockOffsetMs = ports.clock.now() - ports.clock.monotonic();
     this.#log = ports.log;
     this.#nonce = ports.random.hex(8);
     this.#newUid = ports.random.hex(16);
@@ -193,6 +200,19 @@ export class ClusterView {
     this.#massLossMs = this.#clock.monotonic();
   }
 
+  noteTimesAhead(times: ReadonlySet<number>): void {
+    this.#aheadSinceMs = firstSeenAhead(this.#aheadSinceMs, times, this.#clock.monotonic());
+  }
+
+  /** Reads both clocks, and notes whether the wall clock has jumped since the last call. */
+  #readClocks(): Pick<ClusterSnapshot, 'nowMs' | 'monotonicMs'> {
+    const nowMs = this.#clock.now();
+    const monotonicMs = this.#clock.monotonic();
+    if (Math.abs(nowMs - monotonicMs - this.#clockOffsetMs) > toleratedMs) this.#clockJumpedMs = monotonicMs;
+    this.#clockOffsetMs = nowMs - monotonicMs;
+    return { nowMs, monotonicMs };
+  }
+
   /** Returns the input of a plan. `answers`: to the questions of previous plans. */
   snapshot(
     revision: number,
@@ -203,8 +223,7 @@ export class ClusterView {
     this.#forgetPorts();
     return {
       revision,
-      nowMs: this.#clock.now(),
-      monotonicMs: this.#clock.monotonic(),
+      ...this.#readClocks(),
       nonce: `${this.#nonce}/${revision}`,
       newUid: this.#newUid,
       schedules: cronSchedules,
@@ -217,6 +236,9 @@ export class ClusterView {
         ingressBehindSinceMs: this.#ingressBehindSinceMs,
         orderChangedMs: this.#orderChangedMs,
         clockOffMs: new Map([...this.#clocks].flatMap(([id, { offMs }]) => (offMs === undefined ? [] : [[id, offMs]]))),
+        clockJumpedMs: this.#clockJumpedMs,
+        aheadSinceMs: this.#aheadSinceMs,
+        trustedMs: this.#clock.trustedNow(),
         recall: this.#lastKnown,
         ...answers,
         ...(this.#massLossMs !== undefined && { massLossMs: this.#massLossMs }),

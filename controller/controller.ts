@@ -610,6 +610,7 @@ export class Controller {
     this.#prunes.ask(plan.prunes);
     this.#maintenance.ask(plan.maintenance);
     this.#quorum.ask(plan.quorumWithout);
+    this.#view.noteTimesAhead(plan.timesAhead);
 
     plan.actions.push(...targets, ...this.#shares.plan());
     if (full) {

@@ -3,7 +3,7 @@
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { Kills } from '#loop/kills.ts';
-import { systemClock } from '#platform/time/clock.ts';
+import { systemClock, systemTrustedTime } from '#platform/time/clock.ts';
 import { continueAfterExceptions } from '#platform/exceptions.ts';
 import { bootFile } from '#platform/system/boot-file.ts';
 import { readBootId } from '#platform/system/machine-id.ts';
@@ -12,7 +12,7 @@ import { StateFiles } from '#platform/system/state-files.ts';
 import { createWatchdog } from '#platform/system/systemd.ts';
 import { createLog } from '#platform/log.ts';
 import { runMain } from '#platform/program/main.ts';
-import type { Log } from '#platform/ports.ts';
+import type { Log, Timer } from '#platform/ports.ts';
 import { systemRandom } from '#platform/random.ts';
 import { RegistryClient } from '#registry/client.ts';
 import { createRegistry, serveHealth } from '#platform/net/health-server.ts';
@@ -54,6 +54,7 @@ import { whenAborted } from '#platform/promises.ts';
 import type { ProblemFacts } from '#plan/explain/findings/facts.ts';
 import { imageSourcesFor } from '#plan/images/sources.ts';
 import { withoutUndefined } from '#model/core/json.ts';
+import { keepTrustedTime } from '#platform/time/trusted-time.ts';
 
 const dayMs = 86_400_000;
 const name = 'photoncloud-controller';
@@ -70,6 +71,7 @@ async function run(signal: AbortSignal): Promise<void> {
   const log = createLog({ name: 'controller', ...settings.log, fields: { cluster: settings.cluster.cluster_id } });
   const registry = createRegistry();
   const metrics = createControllerMetrics(registry);
+  const timeKeeper = await keepTime(settings, log);
   const shared = await openSharedParts(settings, log);
 
   // The API and the controller need each other. Until the controller exists, the API knows nothing of the cluster.
@@ -103,6 +105,7 @@ async function run(signal: AbortSignal): Promise<void> {
   await whenAborted(signal);
 
   log.info({}, 'stopping: finishing open requests and writes');
+  timeKeeper?.cancel();
   await shared.kills.close();
   backups?.close();
   await stacks.close();
@@ -223,6 +226,12 @@ function startStackWork(ports: LeaderPorts, api: Api | undefined, controller: Co
 /** Returns the cluster's records, or undefined unless the controller has read all of them from a trusted store. */
 function knownTables(controller: Controller | undefined): Controller['tables'] | undefined {
   return controller?.knowsCluster() ? controller.tables : undefined;
+}
+
+async function keepTime(settings: ControllerSettings, log: Log): Promise<Timer | undefined> {
+  const path = stateFile(settings, 'time', 'json');
+  if (path === undefined) return undefined;
+  return keepTrustedTime(systemTrustedTime, path, { clock: systemClock, files: diskFiles, log });
 }
 
 async function loadKills(settings: ControllerSettings, log: Log): Promise<Kills> {

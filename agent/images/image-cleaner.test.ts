@@ -35,13 +35,20 @@ async function withOldImage(scenario: (bed: Bed) => Promise<void>, config: Parti
   });
 }
 
+test('a jump of the clock removes no image', () =>
+  withOldImage(async (bed) => {
+    bed.clock.jumpWall(70 * dayMs);
+    await bed.clock.advance(2 * searchMs);
+    assert.deepEqual(images(bed), [usual, old]);
+  }));
+
 test('an image goes a week after its last container, even after a restart of the agent, and an event has its size', () =>
   withOldImage(async (bed) => {
-    bed.clock.jumpWall(6.9 * dayMs);
+    bed.clock.skip(6.9 * dayMs);
     await bed.clock.advance(2 * searchMs);
     assert.deepEqual(images(bed), [usual, old]);
     bed.runs[0]?.life.end();
-    bed.clock.jumpWall(dayMs / 2);
+    bed.clock.skip(dayMs / 2);
     bed.run();
     await bed.clock.advance(2 * searchMs);
     assert.deepEqual(images(bed), [usual], 'the agent has not pulled the other one');
@@ -54,7 +61,7 @@ test('an image goes a week after its last container, even after a restart of the
 
 test('an image stays while the cluster needs it, or while no controller knows that', () =>
   withOldImage(async (bed) => {
-    bed.clock.jumpWall(8 * dayMs);
+    bed.clock.skip(8 * dayMs);
     bed.authority.neededImages.add(old);
     await bed.clock.advance(2 * searchMs);
     bed.host.gate.plan('signer.neededImages', { kind: 'fail' }, 2);
@@ -71,7 +78,7 @@ test('an image that a service names by its id stays', () =>
       .ports({ clusterId: cluster, nodeId: 'x', dataDir: '/x' })
       .engines.docker.images.list();
     bed.authority.neededImages.add(stored.find(({ names }) => names.includes(old))?.id ?? '');
-    bed.clock.jumpWall(8 * dayMs);
+    bed.clock.skip(8 * dayMs);
     await bed.clock.advance(2 * searchMs);
     assert.deepEqual(images(bed), [usual, old]);
   }));
@@ -87,7 +94,7 @@ test('an image that a container of another cluster has used stays for ever', () 
     await bed.clock.advance(2 * searchMs);
     await docker.remove(id);
     life.end();
-    bed.clock.jumpWall(30 * dayMs);
+    bed.clock.skip(30 * dayMs);
     await bed.clock.advance(2 * searchMs);
     assert.deepEqual(images(bed), [usual, old]);
   }));
@@ -105,7 +112,7 @@ test('on a full disk, images go after an hour, one in five minutes, and never wh
     );
     bed.host.docker.pullMs = 2 * searchMs;
     await bed.assign('web-2', { run: { driver: 'docker', image: 'example/new:1' } });
-    bed.clock.jumpWall(dayMs / 12);
+    bed.clock.skip(dayMs / 12);
     await bed.clock.advance(1.5 * searchMs);
     assert.equal(images(bed).length, 3, 'the agent pulls an image');
     await bed.untilState('web-2', 'ready', 4 * searchMs);
@@ -122,7 +129,7 @@ test('on a full disk, images go after an hour, one in five minutes, and never wh
 test('with images.remove = false, the agent removes none', () =>
   withOldImage(
     async (bed) => {
-      bed.clock.jumpWall(30 * dayMs);
+      bed.clock.skip(30 * dayMs);
       await bed.clock.advance(2 * searchMs);
       assert.deepEqual(images(bed), [usual, old]);
     },
@@ -168,7 +175,7 @@ test('a pushed image that the state file lacks is kept like a new one, and anoth
       return cleaner.view(true).unusedImage?.id;
     };
     assert.equal(await offered(), undefined);
-    clock.jumpWall(8 * dayMs);
+    clock.skip(8 * dayMs);
     assert.equal(await offered(), id);
     // After the removal of a pushed image the next search comes early, but not if that removal fails again.
     for (const expected of [id, undefined]) {

@@ -158,7 +158,7 @@ export class ImageCleaner implements Part {
     const known = stillPulled(before, stored, nowMs).filter(({ id }) => !recent.some((image) => image.id === id));
     await this.#save([...known, ...recent]);
     if (!settings.remove || !signer) return undefined;
-    const facts = { pulled: known, stored, disk: this.#disk, settings, nowMs };
+    const facts = { pulled: known, stored, disk: this.#disk, settings, nowMs, trustedMs: clock.trustedNow() };
     // A service may name an image by its id, which can't be pulled again.
     const names = unusedImages({ ...facts, needed: new Set() }).flatMap((image) => [image.id, ...image.names]);
     const needed = new Set<string>();

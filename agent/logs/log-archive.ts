@@ -113,7 +113,7 @@ export class LogArchive {
     if (files.length === 0) return;
     const { bavail, blocks, bsize } = await statfs(dir);
     const disk = { freeBytes: bavail * bsize, bytes: blocks * bsize };
-    for (const { path } of filesToDelete(files, { nowMs: clock.now(), keepMs, keepBytes, disk }))
+    for (const { path } of filesToDelete(files, { nowMs: clock.trustedNow(), keepMs, keepBytes, disk }))
       await rm(path, { force: true });
   }
 

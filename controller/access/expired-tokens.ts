@@ -38,10 +38,10 @@ export async function sweep({ store, clock, clusterId }: ClusterPorts): Promise<
     .filter((kv) => {
       const parsed = parseEntry(clusterId, kv);
       if (!parsed?.ok) return false;
-      if (parsed.kind === 'join-token') return isOldToken(parsed.entry.record, clock.now());
+      if (parsed.kind === 'join-token') return isOldToken(parsed.entry.record, clock.trustedNow());
       if (parsed.kind === 'client-certificate' || parsed.kind === 'credential')
-        return isExpired(parsed.entry.record, clock.now());
-      return parsed.kind === 'waiting-machine' && isOldMachine(parsed.entry.record, clock.now());
+        return isExpired(parsed.entry.record, clock.trustedNow());
+      return parsed.kind === 'waiting-machine' && isOldMachine(parsed.entry.record, clock.trustedNow());
     });
   const outcomes = await commit(
     store,

@@ -421,11 +421,13 @@ describe('the API for machines', () => {
     });
 
     test('tokens and machines that expired long ago are removed, others stay', async () => {
-      const later = { ...systemClock, now: () => Date.now() + 8 * dayMs };
+      const jumped = { ...systemClock, now: () => Date.now() + 8 * dayMs };
+      const later = { ...jumped, trustedNow: jumped.now };
       const swept = (clock: typeof systemClock) => sweep({ store, clock, random: seededRandom(1), log, clusterId });
       const keep = await token({ expires_at: timestamp(Date.now() + 30 * dayMs) });
       const old = await token();
       assert.equal(await swept(systemClock), 0);
+      assert.equal(await swept(jumped), 0);
       assert.ok((await swept(later)) >= 2);
       const at = (shown: string) => store.get(keyOf(clusterId, 'join-token', shown.split('.')[0] ?? ''));
       assert.deepEqual([(await at(keep)).kv !== undefined, (await at(old)).kv], [true, undefined]);

@@ -55,7 +55,6 @@ export class EventCopier {
   #gathering: Timer | undefined;
   #round: Promise<void> | undefined;
   #access: ProblemFacts['access'];
-  /** Since the start or the last gap. */
   #rounds = 0;
   #wasLive = true;
   #isFailing = false;
@@ -223,7 +222,5 @@ export class EventCopier {
     await eventLog.add(isGap ? [{ key: `gap/${fromMs}`, event: gapEvent(clusterId, fromMs, nowMs) }] : [], {
       alive: nowMs,
     });
-    // A gap may be a wrong clock, which has an hour to be corrected before entries expire.
-    if (isGap) this.#rounds = 0;
   }
 }

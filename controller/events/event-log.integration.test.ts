@@ -393,7 +393,7 @@ test('a grouped list has a crash loop once, with the count and the start of all 
   assert.deepEqual(await grouped('90m'), ['shop-web-1-aaaaaa 100 03:00-04:00']);
 });
 
-test('an absence that outlasts the events of the store is a gap for every reader, and entries end after 30 days', async (t) => {
+test('an absence that outlasts the events of the store is a gap for every reader, and entries end after 30 real days', async (t) => {
   const { clock, eventLog, list, report, run, until } = await bed(t);
   await report('shop-web', 'crashed');
   await run(() => until('the first round', () => Promise.resolve(eventLog.position('alive'))));
@@ -401,7 +401,9 @@ test('an absence that outlasts the events of the store is a gap for every reader
   await clock.advance(29 * 24 * hourMs);
   await run(() => until('the gap', async () => (await list()).length > 1));
   assert.deepEqual(brief(await list({ subject: 'blog-web', notable: true }, ['blog'])), ['demo history_gap gap']);
+  clock.jumpWall(70 * 24 * hourMs);
   await eventLog.expire();
+  clock.jumpWall(-70 * 24 * hourMs);
   assert.equal((await list()).length, 2);
   await clock.advance(25 * hourMs);
   await eventLog.expire();

@@ -177,7 +177,7 @@ export class EventLog {
   /** Deletes what ended more than 30 days ago. */
   async expire(): Promise<void> {
     const sql = 'SELECT rowid FROM entries WHERE is_problem IN (0, 1) AND last_ms < ?';
-    await this.#remove(this.#all<Row>(sql, this.#options.clock.now() - keptMs));
+    await this.#remove(this.#all<Row>(sql, this.#options.clock.trustedNow() - keptMs));
   }
 
   close(): Promise<void> {

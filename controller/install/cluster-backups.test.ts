@@ -16,7 +16,7 @@ const dayMs = 86_400_000;
 async function passDays(clock: SimulatedClock, days: number): Promise<void> {
   for (let day = 0; day < days; day++) {
     await clock.advance(minuteMs);
-    clock.jumpWall(dayMs - 5 * minuteMs);
+    clock.skip(dayMs - 5 * minuteMs);
     await clock.advance(4 * minuteMs);
   }
 }
@@ -83,6 +83,7 @@ function createBed(t: TestContext, hasCommand = true) {
   });
   return {
     clock,
+    disk,
     world,
     written,
     copied,
@@ -181,6 +182,16 @@ test('the first backup follows within seconds after the store was read', async (
   world.isTrusted = true;
   await clock.advance(5000);
   assert.equal(written.length, 2);
+});
+
+test('a jump forward deletes no backup', async (t) => {
+  const { clock, disk } = createBed(t);
+  await passDays(clock, 9);
+  const before = new Set(disk.keys());
+  clock.jumpWall(70 * dayMs);
+  await clock.advance(60 * minuteMs);
+  const after = new Set(disk.keys());
+  assert.deepEqual([[...before.difference(after)], after.size], [[], before.size + 1]);
 });
 
 test('after the clock was set back, backups continue', async (t) => {

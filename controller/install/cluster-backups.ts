@@ -124,7 +124,8 @@ async function check(
       log.info({ file: join(dir, name) }, 'wrote a backup');
     }
     const backups = await list();
-    for (const { name } of surplusBackups(backups, options.keep)) await files.remove(join(dir, name));
+    for (const { name } of surplusBackups(backups, options.keep, clock.trustedNow()))
+      await files.remove(join(dir, name));
     const [newest] = backups;
     if (!newest) return status;
     status.at = timestamp(newest.atMs);

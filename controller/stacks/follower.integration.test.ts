@@ -101,6 +101,7 @@ async function bed(t: TestContext, controllers = 1) {
     // A status has the time of the operations, which measure its age.
     const timers: Clock = {
       now: () => clock.now(),
+      trustedNow: () => clock.now(),
       monotonic: () => polls.monotonic(),
       after: (delayMs, run) => polls.after(delayMs, run),
       deadline: (delayMs, onLate) => polls.deadline(delayMs, onLate),

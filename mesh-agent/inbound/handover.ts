@@ -36,7 +36,7 @@ export class PortHandover {
    * until this process exits. Resolves when the last connection has closed.
    */
   begin(withinMs: number): Promise<void> {
-    const closed = this.#port.handOver(this.#context.clock.now() + withinMs);
+    const closed = this.#port.handOver(this.#context.clock.monotonic() + withinMs);
     this.#http.leaveOutdated();
     for (const joined of this.#connections.spliced()) this.#sendGoaway(joined);
     this.#drain.closeSplicedInTurn();

@@ -12,7 +12,7 @@ type PortState =
   | { is: 'open' }
   /** New connections are refused. */
   | { is: 'stopped'; closed: Promise<void> }
-  /** The next process accepts on the same socket. Open connections are reset at `resetAt`; ms since 1970. */
+  /** The next process accepts on the same socket. Open connections are reset at `resetAt`, by the monotonic clock. */
   | { is: 'handed_over'; closed: Promise<void>; resetAt: number };
 
 /** Accepts TCP connections. No transition ends an open one. */

@@ -73,8 +73,9 @@ export class PortDrain {
       open: () => connections.spliced(),
       leftMs: () => {
         const resetAt = port.state.is === 'handed_over' ? port.state.resetAt : undefined;
-        const ends = [instance().drainUntil, resetAt].filter((at) => at !== undefined);
-        return ends.length === 0 ? undefined : Math.min(...ends) - clock.now();
+        const untilResetMs = (resetAt ?? Infinity) - clock.monotonic();
+        const leftMs = Math.min(untilResetMs, (instance().drainUntil ?? Infinity) - clock.now());
+        return leftMs === Infinity ? undefined : leftMs;
       },
       // While this port still accepts, a caller that reconnects may reach it again.
       hasOther: () => !port.listening && ((port.state.is === 'handed_over' && !instance().draining) || hasOther()),

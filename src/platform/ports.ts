@@ -26,6 +26,8 @@ export interface Timer {
 export interface Clock {
   /** Wall clock, milliseconds since 1970 UTC. For display and records; never compared across machines. */
   now(): number;
+  /** Like `now`, but it follows a jump forward only after a day. For deleting things by their age. */
+  trustedNow(): number;
   /** Milliseconds since an arbitrary start, which never jump. For durations. */
   monotonic(): number;
   after(delayMs: number, run: () => void): Timer;

@@ -265,6 +265,7 @@ test('after the clock is set back, the last occurrence is never before the first
   const { clock } = bed;
   const wrong = {
     now: () => clock.now() + aheadMs,
+    trustedNow: () => clock.now() + aheadMs,
     monotonic: () => clock.monotonic(),
     after: clock.after.bind(clock),
     deadline: clock.deadline.bind(clock),

@@ -10,7 +10,7 @@ import { parseRecord } from '#model/validation/parse-entry.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { Event } from '#model/core/generated.ts';
 import { keyOf, reportedKeyOf } from '#model/core/keys.ts';
-import { parseTimestamp, timestamp } from '#model/core/time.ts';
+import { isAhead, parseTimestamp, timestamp } from '#model/core/time.ts';
 import type { EventNote } from '#plan/core/event.ts';
 import { commit, type Outcome, type WriteGroup } from './commit.ts';
 
@@ -282,7 +282,8 @@ export class EventRecorder {
     const before = this.#known.get(key)?.event;
     // Ids of instances are unique within a service only.
     const continued = before && before.service === note.service ? before : undefined;
-    const beganMs = parseTimestamp(continued?.first_at ?? '') ?? firstMs;
+    const recordedMs = parseTimestamp(continued?.first_at ?? '') ?? firstMs;
+    const beganMs = isAhead(recordedMs, lastMs) ? lastMs : recordedMs;
     return {
       kind: note.kind,
       id: note.id,

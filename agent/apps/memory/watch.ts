@@ -143,7 +143,7 @@ export class MemoryWatch implements Part {
     const apps = running.flatMap(({ assignment, unit }, at): (AppMemory & { pids: number[] })[] => {
       const memory = measured[at];
       const { revision, service } = assignment;
-      const ageMs = clock.now() - (unit.startedAt ?? 0);
+      const ageMs = Math.abs(clock.now() - (unit.startedAt ?? 0));
       return memory ? [{ ...memory, service, revision, hasLimit: hasLimit(assignment), ageMs }] : [];
     });
     // Read again: the memory of an app that was killed meanwhile must not count as that of other programs.

@@ -1,6 +1,6 @@
 // The history of this node, in one SQLite file.
 // Guarantees: a minute is one small transaction. If the file is nearly full, the fine resolutions lose their oldest
-// steps first. A wrong clock deletes only a few steps for each one that it writes, and measures no minute twice. A
+// steps first. A wrong clock measures no minute twice, and deletes at most a few steps for each one that it writes. A
 // reader lets other work run after every few steps.
 import type { DatabaseSync } from 'node:sqlite';
 import { setImmediate } from 'node:timers/promises';
@@ -49,11 +49,11 @@ export class HistoryFile {
 
   /**
    * Adds the sums of the minute that begins at `atMs` to each resolution. If that minute was recorded before, it adds
-   * only the counts. Rejects if the file can't be written.
+   * only the counts. Older steps expire by `trustedMs`. Rejects if the file can't be written.
    */
-  add(atMs: number, series: readonly SeriesSums[]): Promise<void> {
+  add(atMs: number, series: readonly SeriesSums[], trustedMs = atMs): Promise<void> {
     return this.#file.write((database) => {
-      this.#makeRoom(database, atMs);
+      this.#makeRoom(database, atMs, trustedMs);
       const isMeasured = measuredMinutes(database, minuteMs, atMs) > 0;
       const statement = database.prepare(insert);
       for (const { stack, service, route, sums } of series) {
@@ -108,12 +108,12 @@ export class HistoryFile {
   }
 
   /** Deletes the expired steps of the history, and younger ones too while the file is too full. */
-  #makeRoom(database: DatabaseSync, nowMs: number): void {
+  #makeRoom(database: DatabaseSync, nowMs: number, trustedMs: number): void {
     const deletion = database.prepare('DELETE FROM history WHERE step = ? AND at = ?');
     /** Deletes the oldest step of a resolution if it is older than this, and returns whether it did. */
     const evict = (stepMs: number, keptMs: number): boolean => {
       const atMs = oldestOf(database, stepMs);
-      return atMs + stepMs <= nowMs - keptMs && deletion.run(stepMs, atMs).changes > 0;
+      return atMs + stepMs <= Math.min(nowMs, trustedMs) - keptMs && deletion.run(stepMs, atMs).changes > 0;
     };
     // Two for each new step: this catches up after downtime.
     for (const { keptMs, stepMs } of resolutions)

@@ -91,13 +91,13 @@ export class HistoryRecorder implements Part {
 
   /** Measures one minute, and adds it to the history. Only the first of several failures is logged. */
   async #record(atMs: number, measure: () => Promise<Pick<Minute, 'load' | 'requests'>>): Promise<void> {
-    const { file, log } = this.#options;
+    const { clock, file, log } = this.#options;
     try {
       const stacks = this.#stacks;
       const measured = await measure();
       const routes = new Map(this.#table?.routes.map((route) => [route.id, route]));
       const series = seriesOfMinute({ ...measured, routes, stacks, restarted: this.#restarted.splice(0) });
-      await file.add(atMs, series);
+      await file.add(atMs, series, clock.trustedNow());
       this.#hasFailed = false;
     } catch (thrown) {
       if (!this.#hasFailed) log.warn({ err: thrown }, 'could not record the history of usage; retrying every minute');

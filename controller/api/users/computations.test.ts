@@ -11,6 +11,7 @@ async function flood(principals: number, stepMs: number): Promise<{ blockedShare
   const time = { blockedMs: 0, claimedMs: 0 };
   const clock: Clock = {
     now: () => simulated.now(),
+    trustedNow: () => simulated.now(),
     monotonic: () => simulated.monotonic() + time.blockedMs,
     after: (ms, run) => simulated.after(ms, run),
     deadline: (ms, run) => simulated.deadline(ms, run),

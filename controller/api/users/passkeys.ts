@@ -109,7 +109,9 @@ async function logIn(options: LoginOptions, request: FastifyRequest, reply: Fast
   if (!entry || !passkey || !current)
     throw refusal('this passkey was deleted, or its user was disabled or invited again');
   const timeOf = await challengeReader(options, 'login');
-  const lastChallengeMs = parseTimestamp(passkey.used_at ?? '') ?? 0;
+  // A challenge from a clock that was ahead must not lock the user out. It is too far ahead to be replayed now.
+  const usedMs = parseTimestamp(passkey.used_at ?? '') ?? 0;
+  const lastChallengeMs = usedMs > options.clock.now() + timeout ? 0 : usedMs;
   let challengeMs = 0;
   const result = await (await library())
     .verifyAuthenticationResponse({

@@ -128,7 +128,7 @@ describe('users', () => {
     const pass = stopTime(t);
     pass(7 * 86_400_000);
     assert.equal((await post(api, accountPaths.password, { password }, late)).status, 401);
-    await sweep(api);
+    await sweep({ ...api, clock: { ...api.clock, trustedNow: () => Date.now() } });
     assert.equal((await logIn(' Cleo')).status, 200);
   });
 

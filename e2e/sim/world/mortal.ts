@@ -4,6 +4,7 @@
 import type { Life } from '#agent/testing/simulated/gate.ts';
 import type { Clock, Operation, Store, Timer, TransactionResult } from '#platform/ports.ts';
 import { PhotonError } from '#model/core/errors.ts';
+import { TrustedTime } from '#platform/time/trusted-time.ts';
 
 const never = <T>(): Promise<T> => new Promise<T>(() => undefined);
 
@@ -15,6 +16,7 @@ export interface Skew {
   ms: number;
   /** Time of the last change, in monotonic ms. */
   setAtMs: number;
+  trusted?: TrustedTime;
 }
 
 export function mortalClock(clock: Clock, life: Life, skew: Skew): Clock {
@@ -64,7 +66,10 @@ export function mortalClock(clock: Clock, life: Life, skew: Skew): Clock {
     const timer = after(delayMs, onLate);
     return () => timer.cancel();
   };
-  return { now: () => clock.now() + skew.ms, monotonic: () => clock.monotonic(), after, deadline, sleep };
+  const times = { now: () => clock.now() + skew.ms, monotonic: () => clock.monotonic() };
+  // As with its saved file, each run continues from the time of the previous one.
+  const trusted = (skew.trusted ??= new TrustedTime(times));
+  return { ...times, trustedNow: () => trusted.now(), after, deadline, sleep };
 }
 
 /** Whether a program is killed before its transaction is sent, or after that has taken effect. */

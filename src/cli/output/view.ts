@@ -35,7 +35,7 @@ export function viewOf(nowMs: number, records: readonly ListedRecord[] = []): Vi
   return {
     nowMs,
     statuses: byId('service-status'),
-    failedRuns: lastFailedRuns(byId('job-run').values()),
+    failedRuns: lastFailedRuns(byId('job-run').values(), nowMs),
     held: new Map(
       [...byId('instance').values()].filter(awaitsDecision).map((instance) => [instance.service, instance]),
     ),

@@ -38,6 +38,23 @@ export function parseTimestamp(text: string): number | undefined {
   return daysFrom(year, month, day) * dayMs + (hour * 60 + minute - offset) * 60_000 + second * 1000 + fraction;
 }
 
+/** Clocks may differ by this much, and a message may be this late, before a clock counts as wrong. */
+export const toleratedMs = 90_000;
+
+/** Checks whether the time of a past event is in the future. Then a clock was wrong, or this one is. */
+export function isAhead(atMs: number, nowMs: number): boolean {
+  return atMs > nowMs + toleratedMs;
+}
+
+/**
+ * Parses the time of a past event from which a pause or a schedule counts. Returns 0, for long ago, if it is absent,
+ * invalid or in the future, so that it delays nothing.
+ */
+export function pastMs(text: string | undefined, nowMs: number): number {
+  const atMs = parseTimestamp(text ?? '') ?? 0;
+  return isAhead(atMs, nowMs) ? 0 : atMs;
+}
+
 function pad(value: number, width: number): string {
   return String(value).padStart(width, '0');
 }

@@ -20,6 +20,7 @@ export function pathsOf(dataDir: string) {
     controllers: `${dataDir}/state/controllers.json`,
     desired: `${dataDir}/state/desired.json`,
     kills: `${dataDir}/state/kills.txt`,
+    time: `${dataDir}/state/time.json`,
     history: `${dataDir}/state/history.db`,
     boot: `${dataDir}/state/boot.json`,
     running: `${dataDir}/state/running`,

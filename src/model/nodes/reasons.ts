@@ -216,6 +216,12 @@ export const nodeReasons = {
     ({ by, direction }) => `the clock of this machine is about ${by} ${direction} those of the live nodes`,
     setClocks,
   ),
+  clock_jumped: row(
+    { by: 'text', direction: 'text' },
+    ({ by, direction }) =>
+      `the clock of this machine has jumped ${by} ${direction}, and NTP has not confirmed its time`,
+    setClocks,
+  ),
   // Its drain.
   cordoned: row(
     { node: 'text' },

@@ -15,7 +15,6 @@ import {
 import { outputsOf } from '#ops/jobs/output.ts';
 import { runsOf } from '#ops/jobs/runs.ts';
 import { readRecords } from '#ops/store/read.ts';
-import { lastRun } from '#plan/apps/services/dependencies.ts';
 import { hasFailed } from '#plan/logs/select-instances.ts';
 import { findGone } from '#ops/logs/gone.ts';
 
@@ -48,7 +47,7 @@ interface Outputs {
  */
 export async function readFailedOutput(context: AgentsContext, { service }: { service: string }): Promise<Outputs> {
   const all = await readRecords(context, 'instance', [service]);
-  const run = lastRun(await runsOf(context, service));
+  const run = (await runsOf(context, service)).at(-1);
   // A service that was a job before still has its runs.
   if (run?.state === 'failed' && all.every(({ job }) => job))
     return { outputs: await readTaskOutputs(context, run), unanswered: [] };

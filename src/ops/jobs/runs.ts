@@ -28,7 +28,7 @@ import type { Mirror } from '#store/mirror.ts';
 import { runOf } from './find-run.ts';
 import { isOver, runProgress } from '#plan/jobs/progress.ts';
 import { newRun } from '#plan/jobs/run.ts';
-import { entryIn } from '#plan/core/entries.ts';
+import { entryIn, oldestFirst } from '#plan/core/entries.ts';
 
 /** A run as `get` prints it. */
 export type RunDocument = JobRun & { kind: string; mod_revision: number };
@@ -86,7 +86,7 @@ export async function runsOf(context: OpContext, job: string): Promise<JobRun[]>
     readEntries(context, 'job-run', [job]),
   ]);
   const since = entryIn(service)?.createRevision ?? 0;
-  return runs.filter(({ createRevision }) => createRevision > since).map(({ record }) => record);
+  return oldestFirst(runs.filter(({ createRevision }) => createRevision > since));
 }
 
 /** Returns `runsOf` these jobs, by name. */

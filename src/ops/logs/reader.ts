@@ -9,15 +9,14 @@ import { keyOf, prefixOf } from '#model/core/keys.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { type Agents, type PlacedInstance, whenAborted } from '#ops/core/agents.ts';
 import type { OpContext } from '#ops/core/context.ts';
-import { findRecords, listKind, notFound, readExisting, readRecords } from '#ops/store/read.ts';
+import { findRecords, listKind, notFound, readEntries, readExisting } from '#ops/store/read.ts';
 import { mirroredEntries } from '#ops/store/mirrored-records.ts';
-import { lastRun } from '#plan/apps/services/dependencies.ts';
 import { isOneOff } from '#plan/jobs/one-off.ts';
 import { type LogSubject, subjectKey, subjectKeysOf } from '#plan/logs/select-instances.ts';
 import type { Mirror } from '#store/mirror.ts';
 import { findGone } from './gone.ts';
 import type { LogMerger, MergerInput } from './merger.ts';
-import { recordIn } from '#plan/core/entries.ts';
+import { oldestFirst, recordIn } from '#plan/core/entries.ts';
 
 /** What a reader reads, and through which agents. */
 export interface ReaderOptions {
@@ -167,8 +166,8 @@ export class LogReader {
         (service) => !keysWithInstances.has(subjectKey({ kind: 'service', name: service })),
       );
       return (
-        await Promise.all(servicesWithoutInstances.map((service) => readRecords(context, 'job-run', [service])))
-      ).flatMap((runs) => tasksOf(lastRun(runs)));
+        await Promise.all(servicesWithoutInstances.map((service) => readEntries(context, 'job-run', [service])))
+      ).flatMap((runs) => tasksOf(oldestFirst(runs).at(-1)));
     };
     const others = await Promise.all(subjects.map(findOthers));
     return [

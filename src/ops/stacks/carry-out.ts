@@ -10,7 +10,7 @@ import type { DeploymentStatus, Service, Stack } from '#model/core/generated.ts'
 import { keyOf } from '#model/core/keys.ts';
 import type { Kind } from '#model/core/kinds.ts';
 import { listed } from '#model/core/phrases.ts';
-import { parseTimestamp } from '#model/core/time.ts';
+import { isAhead, parseTimestamp } from '#model/core/time.ts';
 import { type KeptDeployment, maxStepMs, type StatusChange, withStatuses } from '#model/stacks/deployments.ts';
 import { compute } from '#ops/core/context.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
@@ -146,8 +146,11 @@ function recordsOf({ policies = {}, services }: KeptDeployment): StackRecords {
   throw new PhotonError('invalid_record', 'the deployment has an invalid service or policy');
 }
 
+/** Returns what is left of a time limit that began at `since`. A jump of the clock since then uses up none of it. */
 function remainingMs({ clock }: SecretsContext, since: string, limitMs: number): number {
-  return Math.min(limitMs, (parseTimestamp(since) ?? 0) + limitMs - clock.now());
+  const sinceMs = parseTimestamp(since) ?? 0;
+  const nowMs = isAhead(sinceMs, clock.trustedNow()) ? clock.now() : clock.trustedNow();
+  return Math.min(limitMs, sinceMs + limitMs - nowMs);
 }
 
 async function readServices(context: SecretsContext): Promise<Map<string, Service>> {

@@ -6,7 +6,6 @@ import type { JobRun, Node, Service, ServiceInstance, ServiceStatus } from '#mod
 import { streamStates } from '#plan/explain/findings/streams.ts';
 import { imageNameOf } from '#plan/stacks/built-images.ts';
 import { awaitedOf } from '#plan/stacks/deploy.ts';
-import { lastRun } from '#plan/apps/services/dependencies.ts';
 import { isOneOff } from '#plan/jobs/one-off.ts';
 import { describePublished } from '#plan/stacks/published.ts';
 import { adviceOn } from '#model/explain/advice.ts';
@@ -16,7 +15,7 @@ import { failedRunAdvice, isOver, runProgress, scheduleProgress } from '#plan/jo
 import { readEndpoints } from '#ops/network/endpoints.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { type Found, listKind } from '#ops/store/read.ts';
-import { entryIn, recordsIn, keyIdsOf } from '#plan/core/entries.ts';
+import { entryIn, keyIdsOf, oldestFirst, recordsIn } from '#plan/core/entries.ts';
 import type { Kind } from '#model/core/kinds.ts';
 
 /** The state of one service or job. */
@@ -53,7 +52,7 @@ export async function readStates(context: OpContext, services: readonly Found<'s
     const awaited = awaitedOf(entry.record);
     const [status] = recordsIn(statuses.get(name) ?? []);
     const own = instances.get(name) ?? [];
-    const ownRuns = recordsIn(runs.get(name) ?? []);
+    const ownRuns = oldestFirst(runs.get(name)?.flatMap((run) => entryIn(run) ?? []));
     if (awaited === 'run') return stateOfJob(entry.record, ownRuns);
     if (awaited === 'schedule') return stateOfCronJob(entry, status, recordsIn(own), ownRuns);
     const state = stateOfService(entry, status, endpoints, {
@@ -88,7 +87,7 @@ function programOf(service: Service): string {
 /** Returns the state of a stack's job, from its last run. */
 function stateOfJob(job: Service, runs: readonly JobRun[]): ServiceState {
   const common = { service: job.name, desired: 1, image: programOf(job) };
-  const last = lastRun(runs);
+  const last = runs.at(-1);
   if (!last) return { ...common, state: 'waiting', ready: 0, reason: 'the job has not run yet' };
   const { state, text } = runProgress(last);
   if (state === 'done') return { ...common, state: 'succeeded', ready: 1 };
@@ -113,9 +112,9 @@ function stateOfCronJob(
   const { state, text } = scheduleProgress(entry, status, instances);
   if (state !== 'done') return { ...common, state, reason: text };
   // A failure shows until a later run has succeeded.
-  const last = lastRun(runs.filter((run) => run.state === 'succeeded' || run.state === 'failed'));
+  const last = runs.findLast((run) => run.state === 'succeeded' || run.state === 'failed');
   if (last?.state === 'failed' && !job.stopped) return stateOfJob(job, [last]);
-  const active = lastRun(runs.filter((run) => !isOver(run)));
+  const active = runs.findLast((run) => !isOver(run));
   // Only a run that waits or ends has a message.
   if (active?.message !== undefined) return stateOfJob(job, [active]);
   const reason = active && `${active.run_id}: ${runProgress(active).text}`;

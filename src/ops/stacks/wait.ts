@@ -17,7 +17,6 @@ import { type Row, type Rows, type Wait, type WaitEvent, type WaitResult, waitRo
 import type { Written } from '#ops/store/written.ts';
 import { type Progress, type Target, targetOf } from '#plan/apps/rollouts/progress.ts';
 import { requestIn } from '#plan/apps/rollouts/replaced-change.ts';
-import { lastRun } from '#plan/apps/services/dependencies.ts';
 import { isOneOff } from '#plan/jobs/one-off.ts';
 import { awaitedOf } from '#plan/stacks/deploy.ts';
 import type { Mirror } from '#store/mirror.ts';
@@ -131,7 +130,7 @@ export async function stackRows(context: OpContext, { leaving, services, stack }
 
   const runs: string[][] = [];
   for (const { record: job } of entries.filter(({ record }) => awaitedOf(record) === 'run')) {
-    const run = lastRun(await runsOf(context, job.name));
+    const run = (await runsOf(context, job.name)).at(-1);
     if (run) runs.push([job.name, run.run_id]);
   }
   return rowsOf(context, targets, runs, leaving);

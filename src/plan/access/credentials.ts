@@ -2,7 +2,7 @@
 // Guarantees: a credential neither outlives nor exceeds those that it came from. Their number is bounded.
 import { sha256Hex } from '#model/core/digest.ts';
 import type { ClientCertificate, Credential, OidcSettings, RevokedCertificate, User } from '#model/core/generated.ts';
-import { parseTimestamp } from '#model/core/time.ts';
+import { parseTimestamp, pastMs } from '#model/core/time.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { isRefused } from '#plan/certificates/revocation.ts';
 import { hasRole, userRoles, type RoleBinding } from './principal.ts';
@@ -237,7 +237,7 @@ export function isDirectLogin(record: Pick<Credential, 'type' | 'sources'>): boo
 
 /** Checks whether a session may change its user's login: it is direct, and began in the last ten minutes. */
 export function isFreshLogin(session: Credential, nowMs: number): boolean {
-  return isDirectLogin(session) && nowMs - (parseTimestamp(session.created_at) ?? 0) <= hourMs / 6;
+  return isDirectLogin(session) && nowMs - pastMs(session.created_at, nowMs) <= hourMs / 6;
 }
 
 /**
@@ -311,14 +311,21 @@ export function isBackedBy(
 /**
  * Returns the credentials to delete before a new one of their type is added: ended ones, and sessions that it
  * displaces. A session displaces its user's oldest like it, or in a full cluster the oldest of the user who has the
- * most. If a limit is reached and nothing can be displaced, returns the refusal as text.
+ * most. If a limit is reached and nothing can be displaced, returns the refusal as text. Ended ones stay until
+ * they have ended by `trustedMs` too.
  */
-export function makeRoom(existing: readonly Credential[], added: Credential, nowMs: number): Credential[] | string {
+export function makeRoom(
+  existing: readonly Credential[],
+  added: Credential,
+  nowMs: number,
+  trustedMs = nowMs,
+): Credential[] | string {
   const { type } = added;
   const { most: maxInCluster, maxOfUser } = credentialRules[type];
-  const valid =
-    type === 'token' ? liveTokens(existing, nowMs) : existing.filter((credential) => !isExpired(credential, nowMs));
-  const expired = new Set(existing).difference(new Set(valid));
+  const validAt = (atMs: number): Credential[] =>
+    type === 'token' ? liveTokens(existing, atMs) : existing.filter((credential) => !isExpired(credential, atMs));
+  const valid = validAt(nowMs);
+  const expired = new Set(existing).difference(new Set(validAt(trustedMs)));
   const newestFirst = valid.toSorted((a, b) => b.created_at.localeCompare(a.created_at));
 
   const ofSameUser = newestFirst.filter((record) => accountOf(record) === accountOf(added));

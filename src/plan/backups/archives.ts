@@ -2,7 +2,7 @@
 // Guarantees: a window has only times for which one slot has a base backup and all WAL since, at a target that exists.
 import type { Archive, BackupTarget, Move, VolumeOrder } from '#model/core/generated.ts';
 import { explain } from '#model/explain/reasons.ts';
-import { dayMs, parseTimestamp } from '#model/core/time.ts';
+import { dayMs, isAhead, parseTimestamp, pastMs } from '#model/core/time.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import type { ExplainedReason } from '#plan/core/explained-reason.ts';
@@ -51,10 +51,23 @@ export function verifiedSlotOf({
     : undefined;
 }
 
-/** Returns the base backups of an archive with their WAL, without what a repair has found damaged. */
+/**
+ * Returns the base backups of an archive without the WAL that is dated after the last upload. A clock that was ahead
+ * has dated that, and it lacks the later transactions.
+ */
+function withoutMisdatedWal({ bases }: Archive): Base[] {
+  const lastMs = msOf(bases.find(({ wal }) => wal.length > 0)?.wal[0]?.until);
+  const isMisdated = ({ until }: Base['wal'][number]): boolean => isAhead(msOf(until), lastMs);
+  return bases.map((base) =>
+    base.wal[0] && isMisdated(base.wal[0]) ? { ...base, wal: base.wal.filter((wal) => !isMisdated(wal)) } : base,
+  );
+}
+
+/** Returns the base backups of an archive with their WAL, without what is misdated or a repair has found damaged. */
 export function intactBasesOf(archive: Archive): Base[] {
-  if (!archive.damaged?.length) return archive.bases;
-  return archive.bases
+  const bases = withoutMisdatedWal(archive);
+  if (!archive.damaged?.length) return bases;
+  return bases
     .filter((base) => !isDamaged(archive, base))
     .map((base) => ({ ...base, wal: base.wal.filter(({ id }) => !isDamaged(archive, { id, target: base.target })) }));
 }
@@ -104,11 +117,14 @@ export const outsideWindow = 'the archive does not have that time';
  */
 export function pointOf(archives: readonly Archive[], { backupTargets }: Targets, at: string): Point | undefined {
   const points = archives.flatMap((archive) =>
-    intactBasesOf(archive).flatMap((base) => {
-      const wal = base.wal.findLast(({ until }) => msOf(until) >= msOf(at));
-      const target = backupTargets.get(base.target)?.record;
-      return wal && target && msOf(base.at) <= msOf(at) ? { archive, base, wal: wal.id, target, at } : [];
-    }),
+    // By their times: a clock that was behind has dated a newer one before data that it already has.
+    intactBasesOf(archive)
+      .toSorted((a, b) => msOf(b.at) - msOf(a.at))
+      .flatMap((base) => {
+        const wal = base.wal.findLast(({ until }) => msOf(until) >= msOf(at));
+        const target = backupTargets.get(base.target)?.record;
+        return wal && target && msOf(base.at) <= msOf(at) ? { archive, base, wal: wal.id, target, at } : [];
+      }),
   );
   return points.find(({ base }) => !base.has_failed) ?? points[0];
 }
@@ -191,7 +207,7 @@ export function archiveFindings(archive: Archive, all: readonly Archive[], nowMs
       : [{ ...explain('archive_failed', { slot, work: failedWork[task], problem }), since: at }];
   });
   findings.push(...damageFindings(archive), ...secondWriterFindings(archive, nowMs));
-  if (gap?.problem !== undefined && nowMs - msOf(gap.at) < dayMs)
+  if (gap?.problem !== undefined && nowMs - pastMs(gap.at, nowMs) < dayMs)
     findings.push({ ...explain('archive_gap', { slot, problem: gap.problem }), since: gap.at });
 
   const since = stalledSince(archive, nowMs);

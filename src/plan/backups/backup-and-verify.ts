@@ -6,7 +6,7 @@ import { changingFilesAdvice } from '#model/backups/words.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { Backup, VolumeOrder } from '#model/core/generated.ts';
 import { type OrderStatus, statusOfStep } from '#model/volumes/orders.ts';
-import { parseTimestamp, timestamp } from '#model/core/time.ts';
+import { parseTimestamp, pastMs, timestamp } from '#model/core/time.ts';
 import { planAction, remove, replace } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import type { RecordWrite } from '#plan/core/cluster/actions.ts';
@@ -19,6 +19,7 @@ import { isInherited, isRemote } from './repository.ts';
 import { type RequestResult, resultWrites } from './requests.ts';
 import { hasForeignBackup } from './second-writer.ts';
 import { assignmentOf, isMoving } from './slot-data.ts';
+import { timeoutStartMs } from '#plan/core/cluster/timers.ts';
 
 const hourMs = 3_600_000;
 const timeLimits = { attemptMs: 24 * hourMs, holdMs: hourMs };
@@ -62,7 +63,7 @@ export function advanceAttempt(context: PlanContext, entry: Entry<Backup>, runni
     return cancel(attempt, 'the data is moved, restored or released');
 
   const hasTimedOut = (since: string | undefined, limitMs: number): boolean =>
-    nowMs - (parseTimestamp(since ?? '') ?? nowMs) > limitMs;
+    nowMs - (timeoutStartMs(context, since) ?? nowMs) > limitMs;
   if (['lost', 'failed'].includes(context.nodes.get(running.node_id).health))
     return fail(attempt, `the node ${running.node_id} is lost`);
   if (hasTimedOut(running.held_at, timeLimits.holdMs)) return fail(attempt, 'timed out after a stop of 1 hour');
@@ -148,7 +149,7 @@ function succeed(attempt: Attempt, order: Entry<VolumeOrder>, status: OrderStatu
   // If another cluster writes to the repository, nothing is deleted. A backup with a stop lists the repository in two
   // steps, so the earlier step may have seen that writer.
   const hasSecondWriter =
-    (entry.record.second_writer_at ?? '') > running.started_at ||
+    pastMs(entry.record.second_writer_at, nowMs) > (parseTimestamp(running.started_at) ?? 0) ||
     (!hasMoved(entry.record, order.record) && hasForeignBackup(entry.record, status, savedId));
   if (hasSecondWriter) record.second_writer_at = now;
   delete record.was_cancelled;
@@ -220,7 +221,8 @@ function hasMoved({ saved_sources: saved }: Backup, { repository }: VolumeOrder)
 
 /**
  * Returns the backups to record after an attempt, newest first: the recorded ones, the new one, and others that the
- * agent has listed in the repository (a restored store may lack those).
+ * agent has listed in the repository (a restored store may lack those). Only those others are placed by their times,
+ * because a clock may have been wrong.
  *
  * The agent's list is trusted only for a directory target, where deleted and missing backups leave the record. At a
  * remote target, a node could forge snapshots and their times: a missing backup only loses its verification results,
@@ -243,7 +245,7 @@ function snapshotsAfter({ context, entry, running }: Attempt, order: VolumeOrder
     return dropsMissing ? [] : [unchecked(snapshot)];
   });
 
-  const startedMs = parseTimestamp(running.started_at) ?? nowMs;
+  const startedMs = Math.min(timeoutStartMs(context, running.started_at) ?? nowMs, nowMs);
   if (newBackup && running.snapshot === undefined) {
     // The reported time is clamped to the duration of the attempt.
     const at = timestamp(Math.min(Math.max(parseTimestamp(newBackup.at) ?? 0, startedMs), nowMs));
@@ -259,12 +261,12 @@ function snapshotsAfter({ context, entry, running }: Attempt, order: VolumeOrder
   for (const found of listed ?? []) {
     const isRecorded = snapshots.some((snapshot) => snapshot.id === found.id && snapshot.target === target);
     if (isRecorded || !hasRoomForFound(snapshots)) continue;
-    const at = timestamp(Math.min(parseTimestamp(found.at) ?? 0, startedMs));
-    snapshots.push({ ...found, target, at, ...(!isListTrusted && { found_at: timestamp(nowMs) }) });
+    const atMs = Math.min(parseTimestamp(found.at) ?? 0, startedMs);
+    const firstOlder = snapshots.findIndex(({ at }) => (parseTimestamp(at) ?? 0) < atMs);
+    const added = { ...found, target, at: timestamp(atMs), ...(!isListTrusted && { found_at: timestamp(nowMs) }) };
+    snapshots.splice(firstOlder === -1 ? snapshots.length : firstOlder, 0, added);
   }
-  return snapshots
-    .sort((a, b) => (parseTimestamp(b.at) ?? 0) - (parseTimestamp(a.at) ?? 0))
-    .slice(0, maxCounts.recorded);
+  return snapshots.slice(0, maxCounts.recorded);
 }
 
 /**

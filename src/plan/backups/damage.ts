@@ -1,7 +1,7 @@
 // Records that a repository may be damaged, and other work that it needs (ADR 52). Pure.
 // Guarantees: a node's report of damage leads only to a check. After one that finds nothing, the next waits an hour.
 import type { Archive, Backup, VolumeOrder } from '#model/core/generated.ts';
-import { parseTimestamp, timestamp } from '#model/core/time.ts';
+import { dayMs, isAhead, parseTimestamp, pastMs, timestamp } from '#model/core/time.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { statusOfStep } from '#model/volumes/orders.ts';
 import type { RecordWrite } from '#plan/core/cluster/actions.ts';
@@ -16,6 +16,8 @@ export type Work = NonNullable<Backup['maintenance']>[number];
 export type Place = Pick<Work, 'node_id' | 'repository' | 'target'>;
 
 const afterIntactMs = 3_600_000;
+/** The longest pause before work on a repository. */
+export const maxMaintenanceWaitMs = dayMs;
 /** The limit of the schemas. */
 const maxWork = 32;
 const maxNamed = 5;
@@ -60,7 +62,9 @@ export const dueMsOf = (work: Work): number => parseTimestamp(work.due_at) ?? 0;
  * problem is never due.
  */
 export function isDue(work: Work, nowMs: number): boolean {
-  return dueMsOf(work) <= nowMs && !(isDeletion(work) && work.problem !== undefined);
+  // No work is scheduled that far ahead, except by a wrong clock.
+  const isTime = dueMsOf(work) <= nowMs || isAhead(dueMsOf(work), nowMs + maxMaintenanceWaitMs);
+  return isTime && !(isDeletion(work) && work.problem !== undefined);
 }
 
 /** Checks whether maintenance is due or running on the repository that a record writes to. Backups wait for it. */
@@ -93,7 +97,7 @@ export function withWork<R extends Catalog>(
  */
 export function withRepair<R extends Catalog>(record: R, place: Place, nowMs: number, { hasFailed = false } = {}): R {
   if (!hasFailed && damagedAt(record, place).length > 0) return record;
-  const dueMs = Math.max(nowMs, (parseTimestamp(record.intact_at ?? '') ?? 0) + afterIntactMs);
+  const dueMs = Math.max(nowMs, pastMs(record.intact_at, nowMs) + afterIntactMs);
   return withWork(record, 'repair', place, dueMs);
 }
 

@@ -30,10 +30,14 @@ export interface BackupAges {
 
 /** Returns the times of the newest backup, of the newest readable one, and of the newest verified one. */
 export function agesOf(backups: readonly Backup[]): BackupAges {
-  const newestFirst = backups.flatMap(({ snapshots }) => snapshots).sort((a, b) => (a.at < b.at ? 1 : -1));
-  const newest = newestFirst[0];
-  const readable = newestFirst.find((snapshot) => snapshot.readable_at !== undefined);
-  const verified = newestFirst.find((snapshot) => snapshot.verified_at !== undefined);
+  // Within a slot the order counts, as a clock may have been wrong.
+  const newestWith = (time: 'at' | 'readable_at' | 'verified_at'): Snapshot | undefined =>
+    backups
+      .flatMap(({ snapshots }) => snapshots.find((snapshot) => snapshot[time] !== undefined) ?? [])
+      .sort((a, b) => (a.at < b.at ? 1 : -1))[0];
+  const newest = newestWith('at');
+  const readable = newestWith('readable_at');
+  const verified = newestWith('verified_at');
   return {
     ...(newest && { backup_at: newest.at, backup_content: newest.content ?? 'files' }),
     ...((newest?.failed_at ?? newest?.lacks) && { has_backup_failed: true }),

@@ -10,12 +10,24 @@ import type { Entry } from '#model/store/entry.ts';
 import { planAction, remove, replace } from '#plan/core/cluster/context.ts';
 import { type ClusterTables, entriesOf } from '#plan/core/cluster/snapshot.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
-import { type Catalog, damagedAt, dueMsOf, isAt, isDeletion, isDue, placeOf, unchecked, type Work } from './damage.ts';
+import {
+  type Catalog,
+  damagedAt,
+  dueMsOf,
+  isAt,
+  isDeletion,
+  isDue,
+  maxMaintenanceWaitMs,
+  placeOf,
+  unchecked,
+  type Work,
+} from './damage.ts';
 import { withoutPlace } from './inherited.ts';
 import { isRemote, repositoryOf } from './repository.ts';
 import { pauseAfterMs } from './schedule.ts';
 import { whyReadOnly } from './settings.ts';
 import { isMoving } from './slot-data.ts';
+import { timeoutStartMs } from '#plan/core/cluster/timers.ts';
 
 /** `snapshots`: after `list`. */
 type Success = Maintained & { snapshots?: SavedSnapshot[] };
@@ -127,7 +139,7 @@ function planWork(dueWork: DueWork): void {
   const { context, entry, work } = dueWork;
   const { nowMs, tables } = context.snapshot;
   const target = tables.backupTargets.get(work.target)?.record;
-  const hasTimedOut = nowMs - dueMsOf(work) > 2 * dayMs;
+  const hasTimedOut = nowMs - (timeoutStartMs(context, work.due_at) ?? 0) > 2 * dayMs;
   const reported = target ? requestWork(dueWork, target) : { problem: `there is no target ${work.target}` };
   const result = reported ?? (hasTimedOut ? { problem: 'timed out after 2 days' } : undefined);
   if (!result) return;
@@ -151,7 +163,7 @@ function planWork(dueWork: DueWork): void {
 function withFailure(work: Work, problem: string, nowMs: number): Work {
   const failures = (work.failures ?? 0) + 1;
   if (isDeletion(work)) return { ...work, problem, failures };
-  return { ...work, problem, failures, due_at: timestamp(nowMs + pauseAfterMs(failures, dayMs)) };
+  return { ...work, problem, failures, due_at: timestamp(nowMs + pauseAfterMs(failures, maxMaintenanceWaitMs)) };
 }
 
 /**

@@ -4,7 +4,6 @@
 import { joinWarnings, type PruneResult } from '#model/backups/backups.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { Backup } from '#model/core/generated.ts';
-import { parseTimestamp } from '#model/core/time.ts';
 import { planAction, replace } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { lossWarning } from './findings.ts';
@@ -14,6 +13,7 @@ import { isInherited, isRemote, repositoryOf } from './repository.ts';
 import { sightingIn } from './second-writer.ts';
 import { whyReadOnly } from './settings.ts';
 import { isMoving } from './slot-data.ts';
+import { timeoutStartMs } from '#plan/core/cluster/timers.ts';
 
 export const maxPruneMs = 6 * 3_600_000;
 
@@ -34,7 +34,7 @@ export function planPrunes(context: PlanContext, entries: readonly Entry<Backup>
     const endPrune = (reason: string, next: Backup): void =>
       planAction(context, 'backup_advance', entry.key, reason, [replace(entry, next)]);
     const target = tables.backupTargets.get(prune.target)?.record;
-    const hasTimedOut = nowMs - (parseTimestamp(prune.since) ?? 0) > maxPruneMs;
+    const hasTimedOut = nowMs - (timeoutStartMs(context, prune.since) ?? 0) > maxPruneMs;
     const result: PruneResult | undefined =
       memory.pruned?.get(id) ?? (hasTimedOut ? { problem: 'timed out after 6 hours' } : undefined);
     const precedesClusterRestore = prune.since < (tables.meta?.record.restore?.restored_at ?? '');

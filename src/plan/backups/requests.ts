@@ -9,6 +9,7 @@ import type { PlanContext } from '#plan/placement/context.ts';
 import type { RecordWrite } from '#plan/core/cluster/actions.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { archiveSuffix } from './archives.ts';
+import { trustedNowMs } from '#plan/core/cluster/timers.ts';
 
 type Slot = Pick<Volume, 'service' | 'slot'>;
 
@@ -100,16 +101,16 @@ export function endRequests(context: PlanContext, slots: readonly Slot[]): void 
   const slotsByService = Map.groupBy(slots, ({ service }) => service);
   for (const service of [...tables.backupRequests.keys()].sort()) {
     if (context.invalid.services.has(service)) continue;
-    const newestFirst = [...(tables.backupRequests.get(service)?.values() ?? [])].sort((a, b) =>
-      byCreation(b.record, a.record),
+    const newestFirst = [...(tables.backupRequests.get(service)?.values() ?? [])].sort(
+      (a, b) => b.createRevision - a.createRevision || byCreation(b.record, a.record),
     );
     let endedCount = 0;
     for (const entry of newestFirst) {
       const { key, record } = entry;
       if (record.ended_at !== undefined) {
         endedCount += 1;
-        const isStale =
-          !tables.services.has(service) && nowMs - (parseTimestamp(record.ended_at) ?? 0) > retention.withoutServiceMs;
+        const ageMs = trustedNowMs(context.snapshot) - (parseTimestamp(record.ended_at) ?? 0);
+        const isStale = !tables.services.has(service) && ageMs > retention.withoutServiceMs;
         if (endedCount > retention.requests || isStale)
           planAction(context, 'backup_request', key, 'it is old', [remove(entry)]);
         continue;

@@ -3,11 +3,12 @@
 // minimum retention, whatever `keep` says.
 // Periods count only if they have a backup, so a pause deletes nothing.
 import type { Backup, BackupSettings, BackupTarget } from '#model/core/generated.ts';
-import { parseTimestamp, timestamp } from '#model/core/time.ts';
+import { isAhead, parseTimestamp, timestamp } from '#model/core/time.ts';
 
 export type Snapshot = Backup['snapshots'][number];
 type Keep = NonNullable<BackupSettings['keep']>;
-type Retention = { keep: Keep; minDays: number };
+/** `trustedMs`: a backup with a later time may be from a wrong clock, so it stays, and displaces no other. */
+type Retention = { keep: Keep; minDays: number; trustedMs: number };
 
 const hourMs = 3_600_000;
 const dayMs = 86_400_000;
@@ -53,11 +54,12 @@ export function surplusSnapshots(
  * period that `keep` counts. They count as if a new backup were made now.
  */
 function surplusByTime(
-  snapshots: readonly Snapshot[],
-  { keep, minDays }: Retention,
+  all: readonly Snapshot[],
+  { keep, minDays, trustedMs }: Retention,
   nowMs: number,
   neededAt?: string,
 ): Snapshot[] {
+  const snapshots = all.filter(({ at }) => !isAhead(parseTimestamp(at) ?? 0, trustedMs));
   // Indexes refer to `times`: 0 is the new backup, and 1 is `snapshots[0]`. A search without a match gives 0.
   const times = [nowMs, ...snapshots.map(({ at }) => parseTimestamp(at) ?? 0)];
   const keptIndexes = new Set(
@@ -66,15 +68,17 @@ function surplusByTime(
     ),
   );
 
+  const counted = [...times.keys()].slice(isAhead(nowMs, trustedMs) ? 1 : 0);
+
   // The first one of each day, because an intruder can add later ones.
-  const days = Map.groupBy(times.keys(), (index) => periodOf.daily(times[index] ?? 0, index));
+  const days = Map.groupBy(counted, (index) => periodOf.daily(times[index] ?? 0, index));
   for (const day of [...days.values()].slice(0, minDays)) keptIndexes.add(day.at(-1) ?? 0);
 
   if (neededAt !== undefined)
     keptIndexes.add(1 + snapshots.findIndex(({ at }) => (parseTimestamp(at) ?? 0) <= (parseTimestamp(neededAt) ?? 0)));
 
   for (const [name, period] of Object.entries(periodOf)) {
-    const periods = Map.groupBy(times.keys(), (index) => period(times[index] ?? 0, index));
+    const periods = Map.groupBy(counted, (index) => period(times[index] ?? 0, index));
     for (const [newest = 0] of [...periods.values()].slice(0, keep[name as keyof Keep] ?? 0)) keptIndexes.add(newest);
   }
   return snapshots.filter((_, index) => !keptIndexes.has(index + 1));

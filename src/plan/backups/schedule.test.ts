@@ -903,7 +903,7 @@ test('keep retains the newest backup of each period, and the last verified one',
   });
   const surplus = surplusSnapshots(
     snapshots,
-    { keep: { last: 2, daily: 3, weekly: 3, monthly: 3 }, minDays: 0 },
+    { keep: { last: 2, daily: 3, weekly: 3, monthly: 3 }, minDays: 0, trustedMs: nowMs },
     nowMs,
   );
   assert.deepEqual(
@@ -912,7 +912,7 @@ test('keep retains the newest backup of each period, and the last verified one',
   );
   const beforeUpdate = surplusSnapshots(
     snapshots,
-    { keep: { last: 1 }, minDays: 0 },
+    { keep: { last: 1 }, minDays: 0, trustedMs: nowMs },
     nowMs,
     timestamp(nowMs - 30 * hourS * 1000),
   );
@@ -969,4 +969,65 @@ test("a field of a service replaces the cluster's, and the oldest target is the 
       [undefined, 'added'],
     ],
   );
+});
+
+const dayS = 24 * hourS;
+const idsOf = (cluster: Cluster): string[] => cluster.record().snapshots.map(({ id }) => id);
+
+/** Has a full set of daily backups. */
+function withDailyBackups(): Cluster {
+  const cluster = new Cluster({ backup: { schedule: String(dayS), keep: { daily: 7 } } });
+  for (let day = 0; day < 10; day++) {
+    cluster.finish();
+    cluster.run(dayS);
+  }
+  cluster.finish();
+  return cluster;
+}
+
+for (const days of [70, -365])
+  test(`a clock that is off by ${days} days deletes no backup, and its correction is followed by the newest one`, () => {
+    const cluster = withDailyBackups();
+    const before = idsOf(cluster);
+    cluster.jump(days * dayS);
+    cluster.run();
+    assert.deepEqual([cluster.tasks(), cluster.orders()[0]?.forget], [['backup'], []]);
+    cluster.finish();
+    assert.deepEqual(idsOf(cluster).slice(1), before);
+
+    cluster.jump(-days * dayS);
+    cluster.run(40);
+    assert.deepEqual(cluster.tasks(), ['backup']);
+    cluster.finish();
+    const now = timestamp(cluster.nowMs);
+    const { backup_at: newest, verified_backup_at: verified } = agesOf([cluster.record()]);
+    assert.deepEqual([cluster.record().snapshots[0]?.at, newest, verified, cluster.problems()], [now, now, now, []]);
+    assert.ok((cluster.record().due_at ?? '') <= timestamp(cluster.nowMs + 1000 * dayS));
+  });
+
+test('a failure that is dated in the future does not delay the retry', () => {
+  const cluster = withDailyBackups();
+  cluster.jump(70 * dayS);
+  cluster.run();
+  cluster.report({ state: 'failed', problem: 'the target does not respond' });
+  cluster.jump(-70 * dayS);
+  cluster.run(60);
+  assert.deepEqual(cluster.tasks(), ['backup']);
+});
+
+test('a jump of the clock neither ends a running backup nor lets it run without a timeout', () => {
+  const running = new Cluster();
+  running.jump(70 * dayS);
+  running.run(40);
+  assert.equal(running.record().backup?.problem, undefined);
+
+  const hung = withDailyBackups();
+  hung.jump(70 * dayS);
+  hung.run();
+  hung.jump(-70 * dayS);
+  hung.run();
+  hung.run(dayS - 60);
+  assert.equal(hung.record().backup?.problem, undefined);
+  hung.run(120);
+  assert.equal(hung.record().backup?.problem, 'timed out after 24 hours');
 });

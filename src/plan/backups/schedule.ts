@@ -7,7 +7,7 @@ import type { Entry } from '#model/store/entry.ts';
 import type { Backup, BackupRequest, BackupTarget, VolumeOrder } from '#model/core/generated.ts';
 import { sameJson, withoutUndefined } from '#model/core/json.ts';
 import { explain } from '#model/explain/reasons.ts';
-import { parseTimestamp, timestamp } from '#model/core/time.ts';
+import { isAhead, parseTimestamp, pastMs, timestamp } from '#model/core/time.ts';
 import { planAction, remove } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { entriesOf, type Schedule } from '#plan/core/cluster/snapshot.ts';
@@ -34,6 +34,7 @@ import {
   type Subject,
   whyNotLoaded,
 } from './slot-data.ts';
+import { timeoutStartMs, trustedNowMs } from '#plan/core/cluster/timers.ts';
 
 type Task = BackupRequest['task'];
 
@@ -147,7 +148,7 @@ function planSlot(context: PlanContext, key: string, subject: Subject, busyLanes
 
   const record = plannedRecord(context, subject, entry?.record);
   const nextAttempts = (['backup', 'verify'] as const).flatMap((task) => {
-    const atMs = nextAttemptMs(record, task);
+    const atMs = nextAttemptMs(record, task, nowMs);
     return atMs === undefined ? [] : [{ task, atMs }];
   });
   for (const { atMs } of nextAttempts)
@@ -169,7 +170,8 @@ function planSlot(context: PlanContext, key: string, subject: Subject, busyLanes
 
     obstacle ??= start.problem.slice(0, 1000);
     if (!oldestRequest) continue;
-    const mayWait = start.isPassing && nowMs - (parseTimestamp(oldestRequest.created_at) ?? 0) < requestPatienceMs;
+    const mayWait =
+      start.isPassing && nowMs - (timeoutStartMs(context, oldestRequest.created_at) ?? 0) < requestPatienceMs;
     if (!mayWait) {
       const writes = resultWrites(context, record, requestIds, { problem: obstacle });
       if (writes) planAction(context, 'backup_request', writes[0]?.key ?? key, obstacle, writes);
@@ -239,17 +241,16 @@ function backupDueAt(
 
   // If the slot has started again without its data, the schedule counts from then. Otherwise an empty backup would at
   // once become the newest one.
-  const hasStartedEmpty = record.saved_at !== undefined && record.saved_at < volume.created_at;
+  const hasStartedEmpty =
+    record.saved_at !== undefined && record.saved_at < volume.created_at && !isInFuture(context, volume.created_at);
   const lastAt = hasStartedEmpty ? volume.created_at : record.saved_at;
+  if (isInFuture(context, lastAt ?? record.created_at)) return dueNow(context, before?.due_at);
   const scheduledAt = nextRun(context, before, settings.schedule, lastAt) ?? record.created_at;
 
   // A new target or a new volume gets its first backup now.
   const hasNewTarget = newest && target && record.snapshots.every((snapshot) => snapshot.target !== target.name);
-  if (!hasStartedEmpty && (hasNewTarget || hasUnsavedVolume(context, { service, volume }, record))) {
-    // The stored time wins if it is the earliest, so that the record does not change with each plan.
-    const [earliest] = [scheduledAt, before?.due_at ?? scheduledAt, timestamp(context.snapshot.nowMs)].sort();
-    return earliest;
-  }
+  if (!hasStartedEmpty && (hasNewTarget || hasUnsavedVolume(context, { service, volume }, record)))
+    return [scheduledAt, dueNow(context, before?.due_at)].sort()[0];
 
   // A damaged backup is replaced early, unless a backup stops the app.
   if (newest && !settings.stops && isDamaged(record, newest)) {
@@ -257,6 +258,17 @@ function backupDueAt(
     if (replacedAt < scheduledAt) return replacedAt;
   }
   return scheduledAt;
+}
+
+/** Checks whether a wrong clock has dated a past event in the future. No schedule counts from such a time. */
+function isInFuture({ snapshot }: PlanContext, at: string): boolean {
+  return isAhead(parseTimestamp(at) ?? 0, snapshot.nowMs);
+}
+
+/** Returns the present time, or else an earlier stored due time, so that the record does not change with each plan. */
+function dueNow({ snapshot }: PlanContext, storedDueAt: string | undefined): string {
+  const now = timestamp(snapshot.nowMs);
+  return storedDueAt !== undefined && storedDueAt < now ? storedDueAt : now;
 }
 
 /** Returns when the newest backup of a slot is to be verified, or undefined if that is not needed. */
@@ -271,11 +283,12 @@ function verifyDueAt(
   const isInherited = newest?.repository !== undefined;
   if (!newest || isInherited || isDamaged(record, newest)) return undefined;
 
+  const madeAt = isInFuture(context, newest.at) ? dueNow(context, before?.verify_due_at) : newest.at;
   // Without a schedule, each backup is verified once.
-  if (!settings.verify) return newest.readable_at === undefined ? newest.at : undefined;
+  if (!settings.verify) return newest.readable_at === undefined ? madeAt : undefined;
 
-  const verifiedAt = record.snapshots.flatMap((snapshot) => snapshot.readable_at ?? []);
-  return nextRun(context, before, settings.verify, verifiedAt.sort().at(-1)) ?? newest.at;
+  const verifiedAt = record.snapshots.flatMap(({ readable_at: at }) => (at && !isInFuture(context, at) ? at : []));
+  return nextRun(context, before, settings.verify, verifiedAt.sort().at(-1)) ?? madeAt;
 }
 
 /**
@@ -328,12 +341,12 @@ const maxIncompleteRetries = 4;
  * After a failure, it waits for a growing pause. A failed backup is usually retried after that pause, even before it is
  * due.
  */
-export function nextAttemptMs(record: Backup, task: Task): number | undefined {
+export function nextAttemptMs(record: Backup, task: Task, nowMs: number): number | undefined {
   const dueMs = parseTimestamp((task === 'backup' ? record.due_at : record.verify_due_at) ?? '');
-  const { ended_at: endedAt = '', failures } = record[task] ?? {};
+  const { ended_at: endedAt, failures } = record[task] ?? {};
   if (dueMs === undefined || failures === undefined) return dueMs;
 
-  const retryMs = (parseTimestamp(endedAt) ?? 0) + pauseAfterMs(failures);
+  const retryMs = pastMs(endedAt, nowMs) + pauseAfterMs(failures);
   // The early retry is for a backup that a user has requested: its problem would stay until the next scheduled one.
   // There is none if a backup stops the app, as only the schedule and a user choose when that happens. Nor may a
   // database that stays broken cause a backup of all others each hour.
@@ -408,14 +421,15 @@ function planStart(
     backupsWithLastOf.some(
       (backup) => backup.id === backupId && backup.last_of?.some((source) => subject.volume.sources.includes(source)),
     );
+  const trustedMs = trustedNowMs(context.snapshot);
   // Despite the retention, a backup stays if it may be the only one with a volume or a missing database, or if another
   // cluster that writes to the repository may need it.
   const mustStay = (backup: Snapshot): boolean =>
     isLastBackupOfVolume(backup) ||
     precedesLoss(record, backup) ||
-    isSpared(record, parseTimestamp(backup.at) ?? 0, nowMs);
+    isSpared(record, parseTimestamp(backup.at) ?? 0, trustedMs);
   const idsToDelete = (): string[] => {
-    const retention = { keep: subject.settings.keep, minDays: minRetentionDaysOf(target) };
+    const retention = { keep: subject.settings.keep, minDays: minRetentionDaysOf(target), trustedMs };
     const surplus = surplusSnapshots(backupsAtTarget, retention, nowMs, backupBeforeUpdate(tables, service));
     return surplus.flatMap((backup) => (mustStay(backup) ? [] : backup.id));
   };

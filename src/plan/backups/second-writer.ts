@@ -4,7 +4,7 @@
 // original. Once a second writer is seen, retention deletes no earlier snapshot until that writer has been silent for
 // 90 days.
 import type { Backup } from '#model/core/generated.ts';
-import { dayMs, parseTimestamp } from '#model/core/time.ts';
+import { dayMs, parseTimestamp, pastMs } from '#model/core/time.ts';
 import { explain } from '#model/explain/reasons.ts';
 import type { OrderStatus } from '#model/volumes/orders.ts';
 import type { ExplainedReason } from '#plan/core/explained-reason.ts';
@@ -117,7 +117,7 @@ export function surplusOfArchive(
 
 /** Returns the reason for a second writer that was seen recently. */
 export function secondWriterFindings(record: Catalog, nowMs: number): ExplainedReason[] {
-  if (record.second_writer_at === undefined || nowMs - msOf(record.second_writer_at) > reportedMs) return [];
+  if (record.second_writer_at === undefined || nowMs - pastMs(record.second_writer_at, nowMs) > reportedMs) return [];
   const details = { slot: `${record.service}/${record.slot}`, repository: record.repository, days: secondWriterDays };
   return [explain('backups_shared', details)];
 }

@@ -37,6 +37,12 @@ export function recordsIn<K extends Kind>(all: readonly ParsedEntry<K>[]): Recor
   return all.map(recordIn).filter((record) => record !== undefined);
 }
 
+/** Returns records in the order in which the store has created them. Their own times may be from a wrong clock. */
+export function oldestFirst<R>(entries: Iterable<Entry<R>> = []): R[] {
+  const sorted = [...entries].sort((a, b) => a.createRevision - b.createRevision || (a.key < b.key ? -1 : 1));
+  return sorted.map(({ record }) => record);
+}
+
 /** Returns the records of a kind by the ids in their key, joined by `/`. An invalid record maps to undefined. */
 export function byId<K extends Kind>(all: readonly ParsedEntry[], kind: K): Map<string, RecordByKind[K] | undefined> {
   const sameKind = all.filter((entry) => entryKindOf(entry) === kind);

@@ -2,7 +2,7 @@
 // Guarantees: no report of a node moves a time into the future, or displaces the WAL of an earlier hour. The last
 // verified base backup stays.
 import type { Archive, VolumeOrder } from '#model/core/generated.ts';
-import { dayMs, timestamp } from '#model/core/time.ts';
+import { dayMs, isAhead, timestamp } from '#model/core/time.ts';
 import type { OrderStatus } from '#model/volumes/orders.ts';
 import { type ArchiveWork, type Base, msOf } from '#plan/backups/archives.ts';
 import { isOwnAt } from '#plan/backups/inherited.ts';
@@ -56,12 +56,14 @@ function withWal(base: Base, { id, until }: Base['wal'][number], nowMs: number):
 
 /**
  * Returns an archive's record without the base backups at `target` that are not needed to restore the last `days`. Days
- * count only if they have WAL, so an outage deletes nothing. Those that still get WAL stay, and so does the newest
+ * count only if they have WAL, so an outage deletes nothing, and only up to `trustedMs`, so a wrong clock does not.
+ * Those that still get WAL stay, and so does the newest
  * verified one. If the list is still too long, backups that are not the first of their day are dropped, oldest first.
  */
-export function retained(record: Archive, target: string, days: number): Archive {
+export function retained(record: Archive, target: string, days: number, trustedMs: number): Archive {
   const atTarget = record.bases.filter((base) => isOwnAt(base, target));
-  const daysWithWal = new Set(atTarget.flatMap(({ wal }) => wal.map(({ until }) => Math.floor(msOf(until) / dayMs))));
+  const walTimesMs = atTarget.flatMap(({ wal }) => wal.map(({ until }) => msOf(until)));
+  const daysWithWal = new Set(walTimesMs.flatMap((ms) => (isAhead(ms, trustedMs) ? [] : Math.floor(ms / dayMs))));
   const cutoffMs = ([...daysWithWal].sort((a, b) => b - a)[days] ?? 0) * dayMs;
   const verified = atTarget.find((base) => base.verified_until !== undefined);
   const needed = record.bases.filter(

@@ -288,7 +288,9 @@ test('a flood of base backups displaces neither the first of a day nor the verif
     { ...base(2), verified_until: '' },
     base(1),
   ];
-  const kept = retained({ service: 'main', slot: '0', repository: '', bases }, 'far', 7).bases.map(({ id }) => id);
+  const kept = retained({ service: 'main', slot: '0', repository: '', bases }, 'far', 7, Infinity).bases.map(
+    ({ id }) => id,
+  );
   assert.deepEqual([kept.length, kept[0], kept.slice(-3)], [200, '1700', ['1501', '2', '1']]);
 });
 
@@ -783,3 +785,23 @@ test('a damaged archive is repaired while it gets no WAL; a damaged base backup 
   assert.equal(pointOf([cluster.record], cluster.tables, window.until), undefined);
   assert.ok(cluster.record.bases.some((base) => base.id === id));
 });
+
+for (const days of [70, -365])
+  test(`after a clock that was off by ${days} days, the archive continues, and restores the earlier times`, () => {
+    const cluster = new Cluster();
+    for (let day = 0; day < 10; day++) {
+      cluster.wait(dayS);
+      cluster.wait(30, 4);
+    }
+    const pointAt = (at = '') => pointOf([cluster.record], cluster.tables, at)?.base.id;
+    const earlier = [cluster.windows[0]?.from, timestamp(cluster.nowMs - 1000 * dayS)];
+    const before = earlier.map(pointAt);
+
+    cluster.jump(days * dayS);
+    cluster.wait(30, 5);
+    cluster.jump(-days * dayS);
+    cluster.wait(30, 5);
+    assert.ok(cluster.behindS >= 0 && cluster.behindS <= 60, `the archive is ${cluster.behindS} s behind`);
+    assert.equal(pointAt(cluster.windows.at(-1)?.until), cluster.record.bases[0]?.id);
+    assert.deepEqual([earlier.map(pointAt), cluster.problems], [before, []]);
+  });

@@ -9,7 +9,7 @@ import { sha256Hex } from '#model/core/digest.ts';
 import type { Archive, BackupTarget, ClusterMeta, Move, Volume, VolumeOrder } from '#model/core/generated.ts';
 import { sameJson, withoutUndefined } from '#model/core/json.ts';
 import { keyOf } from '#model/core/keys.ts';
-import { dayMs, timestamp } from '#model/core/time.ts';
+import { dayMs, isAhead, pastMs, timestamp } from '#model/core/time.ts';
 import { explain } from '#model/explain/reasons.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { replicatedVolumeOf, runOfSlot } from '#model/volumes/mounts.ts';
@@ -61,6 +61,7 @@ import { sealBaseBackups, continuedIn, failed, isOpen, pruned, recordAfter, reta
 import { recordsIn } from './change.ts';
 import { parseImage } from './engines.ts';
 import { dataVolumeOf, type Server, serverOf } from './records.ts';
+import { timeoutStartMs, trustedNowMs } from '#plan/core/cluster/timers.ts';
 
 const hourMs = 3_600_000;
 /** Half of the minute that the archive may be behind; the other half is for the upload. */
@@ -251,10 +252,15 @@ function planSlot(context: PlanContext, slot: ArchivedSlot, archiveOrders: reado
 
   const isAtOtherTarget = (base: Base): boolean =>
     target ? base.target !== target.name : !tables.backupTargets.has(base.target);
-  draft.record = sealBaseBackups(draft.record, (base) => isDamaged(record, base) || isAtOtherTarget(base));
+  // No WAL could extend it until that time.
+  const reachesFuture = ({ at, wal }: Base): boolean => isAhead(msOf(wal[0]?.until ?? at), context.snapshot.nowMs);
+  draft.record = sealBaseBackups(
+    draft.record,
+    (base) => isDamaged(record, base) || isAtOtherTarget(base) || reachesFuture(base),
+  );
   if (target) {
     const days = Math.min(maxDays, Math.max(1, settings.keep.daily ?? 0, minRetentionDaysOf(target)));
-    draft.record = retained(draft.record, target.name, days);
+    draft.record = retained(draft.record, target.name, days, trustedNowMs(context.snapshot));
   }
 
   // An order ends in a transaction of its own, so that its repository is known to be free.
@@ -287,7 +293,7 @@ function recordOfSlot(
   const { outcome, upgrade } = tables.databaseChanges.get(service.name)?.record ?? {};
   const isUpgrading = upgrade && outcome === undefined;
   const isActive = target && !service.stopped && !isUpgrading && !whyReadOnly(tables.meta?.record);
-  if (isActive) return { ...record, active_since: since ?? timestamp(nowMs) };
+  if (isActive) return { ...record, active_since: since && !isAhead(msOf(since), nowMs) ? since : timestamp(nowMs) };
 
   delete record.pruning_since;
   return record;
@@ -328,7 +334,7 @@ function advanceOrder(draft: Draft, entry: Entry<VolumeOrder>): void {
     (needsApp && work.after !== undefined && !record.bases.some(isOpen));
   const isLost = node !== slot.volume.node_id || ['lost', 'failed'].includes(context.nodes.get(node).health);
   const isInterrupted = isLost || (needsApp && assignmentOf(context, slot.volume)?.desired !== 'running');
-  const hasTimedOut = nowMs - msOf(work.since) > (work.work === 'wal' ? hourMs : dayMs);
+  const hasTimedOut = nowMs - (timeoutStartMs(context, work.since) ?? 0) > (work.work === 'wal' ? hourMs : dayMs);
   const timeoutProblem = hasTimedOut ? 'timed out' : undefined;
   const problem = status?.state === 'failed' ? (status.problem ?? 'the agent reported no reason') : timeoutProblem;
 
@@ -373,11 +379,11 @@ function isDue(
   dueMs: number,
   { at, failures }: Archive['base'] = { at: '' },
 ): boolean {
-  const retryAt = Math.max(dueMs, failures === undefined ? 0 : msOf(at) + pauseAfterMs(failures));
+  const { nowMs } = draft.context.snapshot;
+  const retryAt = Math.max(dueMs, failures === undefined ? 0 : pastMs(at, nowMs) + pauseAfterMs(failures));
   if (hasOrder(draft, work) || retryAt === Infinity) return false;
-  if (retryAt > draft.context.snapshot.nowMs)
-    draft.context.blocked.push({ key: draft.key, ...explain('schedule'), retryAt });
-  return retryAt <= draft.context.snapshot.nowMs;
+  if (retryAt > nowMs) draft.context.blocked.push({ key: draft.key, ...explain('schedule'), retryAt });
+  return retryAt <= nowMs;
 }
 
 type Fields = Partial<Omit<VolumeOrder, 'archive'>> & { archive: Omit<ArchiveWork, 'since' | 'source'> };
@@ -526,7 +532,7 @@ function save(draft: Draft, target: BackupTarget, approach: Approach): void {
   }
 
   const { at, failures } = record.wal ?? {};
-  if (isDue(draft, 'wal', msOf(at) + (failures === 1 ? firstRetryMs : walEveryMs))) {
+  if (isDue(draft, 'wal', pastMs(at, draft.context.snapshot.nowMs) + (failures === 1 ? firstRetryMs : walEveryMs))) {
     const work = { work: 'wal', after, bases: open.map(({ id }) => id), segment: oldest.segment } as const;
     const previous = oldest.wal[0] && { wal: oldest.wal[0].id };
     addOrder(draft, approach, target, {
@@ -550,7 +556,7 @@ function save(draft: Draft, target: BackupTarget, approach: Approach): void {
  */
 function verify(draft: Draft, approach: Approach | Obstacle): void {
   const { context, record, slot } = draft;
-  const { tables } = context.snapshot;
+  const { nowMs, tables } = context.snapshot;
   const requestSlot = verifiedSlotOf(record);
   if (!requestSlot || hasOrder(draft, 'verify')) return;
   const requests = openRequests(tables, requestSlot)
@@ -583,7 +589,9 @@ function verify(draft: Draft, approach: Approach | Obstacle): void {
 
   if (point && !('problem' in approach)) {
     const dueMs =
-      schedule && record.verify && !record.verify.problem ? nextRunMs(draft, schedule, msOf(record.verify.at)) : 0;
+      schedule && record.verify && !record.verify.problem
+        ? nextRunMs(draft, schedule, pastMs(record.verify.at, nowMs))
+        : 0;
     const isSavingBackup = hasOrder(draft, 'base') || hasDumpRunning(draft);
     if (isRequested || (!isSavingBackup && isDue(draft, 'verify', dueMs, record.verify)))
       addOrder(draft, approach, point.target, {
@@ -616,12 +624,14 @@ function prune(draft: Draft, target: BackupTarget, approach: Approach | Obstacle
   draft.record = record;
   if (orders.length > 0 || !newestWal || 'problem' in approach) return false;
   const uploadedMs = record.wal?.problem === undefined ? msOf(record.wal?.at) : 0;
-  if (since === undefined && uploadedMs - msOf(record.prune?.at) < hourMs) return false;
+  if (since === undefined && uploadedMs - pastMs(record.prune?.at, nowMs) < hourMs) return false;
+  // What a prune spares depends on the age of snapshots.
+  if (since === undefined && isAhead(nowMs, trustedNowMs(context.snapshot))) return false;
 
   const startedAt = since ?? timestamp(nowMs);
   const keep = [...new Set(bases.flatMap(({ id, wal }) => [id, ...wal.map((snapshot) => snapshot.id)]))];
   const pruneId = `${key} ${startedAt}`;
-  const hasTimedOut = nowMs - msOf(startedAt) > maxPruneMs;
+  const hasTimedOut = nowMs - (timeoutStartMs(context, startedAt) ?? 0) > maxPruneMs;
   const result: PruneResult | undefined =
     memory.pruned?.get(pruneId) ?? (hasTimedOut ? { problem: 'timed out after 6 hours' } : undefined);
   if (result) {

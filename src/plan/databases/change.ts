@@ -5,7 +5,7 @@ import { age } from '#model/core/duration.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { DatabaseChange, JobRun, Service } from '#model/core/generated.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
-import { parseTimestamp } from '#model/core/time.ts';
+import { parseTimestamp, pastMs } from '#model/core/time.ts';
 import { findCrashLoop } from '#plan/apps/rollouts/crash-loops.ts';
 import { findFailedStarts } from '#plan/apps/rollouts/failed-starts.ts';
 import { failedProgressOf, type Progress, progressOf } from '#plan/apps/rollouts/progress.ts';
@@ -127,7 +127,7 @@ export function describeChange(change: DatabaseChange, nowMs: number): string | 
 
 /** Returns why a change has failed within the last day, unless a user has cancelled it. */
 export function changeFailure(change: DatabaseChange, nowMs: number): Explained | undefined {
-  return change.outcome === 'failed' && !change.cancelled && ageMs(change, nowMs) < outcomeShownMs
+  return change.outcome === 'failed' && !change.cancelled && nowMs - pastMs(change.since, nowMs) < outcomeShownMs
     ? explainChange(change)
     : undefined;
 }

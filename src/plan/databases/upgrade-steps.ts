@@ -8,7 +8,7 @@ import type { Assignment, DatabaseChange, JobRun, Run, Service, ServiceInstance 
 import { withAuthor } from '#plan/grants/authors.ts';
 import { sameJson } from '#model/core/json.ts';
 import { parseTimestamp } from '#model/core/time.ts';
-import { lastRun } from '#plan/apps/services/dependencies.ts';
+import { lastRunOf } from '#plan/apps/services/dependencies.ts';
 import { remove, replace } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
@@ -21,6 +21,7 @@ import { isUpgradeJobName, marker } from '#model/databases/marker.ts';
 import { afterUpgrade, planDatabaseUpgrade, type Upgrade, upgradeOf } from './upgrade.ts';
 import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
 import { replicasOf } from '#model/apps/defaults.ts';
+import { timeoutStartMs } from '#plan/core/cluster/timers.ts';
 
 /** An open upgrade with its server. */
 interface Upgrading {
@@ -173,7 +174,7 @@ function stopServer(context: PlanContext, upgrading: Upgrading): Step {
       writes: [replace(entry, { ...running, stopped: true })],
     };
   if (tables.instances.has(change.service) || tables.assignments.has(change.service)) {
-    const retryAt = (parseTimestamp(change.since) ?? 0) + stopWithinMs;
+    const retryAt = (timeoutStartMs(context, change.since) ?? 0) + stopWithinMs;
     return nowMs < retryAt ? { change, retryAt } : abort('it did not stop');
   }
 
@@ -201,7 +202,7 @@ function followJobs(context: PlanContext, upgrading: Upgrading, begun: Upgrade):
     return rollBack('its image or its volume was changed meanwhile');
 
   for (const { name } of [begun.dump, begun.load]) {
-    const run = lastRun(recordsIn(tables.jobRuns.get(name)));
+    const run = lastRunOf(tables, name);
     const { state, text } = progressOfRun(tables, name, run);
     if (state === 'failed') return rollBack(`${name} has failed: ${text}`, run && lastOutputOf(tables, run));
     if (state === 'waiting')

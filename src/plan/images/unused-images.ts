@@ -59,13 +59,16 @@ export interface ImageFacts {
   disk: DiskSpace | undefined;
   settings: ImageSettings;
   nowMs: number;
+  /** Ages count up to this time, unless the disk is full. */
+  trustedMs?: number;
 }
 
 /**
  * Returns the agent's own images that no container uses, no service needs, and whose time to keep is over; the least
  * recently used first. That time is shorter if the disk is full, or the node or a stack has many pushed images.
  */
-export function unusedImages({ pulled, stored, needed, disk, settings, nowMs }: ImageFacts): UnusedImage[] {
+export function unusedImages(facts: ImageFacts): UnusedImage[] {
+  const { pulled, stored, needed, disk, settings, nowMs, trustedMs = nowMs } = facts;
   const isFull = disk !== undefined && usedPercent(disk) > settings.disk_percent;
   // Frequent builds must not use up the room for pushes.
   const pushed = new Set(stored.flatMap(({ id, isPushed }) => (isPushed ? id : [])));
@@ -89,7 +92,7 @@ export function unusedImages({ pulled, stored, needed, disk, settings, nowMs }: 
     .filter(
       (image) =>
         image.usedBy === 'none' &&
-        nowMs - image.usedAtMs >= keepMs(image) &&
+        Math.max(0, (isFull ? nowMs : trustedMs) - image.usedAtMs) >= keepMs(image) &&
         ![image.id, ...image.names].some((name) => needed.has(name)),
     )
     .sort((a, b) => a.usedAtMs - b.usedAtMs || (a.id < b.id ? -1 : 1));

@@ -6,8 +6,8 @@ import { jobSettingsOf } from '#model/jobs/defaults.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { Assignment } from '#model/core/generated.ts';
 import { type ReasonFields, reasonFields, reasonFieldsOf, reasonOf, reasonTextOf } from '#model/explain/reasons.ts';
-import { parseTimestamp, timestamp } from '#model/core/time.ts';
-import { agentAbsentGuard, remove } from '#plan/core/cluster/context.ts';
+import { timestamp } from '#model/core/time.ts';
+import { agentAbsentGuard, type CoreContext, remove } from '#plan/core/cluster/context.ts';
 import { neverHadAgent } from '#plan/nodes/node-health.ts';
 import type { NodeView } from '#plan/core/cluster/node-view.ts';
 import { hashText } from '#plan/placement/node-usage.ts';
@@ -16,9 +16,10 @@ import { hasReason, type InstanceView, isInstanceIdOf } from '#plan/apps/instanc
 import { decideOrphan, restoreOrphan } from '#plan/apps/services/orphans.ts';
 import { passVersions, replaceTakenControl } from '#plan/apps/services/sync-assignments.ts';
 import type { ClusterAction, RecordWrite } from '#plan/core/cluster/actions.ts';
-import { type BackoffRule, pauseMs } from '#plan/core/backoff.ts';
+import { pauseMs } from '#plan/core/backoff.ts';
 import { type Step, type Task, waitFor, wake } from './run-transaction.ts';
-import { restoreTask } from './task.ts';
+import { restoreTask, retryBackoff } from './task.ts';
+import { timeoutStartMs } from '#plan/core/cluster/timers.ts';
 
 /** The state of an attempt. */
 type Attempt =
@@ -157,7 +158,7 @@ function checkStart(step: Step, task: Task, view: InstanceView): void {
     : `node ${node.id} is unreachable; the task may still run until the node counts as failed`;
   if (problem !== undefined && (record.state === 'starting' || !isAlive)) waitFor(step, task, problem);
 
-  const sinceMs = record.state === 'starting' && isAlive ? failingSinceMs(view) : undefined;
+  const sinceMs = record.state === 'starting' && isAlive ? failingSinceMs(context, view) : undefined;
   if (sinceMs === undefined) return;
   const isCommandMissing = hasReason(record, 'process_failed') && record.reason_details?.['command'] !== undefined;
   if (!isCommandMissing && context.snapshot.nowMs - sinceMs < startPatienceMs)
@@ -180,18 +181,15 @@ function checkStart(step: Step, task: Task, view: InstanceView): void {
  * reports no such reason. A failure counts from the instance's registration, and a wait for something else from its
  * last report.
  */
-function failingSinceMs({ record }: InstanceView): number | undefined {
+function failingSinceMs(context: CoreContext, { record }: InstanceView): number | undefined {
   const waits = startWaits.some((code) => hasReason(record, code));
   if (!waits && !startFailures.some((code) => hasReason(record, code))) return undefined;
   // An engine that does not respond may have started the container.
   if (hasReason(record, 'engine_unreachable') && record.container_id !== undefined) return undefined;
-  return parseTimestamp((waits ? record.last_heartbeat : undefined) ?? record.registered_at ?? '') ?? 0;
+  return timeoutStartMs(context, (waits ? record.last_heartbeat : undefined) ?? record.registered_at) ?? 0;
 }
 
 // ---------------------------------------------------------------- end
-
-/** Prevents immediate retries of a task that fails at once. */
-const retryBackoff: BackoffRule = { firstMs: 2000, capMs: 300_000, factor: 2, forgetAfterMs: Number.POSITIVE_INFINITY };
 
 /**
  * Records the end of a task's attempt, as a success or as a failure that may be retried, and deletes its instance. A

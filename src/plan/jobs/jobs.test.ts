@@ -580,25 +580,38 @@ test('after a time without a controller only the latest missed run starts, unles
   }
 });
 
-test('runs that started under a clock that was ahead do not start again after its correction', () => {
-  const cluster = clusterWith(jobOf({ schedule: everyMinute }));
-  const run = (): void => {
-    cluster.pass(60);
-    cluster.settle();
+test('a run that started under a clock that was ahead neither delays the schedule nor starts again', () => {
+  const cluster = clusterWith(jobOf({ schedule: { ...everyMinute, concurrency: 'allow' } }));
+  const runsAfter = (minutes: number): number => {
+    for (let minute = 0; minute < minutes; minute++) {
+      cluster.pass(60);
+      cluster.settle();
+    }
+    return cluster.tables.jobRuns.get('report')?.size ?? 0;
   };
-  run();
-  const setByMs = 600_000;
-  cluster.nowMs += setByMs;
-  run();
-  const begun = cluster.tables.jobRuns.get('report')?.size;
-  const next = cluster.status('report')?.next_run_at;
-  cluster.nowMs -= setByMs;
-  run();
-  run();
-  assert.equal(cluster.tables.jobRuns.get('report')?.size, begun);
-  assert.equal(cluster.status('report')?.next_run_at, next);
-  while (cluster.nowMs < Date.parse(next ?? '')) run();
-  assert.equal(cluster.tables.jobRuns.get('report')?.size, (begun ?? 0) + 1, 'the schedule continues from there');
+  cluster.jump(300);
+  assert.equal(runsAfter(1), 1);
+  cluster.jump(-300);
+  cluster.settle();
+  assert.deepEqual([runsAfter(4), runsAfter(1), runsAfter(1)], [5, 5, 6]);
+});
+
+test('a jump of the clock neither ends a run nor puts off its deadline', () => {
+  const cluster = clusterWith(jobOf({ job: { deadline_s: 600 } }));
+  cluster.endsWith = () => undefined;
+  cluster.jump(70 * 86_400);
+  const run = { service: 'report', run_id: 'one', trigger: 'operator', created_at: timestamp(cluster.nowMs) } as const;
+  cluster.put('job-run', run, 'report', 'one');
+  const endingAfter = (jumpS: number, seconds: number) => {
+    cluster.jump(jumpS);
+    cluster.settle();
+    cluster.pass(seconds);
+    cluster.settle();
+    return cluster.tables.jobRuns.get('report')?.get('one')?.record.ending;
+  };
+  assert.equal(endingAfter(0, 10), undefined);
+  assert.equal(endingAfter(86_400, 10), undefined);
+  assert.equal(endingAfter(-71 * 86_400, 600), 'deadline');
 });
 
 test('after the correction of a clock that was days ahead, the schedule continues at once', () => {

@@ -6,7 +6,7 @@ import { revisionOfStored } from '#model/apps/revision.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { JobRun } from '#model/core/generated.ts';
 import { type Explained, explain, reasonTextOf } from '#model/explain/reasons.ts';
-import { parseTimestamp, timestamp } from '#model/core/time.ts';
+import { isAhead, parseTimestamp, timestamp, toleratedMs } from '#model/core/time.ts';
 import { planAction, replace } from '#plan/core/cluster/context.ts';
 import { revisionSpecOf } from '#plan/apps/rollouts/spec.ts';
 import { dependencyWait } from '#plan/apps/services/dependencies.ts';
@@ -17,6 +17,7 @@ import { sameJson } from '#model/core/json.ts';
 import { advanceAttempt } from './attempt.ts';
 import { beginStep, type JobPass, type Step, type Task, wake } from './run-transaction.ts';
 import { startTasks } from './task.ts';
+import { lastJumpMs } from '#plan/core/cluster/timers.ts';
 
 type Ending = NonNullable<JobRun['ending']>;
 
@@ -32,7 +33,7 @@ export function hasEnded({ state }: Pick<JobRun, 'state'>): boolean {
 export function advanceRun(pass: JobPass, entry: Entry<JobRun>): void {
   const step = beginStep(pass, entry);
   const { run } = step;
-  const deadline = run.deadline ?? deadlineOf(step);
+  const deadline = run.deadline === undefined ? deadlineOf(step) : correctedDeadline(step, run.deadline);
   if (deadline !== undefined) run.deadline = deadline;
 
   const ending = run.ending ?? whyEnding(step);
@@ -48,6 +49,19 @@ export function advanceRun(pass: JobPass, entry: Entry<JobRun>): void {
 
   conclude(step);
   write(step);
+}
+
+/** Returns the recorded deadline of a run, or a new one if the clock has jumped since it was set. */
+function correctedDeadline({ pass, run }: Step, deadline: string): string {
+  const { snapshot } = pass.context;
+  const { deadline_s: deadlineS } = jobSettingsOf(pass.service);
+  if (deadlineS === undefined || run.ending !== undefined) return deadline;
+
+  const setMs = (parseTimestamp(deadline) ?? 0) - 1000 * deadlineS;
+  // Otherwise the job's limit has been lowered, which does not apply to this run.
+  const beganAhead = isAhead(parseTimestamp(run.started_at ?? run.created_at) ?? 0, snapshot.nowMs);
+  const isMisdated = setMs < lastJumpMs(snapshot) - toleratedMs || (beganAhead && isAhead(setMs, snapshot.nowMs));
+  return isMisdated ? timestamp(snapshot.nowMs + 1000 * deadlineS) : deadline;
 }
 
 // ---------------------------------------------------------------- start

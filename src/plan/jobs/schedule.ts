@@ -1,21 +1,19 @@
 // Decides when the runs of a job start by schedule.
 // Guarantees: each time of a schedule starts at most one run, even if controllers fail: the run's id is derived from
 // the time, and `next_run_at` of the status changes only after the run is created. Of several missed times, only the
-// latest starts a run, if it is recent enough. Times before the last edit or resumption of the schedule do not count. A
-// clock that is set back starts no run twice.
+// latest starts a run, if it is recent enough. Times before the last edit or resumption of the schedule do not count.
+// After the clock is set back, a time starts no second run while its first is stored, or if the step was small.
 import { scheduleOf } from '#model/jobs/defaults.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { JobRun, Service } from '#model/core/generated.ts';
 import { explain } from '#model/explain/reasons.ts';
-import { parseTimestamp, timestamp } from '#model/core/time.ts';
+import { isAhead, parseTimestamp, timestamp } from '#model/core/time.ts';
 import type { RecordWrite } from '#plan/core/cluster/actions.ts';
 import { planAction, replace } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import type { Schedule, Schedules } from '#plan/core/cluster/snapshot.ts';
 import type { ServiceReport } from '#plan/core/cluster/status.ts';
 
-/** If a clock is set back by more than this, the repeated times count again. */
-const maxSetBackMs = 2 * 3_600_000;
 /** Minimum time window for a start, as a run never starts exactly on time. */
 const minWindowMs = 10_000;
 
@@ -91,7 +89,7 @@ export function planSchedule(
 /**
  * Returns the recorded time of the next run, if the clock was set back: that time is later than `next`, which follows
  * from the clock, so the runs before it have already started. Returns undefined if `next` applies, as it also does
- * after a jump of more than two hours.
+ * if the last run is further ahead than clocks may differ: a wrong clock must not delay the schedule.
  */
 function nextAfterClockSetBack(
   schedules: Schedules,
@@ -104,7 +102,7 @@ function nextAfterClockSetBack(
   if (!isOnSchedule) return undefined;
 
   const lastStartedMs = latestWithin(schedules, schedule, nowMs, recordedMs - 1) ?? next;
-  return lastStartedMs - nowMs <= maxSetBackMs ? recordedMs : undefined;
+  return isAhead(lastStartedMs, nowMs) ? undefined : recordedMs;
 }
 
 /**

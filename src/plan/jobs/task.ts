@@ -5,7 +5,7 @@ import { resolveRun } from '#model/apps/run.ts';
 import { revisionOfStored } from '#model/apps/revision.ts';
 import type { Assignment, Run, Service, ServiceInstance } from '#model/core/generated.ts';
 import { type Explained, explain, reasonFields, reasonOf, reasonTextOf } from '#model/explain/reasons.ts';
-import { parseTimestamp, timestamp } from '#model/core/time.ts';
+import { isAhead, parseTimestamp, timestamp } from '#model/core/time.ts';
 import { replace } from '#plan/core/cluster/context.ts';
 import { isUnfit } from '#plan/nodes/unfit.ts';
 import type { NodeUse } from '#plan/placement/node-usage.ts';
@@ -32,6 +32,7 @@ import { type JobPass, type Step, type Task, waitFor, wake } from './run-transac
 import { isImageFailure } from '#plan/apps/rollouts/builds.ts';
 import { imageToRun } from '#plan/images/reference.ts';
 import { sendersFor } from '#plan/images/sources.ts';
+import { type BackoffRule } from '#plan/core/backoff.ts';
 
 /**
  * Starts the pending tasks of a run whose time for a retry has come, until one cannot start. If the run must wait, it
@@ -42,7 +43,7 @@ export function startTasks(step: Step): void {
   const { revision } = step.run;
   if (revision === undefined) return;
   const pending = step.tasks.filter(({ state }) => state === 'pending');
-  const due = pending.filter(({ retry_at: at }) => (parseTimestamp(at ?? '') ?? 0) <= context.snapshot.nowMs);
+  const due = pending.filter((task) => isRetryDue(task, context.snapshot.nowMs));
   for (const task of pending) if (!due.includes(task)) waitToRetry(step, task);
   if (due.length === 0) return;
 
@@ -91,6 +92,20 @@ function stopWait({ entry, pass: { context, service } }: Step): Explained | unde
   return running === undefined
     ? undefined
     : explain('job_waits', { problem: `waits until the instances of ${running} have ended` });
+}
+
+/** Prevents immediate retries of a task that fails at once. */
+export const retryBackoff: BackoffRule = {
+  firstMs: 2000,
+  capMs: 300_000,
+  factor: 2,
+  forgetAfterMs: Number.POSITIVE_INFINITY,
+};
+
+/** Checks whether the pause before a task's next attempt is over. One that is too long comes from a wrong clock. */
+function isRetryDue({ retry_at: retryAt = '' }: Task, nowMs: number): boolean {
+  const retryMs = parseTimestamp(retryAt) ?? 0;
+  return retryMs <= nowMs || isAhead(retryMs, nowMs + retryBackoff.capMs);
 }
 
 function waitToRetry(step: Step, task: Task): void {

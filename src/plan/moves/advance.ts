@@ -15,7 +15,7 @@ import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
 import { isReplicated } from '#plan/volumes/replicated.ts';
 import { statusOfStep } from '#model/volumes/orders.ts';
 import { explain } from '#model/explain/reasons.ts';
-import { parseTimestamp, timestamp } from '#model/core/time.ts';
+import { timestamp } from '#model/core/time.ts';
 import { planAction, replace } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { isAbsent, whyNotPlaceable } from '#plan/nodes/node-health.ts';
@@ -38,6 +38,7 @@ import {
 } from '#plan/volumes/move-record.ts';
 import { reserve, targetCheck } from './target.ts';
 import { transferOrders } from './transfer.ts';
+import { timeoutStartMs } from '#plan/core/cluster/timers.ts';
 
 /** What the planner knows while it advances one move. */
 export interface Step {
@@ -70,7 +71,7 @@ export function advanceMove(
   const step = { context, entry, move: entry.record, others };
   const next = advance(step);
   if (hasEnded(next)) return next;
-  const [retryAt] = deadlinesOf(next).filter((ms) => ms > context.snapshot.nowMs);
+  const [retryAt] = deadlinesOf(context, next).filter((ms) => ms > context.snapshot.nowMs);
   context.blocked.push({
     key: entry.key,
     ...explainMove(context.snapshot.tables, next),
@@ -88,13 +89,12 @@ function advanceTransfer(step: Step): Move {
  * While they are stopped there are two: one that applies if an agent reports a problem, and a later one that always
  * applies. After the switch to the target there is one, for their start.
  */
-function deadlinesOf({
-  expected_stop_s: expectedS = 0,
-  stopped_at: stoppedAt = '',
-  switched_at: switchedAt = '',
-}: Move): number[] {
-  const stoppedMs = parseTimestamp(stoppedAt);
-  const switchedMs = parseTimestamp(switchedAt);
+function deadlinesOf(
+  context: PlanContext,
+  { expected_stop_s: expectedS = 0, stopped_at: stoppedAt, switched_at: switchedAt }: Move,
+): number[] {
+  const stoppedMs = timeoutStartMs(context, stoppedAt);
+  const switchedMs = timeoutStartMs(context, switchedAt);
   if (switchedMs !== undefined) return [switchedMs + startLimitMs];
   return stoppedMs === undefined
     ? []
@@ -182,7 +182,7 @@ function whyFailed(
   if (isPhaseComplete && target.health === 'alive')
     return obstacleOf(tables, group, move.options?.with_paths)?.problem ?? targetCheck(context, group, others)(move.to);
 
-  const [problemDeadlineMs = Infinity, deadlineMs = Infinity] = deadlinesOf(move);
+  const [problemDeadlineMs = Infinity, deadlineMs = Infinity] = deadlinesOf(context, move);
   const agentProblem = orders.map(orderProblemOf).find((text) => text !== undefined);
   if (agentProblem !== undefined && nowMs >= problemDeadlineMs) return agentProblem;
   if (nowMs < deadlineMs) return undefined;
@@ -310,7 +310,7 @@ export function awaitStart(step: Step): Move {
   const isCommitted = ordersOf(tables, move).every(
     ({ record }) => record.node_id !== move.to || statusOfStep(record)?.state === 'done',
   );
-  const hasTimedOut = nowMs >= (deadlinesOf(move)[0] ?? 0);
+  const hasTimedOut = nowMs >= (deadlinesOf(context, move)[0] ?? 0);
   if (!(isReady && isCommitted) && !hasTimedOut) return move;
 
   const now = timestamp(nowMs);

@@ -4,7 +4,7 @@
 import { commandLine } from '#model/core/advice.ts';
 import type { Move } from '#model/core/generated.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
-import { parseTimestamp } from '#model/core/time.ts';
+import { pastMs } from '#model/core/time.ts';
 import { planAction } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import type { NodeView } from '#plan/core/cluster/node-view.ts';
@@ -83,7 +83,7 @@ function startMove(
   );
   const fitting = [...problemByNode].flatMap(([id, problem]) => (problem === undefined ? id : []));
   const untried = fitting.filter((id) => !failed.some(({ to }) => to === id));
-  const retryAt = (parseTimestamp(last?.ended_at ?? '') ?? 0) + pauseMs(retryBackoff, failed.length, 1);
+  const retryAt = pastMs(last?.ended_at, nowMs) + pauseMs(retryBackoff, failed.length, 1);
   if (last && nowMs < retryAt && (untried.length === 0 || failed.length >= maxFailures)) {
     context.blocked.push({
       key: context.key('move', last.service, last.move_id),

@@ -15,6 +15,7 @@ import { explainMove, hasEnded, isBeforeSwitch, movesOf, ownerOf, usesOldCopy } 
 import { outdatesBackups, recoverData } from './recover.ts';
 import { advanceRestore } from './restore.ts';
 import { advanceClone, advanceRevert } from './revert.ts';
+import { trustedNowMs } from '#plan/core/cluster/timers.ts';
 
 const keptMs = 86_400_000;
 
@@ -87,10 +88,11 @@ function cleanUp(context: PlanContext, entry: Entry<Move>): void {
   const { nowMs, tables } = context.snapshot;
   const { key, record: move } = entry;
   const { from, move_id: id, options: { delete_after_s: afterS } = {}, service, slot, volumes = [] } = move;
+  const trustedMs = trustedNowMs(context.snapshot);
   const endedMs = parseTimestamp(move.ended_at ?? '') ?? 0;
   if (move.phase === 'done' && from !== undefined && afterS !== undefined && move.expired_at === undefined) {
-    const retryAt = endedMs + 1000 * afterS;
-    if (nowMs < retryAt) return void context.blocked.push({ key, ...explainMove(tables, move), retryAt });
+    const leftMs = endedMs + 1000 * afterS - trustedMs;
+    if (leftMs > 0) return void context.blocked.push({ key, ...explainMove(tables, move), retryAt: nowMs + leftMs });
 
     const dataNode = tables.volumes.get(service)?.get(String(slot))?.record.node_id ?? move.to;
     const hasOpenOrder = [from, move.to].some((node) => tables.orders.get(node)?.has(id));
@@ -118,6 +120,6 @@ function cleanUp(context: PlanContext, entry: Entry<Move>): void {
   const isNeeded =
     move.phase !== 'done' &&
     (source.intent === 'draining' || (move.desired === 'cancelled' && source.state === 'failed'));
-  if (!isNeeded && nowMs >= endedMs + keptMs && !outdatesBackups(tables, move))
+  if (!isNeeded && trustedMs >= endedMs + keptMs && !outdatesBackups(tables, move))
     planAction(context, 'move_forget', key, 'it ended a day ago', [remove(entry)]);
 }

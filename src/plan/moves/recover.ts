@@ -7,7 +7,7 @@ import { dataVolumes } from '#model/volumes/mounts.ts';
 import { age } from '#model/core/duration.ts';
 import type { Move } from '#model/core/generated.ts';
 import { explain } from '#model/explain/reasons.ts';
-import { parseTimestamp } from '#model/core/time.ts';
+import { isAhead, parseTimestamp, pastMs } from '#model/core/time.ts';
 import { pointAfterDump } from '#plan/backups/archives.ts';
 import { backupSettingsOf } from '#plan/backups/settings.ts';
 import { sourcesOf } from '#plan/backups/slot-data.ts';
@@ -110,7 +110,7 @@ function startRecovery(context: PlanContext, group: Group, slot: Slot, underWay:
   const fromBackup = requestRestore(context, request, [...context.moves.underWay, ...underWay]);
   if ('advice' in fromBackup) return fromBackup.problem;
 
-  const lostMs = lostSinceOf(node, context.snapshot);
+  const lostMs = lostSinceOf(node, context);
   const newest = fromArchive(tables, fromBackup);
   const problem = whyTooOld(context, newest, lostMs) ?? whyMayRun(context, group);
   if (problem !== undefined) return problem;
@@ -124,7 +124,7 @@ function startRecovery(context: PlanContext, group: Group, slot: Slot, underWay:
   if (earlier.some(({ desired }) => desired === 'cancelled')) return 'an operator has cancelled the restore';
   const failed = earlier.filter(({ phase }) => phase === 'failed');
   const last = failed.at(-1);
-  if (last && nowMs < endOf(last) + pauseMs(retryBackoff, failed.length, 1))
+  if (last && nowMs < pastMs(last.ended_at, nowMs) + pauseMs(retryBackoff, failed.length, 1))
     return `the restore has failed, and is repeated: ${last.problem}`;
 
   if (context.nodes.massLoss) return 'many nodes are lost at once';
@@ -176,12 +176,17 @@ function endOf({ ended_at: at = '' }: Move): number {
  * and a backup that was no older than `recover.max_age_s` at `lostMs`, when the node was lost. That backup must also be
  * newer than any restore of earlier data by an operator.
  */
-function whyTooOld({ snapshot: { tables } }: PlanContext, { restore }: Move, lostMs: number): string | undefined {
+function whyTooOld(
+  { snapshot: { nowMs, tables } }: PlanContext,
+  { restore }: Move,
+  lostMs: number,
+): string | undefined {
   for (const part of restore?.parts ?? []) {
     const limitS = tables.services.get(part.service)?.record.recover?.max_age_s;
     const atMs = parseTimestamp(restore?.at ?? backupOf(tables, part)?.snapshots[0]?.at ?? '');
     if (limitS === undefined) return `${part.service} runs with it, and has no recover`;
     if (atMs === undefined) return `${slotName(part)} has no backup`;
+    if (isAhead(atMs, nowMs)) return `the backup of ${slotName(part)} is dated in the future, so its age is unknown`;
     if (lostMs - atMs > 1000 * limitS)
       return `the backup of ${slotName(part)} was ${age(lostMs - atMs)} old at the loss (recover.max_age_s)`;
     if (movesOf(tables).some(({ record }) => concerns(record, part) && returnsToPast(record) && endOf(record) > atMs))
@@ -219,12 +224,12 @@ function whyMayRun(
  * Checks whether a group's instances on a lost node must have stopped by now, by this controller's clock since it saw
  * the node absent.
  */
-function hasStopped({ nodes, snapshot }: PlanContext, { assignments, node }: Group): boolean {
-  const { memory, monotonicMs, tables } = snapshot;
+function hasStopped(context: PlanContext, { assignments, node }: Group): boolean {
+  const { memory, monotonicMs, tables } = context.snapshot;
   const lostForMs = monotonicMs - (memory.absentSinceMs.get(node) ?? monotonicMs);
   return assignments.every(
     (assignment) =>
       lostForMs >= 1000 * stoppedAfterS(assignment) &&
-      heldUntilMs(tables.services.get(assignment.service)?.record, nodes.get(node), snapshot) === undefined,
+      heldUntilMs(tables.services.get(assignment.service)?.record, context.nodes.get(node), context) === undefined,
   );
 }

@@ -48,6 +48,7 @@ import {
 import { nextRevisionOf, reserve } from './target.ts';
 import { imageToRun } from '#plan/images/reference.ts';
 import { abandonWrites, replicaCopiesOf } from '#plan/volumes/replicated.ts';
+import { timeoutStartMs } from '#plan/core/cluster/timers.ts';
 
 /** How long the consumers may take to stop. */
 const restoreStopLimitMs = 600_000;
@@ -174,7 +175,7 @@ function whyUnsafeToReplace(
   if (changesNode && !restore.is_source_off && isAbsent(context.nodes.get(from)))
     return `node ${from} is lost, and its instance may still run`;
 
-  const stopDeadlineMs = (parseTimestamp(move.stopped_at ?? '') ?? Infinity) + restoreStopLimitMs;
+  const stopDeadlineMs = (timeoutStartMs(context, move.stopped_at) ?? Infinity) + restoreStopLimitMs;
   if (nowMs < stopDeadlineMs) return undefined;
   const [consumer] = runningUsers(tables, group);
   return consumer === undefined ? undefined : `${consumer} did not stop`;
@@ -260,7 +261,8 @@ function planOrder(step: Step, restore: Restore, part: RestorePart, id: string):
     app: orderAppOf(app),
   };
 
-  const snapshot = part.snapshot ?? (isRemote(target) ? recordedChoice({ context }, part, restore) : undefined);
+  const choosesByRecord = isRemote(target) || hasMisdatedBackup(context.snapshot.tables, part);
+  const snapshot = part.snapshot ?? (choosesByRecord ? recordedChoice({ context }, part, restore) : undefined);
   if (snapshot !== undefined) order.snapshot = snapshot;
   else if (restore.at !== undefined) order.at = restore.at;
   if (restore.skips_damaged) order.skips_damaged = true;
@@ -395,9 +397,22 @@ function newestRecorded(tables: ClusterTables, part: RestorePart, at: string | u
   // Users see times in whole seconds.
   const isEarly = (time: string): boolean =>
     at === undefined || (parseTimestamp(time) ?? 0) < (parseTimestamp(at) ?? 0) + 1000;
-  return backupOf(tables, part)?.snapshots.find(
-    (snapshot) => snapshot.target === part.target && snapshot.found_at === undefined && isEarly(snapshot.at),
-  );
+  const candidates = recordedAt(tables, part).filter((snapshot) => isEarly(snapshot.at));
+  return at === undefined ? candidates[0] : candidates.toSorted(latestTimeFirst)[0];
+}
+
+/** Returns the backups at a part's target that a controller has recorded, in the reverse order of their creation. */
+function recordedAt(tables: ClusterTables, part: RestorePart): Snapshot[] {
+  const { snapshots = [] } = backupOf(tables, part) ?? {};
+  return snapshots.filter((snapshot) => snapshot.target === part.target && snapshot.found_at === undefined);
+}
+
+const latestTimeFirst = (a: Snapshot, b: Snapshot): number => (parseTimestamp(b.at) ?? 0) - (parseTimestamp(a.at) ?? 0);
+
+/** Checks whether a wrong clock has dated an older backup after the newest. An agent would choose that one. */
+function hasMisdatedBackup(tables: ClusterTables, part: RestorePart): boolean {
+  const recorded = recordedAt(tables, part);
+  return recorded.toSorted(latestTimeFirst)[0] !== recorded[0];
 }
 
 /**

@@ -8,13 +8,14 @@ import { agentAbsentGuard } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { runningUsers, type SlotId } from '#plan/volumes/holds.ts';
 import { expectedOn } from '#plan/volumes/copies.ts';
-import { parseTimestamp, timestamp } from '#model/core/time.ts';
+import { timestamp } from '#model/core/time.ts';
 import { isAbsent } from '#plan/nodes/node-health.ts';
 import { awaitStart, end, lastSteps, orderWrite, type Step, stopLimitsMs, switchOver, write } from './advance.ts';
 import { type Group, groupOfSlot, obstacleOf } from './group.ts';
 import { concerns, ordersOf, ownerOf, orderProblemOf, slotName } from '#plan/volumes/move-record.ts';
 import { reserve, targetCheck } from './target.ts';
 import { volumesOf } from './transfer.ts';
+import { timeoutStartMs } from '#plan/core/cluster/timers.ts';
 
 /**
  * Plans the next step of a move that copies nothing, and makes the outdated copy on its target current again. Returns
@@ -76,7 +77,7 @@ function switchOnceStopped(step: Step, group: Group, outdate: VolumeOrder): Move
 
   const [consumer] = runningUsers(tables, group);
   if (consumer === undefined) return switchOver(step, group, orderWrite(context, outdate));
-  return nowMs < (parseTimestamp(move.stopped_at ?? '') ?? 0) + stopLimitsMs.any
+  return nowMs < (timeoutStartMs(context, move.stopped_at) ?? 0) + stopLimitsMs.any
     ? move
     : end(step, 'failed', `${consumer} did not stop`);
 }

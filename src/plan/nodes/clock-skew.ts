@@ -2,12 +2,11 @@
 // times wrong, and peers refuse its certificates.
 import { explain } from '#model/explain/reasons.ts';
 import type { Node } from '#model/core/generated.ts';
-import { parseTimestamp } from '#model/core/time.ts';
+import { parseTimestamp, toleratedMs } from '#model/core/time.ts';
 import type { ClusterSnapshot } from '#plan/core/cluster/snapshot.ts';
 import type { ReportedCondition } from '#plan/core/cluster/status.ts';
+import { trustedNowMs } from '#plan/core/cluster/timers.ts';
 
-/** Tolerated difference: heartbeats may be delayed, and a small clock error is harmless. */
-export const toleratedMs = 90_000;
 /** Two measurements of the same clock differ by less than this. */
 const steadyMs = 30_000;
 
@@ -49,10 +48,12 @@ export function clockSeen(
 const silentMs = 2 * 3_600_000;
 
 /**
- * Returns the time, at most `silentMs` after the last heartbeat of a living node: a wrong clock must not cause
+ * Returns the trusted time, at most `silentMs` after the last heartbeat of a living node: a wrong clock must not cause
  * irreversible changes.
  */
-export function confirmedNowMs({ nowMs, tables }: ClusterSnapshot): number {
+export function confirmedNowMs(snapshot: ClusterSnapshot): number {
+  const { tables } = snapshot;
+  const nowMs = trustedNowMs(snapshot);
   let lastHeartbeatMs = Number.NEGATIVE_INFINITY;
   for (const [id, { record }] of tables.nodes)
     if (tables.liveness.has(id))

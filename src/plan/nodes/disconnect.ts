@@ -8,26 +8,24 @@ import { dataVolumes } from '#model/volumes/mounts.ts';
 import { drainSecondsOf } from '#model/apps/defaults.ts';
 import { resolveRun, runOf } from '#model/apps/run.ts';
 import type { Assignment, Service } from '#model/core/generated.ts';
-import { parseTimestamp } from '#model/core/time.ts';
 import { lostAtMs } from './node-health.ts';
+import type { CoreContext } from '#plan/core/cluster/context.ts';
 import type { NodeView } from '#plan/core/cluster/node-view.ts';
+import { timeoutStartMs } from '#plan/core/cluster/timers.ts';
 
 /** Returns until when (wall clock, ms) instances on a failed node are kept; undefined if they may be replaced now. */
-export function heldUntilMs(
-  service: Service | undefined,
-  node: NodeView,
-  snapshot: { nowMs: number; monotonicMs: number },
-): number | undefined {
+export function heldUntilMs(service: Service | undefined, node: NodeView, context: CoreContext): number | undefined {
   const afterS = service?.disconnect?.replace_after_s;
   if (afterS === undefined || node.health !== 'failed' || !node.entry) return undefined;
-  const untilMs = lostSinceOf(node, snapshot) + 1000 * afterS;
-  return untilMs > snapshot.nowMs ? untilMs : undefined;
+  const untilMs = lostSinceOf(node, context) + 1000 * afterS;
+  return untilMs > context.snapshot.nowMs ? untilMs : undefined;
 }
 
 /** Returns when an absent node was lost (wall clock, ms). */
-export function lostSinceOf(node: NodeView, snapshot: { nowMs: number; monotonicMs: number }): number {
+export function lostSinceOf(node: NodeView, context: CoreContext): number {
+  const { snapshot } = context;
   const lost = (node.entry?.record.conditions ?? []).find(({ type }) => type === 'node_lost');
-  return lostAtMs(node, snapshot) ?? (lost && parseTimestamp(lost.since)) ?? snapshot.nowMs;
+  return lostAtMs(node, snapshot) ?? timeoutStartMs(context, lost?.since) ?? snapshot.nowMs;
 }
 
 /** An agent may need this long to notice that the store is silent. */

@@ -5,7 +5,7 @@
 // twice.
 import { addressKindOf, isLoopback } from '#model/core/address.ts';
 import type { CertificateBinding, JoinToken, JoinUse, Labels, Node, WaitingMachine } from '#model/core/generated.ts';
-import { dayMs, parseTimestamp, timestamp } from '#model/core/time.ts';
+import { dayMs, parseTimestamp, pastMs, timestamp } from '#model/core/time.ts';
 
 export type TokenState = 'open' | 'used' | 'expired' | 'revoked';
 
@@ -51,7 +51,7 @@ export function admissionOfMachine(machine: WaitingMachine, nowMs: number): Admi
     labels = {},
   } = machine;
   if (decision !== 'approved' || nodeId === undefined) return undefined;
-  const expired = nowMs - (parseTimestamp(decidedAt) ?? 0) >= approvalMs;
+  const expired = nowMs - pastMs(decidedAt, nowMs) >= approvalMs;
   return { state: expired ? 'expired' : used.length > 0 ? 'used' : 'open', nodeId, replace, used, roles, labels };
 }
 
@@ -64,7 +64,7 @@ const silentLimitMs = 30 * 60_000;
  */
 export function isEntryReserved(machine: WaitingMachine, nowMs: number): boolean {
   if (machine.decision === 'approved') return admissionOfMachine(machine, nowMs)?.state === 'open';
-  return machine.decision === undefined && nowMs - (parseTimestamp(machine.announced_at) ?? 0) < silentLimitMs;
+  return machine.decision === undefined && nowMs - pastMs(machine.announced_at, nowMs) < silentLimitMs;
 }
 
 /** Interval at which the entry of a waiting machine is updated, to show that it still waits. */
@@ -91,7 +91,7 @@ export function checkMachine(machine: WaitingMachine | undefined, keySha256: str
   if (machine.decision === 'rejected') return { action: 'refuse', reason: 'rejected' };
   const admission = admissionOfMachine(machine, nowMs);
   if (admission) return { action: 'admit', admission };
-  const sinceAnnouncedMs = nowMs - (parseTimestamp(machine.announced_at) ?? Number.NEGATIVE_INFINITY);
+  const sinceAnnouncedMs = nowMs - pastMs(machine.announced_at, nowMs);
   return sinceAnnouncedMs < announceIntervalMs ? { action: 'wait' } : { action: 'list', isKnown: true };
 }
 
@@ -220,7 +220,7 @@ export function checkJoin(admission: Admission, candidate: Candidate, node: Clai
       use.machine_id === machineId &&
       use.key_sha256 === keySha256 &&
       use.requests_sha256.length < maxRequests &&
-      nowMs - (parseTimestamp(use.at) ?? 0) < repeatJoinMs,
+      nowMs - pastMs(use.at, nowMs) < repeatJoinMs,
   );
   if (repeatableJoin) {
     const repeatedJoin = { ...repeatableJoin, requests_sha256: [...repeatableJoin.requests_sha256, requestSha256] };

@@ -1,10 +1,9 @@
 // Finds the nodes whose records no longer show what runs there, before a controller has marked them. For what users are
 // shown. Pure.
-import { parseTimestamp } from '#model/core/time.ts';
+import { parseTimestamp, toleratedMs } from '#model/core/time.ts';
 import { nodeStateOf, timingsOf } from '#model/nodes/defaults.ts';
 import type { ParsedEntry } from '#model/store/entry.ts';
 import { byId, entryKindOf, keyIdsOf, validRecordsOf } from '#plan/core/entries.ts';
-import { toleratedMs } from './clock-skew.ts';
 
 /**
  * Returns the entries without the liveness of agents whose heartbeat is overdue: a store that regains its quorum renews

@@ -97,6 +97,7 @@ export function createContext(snapshot: ClusterSnapshot, usage?: UsageCache): Pl
     ],
     actions: [],
     blocked: [],
+    timesAhead: new Set(),
     images: new Map(),
     builds: new Map(),
     pulls: new Map(),

@@ -6,13 +6,14 @@ import { age } from '#model/core/duration.ts';
 import type { Node, RollingReboot } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
-import { parseTimestamp, timestamp } from '#model/core/time.ts';
+import { pastMs, timestamp } from '#model/core/time.ts';
 import { planAction, replace } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { withIntent } from '#plan/nodes/intent.ts';
 import type { RebootStep } from './impact.ts';
 import { cancelled, nextOfReboot, type RebootProgress, rebootOf } from './node-step.ts';
 import { isRebooting, returned, withoutReboot } from './record.ts';
+import { timeoutStartMs } from '#plan/core/cluster/timers.ts';
 
 const maxTextLength = 1024;
 const maxResultLength = 200;
@@ -27,7 +28,7 @@ export function advanceRollingReboot(context: PlanContext): void {
   const step = entry?.record.steps[entry.record.done];
   if (!entry || !step) return;
   const { key, record: run } = entry;
-  const deadlineMs = (parseTimestamp(run.since) ?? 0) + 1000 * run.timeout_s;
+  const deadlineMs = (timeoutStartMs(context, run.since) ?? 0) + 1000 * run.timeout_s;
   if (run.outcome === undefined)
     context.blocked.push({ key, ...explainTurn(run), ...(deadlineMs > nowMs && { retryAt: deadlineMs }) });
   const nodeEntry = tables.nodes.get(step.node_id);
@@ -158,7 +159,7 @@ const failureShownMs = 86_400_000;
 export function rebootFailure(run: RollingReboot, nowMs: number): Explained | undefined {
   const { done, message = '', outcome, since, steps } = run;
   if ((outcome !== 'failed' && outcome !== 'timed_out') || run.cancelled) return undefined;
-  if (nowMs - (parseTimestamp(since) ?? 0) >= failureShownMs) return undefined;
+  if (nowMs - pastMs(since, nowMs) >= failureShownMs) return undefined;
   const problem = outcome === 'failed' ? message : `timed out after ${age(1000 * run.timeout_s)}: ${message}`;
   const { node_id: node = '', update } = steps[done] ?? {};
   return explain(update === undefined ? 'reboot_stopped' : 'os_update_stopped', { node, problem });

@@ -7,7 +7,6 @@ import { revisionOf } from '#model/apps/revision.ts';
 import type { JobRun, MTLSPolicy, Service } from '#model/core/generated.ts';
 import { streamsOf } from '#model/ingress/routes.ts';
 import { claimedPortsOf } from '#model/network/ports.ts';
-import { lastRun } from '#plan/apps/services/dependencies.ts';
 
 /** The valid records of a stack. */
 export interface Stack {
@@ -79,10 +78,10 @@ export function awaitedOf({ kind, schedule }: Service): 'instances' | 'run' | 's
 
 /**
  * Returns the run that other services wait for; undefined if the deployment must start one, as the current revision has
- * not succeeded.
+ * not succeeded. `runs`: oldest first.
  */
 export function currentRun(job: Service, runs: readonly JobRun[]): JobRun | undefined {
-  const last = lastRun(runs);
+  const last = runs.at(-1);
   const isCurrent = last?.revision === undefined || last.revision === revisionOf(job);
   return isCurrent && last?.state !== 'failed' && last?.state !== 'stopped' ? last : undefined;
 }

@@ -23,6 +23,7 @@ import { entriesOf } from '#plan/core/cluster/snapshot.ts';
 import { isImageId, pinnedDigestOf } from '#plan/images/reference.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { mayRun } from './built-images.ts';
+import { timeoutStartMs } from '#plan/core/cluster/timers.ts';
 
 interface PullFacts {
   services: ReadonlyMap<string, Service>;
@@ -106,7 +107,7 @@ function prepare(context: PlanContext, entry: Entry<DeploymentStatus>): void {
   // The agent's own advice promises retries, which end with the order.
   const problem = failed && (orders[0]?.status?.cause ?? orders[0]?.status?.problem);
   const node = orders.map(({ node_id: id }) => id).join(', ');
-  const retryAt = (parseTimestamp(status.since) ?? 0) + (failed ? awaitedImageMs : maxStepMs);
+  const retryAt = (timeoutStartMs(context, status.since) ?? 0) + (failed ? awaitedImageMs : maxStepMs);
   if ((failed && !pull.is_awaited) || nowMs >= retryAt) {
     const cause = problem ?? `the pull of ${pull.image} took ${age(maxStepMs)}`;
     const advice = advise`check the name and the tag of the image, and that the node reaches its registry; then deploy again. To add a login: ${commandFor('loginRegistry', { registry: 'HOST', username: 'USER' })}`;

@@ -7,13 +7,13 @@ import { sha256Hex } from '#model/core/digest.ts';
 import { age } from '#model/core/duration.ts';
 import type { Service, ServiceInstance, Takeover, VolumeOrder } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
-import { parseTimestamp, timestamp } from '#model/core/time.ts';
+import { pastMs, timestamp } from '#model/core/time.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
 import { isUnderWay } from '#model/stacks/takeover.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { crashes } from '#plan/apps/rollouts/crash-loops.ts';
 import type { Progress } from '#plan/apps/rollouts/progress.ts';
-import { lastRun } from '#plan/apps/services/dependencies.ts';
+import { lastRunOf } from '#plan/apps/services/dependencies.ts';
 import type { RecordWrite } from '#plan/core/cluster/actions.ts';
 import { planAction, remove, replace } from '#plan/core/cluster/context.ts';
 import { entriesOf } from '#plan/core/cluster/snapshot.ts';
@@ -24,6 +24,7 @@ import { scheduleProgress } from '#plan/jobs/progress.ts';
 import { isPlaceable, whyNotPlaceable } from '#plan/nodes/node-health.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { awaitedOf } from './deploy.ts';
+import { timeoutStartMs } from '#plan/core/cluster/timers.ts';
 
 /**
  * The fields that change, and the records that are written with them. A new phase has no message until its first step.
@@ -64,7 +65,7 @@ export function advanceTakeovers(context: PlanContext): void {
 /** Returns why a takeover or a hand-back has failed within the last day. */
 export function takeoverFailure(takeover: Takeover, nowMs: number): Explained | undefined {
   const { node_id: node, phase, problem, return_problem: returnProblem, since, stack } = takeover;
-  if (phase !== 'returned' || nowMs - (parseTimestamp(since) ?? 0) >= failureShownMs) return undefined;
+  if (phase !== 'returned' || nowMs - pastMs(since, nowMs) >= failureShownMs) return undefined;
   if (returnProblem !== undefined) return explain('hand_back_failed', { stack, node, problem: returnProblem });
   return problem === undefined ? undefined : explain('takeover_failed', { stack, problem });
 }
@@ -144,15 +145,16 @@ type Row = Progress & { name: string };
  * the time is over.
  */
 function waitFor(
-  { snapshot }: PlanContext,
+  context: PlanContext,
   { since }: Takeover,
   unfinished: readonly [Row, ...Row[]],
   limitMs: number,
 ): Step {
+  const { snapshot } = context;
   const failed = unfinished.find(({ state }) => state === 'failed');
   const independent = unfinished.find((row) => !isBlockedBy(snapshot.tables, row.name, 'waiting_for_dependency'));
   const { name, text } = failed ?? independent ?? unfinished[0];
-  const retryAt = (parseTimestamp(since) ?? 0) + limitMs;
+  const retryAt = (timeoutStartMs(context, since) ?? 0) + limitMs;
   if (!failed && snapshot.nowMs < retryAt) return { message: `${name}: ${text}`, retryAt };
   return {
     phase: 'returning',
@@ -200,7 +202,7 @@ function progressOfEntry(context: PlanContext, entry: Entry<Service>): Progress 
       obstacleOf(tables, name) ??
       scheduleProgress(entry, tables.statuses.get(name)?.record, recordsIn(tables.instances.get(name)))
     );
-  const run = lastRun(recordsIn(tables.jobRuns.get(name)));
+  const run = lastRunOf(tables, name);
   return run ? progressOfRun(tables, name, run) : { state: 'waiting', text: 'the job has not run yet' };
 }
 
@@ -241,7 +243,7 @@ function awaitSteadiness(context: PlanContext, takeover: Takeover, instances: re
   const lastToBecomeReady = instances.find((instance) => readySinceOf(instance) === lastReadyMs)?.record;
   if (!lastToBecomeReady || monotonicMs - lastReadyMs >= steadyMs) return { phase: 'running' };
   const limitMs = 1000 * takeover.timeout_s;
-  const isLate = nowMs - (monotonicMs - lastReadyMs) > (parseTimestamp(takeover.since) ?? 0) + limitMs;
+  const isLate = nowMs - (monotonicMs - lastReadyMs) > (timeoutStartMs(context, takeover.since) ?? 0) + limitMs;
   // To a new leader, all instances have just become ready.
   if (isLate && lastToBecomeReady.restarts && lastReadyMs > memory.leaderSinceMs + steadyMs)
     return waitFor(

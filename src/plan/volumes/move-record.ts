@@ -50,10 +50,12 @@ export function activeMoveOf(tables: Pick<ClusterTables, 'moves'>, slot: SlotId)
   return movesOf(tables).find(({ record }) => !hasEnded(record) && concerns(record, slot))?.record;
 }
 
-/** Returns the failed moves that no later one has followed, and that no operator has cancelled since. */
+/**
+ * Returns the failed moves that no later one has followed, and that no operator has cancelled since. `moves`: oldest
+ * first.
+ */
 export function failedMoves(moves: readonly Move[]): Move[] {
-  const isLast = (move: Move): boolean =>
-    !moves.some((other) => other.created_at > move.created_at && concerns(other, move));
+  const isLast = (move: Move): boolean => !moves.slice(moves.indexOf(move) + 1).some((other) => concerns(other, move));
   return moves.filter((move) => move.phase === 'failed' && move.desired !== 'cancelled' && isLast(move));
 }
 

@@ -1,7 +1,7 @@
 // Decides that no app starts on data to which a container outside of the cluster writes, and which later writers the
 // agent kills. Pure.
 import { PhotonError } from '#model/core/errors.ts';
-import { parseTimestamp } from '#model/core/time.ts';
+import { pastMs } from '#model/core/time.ts';
 import { type Reason, reasonOf } from '#model/explain/reasons.ts';
 import { isNamedAfter } from '#model/stacks/names.ts';
 import { takenOverSuffix } from '#model/stacks/takeover.ts';
@@ -53,7 +53,7 @@ export function isRevived(
 /** Returns the second writers that still run, or have run within the last day. */
 export function recentWriters(writers: readonly SecondWriter[], nowMs: number): SecondWriter[] {
   return writers.filter(
-    ({ problem, seen_at: at }) => problem !== undefined || nowMs - (parseTimestamp(at) ?? 0) < writerShownMs,
+    ({ problem, seen_at: at }) => problem !== undefined || nowMs - pastMs(at, nowMs) < writerShownMs,
   );
 }
 

@@ -80,9 +80,9 @@ async function removeStale(path: string): Promise<void> {
     closeSync(openSync(mark, 'wx', 0o600));
   } catch (thrown) {
     if ((thrown as NodeJS.ErrnoException).code !== 'EEXIST') throw thrown;
-    const since = statSync(mark, { throwIfNoEntry: false })?.mtimeMs ?? Number.POSITIVE_INFINITY;
+    const since = statSync(mark, { throwIfNoEntry: false })?.mtimeMs ?? Date.now();
     // The process that created the mark was killed as well.
-    if (Date.now() - since > maxRemovalMs) rmSync(mark, { force: true });
+    if (Math.abs(Date.now() - since) > maxRemovalMs) rmSync(mark, { force: true });
     return void (await new Promise((resolve) => setTimeout(resolve, 10)));
   }
   try {

@@ -4,6 +4,7 @@
 import { PhotonError } from '#model/core/errors.ts';
 import type { Clock, Timer } from '#platform/ports.ts';
 import { sleepOn } from '#platform/time/clock.ts';
+import { TrustedTime } from '#platform/time/trusted-time.ts';
 
 interface Pending {
   due: number;
@@ -16,19 +17,25 @@ async function settle(): Promise<void> {
   for (let turn = 0; turn < 3; turn++) await new Promise<void>((resolve) => setImmediate(resolve));
 }
 
-/** A clock that moves only through `advance`. Wall and monotonic time move together, except in `jumpWall`. */
+/** A clock that moves only through `advance`. `jumpWall` and `skip` move the wall clock alone. */
 export class SimulatedClock implements Clock {
   #wallOffsetMs: number;
   #elapsedMs = 0;
   #order = 0;
   #queue: Pending[] = [];
+  readonly #trusted: TrustedTime;
 
   constructor(startMs = Date.UTC(2026, 0, 1)) {
     this.#wallOffsetMs = startMs;
+    this.#trusted = new TrustedTime(this);
   }
 
   now(): number {
     return this.#wallOffsetMs + this.#elapsedMs;
+  }
+
+  trustedNow(): number {
+    return this.#trusted.now();
   }
 
   monotonic(): number {
@@ -69,6 +76,14 @@ export class SimulatedClock implements Clock {
   /** Moves the wall clock forward or back, without effect on monotonic time and timers. */
   jumpWall(byMs: number): void {
     this.#wallOffsetMs += byMs;
+    // A daemon notices a jump within seconds.
+    this.#trusted.state();
+  }
+
+  /** Moves the wall clock forward as if that time had passed, so it is trusted. Fires no timer. */
+  skip(byMs: number): void {
+    this.jumpWall(byMs);
+    this.#trusted.resume({ countedMs: this.now() });
   }
 
   /** Advances time and fires due timers in order; the effects of each run before the next. */

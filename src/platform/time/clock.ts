@@ -2,6 +2,7 @@
 // Callers must: cancel unneeded timers, as a pending one keeps a real process alive.
 import { PhotonError } from '#model/core/errors.ts';
 import type { Clock, Timer } from '#platform/ports.ts';
+import { TrustedTime } from './trusted-time.ts';
 
 /** The longest delay of a Node timer; longer ones are chained. */
 const maxDelayMs = 2_147_483_647;
@@ -49,9 +50,14 @@ function systemDeadline(delayMs: number, onLate: () => void): () => void {
   };
 }
 
+const systemTimes = { now: () => Date.now(), monotonic: () => performance.now() };
+
+/** Behind `systemClock.trustedNow`. A daemon passes it to `keepTrustedTime`. */
+export const systemTrustedTime = new TrustedTime(systemTimes);
+
 export const systemClock: Clock = {
-  now: () => Date.now(),
-  monotonic: () => performance.now(),
+  ...systemTimes,
+  trustedNow: () => systemTrustedTime.now(),
   after: systemAfter,
   deadline: systemDeadline,
   sleep: (delayMs, signal) => sleepOn(systemClock, delayMs, signal),

@@ -284,7 +284,7 @@ export class Credentials {
       const existing = await this.list(type);
       const records = existing.map((entry) => entry.record);
       // The credentials to delete, or as text why there is no room.
-      const room = makeRoom(records, record, this.#options.clock.now());
+      const room = makeRoom(records, record, this.#options.clock.now(), this.#options.clock.trustedNow());
       return typeof room === 'string' ? room : existing.filter((entry) => room.includes(entry.record)).map(deletionOf);
     };
     const firstPlan = await plan();

@@ -257,7 +257,7 @@ class Chain implements AuditChain {
       const record = parseRecord(clusterId, 'audit-record', kv);
       // An unreadable record counts as old as the next readable one.
       if (!record) continue;
-      const ageMs = clock.now() - (parseTimestamp(record.at) ?? 0);
+      const ageMs = clock.trustedNow() - (parseTimestamp(record.at) ?? 0);
       if (ageMs < maxAgeMs && tip.seq - seq < maxRecords) break;
       firstKept = seq + 1;
       expiredCount = deletions.length;

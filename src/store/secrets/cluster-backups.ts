@@ -9,7 +9,7 @@ import { parseEntry } from '#model/validation/parse-entry.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { BackupRepository, BackupStorage, BackupTarget, ClusterMeta } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
-import { dayMs, parseTimestamp, timestamp } from '#model/core/time.ts';
+import { dayMs, isAhead, parseTimestamp, timestamp } from '#model/core/time.ts';
 import { folderOf, originOf, repositoryOf, resticLocation } from '#plan/backups/repository.ts';
 import { whyReadOnly } from '#plan/backups/settings.ts';
 import { surplusAtTarget } from '#plan/install/recovery/cluster-backups.ts';
@@ -131,7 +131,7 @@ async function forgetOld(
     .map((folder) => byCluster.get(folder) ?? [])
     .filter((all) => all.every(({ atMs }) => atMs <= restoredMs))
     .flat();
-  const surplus = surplusAtTarget(daily, retention, systemClock.now());
+  const surplus = surplusAtTarget(daily, retention, systemClock.trustedNow());
   await restic.forget([...surplus.map((backup) => backup.name), ...inherited.map(({ id }) => id)]);
 }
 
@@ -192,8 +192,17 @@ export async function* readClusterBackups(
     }
   };
 
+  // A controller writes another backup once its clock is corrected, so one from the future is the last choice.
+  const readable = all.filter(({ isUnreadable }) => !isUnreadable);
+  const ahead = readable.filter(({ atMs }) => isAhead(atMs, systemClock.now()));
+  const [first] = ahead;
+  if (first && ahead.length < readable.length)
+    warn(
+      `the backup ${first.id} is dated ${timestamp(first.atMs)}, in the future, so earlier ones are preferred. If the clock of this machine is wrong, set it, and repeat the command`,
+    );
+
   const seen = new Set<string>();
-  for (const snapshot of all.filter(({ isUnreadable }) => !isUnreadable)) {
+  for (const snapshot of [...readable.filter((other) => !ahead.includes(other)), ...ahead]) {
     const cluster = tagOf(snapshot, clusterTag);
     const file = seen.has(cluster) ? undefined : await read(snapshot);
     if (!file) continue;

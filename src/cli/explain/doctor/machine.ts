@@ -5,7 +5,7 @@ import { relative, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { isLoopback } from '#model/core/address.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import { migrateFile } from '#model/nodes/node-files.ts';
+import { migrateFile, pathsOf } from '#model/nodes/node-files.ts';
 import type { DockerdFacts, MachineFacts } from '#plan/explain/doctor/facts.ts';
 import { missingLimits } from '#plan/apps/instances/engine-limits.ts';
 import { runcVersionOf } from '#plan/grants/runc.ts';
@@ -13,6 +13,8 @@ import { askEngine, readEngineVersion } from '#platform/system/engine-request.ts
 import { listTable } from '#platform/system/nftables.ts';
 import { listensAt } from '#platform/system/procfs.ts';
 import { known } from '#ops/store/known.ts';
+import { parseTimeState } from '#platform/time/trusted-time.ts';
+import { runTool } from '#platform/system/exec.ts';
 
 /** `f_type` of file systems in memory: tmpfs and ramfs. */
 const inMemory: ReadonlySet<number> = new Set([0x01021994, 0x858458f6]);
@@ -39,7 +41,16 @@ export async function gatherMachine({ dataDir, file, filter, socket }: MachineSe
     dockerd: await known(() => (socket === undefined ? undefined : dockerdAt(socket))),
     isolation: await known(() => filter && isolationBy(filter.table)),
     unit: await known(() => unitOfAgent(file)),
+    clockJumpMs: await unconfirmedJumpMs(dataDir),
   };
+}
+
+/** Returns the jump of the clock that the agent has noted, unless NTP has set the clock. */
+async function unconfirmedJumpMs(dataDir: string): Promise<number | undefined> {
+  const { jumpedMs } = parseTimeState(await readFile(pathsOf(dataDir).time, 'utf8').catch(() => '')) ?? {};
+  if (!jumpedMs) return undefined;
+  const ntp = await runTool('timedatectl', ['show', '--property=NTPSynchronized', '--value']).catch(() => undefined);
+  return ntp?.out.trim() === 'yes' ? undefined : jumpedMs;
 }
 
 async function isolationBy(table: string | undefined): Promise<'on' | 'missing' | 'off'> {

@@ -4,6 +4,7 @@
 import { healthOf } from '#model/apps/defaults.ts';
 import { listens, type LocalInstance } from '#plan/core/node/local-instance.ts';
 import { runsDatabaseWithIdentity } from '#plan/volumes/database-detection.ts';
+import { isAhead } from '#model/core/time.ts';
 
 /**
  * Returns the ms until an app without a port or a health check counts as ready, which is after it has run for
@@ -54,7 +55,8 @@ export function mainPortDueInMs(
   )
     return undefined;
   // If another port is open, it waits for `healthy_after` intervals. Otherwise it waits for its start period.
-  return Math.max(0, container.startedAt + 1000 * (memory.listening ? passes * intervalS : startS) - nowMs);
+  const waitMs = 1000 * (memory.listening ? passes * intervalS : startS);
+  return isAhead(container.startedAt, nowMs) ? 0 : Math.max(0, container.startedAt + waitMs - nowMs);
 }
 
 /** Half of a rollout's default deadline. A server behind a wrapper, such as an init process, may never open a port. */

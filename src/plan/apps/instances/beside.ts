@@ -78,7 +78,7 @@ export function earlyCheckOf(snapshot: NodeSnapshot, work: LocalInstance): Early
   const check = containerCheckOf(work.assignment);
   const { late } = unit?.health ?? {};
   if (!unit || !late || !driver || !check || work.memory.probe?.ready) return undefined;
-  const ageMs = snapshot.nowMs - (unit.startedAt ?? snapshot.nowMs);
+  const ageMs = Math.abs(snapshot.nowMs - (unit.startedAt ?? snapshot.nowMs));
   return {
     type: 'beside',
     driver,

@@ -105,7 +105,7 @@ function viewInstance(
   const { memory, monotonicMs } = context.snapshot;
   const key = assignmentKeyOf(context, entry);
   const node = context.nodes.get(record.node_id);
-  const heldUntil = heldUntilMs(service, node, context.snapshot);
+  const heldUntil = heldUntilMs(service, node, context);
   const failedWithNode = node.health === 'failed' && heldUntil === undefined;
   const completed = record.state === 'completed' && !failedWithNode;
   const ready = completed || isReady(record, node);

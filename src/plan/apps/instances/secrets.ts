@@ -92,7 +92,7 @@ export function withSecrets(snapshot: NodeSnapshot, work: LocalInstance, steps: 
   else if (
     at.unit &&
     signals.length > 0 &&
-    (isReadyHere(snapshot, work) || snapshot.nowMs - (at.unit.startedAt ?? 0) >= signalAfterMs)
+    (isReadyHere(snapshot, work) || Math.abs(snapshot.nowMs - (at.unit.startedAt ?? 0)) >= signalAfterMs)
   )
     actions.push({
       ...actionFields,

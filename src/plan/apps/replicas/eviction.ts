@@ -4,12 +4,12 @@
 // answer for it.
 import { driverOfRun } from '#model/core/drivers.ts';
 import type { Node } from '#model/core/generated.ts';
-import { parseTimestamp } from '#model/core/time.ts';
 import { faultsOf, isUnfit, lacksEngine } from '#plan/nodes/unfit.ts';
 import { hasReason, type InstanceView } from '#plan/apps/instances/instance-views.ts';
 import { hasWritableVolumes } from '#plan/volumes/placement.ts';
 import { isBound, type ManagedService, requestFor } from './managed-service.ts';
 import { sharesData } from './start.ts';
+import { timeoutStartMs } from '#plan/core/cluster/timers.ts';
 
 /** Reasons of an instance that its node causes, and not its app. */
 const nodeReasons = ['certificate_pending', 'network_pending', 'sidecar_pending', 'sidecar_down', 'disk_full'];
@@ -31,7 +31,7 @@ export function evictionOf(
   // A joiner follows the container that it joins.
   if (!fault || hasEnded || run.join || mustStay(managed, view, node) || !hasFitNode(managed, view)) return undefined;
   const sinceMs = Math.max(
-    ...[fault.condition.since, record.registered_at ?? ''].map((time) => parseTimestamp(time) ?? 0),
+    ...[fault.condition.since, record.registered_at].map((time) => timeoutStartMs(managed.context, time) ?? 0),
   );
   return { atMs: sinceMs + 1000 * managed.context.timings.unfit_after_s, problem: fault.text };
 }

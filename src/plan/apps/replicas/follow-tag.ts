@@ -16,6 +16,7 @@ import type { ImageAnswer } from '#plan/core/cluster/snapshot.ts';
 import type { ReportedCondition, ServiceReport } from '#plan/core/cluster/status.ts';
 import { verifiedRouteOf } from '#plan/apps/rollouts/verify-request.ts';
 import type { ManagedService } from './managed-service.ts';
+import { oldestFirst } from '#plan/core/entries.ts';
 
 /** After a longer pause, a restore of the backup would lose too much. */
 const backupLastsMs = 600_000;
@@ -68,8 +69,8 @@ function conditionOf(explained: Explained): ReportedCondition {
 
 /** Returns the revision with the image that the tag named last. */
 function newestRevisionOf({ base, context, service }: ManagedService): ServiceRevision | undefined {
-  const revisions = revisionsOfSpec(recordedRevisions(context.snapshot.tables, service.name), base);
-  return revisions.sort((a, b) => (a.created_at < b.created_at ? 1 : -1))[0];
+  const revisions = oldestFirst(context.snapshot.tables.revisions.get(service.name)?.values());
+  return revisionsOfSpec(revisions, base).at(-1);
 }
 
 /** Returns the condition for an automatic update of the image that has failed or was rolled back, if there is one. */

@@ -35,6 +35,7 @@ import { buildWait } from '#plan/apps/rollouts/builds.ts';
 import { imageToRun } from '#plan/images/reference.ts';
 import { currentDeploymentStatus } from '#plan/core/cluster/snapshot.ts';
 import { sendersFor } from '#plan/images/sources.ts';
+import { lastJumpMs } from '#plan/core/cluster/timers.ts';
 
 /**
  * Backs up the data of a service before it gets this revision and image. `at`: the end of the backup; absent if it has
@@ -126,8 +127,9 @@ export function observeService(
     hasLost: (revisionId) =>
       running.some(({ record }) => record.revision === revisionId && hasReason(record, 'node_lost')),
     mayHaveOld: found.broken.length > 0 || meantToRun.some(({ record }) => (record.revision ?? revision) !== revision),
-    heldUpUntilMs: roomForStarts > overlap ? 0 : drainedByMs(found),
+    heldUpUntilMs: roomForStarts > overlap ? 0 : drainedByMs(found, nowMs),
     nowMs,
+    lastJumpMs: lastJumpMs(context.snapshot),
     isComplete: isComplete(running, revision, replicas, update.max_unavailable) && emptySubset === undefined,
     emptySubset,
     available: new Set(
@@ -224,11 +226,13 @@ function revisionsOf(views: readonly InstanceView[]): string[] {
 }
 
 /** Returns when the drain of the last draining instance ends, by the wall clock; 0 if none drains. */
-export function drainedByMs({ instances }: ServiceParts): number {
-  const deadlines = instances.flatMap(
-    ({ assignment, isEnding }) => (isEnding && assignment?.record.drain_deadline) || [],
+export function drainedByMs({ instances }: ServiceParts, nowMs: number): number {
+  const draining = instances.flatMap(({ assignment, isEnding }) => (isEnding && assignment?.record) || []);
+  const endsMs = draining.map(({ drain_deadline: deadline = '', drain_s: drainS = Infinity }) =>
+    // A clock that was ahead does not make the drain longer.
+    Math.min(parseTimestamp(deadline) ?? 0, nowMs + 1000 * drainS),
   );
-  return Math.max(0, ...deadlines.map((deadline) => parseTimestamp(deadline) ?? 0));
+  return Math.max(0, ...endsMs);
 }
 
 /** Returns the node of the instance that stays in each slot: the newest one that is not ending. */

@@ -252,7 +252,7 @@ export function rebuildMember(managed: ManagedService, hasSpare: (slot: number) 
       planAction(context, 'member_rebuild', entry.key, reason, [replace(entry, withoutCopies(entry.record, missing))]);
       return true;
     }
-    const isFailed = node.health === 'failed' && heldUntilMs(service, node, context.snapshot) === undefined;
+    const isFailed = node.health === 'failed' && heldUntilMs(service, node, context) === undefined;
     const isDrained = node.health === 'alive' && node.intent === 'draining' && slotInstances.length === 0;
     const isVacant = slotInstances.every((view) => view.failedWithNode && !view.staysAsIs && !view.record.pinned);
     if (!(isFailed || isDrained) || !isVacant || node.entry?.record.leave_data || slot >= replicas) continue;

@@ -2,12 +2,13 @@
 // health check. Pure.
 // Guarantees: two primaries are critical only after a report from before a failover must have been replaced, or its
 // node lost.
-import { parseTimestamp, timestamp } from '#model/core/time.ts';
+import { timestamp } from '#model/core/time.ts';
 import { explain } from '#model/explain/reasons.ts';
 import type { ReportedCondition } from '#plan/core/cluster/status.ts';
 import { subsetOf } from '#plan/core/observed-instance.ts';
 import type { ManagedService } from './managed-service.ts';
 import { isMember } from './members.ts';
+import { timeoutStartMs } from '#plan/core/cluster/timers.ts';
 
 /** Besides the lease of its node: the time that a sidecar and an agent may need to report a change. */
 const reportMs = 30_000;
@@ -35,7 +36,7 @@ function secondPrimary({ context, entry, parts, service }: ManagedService): Repo
   const { conditions = [] } = tables.statuses.get(service.name)?.record ?? {};
   const { since = timestamp(nowMs) } =
     conditions.find(({ type }) => type === 'primary_changing' || type === 'two_primaries') ?? {};
-  const retryAt = (parseTimestamp(since) ?? nowMs) + 1000 * context.timings.lease_s + reportMs;
+  const retryAt = (timeoutStartMs(context, since) ?? nowMs) + 1000 * context.timings.lease_s + reportMs;
   const type = nowMs < retryAt ? 'primary_changing' : 'two_primaries';
   const explained = explain(type, { instances: primaries.map(({ id }) => id) });
   if (nowMs < retryAt) context.blocked.push({ key: entry.key, ...explained, retryAt });

@@ -286,7 +286,7 @@ const reportDrainAfterMs = 10_000;
 export function reportDrain({ blocked, managed, waitsForEnd }: Pass): void {
   const { context, entry, parts } = managed;
   const draining = parts.instances.filter((view) => view.isEnding && exists(view));
-  const untilMs = drainedByMs(parts);
+  const untilMs = drainedByMs(parts, context.snapshot.nowMs);
   if (waitsForEnd === undefined || draining.length === 0 || untilMs === 0) return;
   const drainS = Math.max(...draining.map(({ assignment }) => assignment?.record.drain_s ?? 0));
   const reportMs = untilMs - 1000 * drainS + reportDrainAfterMs;

@@ -7,7 +7,6 @@ import { healthOf } from '#model/apps/defaults.ts';
 import type { Assignment } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { oncePer } from '#model/core/once-per.ts';
-import { parseTimestamp } from '#model/core/time.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
 import type { InstanceView } from '#plan/apps/instances/instance-views.ts';
 import { mayNeed } from '#plan/apps/rollouts/crash-loops.ts';
@@ -16,6 +15,7 @@ import type { RolloutState } from '#plan/apps/rollouts/rollout.ts';
 import { failsVerify, verifyRequestOf } from '#plan/apps/rollouts/verify-request.ts';
 import { planAction, replace, writtenKeys } from '#plan/core/cluster/context.ts';
 import type { ManagedService } from './managed-service.ts';
+import { timeoutStartMs } from '#plan/core/cluster/timers.ts';
 
 type VerifyProbe = NonNullable<Assignment['verify']>;
 
@@ -101,7 +101,7 @@ export function previousProbeWait(
   // After a failure it waits until the status has the waiver, which would otherwise be lost with the instance.
   if (previousInstancesOf(managed).some(({ record }) => record.verify === 'passed')) return undefined;
 
-  const retryAt = (parseTimestamp(decision.rollout.since) ?? 0) + maxPreviousWaitMs;
+  const retryAt = (timeoutStartMs(context, decision.rollout.since) ?? 0) + maxPreviousWaitMs;
   return context.snapshot.nowMs < retryAt ? { ...explain('verify_previous', { instance: id }), retryAt } : undefined;
 }
 

@@ -352,3 +352,19 @@ test('if a new image with a database has replaced no instance and fails, an adde
     );
   }
 });
+
+test('a jump of the clock neither fails a rollout nor puts off its deadline', () => {
+  const cluster = clusterOf(3);
+  refuseBad(cluster);
+  cluster.put('service', web('app:1'));
+  cluster.settle();
+  cluster.put('service', web('bad', { update: { deadline_s: 60, auto_rollback: false } }));
+  pass(cluster, 3);
+  cluster.jump(70 * 86_400);
+  pass(cluster, 3);
+  assert.equal(rolloutOf(cluster)?.state, 'progressing');
+
+  cluster.jump(-70 * 86_400);
+  pass(cluster, 65);
+  assert.equal(rolloutOf(cluster)?.state, 'failed');
+});

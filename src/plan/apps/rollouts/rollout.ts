@@ -9,11 +9,11 @@
 // starts by itself.
 // With `update.canary`, nothing is replaced before the promotion. The deadline applies until the canaries are ready;
 // then the rollout is paused.
-import { updateSettingsOf } from '#model/apps/defaults.ts';
+import { drainSecondsOf, updateSettingsOf } from '#model/apps/defaults.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { Run, Service, ServiceRevision, ServiceStatus } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
-import { parseTimestamp, timestamp } from '#model/core/time.ts';
+import { isAhead, parseTimestamp, timestamp, toleratedMs } from '#model/core/time.ts';
 import { marker } from '#model/databases/marker.ts';
 import { describeVersions } from '#plan/secrets/versions.ts';
 import { hasOtherImage, type InstanceSpec, revisionSpecOf } from './spec.ts';
@@ -68,6 +68,8 @@ export interface RolloutInput {
   /** Until when draining instances may delay the first instance of a new revision, by the wall clock. */
   heldUpUntilMs: number;
   nowMs: number;
+  /** When the controller's clock last jumped. */
+  lastJumpMs: number;
   /** Whether every slot has an available instance of the revision, and nothing is left to replace. */
   isComplete: boolean;
   /** The first subset, if instances are ready and none is in it. */
@@ -161,9 +163,19 @@ function afterRequest(input: RolloutInput): RolloutState {
     return { ...rest, state: 'paused' };
   }
   // The duration of the pause does not count.
-  return state === 'paused' && !isPaused
-    ? { ...recorded, state: 'progressing', deadline: deadlineOf(input) }
+  if (state === 'paused' && !isPaused) return { ...recorded, state: 'progressing', deadline: deadlineOf(input) };
+  return state === 'progressing' && hasMisdatedDeadline(input, recorded)
+    ? { ...recorded, deadline: deadlineOf(input) }
     : recorded;
+}
+
+/** Checks whether the deadline of a rollout was set before a jump of the clock, or by a clock that was ahead. */
+function hasMisdatedDeadline(input: RolloutInput, { deadline }: RolloutState): boolean {
+  const { heldUpUntilMs, lastJumpMs, nowMs, service } = input;
+  const countsFromMs = (timeOf(deadline) ?? Number.NaN) - 1000 * updateSettingsOf(service.record).deadline_s;
+  // It counts from the end of a drain at the latest, which may have ended early.
+  const latestMs = Math.max(nowMs + 1000 * drainSecondsOf(service.record), heldUpUntilMs);
+  return countsFromMs < lastJumpMs - toleratedMs || isAhead(countsFromMs, latestMs);
 }
 
 /** Checks whether the members of a rollout run in place of a single server, which cannot read their volume. */

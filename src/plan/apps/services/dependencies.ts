@@ -14,6 +14,7 @@ import { isReady } from '#plan/apps/instances/instance-views.ts';
 import { requestedIn } from '#plan/apps/rollouts/requested-revision.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import type { ReportedCondition } from '#plan/core/cluster/status.ts';
+import { oldestFirst } from '#plan/core/entries.ts';
 
 /** Returns the services that new instances wait for, and why; undefined if an instance may start. */
 export function dependencyWait(
@@ -146,12 +147,12 @@ function hasStarted(context: PlanContext, name: string, instances: readonly Serv
     if (record.reason_code === 'post_start' || record.reason_code === 'post_start_failed') continue;
     if (record.started && desiredOf(record) === 'running' && !isAbsent(context.nodes.get(record.node_id))) return true;
   }
-  const { tasks = [] } = lastRun([...(jobRuns.get(name)?.values() ?? [])].map(({ record }) => record)) ?? {};
+  const { tasks = [] } = lastRunOf({ jobRuns }, name) ?? {};
   return tasks.some(({ exit_code: code }) => code !== undefined);
 }
 
 function jobWait(tables: ClusterTables, name: string): string | undefined {
-  const last = lastRun([...(tables.jobRuns.get(name)?.values() ?? [])].map(({ record }) => record));
+  const last = lastRunOf(tables, name);
   if (!last) return `${name}: the job has not run yet`;
   const { run_id: id, state = 'pending' } = last;
   if (state === 'succeeded') return undefined;
@@ -160,11 +161,9 @@ function jobWait(tables: ClusterTables, name: string): string | undefined {
     : `${name}: its run ${id} has not ended yet`;
 }
 
-/** Returns the most recently created run. */
-export function lastRun(runs: readonly JobRun[]): JobRun | undefined {
-  return [...runs].sort((a, b) =>
-    a.created_at === b.created_at ? (a.run_id < b.run_id ? 1 : -1) : a.created_at < b.created_at ? 1 : -1,
-  )[0];
+/** Returns the most recently created run of a job. */
+export function lastRunOf({ jobRuns }: Pick<ClusterTables, 'jobRuns'>, name: string): JobRun | undefined {
+  return oldestFirst(jobRuns.get(name)?.values()).at(-1);
 }
 
 /** Returns the cycle through `after` from a service back to itself; undefined if there is none. */

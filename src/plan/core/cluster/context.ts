@@ -27,6 +27,8 @@ export interface CoreContext {
   failingRoutes: ReadonlyMap<string, Explained>;
   actions: ClusterAction[];
   blocked: Blocked[];
+  /** The recorded starts of timeouts that a wrong clock has put into the future, in ms since 1970. */
+  timesAhead: Set<number>;
   /** Returns the key of a record of this cluster. */
   key(kind: Kind, ...ids: string[]): string;
 }

@@ -195,6 +195,12 @@ export interface ClusterMemory {
   readonly quorumWithout?: string | undefined;
   /** When mass loss last existed. The grace period of nodes that stay lost counts from then. */
   massLossMs?: number;
+  /** When the controller's wall clock last jumped. */
+  readonly clockJumpedMs?: number;
+  /** Time of `ClusterPlan.timesAhead` → when a plan first had it. */
+  readonly aheadSinceMs?: ReadonlyMap<number, number>;
+  /** The controller's `trustedNow`, in ms since 1970. Read it with `trustedNowMs`. */
+  readonly trustedMs?: number;
 }
 
 /** Everything that `planCluster` reads. */

@@ -1,6 +1,6 @@
 // Compares this machine's clock with the heartbeats of live nodes, as the store has no clock.
 import { timingsOf } from '#model/nodes/defaults.ts';
-import { parseTimestamp } from '#model/core/time.ts';
+import { parseTimestamp, toleratedMs } from '#model/core/time.ts';
 import { backdateMs } from '#plan/certificates/lifetime.ts';
 import { reasonOf } from '#model/explain/reasons.ts';
 import { adviceOn } from '#model/explain/advice.ts';
@@ -10,16 +10,14 @@ import { type Finding, isKnown, type Trouble } from '#plan/core/finding.ts';
 import { span } from '#model/core/duration.ts';
 import { conditionFinding } from '#plan/explain/findings/nodes.ts';
 
-/** Heartbeats may be this late, and clocks may differ by this much. */
-const toleratedMs = 90_000;
 /** The controller copies a heartbeat into the node's record after this time. */
 const copiedEveryMs = 300_000;
 
 /**
  * Checks this machine's clock against the last heartbeats of the live nodes, and reports the nodes whose clocks the
- * controller found wrong.
+ * controller found wrong. On a single server all of those agree, so it also reports a jump that the agent has seen.
  */
-export function checkClock({ nowMs, store }: DoctorFacts): Finding[] {
+export function checkClock({ agent, nowMs, store }: DoctorFacts): Finding[] {
   const { alive, meta, nodes } = store;
   const maxHeartbeatAgeMs = copiedEveryMs + 1000 * timingsOf(isKnown(meta) ? meta.value : undefined).heartbeat_s;
   const ownClockTroubles = troublesOf(nodes, (records) => {
@@ -47,14 +45,20 @@ export function checkClock({ nowMs, store }: DoctorFacts): Finding[] {
       .map((condition) => troubleOfFinding(conditionFinding(id, condition)))
       .map((trouble) => ({ ...trouble, message: `node/${id}: ${trouble.message}` })),
   );
+  const jump = jumpTrouble(isKnown(agent) ? agent.value.machine.clockJumpMs : undefined);
   // A node has no other heartbeats to compare with.
-  if (store.isNode) return checkFindings('clock', nodeClockTroubles, 0, '');
+  if (store.isNode) return checkFindings('clock', [jump, ...nodeClockTroubles], 0, '');
   return checkFindings(
     'clock',
-    [...ownClockTroubles, ...nodeClockTroubles],
+    [jump, ...ownClockTroubles, ...nodeClockTroubles],
     1,
     'this clock agrees with those of the live nodes',
   );
+}
+
+function jumpTrouble(jumpMs: number | undefined): Trouble | undefined {
+  if (jumpMs === undefined) return undefined;
+  return troubleOf(reasonOf('clock_jumped', { by: span(jumpMs), direction: jumpMs > 0 ? 'ahead' : 'back' }));
 }
 
 /** Returns a problem if this clock differs too much. `aheadMs`: how far it is ahead of the others. */

@@ -396,6 +396,11 @@ describe('doctor', () => {
     ],
     ['a clock that is behind', heartbeats(-200), ['clock', 'warn', /about 3 minutes behind/, /NTP/]],
     ['a clock that is far ahead', heartbeats(3600), ['clock', 'fail', /about 54 minutes ahead of/, /NTP/]],
+    [
+      'a jump of the only clock',
+      machine({ clockJumpMs: 70 * 86_400_000 }),
+      ['clock', 'warn', /has jumped 70 days ahead/, /NTP/],
+    ],
     ['one node whose clock is ahead', heartbeats(-7200, 'node-2')],
     ['one node whose clock is behind', heartbeats(7200, 'node-2')],
     [

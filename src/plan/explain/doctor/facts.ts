@@ -164,6 +164,8 @@ export interface MachineFacts {
   isolation: Known<'on' | 'missing' | 'off' | undefined>;
   /** Absent if the agent runs no containers behind its firewall. */
   trial?: Known<Trial>;
+  /** By how much the clock has jumped ahead while the agent ran. Absent if it has returned, or NTP confirms it. */
+  clockJumpMs?: number | undefined;
   /** The agent's systemd unit; undefined if systemd does not run the agent. */
   unit: Known<{ name: string; killMode: string } | undefined>;
 }

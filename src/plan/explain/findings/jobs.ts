@@ -14,9 +14,9 @@ import { type ClusterFinding, findingOf, quiet, serviceSubject } from './finding
  * job's latest failure and no later run has completed. That of a one-off run is always quiet: its operator sees the
  * result.
  */
-export function jobFindings({ tables }: IndexedFacts): ClusterFinding[] {
+export function jobFindings({ nowMs, tables }: IndexedFacts): ClusterFinding[] {
   const runs = entriesOf(tables.jobRuns).map(({ record }) => record);
-  const lastFailed = lastFailedRuns(runs);
+  const lastFailed = lastFailedRuns(runs, nowMs);
   return runs
     .filter(({ state }) => state === 'failed')
     .map((run) => {

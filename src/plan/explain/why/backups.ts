@@ -62,7 +62,7 @@ function followAttempts(why: Why, record: Backup): void {
 
   const whenDue = obstacle === undefined ? why.soon : 'when nothing prevents it';
   for (const task of ['backup', 'verify'] as const) {
-    const atMs = nextAttemptMs(record, task);
+    const atMs = nextAttemptMs(record, task, why.snapshot.nowMs);
     if (atMs !== undefined)
       why.follow(`the controller ${verbs[task]} ${slot}`, atMs > why.snapshot.nowMs ? timestamp(atMs) : whenDue);
   }

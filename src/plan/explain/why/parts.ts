@@ -9,7 +9,7 @@ import { timestamp } from '#model/core/time.ts';
 import { clusterActionKinds } from '#plan/core/cluster/actions.ts';
 import type { ClusterPlan } from '#plan/loops/cluster/cluster.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
-import { cycleConditions, dependencyWait, lastRun } from '#plan/apps/services/dependencies.ts';
+import { cycleConditions, dependencyWait, lastRunOf } from '#plan/apps/services/dependencies.ts';
 import { failedUpdateOf, recordedRevisions } from '#plan/apps/rollouts/requested-revision.ts';
 import { previousRevision } from '#plan/apps/rollouts/rollback-target.ts';
 import { hasEnded } from '#plan/jobs/run.ts';
@@ -218,7 +218,7 @@ export function dependencyAdvice({ context, tables }: Why, service: Service): st
     return advise`apply service ${unknown.join(' and ')}, or correct the name in ${fieldOf(unknown[0])}: ${editCommand('service', service.name)}`;
   const [first] = awaited;
   if (first === undefined) return undefined;
-  const latestRun = lastRun(recordsOf(tables.jobRuns.get(first)));
+  const latestRun = lastRunOf(tables, first);
   if (latestRun?.state === 'failed') return failedRunAdvice(latestRun);
   const generalAdvice = adviceOn('waiting_for_dependency', {}, { services: [first] });
   const instances = recordsOf(tables.instances.get(first));

@@ -44,6 +44,7 @@ import { meshModeOf } from '#model/network/defaults.ts';
 import { eventTimeMs, recordsOf, withoutUnknown } from '#plan/explain/findings/facts.ts';
 import { type ClusterFinding, findingOf, quiet, serviceSubject } from '#plan/explain/findings/finding.ts';
 import { lastCrash, outputOfEvent } from '#plan/explain/findings/instances.ts';
+import { oldestFirst } from '#plan/core/entries.ts';
 
 const maxInstances = 8;
 const maxRuns = 3;
@@ -301,7 +302,7 @@ function limitLines({ tables }: Why, service: Service, instances: readonly Servi
 
 /** Returns the runs of a job, newest first. */
 function runsOf({ tables }: Why, name: string): JobRun[] {
-  return recordsOf(tables.jobRuns.get(name)).sort((a, b) => (a.created_at < b.created_at ? 1 : -1));
+  return oldestFirst(tables.jobRuns.get(name)?.values()).reverse();
 }
 
 /**

@@ -5,7 +5,7 @@ import { sha256Hex } from '#model/core/digest.ts';
 import type { Controller } from '#model/core/generated.ts';
 import { type Reason, reasonOf } from '#model/explain/reasons.ts';
 import { secretKey } from '#model/secrets/secrets.ts';
-import { dayMs, parseTimestamp, timestamp } from '#model/core/time.ts';
+import { dayMs, isAhead, parseTimestamp, timestamp } from '#model/core/time.ts';
 import { isRemote } from '#plan/backups/repository.ts';
 import { secondWriterDays } from '#plan/backups/second-writer.ts';
 import { type ClusterTables, entriesOf } from '#plan/core/cluster/snapshot.ts';
@@ -152,10 +152,12 @@ export function isBackupDue([newest]: readonly Backup[], basis: BackupBasis, now
 
 /**
  * Returns the backups to delete: all but the newest of each of the last `keep` days (UTC) that have one, so a busy day
- * removes no older day. `backups` must be sorted newest first.
+ * removes no older day. `backups` must be sorted newest first. One that is later than `trustedMs` may be from a wrong
+ * clock, so it stays, and displaces no other.
  */
-export function surplusBackups(backups: readonly Backup[], keep: number): Backup[] {
-  const days = Map.groupBy(backups, ({ atMs }) => Math.floor(atMs / dayMs));
+export function surplusBackups(backups: readonly Backup[], keep: number, trustedMs: number): Backup[] {
+  const counted = backups.filter(({ atMs }) => !isAhead(atMs, trustedMs));
+  const days = Map.groupBy(counted, ({ atMs }) => Math.floor(atMs / dayMs));
   return [...days.values()].flatMap((sameDay, dayIndex) => sameDay.slice(dayIndex < keep ? 1 : 0));
 }
 
@@ -166,11 +168,11 @@ export function surplusBackups(backups: readonly Backup[], keep: number): Backup
 export function surplusAtTarget(
   backups: readonly Backup[],
   { keep, saved }: { keep: number; saved: readonly string[] },
-  nowMs: number,
+  trustedMs: number,
 ): Backup[] {
   const { others = [], own = [] } = Object.groupBy(backups, ({ name }) => (saved.includes(name) ? 'own' : 'others'));
-  const oldestMs = nowMs - Math.max(keep, secondWriterDays) * dayMs;
-  return [...surplusBackups(own, keep), ...others.filter(({ atMs }) => atMs < oldestMs)];
+  const oldestMs = trustedMs - Math.max(keep, secondWriterDays) * dayMs;
+  return [...surplusBackups(own, keep, trustedMs), ...others.filter(({ atMs }) => atMs < oldestMs)];
 }
 
 /** Checks whether controllers write backups, and none of these has left its machine. */

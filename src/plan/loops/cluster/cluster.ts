@@ -63,6 +63,7 @@ export interface ClusterPlan extends Plan<ClusterAction> {
   probes: Readonly<PlanContext['probes']>;
   prunes: Readonly<PlanContext['prunes']>;
   maintenance: Readonly<PlanContext['maintenance']>;
+  timesAhead: ReadonlySet<number>;
   quorumWithout?: PlanContext['quorumWithout'];
 }
 
@@ -87,6 +88,7 @@ export function planCluster(snapshot: ClusterSnapshot, cache?: PlanCache): Clust
       probes: context.probes,
       prunes: context.prunes,
       maintenance: context.maintenance,
+      timesAhead: context.timesAhead,
     };
   }
   if (meta && meta.record.uid === undefined) {
@@ -134,6 +136,7 @@ export function planCluster(snapshot: ClusterSnapshot, cache?: PlanCache): Clust
     probes,
     prunes,
     maintenance: context.maintenance,
+    timesAhead: context.timesAhead,
     quorumWithout,
   };
 }

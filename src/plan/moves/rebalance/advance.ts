@@ -7,7 +7,7 @@ import { replicasOf, updateSettingsOf } from '#model/apps/defaults.ts';
 import { driverOfRun } from '#model/core/drivers.ts';
 import type { Rebalance } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
-import { parseTimestamp, timestamp } from '#model/core/time.ts';
+import { timestamp } from '#model/core/time.ts';
 import { planAction, replace } from '#plan/core/cluster/context.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { isPlaceable, whyNotPlaceable } from '#plan/nodes/node-health.ts';
@@ -28,6 +28,7 @@ import {
   whyStays,
   type PlannedMove,
 } from './units.ts';
+import { timeoutStartMs } from '#plan/core/cluster/timers.ts';
 
 /** One pass over the steps. */
 interface Pass {
@@ -109,11 +110,11 @@ function withState(
 /**
  * Returns when a step times out in its current state, by its service's `update.deadline_s`; 0 if it has no state yet.
  */
-function deadlineOf({ snapshot }: PlanContext, { service, since = '' }: RebalanceStep): number {
-  const sinceMs = parseTimestamp(since);
+function deadlineOf(context: PlanContext, { service, since }: RebalanceStep): number {
+  const sinceMs = timeoutStartMs(context, since);
   return sinceMs === undefined
     ? 0
-    : sinceMs + 1000 * updateSettingsOf(snapshot.tables.services.get(service)?.record ?? {}).deadline_s;
+    : sinceMs + 1000 * updateSettingsOf(context.snapshot.tables.services.get(service)?.record ?? {}).deadline_s;
 }
 
 // ---------------------------------------------------------------- before its start

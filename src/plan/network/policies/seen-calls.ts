@@ -52,7 +52,10 @@ export function nextReport(
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .slice(0, maxRefused)
     .map(([, call]) => call);
-  const reported = (before?.calls ?? []).map((call) => ({ ...call, last_seen: parseTimestamp(call.last_seen) ?? 0 }));
+  const reported = (before?.calls ?? []).map((call) => ({
+    ...call,
+    last_seen: Math.min(parseTimestamp(call.last_seen) ?? 0, nowMs),
+  }));
   const calls = latestCalls([...reported, ...seen]).filter((call) => nowMs - call.last_seen < dayMs);
   const reportedPairs = new Set(reported.map(pairOf));
   // Negative if the clock was set back.

@@ -31,6 +31,7 @@ import {
   removeKey,
   type Schedules,
 } from '#plan/core/cluster/snapshot.ts';
+import { firstSeenAhead } from '#plan/core/cluster/timers.ts';
 
 interface Stored {
   value: string;
@@ -63,6 +64,9 @@ export class ModelCluster {
   readonly avoidedPorts = new Map<string, Map<number, number>>();
   readonly ingressBehindSinceMs = new Map<string, number>();
   readonly #orderChangedMs = new Map<string, number>();
+  #clockErrorMs = 0;
+  #clockJumpedMs = Number.NEGATIVE_INFINITY;
+  #aheadSinceMs = new Map<number, number>();
   readonly clockOffMs = new Map<string, number>();
   readonly silentForMs = new Map<string, number | 'answers'>();
   readonly pruned = new Map<string, PruneResult>();
@@ -167,6 +171,13 @@ export class ModelCluster {
     this.monotonicMs += seconds * 1000;
   }
 
+  /** Moves the wall clock alone, while the controller runs. */
+  jump(seconds: number): void {
+    this.nowMs += seconds * 1000;
+    this.#clockErrorMs += seconds * 1000;
+    this.#clockJumpedMs = this.monotonicMs;
+  }
+
   snapshot(tables: ClusterTables = this.tables): ClusterSnapshot {
     const memory: ClusterMemory = {
       leaderSinceMs: this.leaderSinceMs,
@@ -181,6 +192,9 @@ export class ModelCluster {
       maintained: this.maintained,
       quorumWithout: this.quorumWithout,
       recall: this.recall,
+      clockJumpedMs: this.#clockJumpedMs,
+      aheadSinceMs: this.#aheadSinceMs,
+      trustedMs: this.nowMs - this.#clockErrorMs,
       ...(this.registry && { images: this.#images }),
       ...(this.massLossMs !== undefined && { massLossMs: this.massLossMs }),
     };
@@ -198,6 +212,7 @@ export class ModelCluster {
 
   plan(): ClusterPlan {
     const plan = planCluster(this.snapshot());
+    this.#aheadSinceMs = firstSeenAhead(this.#aheadSinceMs, plan.timesAhead, this.monotonicMs);
     // A plan with the cache of previous plans must equal one without it.
     assert.deepEqual(planCluster(this.snapshot(), this.#planCache), plan);
     if (!this.mayFail)

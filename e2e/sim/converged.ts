@@ -16,6 +16,7 @@ import { missingOfBackups } from './operations/restores.ts';
 import { missingOfStack, openDeployments, stackServicesOf } from './stack-laws.ts';
 import { ownUnits } from '#e2e/sim/world/machines.ts';
 import { clusterId, type SimulatedNode } from '#e2e/sim/world/world.ts';
+import { missingOfClocks } from './operations/clocks.ts';
 
 const key = (...args: [Parameters<typeof keyOf>[1], ...string[]]): string => keyOf(clusterId, ...args);
 
@@ -29,6 +30,7 @@ export function missing(scene: Scene): string[] {
     ...missingOfJobs(scene),
     ...missingOfMoves(scene),
     ...missingOfBackups(scene),
+    ...missingOfClocks(scene),
     ...missingOfRebalance(scene),
     ...missingOfStack(scene),
     ...openDeployments(scene),

@@ -139,7 +139,9 @@ export class JobLaws {
       if (type !== 'put' || byHand || !run) continue;
       if (previous && ended(previous)) this.#violate(`${key} was changed after it had ended`);
       if (previous || run.trigger !== 'schedule' || run.state !== 'pending') continue;
-      if (this.#scheduled.has(key)) this.#violate(`${key} started twice`);
+      // After a clock is set back, only the stored runs keep their times from starting again.
+      const wasClockWrong = this.#scene.world.controllers.some(({ skew }) => skew.setAtMs > 0);
+      if (this.#scheduled.has(key) && !wasClockWrong) this.#violate(`${key} started twice`);
       this.#scheduled.add(key);
     }
     this.#checkAlone();

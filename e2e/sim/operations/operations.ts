@@ -11,11 +11,11 @@ import { moveOperations } from './moves.ts';
 import { rebalanceOperations } from './rebalance.ts';
 import { restoreOperations } from './restores.ts';
 import { foreignPort, ownUnits } from '#e2e/sim/world/machines.ts';
-import type { Skew } from '#e2e/sim/world/mortal.ts';
 import { edgePort, missingImage } from '#e2e/sim/world/operator.ts';
 import { resumeAll, rolloutOperations } from './rollouts.ts';
 import type { SimulatedNode, World } from '#e2e/sim/world/world.ts';
 import { Draw, type Operation, type Scene } from './scene.ts';
+import { setClocks, wrongClock } from './clocks.ts';
 
 /** The constraint holds for each node that has reported its architecture. */
 const expressions = {
@@ -272,21 +272,7 @@ const faults: readonly Operation[] = [
       return `${controller?.name} ${kind} for ${Math.round(forS)} s`;
     },
   },
-  {
-    name: 'clock',
-    weight: 3,
-    run: ({ world }, draw) => {
-      const skewS = draw.of([-3600, -90, -10, 10, 90, 3600]) ?? 0;
-      const all = [...world.controllers, ...world.nodes];
-      const program = draw.of(all) as (typeof all)[number];
-      const sharing =
-        'machine' in program ? world.nodes.filter(({ machine }) => machine === program.machine) : [program];
-      const forS = draw.between(10, 200);
-      setClocks(world, sharing, skewS * 1000);
-      world.clock.after(forS * 1000, () => setClocks(world, sharing, 0));
-      return `the clock of ${'machine' in program ? program.machine : program.name} is off by ${skewS} s for ${Math.round(forS)} s`;
-    },
-  },
+  wrongClock,
   {
     name: 'store unreachable',
     weight: 2,
@@ -448,12 +434,6 @@ function clientsOf({ controllers, nodes }: World): Named[] {
     ...controllers.map(({ name, client }) => ({ name, client })),
     ...nodes.map(({ id, client }) => ({ name: id, client })),
   ];
-}
-
-function setClocks({ clock }: World, programs: readonly { skew: Skew }[], ms: number): void {
-  for (const { skew } of programs) {
-    if (skew.ms !== ms) Object.assign(skew, { ms, setAtMs: clock.monotonic() });
-  }
 }
 
 const operations = [

@@ -46,6 +46,12 @@ test('a certificate that is not valid yet never replaces a valid one, but is use
     nowMs += 30 * dayMs;
     await certificates.issue(signer);
     assert.notEqual(certificates.current()?.fingerprint, first);
+
+    // The clock of this node is ahead of the controller's.
+    aheadMs = -70 * dayMs;
+    nowMs += 500 * dayMs;
+    await certificates.issue(signer);
+    await assert.rejects(certificates.issue(signer), /already due for renewal/);
   } finally {
     await rm(directory, { recursive: true });
   }

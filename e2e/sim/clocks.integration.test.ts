@@ -68,8 +68,8 @@ async function play(scene: Scene, place: keyof typeof places, errorMs: number): 
 
 for (const place of Object.keys(places) as (keyof typeof places)[])
   for (const days of [70, -365])
-    test(`the cluster heals after the clocks of ${place} were off by ${days} days`, () =>
+    test(`the cluster recovers after the clocks of ${place} were off by ${days} days`, () =>
       simulatePlay((scene) => play(scene, place, days * dayMs), 60));
 
-test('the cluster heals after all clocks were 20 minutes ahead', () =>
+test('the cluster recovers after all clocks were 20 minutes ahead', () =>
   simulatePlay((scene) => play(scene, 'each machine', 20 * minuteMs), 60));

@@ -998,8 +998,8 @@ for (const days of [70, -365])
     cluster.jump(-days * dayS);
     cluster.run(40);
     assert.deepEqual(cluster.tasks(), ['backup']);
-    cluster.finish();
     const now = timestamp(cluster.nowMs);
+    cluster.finish();
     const { backup_at: newest, verified_backup_at: verified } = agesOf([cluster.record()]);
     assert.deepEqual([cluster.record().snapshots[0]?.at, newest, verified, cluster.problems()], [now, now, now, []]);
     assert.ok((cluster.record().due_at ?? '') <= timestamp(cluster.nowMs + 1000 * dayS));

@@ -625,7 +625,7 @@ function prune(draft: Draft, target: BackupTarget, approach: Approach | Obstacle
   if (orders.length > 0 || !newestWal || 'problem' in approach) return false;
   const uploadedMs = record.wal?.problem === undefined ? msOf(record.wal?.at) : 0;
   if (since === undefined && uploadedMs - pastMs(record.prune?.at, nowMs) < hourMs) return false;
-  // What a prune spares depends on the age of snapshots.
+  // What a prune keeps depends on the age of snapshots.
   if (since === undefined && isAhead(nowMs, trustedNowMs(context.snapshot))) return false;
 
   const startedAt = since ?? timestamp(nowMs);

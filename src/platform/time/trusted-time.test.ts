@@ -38,7 +38,7 @@ async function runProgram(clock: SimulatedClock, disk: { text?: string }, work: 
   return time.now();
 }
 
-test('a program that starts with another time trusts it after a day of running, even across restarts', async () => {
+test('a program that starts with a changed clock trusts it after a day of running, even across restarts', async () => {
   const clock = new SimulatedClock();
   const disk = { text: 'damaged' };
   const startMs = clock.now();

@@ -61,6 +61,9 @@ export interface CertificatePlace {
   identity: SpiffeIdentity;
 }
 
+/** Without this pause, a node whose clock is wrong would request one certificate after another. */
+const repeatAfterMs = 600_000;
+
 export class Certificates {
   readonly #place: CertificatePlace;
   /** The complete ones, the latest first. */
@@ -68,6 +71,8 @@ export class Certificates {
   #names: string[] = [];
   /** By directory: caches the parsed files, which are read often and rarely change. */
   #known: ReadonlyMap<string, ReadCertificate> = new Map();
+  /** The monotonic time at which the last issued certificate has arrived, if it was already due then. */
+  #arrivedDueAtMs: number | undefined;
 
   constructor(place: CertificatePlace) {
     this.#place = place;
@@ -127,6 +132,7 @@ export class Certificates {
 
   /** Creates a key, requests a certificate for it, and stores both beside the previous one. */
   async issue(signer: Signer, service?: string): Promise<void> {
+    this.#refuseRepeat();
     const key = generateKey();
     const inUse = this.#inUse()?.fingerprint;
     const request = {
@@ -138,6 +144,16 @@ export class Certificates {
     this.#refuseEarly(signed);
     await this.#place.bundle.add(signed.bundlePem);
     await this.place(key, signed);
+    this.#arrivedDueAtMs = this.current()?.state === 'renew' ? this.#place.clock.monotonic() : undefined;
+  }
+
+  /** Throws `clock_skew` for a while after a certificate has arrived that is already due by this clock. */
+  #refuseRepeat(): void {
+    if (this.#arrivedDueAtMs === undefined || this.current()?.state !== 'renew') return;
+    if (this.#place.clock.monotonic() - this.#arrivedDueAtMs >= repeatAfterMs) return;
+    throw new PhotonError('clock_skew', 'by this clock, a new certificate is already due for renewal', {
+      next: 'Check the clocks of this machine and of the controllers',
+    });
   }
 
   /**

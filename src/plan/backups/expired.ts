@@ -21,24 +21,24 @@ export interface Expiry {
 
 /**
  * Returns the ids of the backups at a target that expire with a backup of the time `newestMs`. `record` has the earlier
- * backups, and their `last_of` already counts that one.
+ * backups, and their `last_of` already counts that one. Backups after `trustedMs` may be from a wrong clock, and stay.
  */
 export function expiringWith(
   tables: ClusterTables,
   { settings, volume }: Pick<Subject, 'settings' | 'volume'>,
   record: Backup,
   target: BackupTarget,
-  newestMs: number,
+  { newestMs, trustedMs }: { newestMs: number; trustedMs: number },
 ): string[] {
   // Despite the retention, a backup stays if it may be the only one with a volume or a missing database, or if another
   // cluster that writes to the repository may need it.
   const mustStay = (backup: Snapshot): boolean =>
     backup.last_of?.some((source) => volume.sources.includes(source)) ||
     precedesLoss(record, backup) ||
-    isSpared(record, parseTimestamp(backup.at) ?? 0, newestMs);
+    isSpared(record, parseTimestamp(backup.at) ?? 0, trustedMs);
 
   const backupsAtTarget = record.snapshots.filter((backup) => isOwnAt(backup, target.name));
-  const retention = { keep: settings.keep, minDays: minRetentionDaysOf(target) };
+  const retention = { keep: settings.keep, minDays: minRetentionDaysOf(target), trustedMs };
   const surplus = surplusSnapshots(backupsAtTarget, retention, newestMs, backupBeforeUpdate(tables, record.service));
   return surplus.flatMap((backup) => (mustStay(backup) ? [] : backup.id));
 }
@@ -63,7 +63,8 @@ export function expiriesOf(tables: ClusterTables, record: Backup): Expiry[] {
 
     const earlier = record.snapshots.flatMap((backup) => (backup === newest ? [] : withoutChecksOf(newest, backup)));
     const newestMs = parseTimestamp(newest.at) ?? 0;
-    const expiring = expiringWith(tables, subject, { ...record, snapshots: earlier }, target, newestMs);
+    const times = { newestMs, trustedMs: newestMs };
+    const expiring = expiringWith(tables, subject, { ...record, snapshots: earlier }, target, times);
     const forget = sparingLastDumps(expiring, recorded);
     const isNeeded = forget.length > 0 || staleIndexAt(record, target.name) !== undefined;
     return isNeeded ? [{ target, expired: { saved: newest.id, forget } }] : [];

@@ -18,6 +18,7 @@ import {
   isDeletion,
   isDue,
   isRetried,
+  maxMaintenanceWaitMs,
   placeOf,
   unchecked,
   withRepair,
@@ -29,6 +30,7 @@ import { isRemote, repositoryOf } from './repository.ts';
 import { pauseAfterMs } from './schedule.ts';
 import { whyReadOnly } from './settings.ts';
 import { isMoving } from './slot-data.ts';
+import { timeoutStartMs } from '#plan/core/cluster/timers.ts';
 
 /** `snapshots`: after `list`. */
 type Success = Maintained & { snapshots?: SavedSnapshot[] };
@@ -140,7 +142,7 @@ function planWork(dueWork: DueWork): void {
   const { context, entry, work } = dueWork;
   const { nowMs, tables } = context.snapshot;
   const target = tables.backupTargets.get(work.target)?.record;
-  const hasTimedOut = nowMs - dueMsOf(work) > 2 * dayMs;
+  const hasTimedOut = nowMs - (timeoutStartMs(context, work.due_at) ?? 0) > 2 * dayMs;
   const reported = target ? requestWork(dueWork, target) : { problem: `there is no target ${work.target}` };
   const result = reported ?? (hasTimedOut ? { problem: 'timed out after 2 days' } : undefined);
   if (!result) return;
@@ -167,7 +169,7 @@ function withFailure({ is_index_stale: wasStale, ...work }: Work, failure: Maint
   if (!isRetried(failed)) return failed;
 
   // Backups wait for a stale index, so its pause is as short as theirs.
-  const pauseMs = failed.is_index_stale ? pauseAfterMs(failures) : pauseAfterMs(failures, dayMs);
+  const pauseMs = failed.is_index_stale ? pauseAfterMs(failures) : pauseAfterMs(failures, maxMaintenanceWaitMs);
   return { ...failed, due_at: timestamp(nowMs + pauseMs) };
 }
 

@@ -10,14 +10,16 @@ const hourMs = 3_600_000;
 function start(t: TestContext, run: () => Promise<string>) {
   const clock = new SimulatedClock();
   const renew = t.mock.fn(run);
-  const renewal = new MachineRenewal({ clock, log: new TestLog(), random: seededRandom(1), renew });
+  const machine = { address: '10.0.0.1' };
+  const readAddress = () => Promise.resolve(machine.address);
+  const renewal = new MachineRenewal({ clock, log: new TestLog(), random: seededRandom(1), readAddress, renew });
   renewal.start();
   t.after(() => renewal.close());
-  return { clock, runs: () => renew.mock.callCount() };
+  return { clock, machine, runs: () => renew.mock.callCount() };
 }
 
-test('the renewal runs at the start, after a jump of the clock in either direction, and every six hours', async (t) => {
-  const { clock, runs } = start(t, () => Promise.resolve(''));
+test('the renewal runs at the start, after each jump of the clock, every six hours, and at a new address', async (t) => {
+  const { clock, machine, runs } = start(t, () => Promise.resolve(''));
   await clock.advance(hourMs);
   assert.equal(runs(), 1);
 
@@ -29,6 +31,10 @@ test('the renewal runs at the start, after a jump of the clock in either directi
 
   await clock.advance(6 * hourMs);
   assert.equal(runs(), 4);
+
+  machine.address = '10.0.0.2';
+  await clock.advance(10_000);
+  assert.equal(runs(), 5);
 });
 
 test('a renewal that fails is retried until it succeeds', async (t) => {

@@ -31,7 +31,9 @@ const auth = <T>(method: string, type: Message<T>, value: Draft<T>): Promise<wir
 /** Writes the record as a controller does. */
 async function revoke(fingerprint: string, { cluster = 'prod', atMs = Date.now() } = {}): Promise<void> {
   const key = Buffer.from(keyOf(cluster, 'revoked-certificate', fingerprint));
-  const value = Buffer.from(JSON.stringify({ fingerprint_sha256: fingerprint, reason: 'renewed', revoked_at: timestamp(atMs) }));
+  const value = Buffer.from(
+    JSON.stringify({ fingerprint_sha256: fingerprint, reason: 'renewed', revoked_at: timestamp(atMs) }),
+  );
   await controller.call('KV/Put', wire.PutRequest, wire.PutResponse, { key, value });
 }
 

@@ -99,8 +99,8 @@ export function planIngressNode(
   return { missing, troubles, changes: [...changes, ...(planFirewall(facts, role).changes ?? [])] };
 }
 
-/** Before the first release. */
-const earliestPlausibleMs = Date.UTC(2025, 0, 1);
+/** The start of 2025, before the first release. */
+const earliestPlausibleMs = 1_735_689_600_000;
 
 /** Returns what is wrong with this machine for a node, such as its kernel, tools, free space and address ranges. */
 function checkSystem(facts: MachineFacts): Trouble[] {

@@ -307,6 +307,7 @@ test('a deleted node stops its keepalived, and all do without the field', async 
   await settledHolder(cluster.admin, 2);
   const hasStopped = (machine: Machine) =>
     waitFor('keepalived to end', async () => (await machine.run('pgrep -x keepalived')).code === 1);
+  await one.must(`PHOTONCLOUD_TIMEOUT=300s photoncloud-ctl cluster control-plane delete ${three.ip}`);
   await one.must('photoncloud-ctl node delete node-3 --force');
   await hasStopped(three);
   await heldByOneOf([one, two], [three]);

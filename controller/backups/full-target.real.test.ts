@@ -147,6 +147,7 @@ for (const version of ['0.14', '0.18']) {
     const { assertRestorable, deleteExpired, restic } = await withBackups(storage, s3Keys, program());
     quota.state = 'exceeded_by_versions';
     await assert.rejects(deleteExpired(), IndexStale);
+    await assert.rejects(deleteExpired(), IndexStale, 'also for a caller that has missed the first failure');
     await assertRestorable();
 
     quota.state = 'free';

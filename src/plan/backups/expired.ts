@@ -1,10 +1,10 @@
 // Decides which backups of a slot have expired: after a new backup, or without one for an operator. Pure.
-// Guarantees: without a new backup, the newest one stays, and the present time decides nothing.
+// Guarantees: without a new backup, the newest intact one and all later ones stay, and the present time decides nothing.
 import type { Backup, BackupTarget, ExpiredBackups } from '#model/core/generated.ts';
 import { parseTimestamp } from '#model/core/time.ts';
 import { backupBeforeUpdate } from '#plan/apps/rollouts/requested-revision.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
-import { isAt, placeOf, staleIndexAt, withWork, type Work } from './damage.ts';
+import { damagedAt, isAt, placeOf, staleIndexAt, withWork, type Work } from './damage.ts';
 import { isOwnAt } from './inherited.ts';
 import { precedesLoss } from './missing-databases.ts';
 import { isInherited, isRemote } from './repository.ts';
@@ -44,7 +44,7 @@ export function expiringWith(
 }
 
 /**
- * Returns the backups of a slot that would have expired with its newest one at each target, under the present
+ * Returns the backups of a slot that would have expired with its newest intact one at each target, under the present
  * retention. A slot whose settings are unknown has none, such as that of a deleted service.
  */
 export function expiriesOf(tables: ClusterTables, record: Backup): Expiry[] {
@@ -58,10 +58,12 @@ export function expiriesOf(tables: ClusterTables, record: Backup): Expiry[] {
   const subject = { settings: backupSettingsOf(service, tables), volume };
   return [...tables.backupTargets.values()].flatMap(({ record: target }) => {
     const recorded = record.snapshots.filter((backup) => isOwnAt(backup, target.name) && backup.found_at === undefined);
-    const [newest] = recorded;
+    const newest = recorded.find((backup) => isIntact(record, backup));
     if (!newest) return [];
 
-    const earlier = record.snapshots.flatMap((backup) => (backup === newest ? [] : withoutChecksOf(newest, backup)));
+    const earlier = record.snapshots
+      .slice(record.snapshots.indexOf(newest) + 1)
+      .map((backup) => withoutChecksOf(newest, backup));
     const newestMs = parseTimestamp(newest.at) ?? 0;
     const times = { newestMs, trustedMs: newestMs };
     const expiring = expiringWith(tables, subject, { ...record, snapshots: earlier }, target, times);
@@ -69,6 +71,10 @@ export function expiriesOf(tables: ClusterTables, record: Backup): Expiry[] {
     const isNeeded = forget.length > 0 || staleIndexAt(record, target.name) !== undefined;
     return isNeeded ? [{ target, expired: { saved: newest.id, forget } }] : [];
   });
+}
+
+function isIntact(record: Backup, backup: Snapshot): boolean {
+  return backup.failed_at === undefined && !damagedAt(record, placeOf(record, backup)).includes(backup.id);
 }
 
 /** Returns a backup without the checks that `newest` has passed too, as it is not the last one to pass them. */

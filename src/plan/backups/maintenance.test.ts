@@ -392,6 +392,7 @@ test('without a new backup, the last readable one, the minimum retention and tho
   const [newest = assert.fail(), ...earlier] = record.snapshots;
 
   assert.deepEqual(expired({ snapshots: [unchecked(newest), ...earlier] }), ['00000002', '00000001']);
+  assert.deepEqual(expired({ snapshots: [{ ...newest, failed_at: newest.at }, ...earlier] }), ['00000002', '00000001']);
   assert.deepEqual(expired({ second_writer_at: newest.at }), []);
   assert.deepEqual(expired({ service: 'deleted' }), []);
 

@@ -151,7 +151,8 @@ function planWork(dueWork: DueWork): void {
   if ('problem' in result) {
     const failed = { ...entry.record, maintenance: [...others, withFailure(work, result, nowMs)] };
     const needsRepair = result.isDamaged && work.work === 'delete_expired';
-    return write(context, entry, result.problem.slice(0, 1000), needsRepair ? withRepair(failed, work, nowMs) : failed);
+    const next = needsRepair ? withRepair(failed, work, nowMs, { hasFailed: true }) : failed;
+    return write(context, entry, result.problem.slice(0, 1000), next);
   }
   const record = recordAfter({ ...entry.record, maintenance: others }, work, result, nowMs);
   write(context, entry, `its maintenance has ended: ${work.work}`, record);

@@ -130,7 +130,8 @@ class IndexChange {
       await this.#writeIndex();
     } catch (thrown) {
       // After a repack, the old index finds the data of the remaining backups only in the old packs.
-      if (this.#hasNewPacks || this.#unusedPacks.length === 0) throw thrown;
+      if (this.#hasNewPacks) throw thrown;
+      // Also without unused packs: an interrupted run may have deleted them.
       return this.#applyPacksFirst();
     }
     await this.#delete(this.#oldIndex);

@@ -138,6 +138,8 @@ const serverFailed = /unexpected HTTP response \(5\d\d\)|server response unexpec
 const locked = /already locked/;
 /** How disks and S3 servers say that they are full. SFTP has only a general failure for that. */
 export const targetFull = /no space left|quota ?exceeded|storage ?full|insufficient ?storage|SSH_FX_FAILURE/i;
+/** Not a status line, in which the name of a file may have any words. */
+const retryLine = /^[^{]*returned error, retrying after/;
 /** How the controller reports any failed write, as S3 servers have many other words for a lack of space. */
 export const writeFailed = 'could not write a file';
 const damageSigns = [
@@ -645,7 +647,7 @@ export class Restic {
           if (limitMs && text.includes('retrying') && (noBucket.test(text) || refusedKeys.test(text)))
             signalRestic('SIGKILL');
           // Nor against a full target, which an operator can free only after this command.
-          if (text.includes('retrying') && targetFull.test(text)) interrupt();
+          if (retryLine.test(text) && targetFull.test(text)) interrupt();
         }
       };
       stream.on('data', hasOutput && stream === child.stdout ? keepOutput : readMessages);

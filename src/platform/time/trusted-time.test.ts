@@ -17,6 +17,16 @@ test('the trusted time follows a jump forward only after a day', async () => {
   assert.equal(clock.trustedNow(), clock.now());
 });
 
+test('a second jump needs a day of its own', async () => {
+  const clock = new SimulatedClock();
+  const startMs = clock.now();
+  clock.jumpWall(2 * hourMs);
+  await clock.advance(23 * hourMs);
+  clock.jumpWall(70 * dayMs);
+  await clock.advance(2 * hourMs);
+  assert.equal(clock.trustedNow(), startMs + 25 * hourMs);
+});
+
 test('the trusted time is never ahead of the clock, and is right at once after a correction', async () => {
   for (const errorMs of [365 * dayMs, -365 * dayMs]) {
     const clock = new SimulatedClock();

@@ -15,7 +15,7 @@ const saveEveryMs = 15 * 60_000;
 export interface TimeState {
   /** The last trusted time, plus the running time since. */
   countedMs: number;
-  /** For how long the wall clock has differed from that. Absent while they agree. */
+  /** For how long the wall clock has differed from that since its last jump. Absent while they agree. */
   doubtedForMs?: number;
   /** How much of the difference is from jumps that this run of the program has seen; positive if they led ahead. */
   jumpedMs?: number;
@@ -48,8 +48,9 @@ export class TrustedTime {
 
     const before = this.#state;
     const countedMs = before.countedMs + elapsedMs;
-    const doubtedForMs = before.doubtedForMs === undefined ? 0 : before.doubtedForMs + elapsedMs;
-    const jumpedMs = (before.jumpedMs ?? 0) + (Math.abs(stepMs) > toleratedMs ? stepMs : 0);
+    const hasJumped = Math.abs(stepMs) > toleratedMs;
+    const doubtedForMs = before.doubtedForMs === undefined || hasJumped ? 0 : before.doubtedForMs + elapsedMs;
+    const jumpedMs = (before.jumpedMs ?? 0) + (hasJumped ? stepMs : 0);
     const isTrusted = Math.abs(nowMs - countedMs) <= toleratedMs || doubtedForMs >= dayMs;
     this.#state = isTrusted ? { countedMs: nowMs } : { countedMs, doubtedForMs, jumpedMs };
     return this.#state;

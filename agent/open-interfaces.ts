@@ -154,10 +154,14 @@ export async function openInterfaces(config: AgentConfig, log: Log): Promise<Mai
   return { ...interfaces, ...(await optionalInterfaces(config, shared, log)) };
 }
 
+/** The command reads the home directories of users, which may hang. */
+const maxRenewalMs = 10 * 60_000;
+
 /** Runs `machine renew` if this machine has the CA, which it may get at any time. Returns the output. */
 async function renewMachine(config: AgentConfig, signal: AbortSignal): Promise<string> {
   if (!hasOwnCa(config)) return '';
-  return runProgram(`${installPaths.current}/${programName}`, ['machine', 'renew'], { signal });
+  const limited = AbortSignal.any([signal, AbortSignal.timeout(maxRenewalMs)]);
+  return runProgram(`${installPaths.current}/${programName}`, ['machine', 'renew'], { signal: limited });
 }
 
 /** Returns the interfaces that need a controller, root, Caddy or the mesh. */

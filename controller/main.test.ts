@@ -27,7 +27,7 @@ test('a controller with an expired CA keeps leading, and reports what to do', as
       'the controller to start',
       () => program.log().includes('started; reading the store') || !program.running() || undefined,
     );
-    assert.match(program.log(), /Rotate the CA, then restart this controller/);
+    assert.match(program.log(), /Correct the clock\. If it is right, rotate the CA: photoncloud-ctl /);
   } finally {
     await scratch.close();
   }

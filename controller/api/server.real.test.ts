@@ -925,6 +925,15 @@ describe('the API for machines', () => {
       assert.ok(new X509Certificate(String(body['cert_pem'])).validToDate.getTime() <= Date.now() + 90 * dayMs);
     });
 
+    test('one from the future can repeat its request, but only until the node has used another one', async () => {
+      const early = leaf(authorities, 'node', 'late', dayMs, 70 * dayMs);
+      await putBinding(early.fingerprint);
+      for (let lost = 0; lost < 3; lost++) assert.equal((await ask({ csr_pem: csr() }, early)).status, 200);
+
+      assert.equal((await ask({ csr_pem: csr() }, leaf(authorities, 'node', 'late'))).status, 200);
+      assert.equal((await ask({ csr_pem: csr() }, early)).status, 403);
+    });
+
     test('one from the future of another CA, and an expired one, are refused even if they are on record', async () => {
       const foreign = leaf(createAuthorities({ clusterId, now: Date.now() }), 'node', 'late', dayMs, 70 * dayMs);
       for (const refused of [foreign, leaf(authorities, 'node', 'late', dayMs, -2 * dayMs)]) {

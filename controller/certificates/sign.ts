@@ -156,7 +156,7 @@ export class Signing {
    */
   recordsOf(
     identity: SpiffeIdentity,
-    { nodeId, inUse }: { nodeId: string; inUse?: string },
+    { inUse, isEarly, nodeId, shown }: { nodeId: string } & Partial<SigningRequest>,
     leaf: IssuedLeaf,
     current: KeyValue | undefined,
   ): Write[] {
@@ -164,7 +164,7 @@ export class Signing {
     const nowMs = clock.now();
     const parsed = current && parseEntry(clusterId, current);
     const before = parsed?.ok ? (parsed.entry.record as CertificateBinding | IssuedCertificate) : undefined;
-    const { previous, tooMany } = previousCertificates(before, nowMs, inUse);
+    const { previous, tooMany } = previousCertificates(before, nowMs, isEarly ? shown : inUse);
     const fields = identity.kind === 'node' ? bindingOf(leaf, nowMs) : issuedOf(leaf, nodeId);
     const key =
       identity.kind === 'node'
@@ -262,7 +262,9 @@ function refuseUnrecorded(clusterId: string, ask: SigningRequest, current: KeyVa
   if (fingerprint === undefined) return;
 
   const record = parseRecord(clusterId, 'node-certificate', current);
-  if (!record || !isOnRecord(record, fingerprint))
+  // A certificate from the future may stay on record for years. It counts only until the node uses another one.
+  const recent = record && ask.isEarly ? { ...record, previous: record.previous?.slice(0, 1) ?? [] } : record;
+  if (!recent || !isOnRecord(recent, fingerprint))
     throw denied(`the certificate ${fingerprint} is not valid now, and is not on record for the node ${ask.nodeId}`);
 }
 

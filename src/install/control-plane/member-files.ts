@@ -47,7 +47,8 @@ export async function readShared(): Promise<Shared> {
     generations[issuing.caId] = Object.fromEntries(await Promise.all(Object.values(authorityFiles).map(read)));
   }
   const others: Shared['others'] = {};
-  for (const entry of (await readdir(installPaths.ca, { withFileTypes: true })).filter((entry) => entry.isFile())) {
+  for (const entry of await readdir(installPaths.ca, { withFileTypes: true })) {
+    if (!entry.isFile() || entry.name.endsWith('.tmp')) continue;
     // The controller owns this directory.
     const file = await open(join(installPaths.ca, entry.name), constants.O_NOFOLLOW);
     try {
@@ -88,9 +89,12 @@ export async function writeCa({ generations, others, passphrase }: Shared): Prom
       await diskFiles.write(join(incomingKeys, name), text, 0o600);
   for (const name of await diskFiles.list(incomingKeys)) {
     await runProgram('chown', ['-R', `${controller.user}:`, join(incomingKeys, name)]);
-    // Unlike a rename, this also works if the CA directory is a mount point.
-    await runProgram('mv', ['-T', join(incomingKeys, name), join(installPaths.ca, name)]);
+    // If the CA directory is a mount point, `mv` copies. Readers skip names that end in `.tmp`.
+    const copy = join(installPaths.ca, `${name}.tmp`);
+    await diskFiles.remove(copy);
+    await runProgram('mv', ['-T', join(incomingKeys, name), copy]);
     await runProgram('sync', ['--file-system', installPaths.ca]);
+    await diskFiles.rename(copy, join(installPaths.ca, name));
   }
   await rm(incomingKeys, { recursive: true, force: true });
 }

@@ -2,7 +2,7 @@
 // Guarantees: root reads and writes that user's files only with the user's own permissions, as any of them may be a
 // link.
 import { X509Certificate } from 'node:crypto';
-import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { constants, mkdtemp, open, readFile, rm } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { unlessThrown } from '#model/core/unless-thrown.ts';
 import { installPaths } from '#model/install/installation.ts';
@@ -15,6 +15,8 @@ import { saveCredentials } from '#install/store/client-config.ts';
 import { runAsAdmin } from './admin.ts';
 import type { InstallHost } from '#install/context.ts';
 import { tryTool } from './facts.ts';
+
+const maxFileBytes = 1_048_576;
 
 export interface SudoUser {
   name: string;
@@ -51,8 +53,13 @@ export async function asUser<T>({ gid, uid }: Pick<SudoUser, 'gid' | 'uid'>, act
   }
 }
 
-function readFileOf(user: SudoUser, name: string): Promise<string | undefined> {
-  return asUser(user, () => diskFiles.read(join(user.dir, name)).catch(() => undefined));
+/** Reads a file of a user's configuration; undefined unless it is a small regular file. A FIFO would block forever. */
+export function readFileOf(user: SudoUser, name: string): Promise<string | undefined> {
+  return asUser(user, async () => {
+    await using file = await open(join(user.dir, name), constants.O_RDONLY | constants.O_NONBLOCK);
+    const stats = await file.stat();
+    return stats.isFile() && stats.size <= maxFileBytes ? await file.readFile('utf8') : undefined;
+  }).catch(() => undefined);
 }
 
 /** Checks whether the user has a certificate from the CA of this machine's cluster that needs no renewal. */
@@ -68,16 +75,16 @@ export async function hasAccess(user: SudoUser, clusterId: string): Promise<bool
 }
 
 /**
- * Returns the users who still have the certificate that `giveAccess` has issued last. Root's own copy decides, so that
- * no user can get the renewal of another certificate.
+ * Returns the users who still have a configuration, and the certificate that `giveAccess` has issued last. Root's own
+ * copy decides, so that no user can get the renewal of another certificate.
  */
 export async function findLocalUsers(clusterId: string): Promise<{ user: SudoUser; certPem: string }[]> {
   const found: { user: SudoUser; certPem: string }[] = [];
   for (const file of await diskFiles.list(installPaths.localUsers)) {
     const user = await findUser(basename(file, '.crt'));
     const certPem = await diskFiles.read(join(installPaths.localUsers, file));
-    if (user && certPem !== undefined && (await readFileOf(user, `${clusterId}.crt`)) === certPem)
-      found.push({ user, certPem });
+    if (!user || certPem === undefined || (await readFileOf(user, 'config.toml')) === undefined) continue;
+    if ((await readFileOf(user, `${clusterId}.crt`)) === certPem) found.push({ user, certPem });
   }
   return found;
 }

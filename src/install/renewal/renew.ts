@@ -6,7 +6,8 @@ import { X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { exitCodes } from '#model/core/errors.ts';
+import { TomlError } from 'smol-toml';
+import { asPhotonError, exitCodes } from '#model/core/errors.ts';
 import { etcdPaths, installPaths } from '#model/install/installation.ts';
 import { readRecord } from '#ops/store/read.ts';
 import { machineCa, readControllerFile } from '#pki/ca/machine-ca.ts';
@@ -49,9 +50,12 @@ export async function renewMachine(host: InstallHost): Promise<number> {
   // First: no client can connect while this certificate is invalid.
   if (await renewStoreCertificate(storeCa)) host.terminal.out('renewed the certificate of the store\n');
 
-  const certificates = await findOperatorCertificates(host, clusterId);
-  const due = certificates.filter(({ certPem }) => storeCa.isDue(certPem));
-  if (due.length > 0) await renewOperatorCertificates(host, due);
+  // Root before the users, whose home directories may hang.
+  for (const find of [findRootCertificate, findUserCertificates]) {
+    const certificates = await find(host, clusterId);
+    const due = certificates.filter((certificate) => isOfItsUser(certificate) && storeCa.isDue(certificate.certPem));
+    if (due.length > 0) await renewOperatorCertificates(host, due);
+  }
   return exitCodes.done;
 }
 
@@ -80,20 +84,24 @@ function hostIn(certPem: string): string {
   return hosts.find((host) => host !== 'localhost') ?? 'localhost';
 }
 
-/** Returns the certificates of root, and of the users that got access from `install`. */
-async function findOperatorCertificates(host: InstallHost, clusterId: string): Promise<OperatorCertificate[]> {
-  const found = (await findLocalUsers(clusterId)).map(
-    ({ certPem, user }): OperatorCertificate => ({
-      user: storeUser(clusterId, { kind: 'operator', name: certificateNameOf(user.name) }),
-      certPem,
-      renew: (endpoints) => giveAccess(host, user, { clusterId, endpoints: [...endpoints] }),
-    }),
-  );
-
+/** Returns the certificate of root, as a list of one or none. */
+async function findRootCertificate(host: InstallHost, clusterId: string): Promise<OperatorCertificate[]> {
   const certPem = await diskFiles.read(join(installPaths.settings, `${clusterId}.crt`));
-  if (certPem !== undefined)
-    found.unshift({ user: storeUser(clusterId, { kind: 'operator' }), certPem, renew: () => issueCredentials(host) });
-  return found.filter(({ certPem: pem, user }) => new X509Certificate(pem).subject.split('\n').includes(`CN=${user}`));
+  if (certPem === undefined) return [];
+  return [{ user: storeUser(clusterId, { kind: 'operator' }), certPem, renew: () => issueCredentials(host) }];
+}
+
+/** Returns the certificates of the users that got access from `install`. */
+async function findUserCertificates(host: InstallHost, clusterId: string): Promise<OperatorCertificate[]> {
+  return (await findLocalUsers(clusterId)).map(({ certPem, user }) => ({
+    user: storeUser(clusterId, { kind: 'operator', name: certificateNameOf(user.name) }),
+    certPem,
+    renew: (endpoints) => giveAccess(host, user, { clusterId, endpoints: [...endpoints] }),
+  }));
+}
+
+function isOfItsUser({ certPem, user }: OperatorCertificate): boolean {
+  return new X509Certificate(certPem).subject.split('\n').includes(`CN=${user}`);
 }
 
 async function renewOperatorCertificates(host: InstallHost, due: readonly OperatorCertificate[]): Promise<void> {
@@ -101,19 +109,35 @@ async function renewOperatorCertificates(host: InstallHost, due: readonly Operat
   const opened = await host.open({ config: installPaths.config, timeout: '30s' }, { env: adminEnvironment, terminal });
   await closingAfter(opened, (context) =>
     withStore(context, async (administrator) => {
-      for (const certificate of due) {
-        if (await isRevoked(certificate, administrator)) {
-          terminal.out(`did not renew the certificate of ${certificate.user}: it is revoked\n`);
-          continue;
-        }
-        await certificate.renew(context.endpoints);
-        terminal.out(`renewed the certificate of ${certificate.user}\n`);
-      }
+      for (const certificate of due)
+        terminal.out(`${await renewOperatorCertificate(certificate, administrator, context.endpoints)}\n`);
     }),
   );
 }
 
-/** Checks whether an operator has revoked this certificate, or the access of its user since it was issued. */
+/** Renews a certificate unless it is revoked or its files are unusable. Returns a line that says which. */
+async function renewOperatorCertificate(
+  certificate: OperatorCertificate,
+  administrator: Required<Administrator>,
+  endpoints: readonly string[],
+): Promise<string> {
+  const subject = `the certificate of ${certificate.user}`;
+  if (await isRevoked(certificate, administrator)) return `did not renew ${subject}: it is revoked`;
+  try {
+    await certificate.renew(endpoints);
+    return `renewed ${subject}`;
+  } catch (thrown) {
+    // Only the user can fix such files, and each retry would issue one more certificate.
+    const isUnusable = thrown instanceof TomlError || asPhotonError(thrown).code === 'invalid_config';
+    if (!isUnusable) throw thrown;
+    return `did not renew ${subject}: ${asPhotonError(thrown).explain()}`;
+  }
+}
+
+/**
+ * Checks whether an operator has revoked this certificate, or the access of its user since it was issued. With a clock
+ * that is behind, an earlier revocation of the user would cover the new certificate.
+ */
 async function isRevoked(
   { certPem, user }: OperatorCertificate,
   { access, admin }: Required<Administrator>,
@@ -123,5 +147,5 @@ async function isRevoked(
 
   const ofUser = await readRecord(admin, 'revoked-certificate', [userFingerprint(user)]);
   const issuedAtMs = issuedAtOf(validityOfCertificate(new X509Certificate(certPem)));
-  return ofUser !== undefined && isRevokedAfterIssue(ofUser, issuedAtMs);
+  return ofUser !== undefined && isRevokedAfterIssue(ofUser, Math.min(issuedAtMs, Date.now()));
 }

@@ -32,9 +32,6 @@ export async function saveCredentials(
   const ca = `${clusterId}-ca.crt`;
   const cert = `${clusterId}.crt`;
   const key = `${clusterId}.key`;
-  await diskFiles.write(beside(key), issued.key, 0o600);
-  await diskFiles.write(beside(cert), issued.cert, 0o644);
-  if (caFile === undefined) await diskFiles.write(beside(ca), issued.ca, 0o644);
   const named: Named = {
     cluster_id: clusterId,
     endpoints: [...endpoints],
@@ -47,7 +44,12 @@ export async function saveCredentials(
   const before = (await diskFiles.read(configFile)) ?? '';
   const isOurs = [undefined, clusterId].includes(tableIn(before, 'cluster')['cluster_id'] as string | undefined);
   const [file, text] = isOurs ? [configFile, before] : [beside(`${clusterId}.toml`), ''];
-  await diskFiles.write(file, withTable(text, 'cluster', named), 0o600);
+  const changed = withTable(text, 'cluster', named);
+
+  await diskFiles.write(beside(key), issued.key, 0o600);
+  await diskFiles.write(beside(cert), issued.cert, 0o644);
+  if (caFile === undefined) await diskFiles.write(beside(ca), issued.ca, 0o644);
+  await diskFiles.write(file, changed, 0o600);
   return file;
 }
 

@@ -83,7 +83,7 @@ describe('certificate timing', () => {
     const named = (at: number) => ({ fingerprint_sha256: `${at}`, expires_at, ca_id: 'a' });
     const before = { ...named(20), previous: Array.from({ length: 19 }, (_, at) => named(19 - at)) };
     const { previous, tooMany } = previousCertificates(before, now, '2');
-    assert.deepEqual([previous.length, previous.at(-1), tooMany.length], [16, named(2), 4]);
+    assert.deepEqual([previous.length, previous[0], tooMany.length], [15, named(2), 5]);
     assert.deepEqual(previousCertificates(before, now + dayMs), { previous: [], tooMany: [] });
     assert.deepEqual(previousCertificates(before, now + dayMs, '2'), { previous: [named(2)], tooMany: [] });
   });

@@ -140,7 +140,7 @@ const maxValid = 16;
 /**
  * Decides which earlier certificates of a holder stay valid when it gets a new one. `before` is its record so far.
  * Returns the unexpired ones, newest first: `previous` to keep, and `tooMany`, beyond the limit, to revoke. The
- * certificate with the fingerprint `inUse` is always kept, even if it has expired: the holder may never receive the new
+ * certificate with the fingerprint `inUse` comes first, even if it has expired: the holder may never receive the new
  * one, and the clock may be ahead.
  */
 export function previousCertificates(
@@ -150,16 +150,12 @@ export function previousCertificates(
 ): { previous: NamedCertificate[]; tooMany: NamedCertificate[] } {
   if (!before) return { previous: [], tooMany: [] };
   const { fingerprint_sha256, expires_at, ca_id, previous = [] } = before;
-  const candidates = [{ fingerprint_sha256, expires_at, ca_id }, ...previous].filter(
-    (certificate) => certificate.fingerprint_sha256 === inUse || (parseTimestamp(certificate.expires_at) ?? 0) > nowMs,
-  );
+  const all = [{ fingerprint_sha256, expires_at, ca_id }, ...previous];
+  const used = all.filter((certificate) => certificate.fingerprint_sha256 === inUse);
+  const unexpired = all.filter((certificate) => (parseTimestamp(certificate.expires_at) ?? 0) > nowMs);
+  const candidates = [...new Set([...used, ...unexpired])];
   // The new certificate takes one of the places.
-  const isKept = (certificate: NamedCertificate, index: number): boolean =>
-    index < maxValid - 1 || certificate.fingerprint_sha256 === inUse;
-  return {
-    previous: candidates.filter(isKept),
-    tooMany: candidates.filter((certificate, index) => !isKept(certificate, index)),
-  };
+  return { previous: candidates.slice(0, maxValid - 1), tooMany: candidates.slice(maxValid - 1) };
 }
 
 /** Checks whether the record of a holder lists a certificate, as the latest one or as a previous one. */

@@ -235,7 +235,8 @@ const steps: Record<NodeActionKind, Step> = {
     before: (bed) => bed.join(),
     provoke: async (bed) => bed.clock.jumpWall(70 * 86_400_000),
     after: async (bed) => {
-      assert.equal(files(bed, 'identity').filter((name) => !name.startsWith('bundle.pem')).length, 1);
+      // The previous certificate stays, as the clock may be wrong.
+      assert.equal(files(bed, 'identity').filter((name) => !name.startsWith('bundle.pem')).length, 2);
       assert.deepEqual((await bed.node()).conditions ?? [], []);
     },
   },
@@ -279,7 +280,7 @@ const steps: Record<NodeActionKind, Step> = {
       await nothingLeft(bed);
     },
     provoke: async (bed) => {
-      bed.clock.jumpWall(8 * 86_400_000);
+      bed.clock.skip(8 * 86_400_000);
       await bed.clock.advance(300_000);
     },
     after: (bed) => {

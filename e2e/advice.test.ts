@@ -76,6 +76,7 @@ const inTerminal: CommandName[] = [
   'defragStore',
   'dev',
   'diagnoseCluster',
+  'diagnoseHere',
   'explainTopic',
   'init',
   'install',
@@ -86,6 +87,7 @@ const inTerminal: CommandName[] = [
   'rotateCa',
   'seal',
   'secureStore',
+  'storeCredentials',
   'syncControlPlane',
 ];
 

@@ -240,6 +240,7 @@ const targets: { [N in CommandName]?: (input: CommandInput<N>) => Target | undef
   addBackupTarget: backupTargets,
   confirmRestore: () => run('confirm the restore', 'confirmRestore', {}, 'the cluster continues, and stops the instances that its backup does not know'),
   deleteDamagedBackups: ({ slots }) => run(`delete the damaged backups of ${slots}`, 'deleteBackups', { slots, which: 'damaged', confirm: true }, 'their undamaged files are lost too'),
+  deleteExpiredBackups: () => run('delete the expired backups', 'deleteBackups', { which: 'expired', confirm: true }, 'the backups that the present retention does not keep are deleted permanently'),
   excludeFromBackups: ({ name }) => run(`exclude ${name} from backups`, 'includeInBackups', { name, isIncluded: false }, 'it gets no more backups'),
   includeInBackups: ({ name }) => run(`include ${name} in backups`, 'includeInBackups', { name, isIncluded: true }, 'backups include it from now on'),
   listBackups: volumes,
@@ -285,6 +286,7 @@ const targets: { [N in CommandName]?: (input: CommandInput<N>) => Target | undef
   caRotationStatus: () => show('see the state of the rotation', 'caRotationStatus', {}),
   listCertificates: () => show('see the certificates', 'listCertificates', {}, 'holder', 'node_id', 'state', 'expires_at'),
   listHostCertificates: () => show('see the certificates of host names', 'listHostCertificates', {}, 'host', 'node_id', 'state', 'expires_at'),
+  readInternalRoot: () => show('see the root certificate', 'readInternalRoot', {}),
   renewCertificates: (input) => run(`renew the certificates of ${input.holder}`, 'renewCertificates', input, 'it gets new certificates'),
   revokeCertificates: (input) => run('revoke the certificate', 'revokeCertificates', { ...input, reissue: true }, 'no peer accepts it any more'),
 

@@ -178,7 +178,11 @@ export const certificateReasons = {
   operator_certificate_expires: row(
     expiry,
     ({ name, expires_at }) => `the certificate of ${name} for the store expires ${expires_at}`,
-    advise`issue another on a machine with the CA: ${commandFor('storeCredentials', { name: 'NAME', out: 'DIR' })}. If that user needs none: ${commandFor('storeCredentials', { name: 'NAME', revoke: true })}`,
+    (_about, { name: user }) => {
+      const name = /^operator-([a-z0-9-]+)@/.exec(user)?.[1];
+      if (name === undefined) return advise`issue another on a machine with the CA: ${commandFor('storeCredentials')}`;
+      return advise`issue another on a machine with the CA: ${commandFor('storeCredentials', { name, out: 'DIR' })}. If that user needs none: ${commandFor('storeCredentials', { name, revoke: true })}`;
+    },
   ),
   api_token_expires: row(
     expiry,

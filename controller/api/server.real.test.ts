@@ -965,7 +965,7 @@ describe('the API for machines', () => {
       const other = await start({ clock: { ...systemClock, now: () => Date.now() + offsetMs } });
       t.after(() => other.close());
       const { port } = other.address;
-      assert.equal((await ask(serviceAsk(), { port, rejectUnauthorized: false })).status, 503);
+      assert.equal((await ask(serviceAsk(), { port, rejectUnauthorized: false })).status, 401);
       assert.ok(lines.some(({ message }) => /^the CA is not valid at .*Correct the clock/.test(message)));
 
       offsetMs = 0;

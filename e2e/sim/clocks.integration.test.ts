@@ -34,7 +34,9 @@ async function play(scene: Scene, place: keyof typeof places, errorMs: number): 
 
   setClocks(world, places[place](world), errorMs);
   await clock.sleep(100_000);
-  if (place !== 'the nodes') {
+  assert.ok(backups().length >= 2, 'fewer backups are left than the retention keeps');
+  // An error of up to an hour is trusted, so new backups replace the old ones as usual.
+  if (place !== 'the nodes' && Math.abs(errorMs) > 60 * minuteMs) {
     const kept = new Set(backups().map(({ id }) => id));
     assert.deepEqual(
       before.backups.filter(({ id }) => !kept.has(id)),

@@ -63,9 +63,23 @@ function withoutMisdatedWal({ bases }: Archive): Base[] {
   );
 }
 
+/**
+ * Corrects the time of each base backup that is dated before all of its predecessors, which follow it in the list. A
+ * clock that was behind has dated it before data that it already has, so it counts from the end of the previous WAL.
+ */
+function withoutBackdating(bases: readonly Base[]): Base[] {
+  return bases.map((base, index) => {
+    const predecessors = bases.slice(index + 1).filter(({ wal }) => wal.length > 0);
+    // A single one may as well be from a clock that was ahead.
+    const isBackdated = predecessors.length > 1 && predecessors.every(({ at }) => msOf(at) > msOf(base.at));
+    const previousEnd = predecessors[0]?.wal[0]?.until;
+    return isBackdated && previousEnd ? { ...base, at: previousEnd } : base;
+  });
+}
+
 /** Returns the base backups of an archive with their WAL, without what is misdated or a repair has found damaged. */
 export function intactBasesOf(archive: Archive): Base[] {
-  const bases = withoutMisdatedWal(archive);
+  const bases = withoutBackdating(withoutMisdatedWal(archive));
   if (!archive.damaged?.length) return bases;
   return bases
     .filter((base) => !isDamaged(archive, base))

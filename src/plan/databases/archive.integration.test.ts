@@ -804,4 +804,6 @@ for (const days of [70, -365])
     assert.ok(cluster.behindS >= 0 && cluster.behindS <= 60, `the archive is ${cluster.behindS} s behind`);
     assert.equal(pointAt(cluster.windows.at(-1)?.until), cluster.record.bases[0]?.id);
     assert.deepEqual([earlier.map(pointAt), cluster.problems], [before, []]);
+    assert.equal(cluster.windows[0]?.from, earlier[0]);
+    assert.equal(pointAt(timestamp(cluster.nowMs - 100 * 1000 * dayS)), undefined);
   });

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import type { AuditHead } from '#model/core/generated.ts';
 import { keyOf, prefixOf } from '#model/core/keys.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { generateKey, publicKeyInfo } from '#pki/x509/keys.ts';
 import { chainWitnessedAct, writerIdOf } from '#plan/access/audit/chain.ts';
 import { openAuditChain } from '#store/audit/chain.ts';
@@ -123,6 +124,22 @@ test("an operator's first action creates the key; if the key can't be saved, the
     assert.equal(warned.length, 1);
     assert.equal((await store.list(prefixOf('demo', 'audit-head'))).kvs.length, 2);
     assert.equal(await ctl(context, 'user', 'audit', 'verify'), 0);
+  } finally {
+    await rm(dir, { recursive: true });
+  }
+});
+
+test('a command whose clock is years ahead deletes no audit record', async () => {
+  const { store } = testContext();
+  const dir = await mkdtemp(join(tmpdir(), 'audit-'));
+  try {
+    for (const year of [2026, 2030]) {
+      const options = { store, clusterId: 'demo', clock: new SimulatedClock(Date.UTC(year, 0, 1)), name: 'ctl' };
+      const chain = openOperatorChain(options, join(dir, 'audit.key'), assert.fail);
+      await chain.commit(none, [{ actor: 'root', action: 'token_created', subject: 'token/abc', result: 'done' }]);
+      await chain.close();
+    }
+    assert.equal((await store.list(prefixOf('demo', 'audit-record'))).kvs.length, 2);
   } finally {
     await rm(dir, { recursive: true });
   }

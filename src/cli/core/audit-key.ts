@@ -28,7 +28,7 @@ export function openOperatorChain(
       );
       return auditKey(undefined);
     });
-    return openAuditChain({ ...options, key });
+    return openAuditChain({ ...options, key, ignoresAge: true });
   };
   return {
     commit: async (group, acts) => (await (opened ??= open())).commit(group, acts),

@@ -60,6 +60,8 @@ export interface AuditChainOptions extends ClusterStore {
   /** Program and host, for users. */
   name: string;
   key: KeyObject;
+  /** Removes records only for their number. For a program that runs too briefly to notice a jump of its clock. */
+  ignoresAge?: boolean;
 }
 
 const pruneEveryMs = 3_600_000;
@@ -245,7 +247,7 @@ class Chain implements AuditChain {
 
   /** Removes records that are too old or too many. */
   async #prune(): Promise<void> {
-    const { store, clusterId, clock } = this.#options;
+    const { store, clusterId, clock, ignoresAge } = this.#options;
     const tip = this.#tip;
     if (!tip || (clock.monotonic() < this.#pruneMs && tip.seq - tip.first < maxRecords)) return;
     const deletions: Write[] = [];
@@ -258,7 +260,7 @@ class Chain implements AuditChain {
       // An unreadable record counts as old as the next readable one.
       if (!record) continue;
       const ageMs = clock.trustedNow() - (parseTimestamp(record.at) ?? 0);
-      if (ageMs < maxAgeMs && tip.seq - seq < maxRecords) break;
+      if ((ignoresAge || ageMs < maxAgeMs) && tip.seq - seq < maxRecords) break;
       firstKept = seq + 1;
       expiredCount = deletions.length;
     }

@@ -270,6 +270,15 @@ export function isExpired({ expires_at }: Pick<Credential, 'expires_at'>, nowMs:
   return expires_at !== undefined && (parseTimestamp(expires_at) ?? 0) <= nowMs;
 }
 
+/**
+ * Checks whether a session, link or invitation was created by a clock that is more than an hour ahead of this one. It
+ * would outlast its lifetime by as much, and its user can get another.
+ */
+export function isLoginFromFuture({ created_at: createdAt, type }: Credential, nowMs: number): boolean {
+  const isTransient = transientTypes.some((transient) => transient === type);
+  return isTransient && (parseTimestamp(createdAt) ?? 0) > nowMs + hourMs;
+}
+
 /** Returns whether a listed certificate has neither expired nor been revoked. */
 export function isAccepted(
   client: ClientCertificate,

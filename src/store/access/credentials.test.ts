@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Credential } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
+import { dayMs } from '#model/core/time.ts';
 import { opContext } from '#ops/testing/context.ts';
 import { commit } from '#store/commit.ts';
 import { Credentials, type NewCredential } from './credentials.ts';
@@ -65,4 +66,29 @@ test('sessions whose source has ended take no room', async () => {
   const credentials = await filledWith('session', 2000, ended);
   await credentials.create({ ...viewer, type: 'session' });
   assert.equal((await credentials.list('session')).length, 1);
+});
+
+test('a session that a clock far ahead has dated does not last until that time; a token does', async () => {
+  const context = opContext();
+  const credentials = new Credentials(context);
+  context.clock.jumpWall(70 * dayMs);
+  const session = await credentials.create({ ...viewer, type: 'session' });
+  const token = await credentials.create({ ...viewer, type: 'token' });
+  assert.ok(await credentials.verify(session.secret, ['session']));
+
+  context.clock.jumpWall(-70 * dayMs);
+  assert.equal(await credentials.verify(session.secret, ['session']), undefined);
+  assert.ok(await credentials.verify(token.secret, ['token']));
+});
+
+test('a jump of the clock deletes no invitation', async () => {
+  const context = opContext();
+  const credentials = new Credentials(context);
+  const { secret } = await credentials.create({ ...viewer, type: 'invitation' });
+  for (const days of [70, -365]) {
+    context.clock.jumpWall(days * dayMs);
+    await credentials.deleteEnded();
+    context.clock.jumpWall(-days * dayMs);
+    assert.ok(await credentials.verify(secret, ['invitation']));
+  }
 });

@@ -25,6 +25,7 @@ import {
   isBackedBy,
   isDirectLogin,
   isExpired,
+  isLoginFromFuture,
   isOfUser,
   makeRoom,
   parseSecret,
@@ -173,6 +174,7 @@ export class Credentials {
     const hash = entry?.record.hash_sha256;
     if (!entry || hash === undefined || !timingSafeEqual(Buffer.from(hash), Buffer.from(sha256Hex(secret))))
       return undefined;
+    if (isLoginFromFuture(entry.record, this.#options.clock.now())) return undefined;
     const record = await this.current(entry.record);
     return record && { ...entry, record };
   }
@@ -181,14 +183,16 @@ export class Credentials {
    * Returns the credential with its present roles; undefined if it has expired, or one of its sources or its inviter
    * has ended.
    */
-  async current<C extends Holder & Partial<Credential>>(record: C): Promise<C | undefined> {
-    const { clock } = this.#options;
+  async current<C extends Holder & Partial<Credential>>(
+    record: C,
+    nowMs = this.#options.clock.now(),
+  ): Promise<C | undefined> {
     const inviter = inviterOf(record);
-    if (isExpired(record, clock.now()) || (inviter && !(await this.#isStillValid(inviter)))) return undefined;
+    if (isExpired(record, nowMs) || (inviter && !(await this.#isStillValid(inviter, nowMs)))) return undefined;
     const found = await Promise.all(
       record.sources.map(async (source) => ({ source, ...(await this.#recordsOf(record, source)) })),
     );
-    if (!found.every(({ source, ...records }) => isBackedBy(record, source, records, clock.now()))) return undefined;
+    if (!found.every(({ source, ...records }) => isBackedBy(record, source, records, nowMs))) return undefined;
     const user = found.find((entry) => entry.user)?.user;
     return user ? { ...record, roles: rolesOfUser(record, user) } : record;
   }
@@ -225,13 +229,13 @@ export class Credentials {
    * revives them. The change that has ended them is in the audit log.
    */
   async deleteEnded(): Promise<void> {
-    const { store } = this.#options;
+    const { clock, store } = this.#options;
     // Before the sources are read, so that no credential is newer than they are.
     const entries = (await Promise.all(transientTypes.map((type) => this.list(type)))).flat();
 
     const snapshot = new Credentials({ ...this.#options, store: readingOnce(store) });
     const ended: Entry<Credential>[] = [];
-    for (const entry of entries) if (!(await snapshot.current(entry.record))) ended.push(entry);
+    for (const entry of entries) if (!(await snapshot.current(entry.record, clock.trustedNow()))) ended.push(entry);
 
     const deletions = ended.map((entry) => ({ writes: [deletionOf(entry)] }));
     for (const outcome of await commitAll(store, deletions)) if (outcome.status === 'failed') throw outcome.error;
@@ -318,8 +322,8 @@ export class Credentials {
   }
 
   /** Checks whether a login is still valid, with all its roles. */
-  async #isStillValid(holder: Holder): Promise<boolean> {
-    const current = await this.current(holder);
+  async #isStillValid(holder: Holder, nowMs?: number): Promise<boolean> {
+    const current = await this.current(holder, nowMs);
     return current !== undefined && includesRoles(current.roles, holder.roles);
   }
 

@@ -2,8 +2,9 @@
 // Guarantees: root reads and writes that user's files only with the user's own permissions, as any of them may be a
 // link.
 import { X509Certificate } from 'node:crypto';
-import { constants, mkdtemp, open, readFile, rm } from 'node:fs/promises';
+import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { basename, join } from 'node:path';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { unlessThrown } from '#model/core/unless-thrown.ts';
 import { installPaths } from '#model/install/installation.ts';
 import { findPassphraseFile } from '#pki/ca/machine-ca.ts';
@@ -11,12 +12,13 @@ import { validityOfCertificate } from '#pki/x509/certificate.ts';
 import { certificateNameOf } from '#plan/access/users.ts';
 import { certificateState } from '#plan/certificates/lifetime.ts';
 import { diskFiles } from '#platform/system/files.ts';
-import { saveCredentials } from '#install/store/client-config.ts';
+import { type Credentials, readConfigFile, saveCredentials } from '#install/store/client-config.ts';
 import { runAsAdmin } from './admin.ts';
 import type { InstallHost } from '#install/context.ts';
 import { tryTool } from './facts.ts';
 
-const maxFileBytes = 1_048_576;
+/** The files of a user are broken, or their disk is full. No retry helps until the user has fixed that. */
+export class UserFilesUnusable extends PhotonError {}
 
 export interface SudoUser {
   name: string;
@@ -53,13 +55,9 @@ export async function asUser<T>({ gid, uid }: Pick<SudoUser, 'gid' | 'uid'>, act
   }
 }
 
-/** Reads a file of a user's configuration; undefined unless it is a small regular file. A FIFO would block forever. */
-export function readFileOf(user: SudoUser, name: string): Promise<string | undefined> {
-  return asUser(user, async () => {
-    await using file = await open(join(user.dir, name), constants.O_RDONLY | constants.O_NONBLOCK);
-    const stats = await file.stat();
-    return stats.isFile() && stats.size <= maxFileBytes ? await file.readFile('utf8') : undefined;
-  }).catch(() => undefined);
+/** Reads a file of a user's configuration; undefined if it is missing or unusable. */
+function readFileOf(user: SudoUser, name: string): Promise<string | undefined> {
+  return asUser(user, () => readConfigFile(join(user.dir, name))).catch(() => undefined);
 }
 
 /** Checks whether the user has a certificate from the CA of this machine's cluster that needs no renewal. */
@@ -98,7 +96,7 @@ export async function issueCredentials(host: InstallHost, flags: readonly string
 
 /**
  * Issues store credentials for the user behind `sudo`, and saves them in that user's configuration directory. Returns
- * the configuration file, which is beside config.toml if that names another cluster.
+ * the configuration file, which is beside config.toml if that names another cluster. Throws `UserFilesUnusable`.
  */
 export async function giveAccess(
   host: InstallHost,
@@ -110,12 +108,26 @@ export async function giveAccess(
     await issueCredentials(host, ['--name', certificateNameOf(user.name), '--out', out]);
     const read = (end: string): Promise<string> => readFile(join(out, cluster.clusterId + end), 'utf8');
     const issued = { ca: await read('-ca.crt'), cert: await read('.crt'), key: await read('.key') };
-    const configFile = await asUser(user, () =>
-      saveCredentials(join(user.dir, 'config.toml'), { ...cluster, issued, caFile: undefined }),
-    );
+    const configFile = await saveAsUser(user, { ...cluster, issued, caFile: undefined });
     await diskFiles.write(join(installPaths.localUsers, `${user.uid}.crt`), issued.cert, 0o600);
     return configFile;
   } finally {
     await rm(out, { recursive: true, force: true });
+  }
+}
+
+async function saveAsUser(user: SudoUser, credentials: Credentials): Promise<string> {
+  const configFile = join(user.dir, 'config.toml');
+  try {
+    return await asUser(user, () => saveCredentials(configFile, credentials));
+  } catch (thrown) {
+    const { advice, code, expected, message, where = configFile } = asPhotonError(thrown);
+    // The further lines of an error of TOML quote the file.
+    const [firstLine = ''] = message.split('\n');
+    throw new UserFilesUnusable(code === 'internal' ? 'invalid_config' : code, firstLine, {
+      where,
+      expected,
+      next: advice,
+    });
   }
 }

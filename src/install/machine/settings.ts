@@ -4,7 +4,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { parse } from 'smol-toml';
 import type { ClusterSection } from '#platform/config.ts';
 import { diskFiles } from '#platform/system/files.ts';
-import { withTable } from '#install/store/client-config.ts';
+import { readConfigFile, withTable } from '#install/store/client-config.ts';
 
 /**
  * Sets fields in tables of a TOML file, and keeps all other lines. Ignores a file that is missing, or is for another
@@ -15,7 +15,7 @@ export async function changeSettings(
   clusterId: string,
   tables: Record<string, Record<string, unknown>>,
 ): Promise<void> {
-  const before = (await diskFiles.read(file)) ?? '';
+  const before = (await readConfigFile(file)) ?? '';
   if ((parse(before)['cluster'] as Partial<ClusterSection> | undefined)?.cluster_id !== clusterId) return;
   const after = Object.entries(tables).reduce((text, [name, fields]) => withTable(text, name, fields), before);
   if (isDeepStrictEqual(parse(after), parse(before))) return;

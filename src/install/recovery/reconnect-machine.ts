@@ -25,7 +25,7 @@ import { removeUnit, startUnit } from '#platform/system/release.ts';
 import { testHandshake } from '#store/etcd/tls-handshake.ts';
 import { StoreCa } from '#install/store/certificates.ts';
 import { writeMemberCertificate } from '#install/store/members.ts';
-import { asUser, findLocalUsers, readFileOf } from '#install/machine/access.ts';
+import { asUser, findLocalUsers } from '#install/machine/access.ts';
 import { setAside } from '#install/store/data-directories.ts';
 import type { InstallHost } from '#install/context.ts';
 import { listenFlag } from '#install/machine/store-address.ts';
@@ -135,8 +135,7 @@ export async function pointSettings(clusterId: string, ip: string, isFirst: bool
   // A user's broken file must not keep the cluster down.
   for (const { user } of await findLocalUsers(clusterId))
     for (const name of ['config.toml', `${clusterId}.toml`])
-      if ((await readFileOf(user, name)) !== undefined)
-        await asUser(user, () => changeSettings(join(user.dir, name), clusterId, { cluster })).catch(() => undefined);
+      await asUser(user, () => changeSettings(join(user.dir, name), clusterId, { cluster })).catch(() => undefined);
 
   if (isConfigured(agent)) {
     await changeSettings(defaultConfigFile, clusterId, { cluster, controller: { api: [`https://${api}`] } });

@@ -6,8 +6,7 @@ import { X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { TomlError } from 'smol-toml';
-import { asPhotonError, exitCodes } from '#model/core/errors.ts';
+import { exitCodes } from '#model/core/errors.ts';
 import { etcdPaths, installPaths } from '#model/install/installation.ts';
 import { readRecord } from '#ops/store/read.ts';
 import { machineCa, readControllerFile } from '#pki/ca/machine-ca.ts';
@@ -20,7 +19,7 @@ import { storeFiles, storeFilesDir } from '#plan/store/store-tls.ts';
 import { diskFiles } from '#platform/system/files.ts';
 import { closingAfter, type InstallHost } from '#install/context.ts';
 import { etcd, idsOf, withStore } from '#install/control-plane/member-files.ts';
-import { asUser, findLocalUsers, giveAccess, issueCredentials } from '#install/machine/access.ts';
+import { asUser, findLocalUsers, giveAccess, issueCredentials, UserFilesUnusable } from '#install/machine/access.ts';
 import { adminEnvironment } from '#install/machine/admin.ts';
 import { requireRoot } from '#install/machine/machine.ts';
 import type { Administrator } from '#install/store/admin.ts';
@@ -37,6 +36,9 @@ interface OperatorCertificate {
   renew(endpoints: readonly string[]): Promise<unknown>;
 }
 
+/** Work with full access to the store at `endpoints`. */
+type StoreAction = (administrator: Required<Administrator>, endpoints: readonly string[]) => Promise<void>;
+
 /** Renews this machine's certificates that are due, and prints a line for each. Does nothing without a controller. */
 export async function renewMachine(host: InstallHost): Promise<number> {
   requireRoot();
@@ -50,13 +52,27 @@ export async function renewMachine(host: InstallHost): Promise<number> {
   // First: no client can connect while this certificate is invalid.
   if (await renewStoreCertificate(storeCa)) host.terminal.out('renewed the certificate of the store\n');
 
-  // Root before the users, whose home directories may hang.
+  await renewOperators(host, clusterId, storeCa, (act) => withOwnStore(host, act));
+  return exitCodes.done;
+}
+
+/** Renews the due certificates of root, and then those of the users, whose home directories may hang. */
+export async function renewOperators(
+  host: InstallHost,
+  clusterId: string,
+  storeCa: Pick<StoreCa, 'isDue'>,
+  connect: (act: StoreAction) => Promise<void>,
+): Promise<void> {
   for (const find of [findRootCertificate, findUserCertificates]) {
     const certificates = await find(host, clusterId);
     const due = certificates.filter((certificate) => isOfItsUser(certificate) && storeCa.isDue(certificate.certPem));
-    if (due.length > 0) await renewOperatorCertificates(host, due);
+    if (due.length === 0) continue;
+
+    await connect(async (administrator, endpoints) => {
+      for (const certificate of due)
+        host.terminal.out(`${await renewOperatorCertificate(certificate, administrator, endpoints)}\n`);
+    });
   }
-  return exitCodes.done;
 }
 
 /** Returns whether the certificate of this machine's store was due. The store reads the new one without a restart. */
@@ -104,15 +120,10 @@ function isOfItsUser({ certPem, user }: OperatorCertificate): boolean {
   return new X509Certificate(certPem).subject.split('\n').includes(`CN=${user}`);
 }
 
-async function renewOperatorCertificates(host: InstallHost, due: readonly OperatorCertificate[]): Promise<void> {
+async function withOwnStore(host: InstallHost, act: StoreAction): Promise<void> {
   const { terminal } = host;
   const opened = await host.open({ config: installPaths.config, timeout: '30s' }, { env: adminEnvironment, terminal });
-  await closingAfter(opened, (context) =>
-    withStore(context, async (administrator) => {
-      for (const certificate of due)
-        terminal.out(`${await renewOperatorCertificate(certificate, administrator, context.endpoints)}\n`);
-    }),
-  );
+  await closingAfter(opened, (context) => withStore(context, (administrator) => act(administrator, context.endpoints)));
 }
 
 /** Renews a certificate unless it is revoked or its files are unusable. Returns a line that says which. */
@@ -127,10 +138,9 @@ async function renewOperatorCertificate(
     await certificate.renew(endpoints);
     return `renewed ${subject}`;
   } catch (thrown) {
-    // Only the user can fix such files, and each retry would issue one more certificate.
-    const isUnusable = thrown instanceof TomlError || asPhotonError(thrown).code === 'invalid_config';
-    if (!isUnusable) throw thrown;
-    return `did not renew ${subject}: ${asPhotonError(thrown).explain()}`;
+    // Each retry would issue one more certificate.
+    if (!(thrown instanceof UserFilesUnusable)) throw thrown;
+    return `did not renew ${subject}: ${thrown.explain()}`;
   }
 }
 

@@ -1,13 +1,18 @@
 // Saves the operator's credentials: certificate, key, CA, and the configuration file that names them.
 // Guarantees: writes each file completely or not at all; only the owner can read the key. Keeps all other settings of
 // the configuration file, and its comments if `[cluster]` can be edited line by line.
+import { constants, open } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
+import { text as textOf } from 'node:stream/consumers';
 import { isDeepStrictEqual } from 'node:util';
 import { parse, stringify } from 'smol-toml';
+import { PhotonError } from '#model/core/errors.ts';
 import type { ClusterSection } from '#platform/config.ts';
-import { diskFiles } from '#platform/system/files.ts';
+import { diskFiles, fileError, unlessMissing } from '#platform/system/files.ts';
 import type { Issued } from './certificates.ts';
 import { unlessThrown } from '#model/core/unless-thrown.ts';
+
+const maxFileBytes = 1_048_576;
 
 /** The fields of `[cluster]` to set; undefined removes a field. */
 type Named = Partial<Record<keyof ClusterSection, string | string[] | undefined>>;
@@ -41,7 +46,7 @@ export async function saveCredentials(
     username: undefined,
     password_file: undefined,
   };
-  const before = (await diskFiles.read(configFile)) ?? '';
+  const before = (await readConfigFile(configFile)) ?? '';
   const isOurs = [undefined, clusterId].includes(tableIn(before, 'cluster')['cluster_id'] as string | undefined);
   const [file, text] = isOurs ? [configFile, before] : [beside(`${clusterId}.toml`), ''];
   const changed = withTable(text, 'cluster', named);
@@ -51,6 +56,25 @@ export async function saveCredentials(
   if (caFile === undefined) await diskFiles.write(beside(ca), issued.ca, 0o644);
   await diskFiles.write(file, changed, 0o600);
   return file;
+}
+
+/**
+ * Reads a file of a configuration; undefined if it is missing. Throws unless it is a small regular file: root reads
+ * those of users, and a FIFO would block it forever.
+ */
+export async function readConfigFile(path: string): Promise<string | undefined> {
+  const opening = unlessMissing(open(path, constants.O_RDONLY | constants.O_NONBLOCK), undefined);
+  await using file = await opening.catch((thrown: unknown) => Promise.reject(fileError(path, thrown)));
+  if (!file) return undefined;
+
+  const stats = await file.stat();
+  if (!stats.isFile() || stats.size > maxFileBytes)
+    throw new PhotonError('invalid_config', 'could not use this file', {
+      where: path,
+      expected: 'a regular file of at most 1 MiB',
+    });
+  // It may grow meanwhile.
+  return await textOf(file.createReadStream({ end: maxFileBytes }));
 }
 
 function tableIn(text: string, table: string): Record<string, unknown> {

@@ -24,7 +24,28 @@ test('a second jump needs a day of its own', async () => {
   await clock.advance(23 * hourMs);
   clock.jumpWall(70 * dayMs);
   await clock.advance(2 * hourMs);
-  assert.equal(clock.trustedNow(), startMs + 25 * hourMs);
+  assert.ok(clock.trustedNow() <= startMs + 27 * hourMs);
+  await clock.advance(dayMs);
+  assert.equal(clock.trustedNow(), clock.now());
+});
+
+test('a jump forward needs a whole day, even if the clock was behind before', async () => {
+  const clock = new SimulatedClock();
+  const startMs = clock.now();
+  clock.jumpWall(-365 * dayMs);
+  await clock.advance(23 * hourMs);
+  clock.jumpWall(400 * dayMs);
+  await clock.advance(23 * hourMs);
+  assert.equal(clock.trustedNow(), startMs + 46 * hourMs);
+});
+
+test('on a machine that is suspended each night, the trusted time lags by a few days at most', async () => {
+  const clock = new SimulatedClock();
+  for (let day = 0; day < 30; day++) {
+    await clock.advance(16 * hourMs);
+    clock.jumpWall(8 * hourMs);
+    assert.ok(clock.now() - clock.trustedNow() <= 2 * dayMs, `on day ${day}`);
+  }
 });
 
 test('the trusted time is never ahead of the clock, and is right at once after a correction', async () => {
@@ -58,6 +79,19 @@ test('a program that starts with a changed clock trusts it after a day of runnin
   assert.ok((await runProgram(clock, disk, () => clock.advance(13 * hourMs))) < startMs + 14 * hourMs);
   assert.equal(parseTimeState(disk.text)?.jumpedMs, 0, 'the machine may have been off');
   assert.equal(await runProgram(clock, disk, () => clock.advance(12 * hourMs)), clock.now());
+});
+
+test('a second jump needs a day of its own, even if the program was stopped for it', async () => {
+  const clock = new SimulatedClock();
+  const disk = { text: '' };
+  const startMs = clock.now();
+  await runProgram(clock, disk, async () => {
+    clock.jumpWall(2 * hourMs);
+    await clock.advance(23 * hourMs);
+  });
+
+  clock.jumpWall(70 * dayMs);
+  assert.ok((await runProgram(clock, disk, () => clock.advance(2 * hourMs))) < startMs + 28 * hourMs);
 });
 
 test('the file has a jump within seconds, and loses it with the correction', async () => {

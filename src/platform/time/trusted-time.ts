@@ -15,8 +15,10 @@ const saveEveryMs = 15 * 60_000;
 export interface TimeState {
   /** The last trusted time, plus the running time since. */
   countedMs: number;
-  /** For how long the wall clock has differed from that since its last jump. Absent while they agree. */
+  /** For how long the wall clock has differed from that in one direction. Absent while they agree. */
   doubtedForMs?: number;
+  /** The smallest difference in that time; positive if the wall clock is ahead. Only that much is trusted after a day. */
+  keptMs?: number;
   /** How much of the difference is from jumps that this run of the program has seen; positive if they led ahead. */
   jumpedMs?: number;
 }
@@ -48,11 +50,21 @@ export class TrustedTime {
 
     const before = this.#state;
     const countedMs = before.countedMs + elapsedMs;
-    const hasJumped = Math.abs(stepMs) > toleratedMs;
-    const doubtedForMs = before.doubtedForMs === undefined || hasJumped ? 0 : before.doubtedForMs + elapsedMs;
-    const jumpedMs = (before.jumpedMs ?? 0) + (hasJumped ? stepMs : 0);
-    const isTrusted = Math.abs(nowMs - countedMs) <= toleratedMs || doubtedForMs >= dayMs;
-    this.#state = isTrusted ? { countedMs: nowMs } : { countedMs, doubtedForMs, jumpedMs };
+    const jumpedMs = (before.jumpedMs ?? 0) + (Math.abs(stepMs) > toleratedMs ? stepMs : 0);
+    const { doubtedForMs, keptMs } = doubtAfter(before, elapsedMs, nowMs - countedMs);
+
+    const isConfirmed = doubtedForMs >= dayMs;
+    const restMs = nowMs - countedMs - (isConfirmed ? keptMs : 0);
+    if (Math.abs(restMs) <= toleratedMs) this.#state = { countedMs: nowMs };
+    else if (!isConfirmed) this.#state = { countedMs, doubtedForMs, keptMs, jumpedMs };
+    // The rest is from a later jump, which needs a day of its own.
+    else
+      this.#state = {
+        countedMs: nowMs - restMs,
+        doubtedForMs: 0,
+        keptMs: restMs,
+        jumpedMs: smallerOf(jumpedMs, restMs),
+      };
     return this.#state;
   }
 
@@ -62,11 +74,29 @@ export class TrustedTime {
   }
 }
 
+/** Returns for how long the wall clock has kept which difference, if it now differs by `differenceMs`. */
+function doubtAfter(
+  before: TimeState,
+  elapsedMs: number,
+  differenceMs: number,
+): { doubtedForMs: number; keptMs: number } {
+  const { doubtedForMs, keptMs = differenceMs } = before;
+  if (doubtedForMs === undefined || Math.sign(keptMs) !== Math.sign(differenceMs))
+    return { doubtedForMs: 0, keptMs: differenceMs };
+  return { doubtedForMs: doubtedForMs + elapsedMs, keptMs: smallerOf(keptMs, differenceMs) };
+}
+
+/** Returns the difference that is nearer to zero. */
+function smallerOf(aMs: number, bMs: number): number {
+  return Math.abs(aMs) < Math.abs(bMs) ? aMs : bMs;
+}
+
 /** Parses a saved state; undefined if it is damaged. */
 export function parseTimeState(text: string): TimeState | undefined {
   const state = unlessThrown(() => JSON.parse(text) as TimeState | null);
   if (!state) return undefined;
-  return [state.countedMs, state.doubtedForMs ?? 0, state.jumpedMs ?? 0].every(Number.isFinite) ? state : undefined;
+  const { countedMs, doubtedForMs = 0, jumpedMs = 0, keptMs = 0 } = state;
+  return [countedMs, doubtedForMs, jumpedMs, keptMs].every(Number.isFinite) ? state : undefined;
 }
 
 /**

@@ -11,6 +11,7 @@ import { killedFirst } from '#model/apps/oom-score.ts';
 import type { TargetKeys } from '#model/backups/backups.ts';
 import { type ErrorCode, PhotonError } from '#model/core/errors.ts';
 import type { BackupRepository, BackupStorage } from '#model/core/generated.ts';
+import { machineCasVersion } from '#platform/net/machine-cas.ts';
 import { type RestServer, sendRest } from '#platform/net/rest-relay.ts';
 import type { Clock, Timer } from '#platform/ports.ts';
 import { targetFull, writeFailed } from '#platform/system/restic.ts';
@@ -34,8 +35,9 @@ export class Rclones {
    * `..`.
    */
   serverOf({ path, storage }: BackupRepository, keys: TargetKeys, access: Access): RestServer {
-    const name = JSON.stringify([storage, keys, access]);
     return (request) => {
+      // rclone reads the machine's CAs once, and retries would keep it running.
+      const name = JSON.stringify([storage, keys, access, machineCasVersion()]);
       const rclone =
         this.#running.get(name) ?? new Rclone({ storage, keys, access }, this.#clock, () => this.#running.delete(name));
       this.#running.set(name, rclone);

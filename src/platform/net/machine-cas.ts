@@ -23,14 +23,13 @@ export function caBundlePath(): string | undefined {
  * Node.js would keep its first result until the process exits.
  */
 export function machineCas(): string {
-  const bundle = caBundlePath();
-  const directories = process.env['SSL_CERT_DIR']?.split(':') ?? ['/etc/ssl/certs'];
-  const version = [bundle ?? '', ...directories].map(versionOf).join();
+  const version = machineCasVersion();
   if (known?.version === version) return known.pem;
 
+  const bundle = caBundlePath();
   // macOS and Windows keep them in no file.
   const texts =
-    bundle === undefined ? getCACertificates('system') : [bundle, ...directories.flatMap(filesIn)].map(textOf);
+    bundle === undefined ? getCACertificates('system') : [bundle, ...caDirectories().flatMap(filesIn)].map(textOf);
   known = { version, pem: validCertificatesIn([...getCACertificates('default'), ...texts]).join('') };
   return known.pem;
 }
@@ -40,6 +39,15 @@ export function trustedContext(): SecureContext {
   const pem = machineCas();
   if (shared?.pem !== pem) shared = { pem, context: createSecureContext({ ca: pem }) };
   return shared.context;
+}
+
+/** Returns a text that changes with the CAs of this machine. */
+export function machineCasVersion(): string {
+  return [caBundlePath() ?? '', ...caDirectories()].map(versionOf).join();
+}
+
+function caDirectories(): string[] {
+  return process.env['SSL_CERT_DIR']?.split(':') ?? ['/etc/ssl/certs'];
 }
 
 /** Returns a text that changes with a file, or with the entries of a directory. */

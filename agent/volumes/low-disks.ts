@@ -1,6 +1,6 @@
 // Finds the file systems that this node depends on, and that are running out of space or inodes.
 // Guarantees: what can't be measured is left out.
-import { stat, statfs } from 'node:fs/promises';
+import { access, constants, stat, statfs } from 'node:fs/promises';
 import { type AgentConfig, pathsOf } from '#agent/config/config.ts';
 import type { BackupRepository } from '#model/core/generated.ts';
 import { etcdPaths, installPaths } from '#model/install/installation.ts';
@@ -68,8 +68,23 @@ async function measure(path: string): Promise<{ device: number; resource: LowDis
       space: { used: blocks - bfree, free: bavail },
       inodes: { used: files - ffree, free: ffree },
     });
-    return resource && { device: (await stat(path)).dev, resource };
+    // A read-only image of the system has no free space, and needs none.
+    if (!resource || (await isReadOnly(path))) return undefined;
+    return { device: (await stat(path)).dev, resource };
   } catch {
     return undefined;
   }
+}
+
+/** Checks whether the file system of a path is read-only. */
+export async function isReadOnly(path: string): Promise<boolean> {
+  // The agent's unit may make a directory read-only for the agent alone.
+  return (await writeError(path)) === 'EROFS' && (await writeError(`/proc/1/root${path}`)) !== undefined;
+}
+
+function writeError(path: string): Promise<string | undefined> {
+  return access(path, constants.W_OK).then(
+    () => undefined,
+    ({ code }: NodeJS.ErrnoException) => code,
+  );
 }

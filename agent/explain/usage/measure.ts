@@ -1,7 +1,6 @@
 // Measures the usage of the machine, and asks the drivers for that of their units.
 // Guarantees: never rejects; what can't be read is absent.
-import { constants } from 'node:fs';
-import { access, stat, statfs } from 'node:fs/promises';
+import { stat, statfs } from 'node:fs/promises';
 import type { DriverName } from '#model/core/generated.ts';
 import type { Driver } from '#agent/core/driver.ts';
 import { isFull } from '#plan/volumes/disk-space.ts';
@@ -10,6 +9,7 @@ import type { Unit } from '#plan/core/unit.ts';
 import { usageOfMachine } from '#plan/explain/usage/files.ts';
 import type { Usage } from '#plan/explain/usage/usage.ts';
 import { listKernelDirectory as list, readKernelFile as read } from '#agent/processes/kernel-files.ts';
+import { isReadOnly } from '#agent/volumes/low-disks.ts';
 
 /** A unit, and the driver that measures it. */
 export interface RunningUnit {
@@ -52,19 +52,10 @@ export async function engineDiskOf(drivers: readonly Driver[]): Promise<DiskSpac
 export async function unusableDisksOf(dataDir: string, drivers: readonly Driver[]): Promise<UnusableDisk[]> {
   const found: UnusableDisk[] = [];
   for (const path of [dataDir, ...storageOf(drivers)]) {
-    // The agent's unit may make a directory read-only for the agent alone.
-    if ((await writeError(path)) === 'EROFS' && (await writeError(`/proc/1/root${path}`)))
-      found.push({ path, problem: 'read_only' });
+    if (await isReadOnly(path)) found.push({ path, problem: 'read_only' });
     else if (await statfs(path).then(isFull, () => false)) found.push({ path, problem: 'full' });
   }
   return found;
-}
-
-function writeError(path: string): Promise<string | undefined> {
-  return access(path, constants.W_OK).then(
-    () => undefined,
-    ({ code }: NodeJS.ErrnoException) => code,
-  );
 }
 
 /** Returns the directories with the drivers' volumes and images. */

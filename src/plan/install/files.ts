@@ -17,12 +17,16 @@ export type StoreMark = (typeof storeMarks)[keyof typeof storeMarks];
 /** Is part of the name under which data is set aside. */
 export type AsideReason = 'old' | 'before-restore';
 
+/** What a file system may have for its repair, its snapshots and its quotas. */
+const ofFileSystem = /^(lost\+found|\.snapshots?|\.zfs|aquota\.(user|group))$/;
+
 /**
  * Checks whether a name in a data directory is data: not what a new file system has, a mark, or earlier data that was
  * set aside.
  */
 export function isData(name: string): boolean {
-  return !/^(lost\+found|(old|before-restore)-\d+)$/.test(name) && !Object.values<string>(storeMarks).includes(name);
+  const isSetAside = /^(old|before-restore)-\d+$/.test(name);
+  return !ofFileSystem.test(name) && !isSetAside && !Object.values<string>(storeMarks).includes(name);
 }
 
 /** Checks whether a name in the directory of settings can be a key or a certificate that `init` has created. */

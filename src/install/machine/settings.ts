@@ -15,6 +15,9 @@ export async function changeSettings(
   clusterId: string,
   tables: Record<string, Record<string, unknown>>,
 ): Promise<void> {
+  // Operators name it as --config to have no configuration.
+  if (file === '/dev/null') return;
+
   const before = (await readConfigFile(file)) ?? '';
   if ((parse(before)['cluster'] as Partial<ClusterSection> | undefined)?.cluster_id !== clusterId) return;
   const after = Object.entries(tables).reduce((text, [name, fields]) => withTable(text, name, fields), before);

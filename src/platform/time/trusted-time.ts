@@ -17,7 +17,7 @@ export interface TimeState {
   countedMs: number;
   /** For how long the wall clock has differed from that in one direction. Absent while they agree. */
   doubtedForMs?: number;
-  /** The smallest difference in that time; positive if the wall clock is ahead. Only that much is trusted after a day. */
+  /** The smallest difference in that time; positive if the wall clock is ahead. A day confirms only that much. */
   keptMs?: number;
   /** How much of the difference is from jumps that this run of the program has seen; positive if they led ahead. */
   jumpedMs?: number;

@@ -1,7 +1,7 @@
 // The agent's API with clients that must get nothing, and with clients that misbehave.
 import assert from 'node:assert/strict';
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
-import { createHash } from 'node:crypto';
+import { createHash, hash } from 'node:crypto';
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { request } from 'node:https';
@@ -9,10 +9,12 @@ import type { Socket } from 'node:net';
 import { Readable } from 'node:stream';
 import { after, before, test } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
+import { connect } from 'node:tls';
 import { PushedImages } from '#agent/images/pushed-images.ts';
 import { noFunctions } from '#agent/testing/no-functions.ts';
 import { silentLog } from '#platform/silent-log.ts';
 import { systemRandom } from '#platform/random.ts';
+import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
 import { systemClock } from '#platform/time/clock.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { PhotonError } from '#model/core/errors.ts';
@@ -440,4 +442,27 @@ test('a built image is kept and sent only for its stack, and a node that is no b
     variables: {},
   };
   await assert.rejects(ask('shop', build), { code: 'policy_refused' });
+});
+
+test('a renewed certificate is served within seconds', async (t) => {
+  const clock = new SimulatedClock();
+  let own = identity();
+  const renewing = await openAgentApi({
+    ...noFunctions,
+    store,
+    clock,
+    log: silentLog,
+    clusterId: 'demo',
+    listen: '127.0.0.1:0',
+    credentials: async () => ({ certPem: own.certPem, keyPem: own.keyPem, bundlePem: '' }),
+    policy: () => policy,
+  });
+  t.after(() => renewing.close());
+
+  own = identity();
+  await clock.advance(5000);
+  const socket = connect({ host: '127.0.0.1', port: renewing.port, rejectUnauthorized: false });
+  t.after(() => socket.destroy());
+  await once(socket, 'secureConnect');
+  assert.equal(hash('sha256', socket.getPeerCertificate().raw), own.fingerprint);
 });

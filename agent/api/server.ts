@@ -41,7 +41,8 @@ export interface AgentApi {
 
 const timeoutMs = 10_000;
 const maxConnections = 256;
-const renewEveryMs = 60_000;
+/** After a long shutdown or a jump of the clock, clients refuse the API until it has loaded the new certificate. */
+const renewEveryMs = 5000;
 
 /**
  * Starts the agent's API. If the port is in use, the kernel chooses another one: clients find it in the node's record.

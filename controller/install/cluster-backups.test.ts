@@ -225,3 +225,11 @@ test('a change of [backup] changes the basis, so that a restore does not lose it
   const tables = emptyTables('demo');
   assert.notDeepEqual(basisIn(tables, [], { backup: { copy_command: 'cp $1 /mnt' } }), basisIn(tables, [], {}));
 });
+
+test('after a jump of the clock, the due backup follows within seconds', async (t) => {
+  const { clock, problems, written } = createBed(t);
+  await clock.advance(minuteMs);
+  clock.jumpWall(3 * dayMs);
+  await clock.advance(10_000);
+  assert.deepEqual([written.length, problems()], [2, []]);
+});

@@ -5,7 +5,7 @@
 import { join } from 'node:path';
 import type { Controller } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
-import { timestamp } from '#model/core/time.ts';
+import { dayMs, parseTimestamp, timestamp } from '#model/core/time.ts';
 import { readBackupKeys } from '#pki/ca/recovery-file.ts';
 import { whyReadOnly } from '#plan/backups/settings.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
@@ -74,12 +74,16 @@ export function startBackups(options: BackupOptions): { close(): void } {
       let places = options.places();
       const status = await check(options, facts, target, closed.signal);
       options.onStatus(status);
+      const dueMs = (parseTimestamp(status?.at ?? '') ?? Number.POSITIVE_INFINITY) + dayMs;
+      const wasDue = options.clock.now() >= dueMs;
       const pauseMs = target && !status?.failed ? withTargetMs : everyMs;
       // A new target, new keys for one, or a new recovery key get a backup at once. So does the store, once it can be
       // read.
       for (let leftMs = facts ? pauseMs : tickMs; leftMs > 0 && sameJson(target, options.target()); leftMs -= tickMs) {
         await options.clock.sleep(tickMs, closed.signal);
         if (status?.recipient !== (await options.recipient().catch(() => status?.recipient))) break;
+        // After a jump of the clock, the last backup would be reported as old until the pause ends.
+        if (!wasDue && options.clock.now() >= dueMs) break;
         const before = places;
         places = options.places();
         // Data has moved or was restored, or a node was deleted.

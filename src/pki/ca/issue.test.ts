@@ -31,6 +31,12 @@ describe('issuing', () => {
     assert.match(authorities.root.caId, /^[0-9a-f]{16}$/);
   });
 
+  test('authorities from a clock that is decades ahead issue certificates once it is corrected', () => {
+    const { issuing, root } = createAuthorities({ clusterId: 'demo', now: now + 40 * 365 * dayMs });
+    assert.ok(factsOf(root.certPem).notBefore < now);
+    assert.ok(issueLeaf(issuing, { identity: iam, publicKey: key.privateKey, now }).notBefore < now);
+  });
+
   test('leaf and authorities have their configured lifetimes, and no leaf outlives its issuer', () => {
     const years = (a: number, b: number) => (b - a) / (365.25 * dayMs);
     for (const { certPem } of [authorities.root, authorities.issuing]) {

@@ -159,7 +159,9 @@ export function selfSigned(
   );
 }
 
-const authorityValidity = { lifetimeMs: authorityLifetimeMs, backdateMs: authorityBackdateMs };
+function authorityTimes(now: number): Pick<ToIssue, 'now' | 'lifetimeMs' | 'backdateMs'> {
+  return { now, lifetimeMs: authorityLifetimeMs, backdateMs: authorityBackdateMs(now) };
+}
 
 /**
  * Issues an authority, self-signed if there is no issuer. `pathLength`: how many levels of authorities may follow
@@ -173,8 +175,7 @@ export function issueAuthority(
   const caId = caIdOf(privateKey);
   const { certPem } = issue(issuer ?? { key: privateKey }, {
     publicKey: privateKey,
-    now: request.now,
-    ...authorityValidity,
+    ...authorityTimes(request.now),
     subject: authorityName(request.clusterId, request.name, caId),
     extensions: authorityExtensions(request.pathLength),
   });
@@ -224,7 +225,7 @@ export function issueAnchor(
     ext.extension(ext.oids.nameConstraints, false, ext.withoutRoutes),
   ];
   const keyId = subjectKeyId === undefined ? undefined : Buffer.from(subjectKeyId, 'hex');
-  return issue({ key }, { publicKey: key, now, ...authorityValidity, subject: subjectOf(signed), extensions, keyId })
+  return issue({ key }, { publicKey: key, ...authorityTimes(now), subject: subjectOf(signed), extensions, keyId })
     .certPem;
 }
 

@@ -15,11 +15,16 @@ export const operatorLifetimeMs = 365 * dayMs;
 export const memberLifetimeMs = 3650 * dayMs;
 /** How far notBefore is in the past, for peers whose clocks are slow. */
 export const backdateMs = 5 * 60 * secondMs;
+/** The start of 2025, before the first release: a clock that shows an earlier time is wrong. */
+export const earliestPlausibleMs = 1_735_689_600_000;
+
 /**
- * The same for a CA. If a wrong clock has dated a leaf into the future, it is simply replaced. A CA cannot be, so it
- * must be valid whichever time the clock shows later.
+ * Returns how far a CA's notBefore is in the past: ten years, or more if the clock is so far ahead. If a wrong clock
+ * has dated a leaf into the future, it is simply replaced. A CA cannot be, so it must be valid once the clock is right.
  */
-export const authorityBackdateMs = 3652 * dayMs;
+export function authorityBackdateMs(nowMs: number): number {
+  return Math.max(3652 * dayMs, nowMs - earliestPlausibleMs);
+}
 
 /** Both times are ms since 1970. */
 export interface Validity {

@@ -10,6 +10,7 @@ import { parseJsonObject } from '#model/core/json.ts';
 import { defaultConfigFile } from '#model/nodes/node-files.ts';
 import type { Trouble } from '#plan/core/finding.ts';
 import { apiMismatchOf } from '#plan/apps/instances/engine-api.ts';
+import { earliestPlausibleMs } from '#plan/certificates/lifetime.ts';
 import type { LxcFacts, MachineFacts } from './facts.ts';
 import { freeRange, networkPools } from './ranges.ts';
 import { isTested, type TestedProgram, testedVersions } from './tested-versions.ts';
@@ -98,9 +99,6 @@ export function planIngressNode(
     troubles.push(warning(`${firewall.name} is active`, `let it accept the TCP ports ${routePorts.join(' and ')}`));
   return { missing, troubles, changes: [...changes, ...(planFirewall(facts, role).changes ?? [])] };
 }
-
-/** The start of 2025, before the first release. */
-const earliestPlausibleMs = 1_735_689_600_000;
 
 /** Returns what is wrong with this machine for a node, such as its kernel, tools, free space and address ranges. */
 function checkSystem(facts: MachineFacts): Trouble[] {

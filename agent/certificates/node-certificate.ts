@@ -68,7 +68,8 @@ export function credentialsReader(config: AgentConfig, files: Files, clock: Cloc
   const read = async (file = ''): Promise<string> => (await files.read(file)) ?? '';
   return async () => {
     const { certificate, joinLine } = await readIdentity(certificates, bundle, config, files);
-    const problem = identityProblem(config.node.node_id, { certificate, joinLine });
+    const hasCa = certificate?.state === 'expired' && hasOwnCa(config);
+    const problem = identityProblem(config.node.node_id, { certificate, hasCa, joinLine });
     if (problem) throw new PhotonError('api_denied', problem.message, { next: problem.next });
     if ((await bundle.fingerprints(false)).length === 0)
       throw new PhotonError('api_denied', 'contains no root CA, so the agent can trust no controller', {

@@ -12,7 +12,7 @@ export const contentWords: Record<BackupContent, string> = {
 export const changingFilesAdvice =
   'a copy of changing files may be inconsistent; to stop the app briefly for it, set backup.stop: true';
 
-export const freeTargetAdvice = advise`add space to it, or lower backup.keep and run: ${commandFor('deleteExpiredBackups')}`;
+export const freeTargetAdvice = advise`add space to it, or lower backup.keep, as in keep: {last: 1}, and run: ${commandFor('deleteExpiredBackups')}`;
 
 /** Returns a line with that advice if one of these backups needs it, else an empty text. */
 export function changingFilesNote(rows: readonly { backup_content?: BackupContent }[]): string {

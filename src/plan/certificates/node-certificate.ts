@@ -35,15 +35,18 @@ function whyRenewIdentity({ identity, trustLevel, monotonicMs }: NodeSnapshot): 
 /** Returns why controllers refuse this node, and the commands that fix it; undefined if they accept it. */
 export function identityProblem(
   nodeId: string,
-  { certificate, joinLine }: IdentityView,
+  { certificate, hasCa, joinLine }: IdentityView,
 ): { message: string; next: string } | undefined {
   const finalRevocation = certificate?.revoked?.reissue === false ? certificate.revoked : undefined;
   const isRootRetired = certificate?.superseded?.isTrusted === false;
   if (certificate && certificate.state !== 'expired' && !finalRevocation && !isRootRetired) return undefined;
 
   const message = `${describeCertificateProblem(certificate)}${certificate ? '; running apps continue' : ''}`;
-  const adviceStart =
-    finalRevocation?.reason === nodeDeleted ? 'Stop photoncloud-agent on this machine, or join it again: run' : 'Run';
+  let adviceStart = 'Run';
+  if (finalRevocation?.reason === nodeDeleted)
+    adviceStart = 'Stop photoncloud-agent on this machine, or join it again: run';
+  else if (hasCa && !finalRevocation && !isRootRetired)
+    adviceStart = 'The agent renews it by itself once the controller runs. If that takes more than a minute, run';
   const next = `${adviceStart} ${commandLine('createToken', { node: nodeId, replace: true })}, then on this machine, with the printed token: ${joinLine}`;
   return { message, next };
 }

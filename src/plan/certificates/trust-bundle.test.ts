@@ -117,3 +117,10 @@ test('certificates of a previous CA are replaced in order; without trust in that
     /was retired while the node was offline; running apps continue .*token create --node n --replace.*LINE/,
   );
 });
+
+test('a machine with the CA is told to wait before it joins again', () => {
+  const certificate: CertificateView = { fingerprint: 'f', state: 'expired', notAfter: 0, certFile: '', keyFile: '' };
+  const nextFor = (hasCa: boolean) => identityProblem('n', { certificate, hasCa, joinLine: 'LINE' })?.next ?? '';
+  assert.match(nextFor(true), /^The agent renews it by itself .* token create --node n --replace/);
+  assert.match(nextFor(false), /^Run /);
+});

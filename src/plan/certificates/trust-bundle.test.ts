@@ -118,7 +118,7 @@ test('certificates of a previous CA are replaced in order; without trust in that
   );
 });
 
-test('a machine with the CA is told to wait before it joins again', () => {
+test('the advice for a machine with the CA is to wait before it joins again', () => {
   const certificate: CertificateView = { fingerprint: 'f', state: 'expired', notAfter: 0, certFile: '', keyFile: '' };
   const nextFor = (hasCa: boolean) => identityProblem('n', { certificate, hasCa, joinLine: 'LINE' })?.next ?? '';
   assert.match(nextFor(true), /^The agent renews it by itself .* token create --node n --replace/);

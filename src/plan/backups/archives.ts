@@ -68,13 +68,15 @@ function withoutMisdatedWal({ bases }: Archive): Base[] {
  * clock that was behind has dated it before data that it already has, so it counts from the end of the previous WAL.
  */
 function withoutBackdating(bases: readonly Base[]): Base[] {
-  return bases.map((base, index) => {
-    const predecessors = bases.slice(index + 1).filter(({ wal }) => wal.length > 0);
+  const corrected: Base[] = [];
+  for (const base of bases.toReversed()) {
+    const predecessors = corrected.filter(({ at, wal }) => msOf(wal[0]?.until) >= msOf(at));
     // A single one may as well be from a clock that was ahead.
     const isBackdated = predecessors.length > 1 && predecessors.every(({ at }) => msOf(at) > msOf(base.at));
-    const previousEnd = predecessors[0]?.wal[0]?.until;
-    return isBackdated && previousEnd ? { ...base, at: previousEnd } : base;
-  });
+    const previousEnd = predecessors.at(-1)?.wal[0]?.until;
+    corrected.push(isBackdated && previousEnd ? { ...base, at: previousEnd } : base);
+  }
+  return corrected.toReversed();
 }
 
 /** Returns the base backups of an archive with their WAL, without what is misdated or a repair has found damaged. */
@@ -102,7 +104,7 @@ export function windowsOf(archives: readonly Archive[], { backupTargets }: Targe
   const oldestFirst = archives.flatMap(intactBasesOf).sort((a, b) => msOf(a.at) - msOf(b.at));
   for (const { at, has_failed: hasFailed, target, verified_until: verifiedUntil, wal } of oldestFirst) {
     const until = hasFailed ? verifiedUntil : wal[0]?.until;
-    if (until === undefined || !backupTargets.has(target)) continue;
+    if (until === undefined || msOf(until) < msOf(at) || !backupTargets.has(target)) continue;
 
     const lastWindow = windows.at(-1);
     if (!lastWindow || msOf(at) > msOf(lastWindow.until)) windows.push({ from: at, until });

@@ -1,0 +1,21 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Archive } from '#model/core/generated.ts';
+import { dayMs, timestamp } from '#model/core/time.ts';
+import { type Base, intactBasesOf } from './archives.ts';
+
+const day = (number: number): string => timestamp(Date.UTC(2027, 0, 1) + number * dayMs);
+
+/** Returns the times from which base backups count. Each is a range of days; the newest is first. */
+function startsOf(...ranges: [from: number, until: number][]): string[] {
+  const bases = ranges.map(([from, until]) => ({ at: day(from), wal: [{ id: 'a', until: day(until) }] }) as Base);
+  return intactBasesOf({ bases } as Archive).map(({ at }) => at);
+}
+
+test('each base backup of a clock that was behind counts from the last WAL with the right time', () => {
+  assert.deepEqual(startsOf([-364, 5], [-365, -364], [1, 2], [0, 1]), [2, 2, 1, 0].map(day));
+});
+
+test('a first base backup from a clock that was ahead changes the time of no other', () => {
+  assert.deepEqual(startsOf([1, 9], [0, 1], [5, 6]), [1, 0, 5].map(day));
+});

@@ -333,7 +333,7 @@ export function makeRoom(
   const { most: maxInCluster, maxOfUser } = credentialRules[type];
   const validAt = (atMs: number): Credential[] =>
     type === 'token' ? liveTokens(existing, atMs) : existing.filter((credential) => !isExpired(credential, atMs));
-  const valid = validAt(nowMs);
+  const valid = validAt(nowMs).filter((credential) => !isLoginFromFuture(credential, nowMs));
   const expired = new Set(existing).difference(new Set(validAt(trustedMs)));
   const newestFirst = valid.toSorted((a, b) => b.created_at.localeCompare(a.created_at));
 

@@ -92,3 +92,8 @@ test('a jump of the clock deletes no invitation', async () => {
     assert.ok(await credentials.verify(secret, ['invitation']));
   }
 });
+
+test('login links that are dated in the future take no room', async () => {
+  const credentials = await filledWith('link', 32, () => ({ created_at: '2090-01-01T00:00:00Z' }));
+  await credentials.create({ ...viewer, type: 'link' });
+});

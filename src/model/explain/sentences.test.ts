@@ -25,6 +25,7 @@ const exceptions: Readonly<Record<string, string>> = {
   'mesh-agent/http2/request.ts': 'encodes a header',
   'mesh-agent/io/call-failure.ts': 'removes line breaks',
   'src/chainfire/data/disk-reserve.ts': 'errors of LMDB',
+  'src/install/machine/access.ts': 'errors of the TOML parser',
   'src/install/upgrade/upgrade.ts': 'removes the name of the program on the other machine',
   'src/ops/stacks/carry-out.ts': 'removes the remark that nothing was written',
   'src/ops/store/known.ts': 'names a file unless the error of Node.js does',

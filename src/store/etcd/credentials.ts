@@ -4,6 +4,7 @@ import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import type { IOptions } from 'etcd3';
 import { PhotonError } from '#model/core/errors.ts';
+import { machineCas } from '#platform/net/machine-cas.ts';
 import type { StoreOptions } from '#store/options.ts';
 
 /** Options of a client that may be renewed, unlike its endpoint. */
@@ -75,7 +76,7 @@ function checkEndpoints(endpoints: readonly string[]): boolean {
 
 /**
  * Returns the CA and the client certificate for gRPC: from the configured files, or else from the program's own
- * identity.
+ * identity. Without a CA from either, the machine's CAs are trusted.
  */
 function readCredentials(options: StoreOptions): NonNullable<IOptions['credentials']> {
   const { caFile, certFile, keyFile } = options;
@@ -87,8 +88,7 @@ function readCredentials(options: StoreOptions): NonNullable<IOptions['credentia
   const own = options.identity?.() ?? {};
   const ca = caFile === undefined ? own.ca && Buffer.from(own.ca) : readCertificate(caFile, 'ca_file').pem;
   return {
-    // For gRPC, null means the system's CAs.
-    rootCertificate: ca || (null as unknown as Buffer),
+    rootCertificate: ca || Buffer.from(machineCas()),
     ...(certFile !== undefined && keyFile !== undefined
       ? readIdentity(certFile, keyFile)
       : own.cert && own.key && { certChain: Buffer.from(own.cert), privateKey: Buffer.from(own.key) }),

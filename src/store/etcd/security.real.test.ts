@@ -1,6 +1,6 @@
 // TLS, client certificates, users and permissions, against a real etcd. Certificates are made with openssl.
 import assert from 'node:assert/strict';
-import { execFileSync } from 'node:child_process';
+import { execFile, execFileSync } from 'node:child_process';
 import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -9,6 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream';
 import { after, before, describe, test } from 'node:test';
+import { promisify } from 'node:util';
 import { waitFor } from '#testing/scratch.ts';
 import { startEtcd } from '#testing/etcd.ts';
 import { StoreCertificates } from '#testing/store-certificates.ts';
@@ -51,6 +52,22 @@ describe('etcd with security', { concurrency: 2 }, () => {
     );
   });
   after(() => rmSync(dir, { recursive: true, force: true }));
+
+  test("TLS: without a CA file, the machine's CAs are trusted", async () => {
+    const identity = { certFile: file('leaf.crt'), keyFile: file('leaf.key') };
+    const etcd = await startEtcd({ tls: { ...identity, caFile: file('ca.crt'), clientCertificates: true } });
+    // In a process of its own, as the other tests need a machine that does not trust this CA.
+    const script = `import { openEtcd } from '${import.meta.resolve('./client.ts')}';
+      const store = openEtcd(${JSON.stringify({ endpoints: etcd.endpoints, ...identity })});
+      await store.get('a');
+      await store.close();`;
+    try {
+      const env = { ...process.env, SSL_CERT_FILE: file('ca.crt') };
+      await promisify(execFile)(process.execPath, ['--input-type=module', '--eval', script], { env });
+    } finally {
+      await etcd.stop();
+    }
+  });
 
   test('TLS: needs the right CA, and a client certificate if etcd requires one', async () => {
     const tls = {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Archive } from '#model/core/generated.ts';
 import { dayMs, timestamp } from '#model/core/time.ts';
-import { type Base, intactBasesOf } from './archives.ts';
+import { type Base, intactBasesOf, windowsOf } from './archives.ts';
 
 const day = (number: number): string => timestamp(Date.UTC(2027, 0, 1) + number * dayMs);
 
@@ -18,4 +18,10 @@ test('each base backup of a clock that was behind counts from the last WAL with 
 
 test('a first base backup from a clock that was ahead changes the time of no other', () => {
   assert.deepEqual(startsOf([1, 9], [0, 1], [5, 6]), [1, 0, 5].map(day));
+});
+
+test('a base backup whose WAL ends before it begins offers no time to restore', () => {
+  const bases = [{ at: day(5), target: 'nas', wal: [{ id: 'a', until: day(3) }] } as Base];
+  const targets = { backupTargets: new Map([['nas', {}]]) } as unknown as Parameters<typeof windowsOf>[1];
+  assert.deepEqual(windowsOf([{ bases } as Archive], targets), []);
 });

@@ -10,6 +10,7 @@ import type {
   EndpointsView,
   PoliciesView,
   RecordText,
+  PlainCall,
   UnreachedTarget,
 } from '#model/network/sidecar-view.ts';
 import type { Refusal } from '#plan/network/policies/refusal-counts.ts';
@@ -37,6 +38,8 @@ export interface ServedService {
   subsets?: [instance: string, subset: string][] | undefined;
   /** Where its calls get no connection. Absent if there is no such place. */
   unreached?: UnreachedTarget[] | undefined;
+  /** The instances on other nodes that it has called in plaintext. Absent if there are none. */
+  plain_calls?: PlainCall[] | undefined;
 }
 
 /** The connections and the recent calls of a service or an instance. */

@@ -150,6 +150,7 @@ export class MeshAgent implements Serving {
       const running = this.#services.get(service);
       const subsets = running?.subsets() ?? [];
       const unreached = running?.unreached() ?? [];
+      const plainCalls = running?.plainCalls() ?? [];
       return {
         service,
         config_digest: running?.config.digest ?? '',
@@ -161,6 +162,7 @@ export class MeshAgent implements Serving {
         closed_streams: running?.closedStreams(),
         ...(subsets.length > 0 && { subsets }),
         ...(unreached.length > 0 && { unreached }),
+        ...(plainCalls.length > 0 && { plain_calls: plainCalls }),
       };
     });
   }

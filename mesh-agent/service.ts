@@ -10,7 +10,13 @@ import { reservedService } from '#model/network/rules.ts';
 import { calledName } from '#model/core/address.ts';
 import { asPhotonError } from '#model/core/errors.ts';
 import { fingerprintSha256 } from '#pki/x509/certificate.ts';
-import type { ConnectionView, PairView, CallPathView, UnreachedTarget } from '#model/network/sidecar-view.ts';
+import type {
+  ConnectionView,
+  PairView,
+  CallPathView,
+  PlainCall,
+  UnreachedTarget,
+} from '#model/network/sidecar-view.ts';
 import {
   admits,
   type Caller,
@@ -243,6 +249,10 @@ export class MeshService {
 
   unreached(): UnreachedTarget[] {
     return this.#calls.unreached();
+  }
+
+  plainCalls(): PlainCall[] {
+    return this.#calls.plainCalls();
   }
 
   /** Returns how calls from and to this service are secured. */

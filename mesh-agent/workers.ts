@@ -258,6 +258,7 @@ function servedByAll(all: readonly ServedService[][]): ServedService[] {
         return reports.every((service) => service?.[field] === value) ? value : '';
       };
       const unreached = reports.flatMap((service) => service?.unreached ?? []);
+      const plainCalls = reports.flatMap((service) => service?.plain_calls ?? []);
       return {
         service,
         config_digest: valueIfAllAgree('config_digest'),
@@ -269,6 +270,7 @@ function servedByAll(all: readonly ServedService[][]): ServedService[] {
         closed_streams: reports.find((service) => service?.closed_streams)?.closed_streams,
         ...(reports[0]?.subsets && { subsets: reports[0].subsets }),
         ...(unreached.length > 0 && { unreached }),
+        ...(plainCalls.length > 0 && { plain_calls: plainCalls }),
       };
     });
 }

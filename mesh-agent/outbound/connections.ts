@@ -24,7 +24,9 @@ import { leavingName, serverNameOfPart, watchingName } from '#mesh-agent/io/serv
 import { Silence } from '#mesh-agent/io/silence.ts';
 import { resetStream } from '#mesh-agent/io/splice.ts';
 import { UnansweredConnections } from './unanswered.ts';
-import { type Destination, Unreached, type Way } from './unreached.ts';
+import { PlainCalls } from './plain-calls.ts';
+import type { Destination, Way } from './remote-endpoint.ts';
+import { Unreached } from './unreached.ts';
 
 export interface ConnectionsOptions extends Pick<ClusterPorts, 'clock' | 'clusterId' | 'log'> {
   service: string;
@@ -69,6 +71,7 @@ const strength = { plain: 0, tls: 1, mtls: 2 } as const satisfies Record<Transpo
 
 export class Connections {
   readonly unreached: Unreached;
+  readonly plainCalls: PlainCalls;
   readonly #unanswered: UnansweredConnections<Destination>;
   readonly #options: ConnectionsOptions;
   readonly #routing: Routing;
@@ -86,6 +89,7 @@ export class Connections {
         way.transport === 'plain' ? this.#listens(way) : this.#connects(target, way, watchingName),
       connects: (target, way) => this.#connects(target, way),
     });
+    this.plainCalls = new PlainCalls(options);
     this.#unanswered = new UnansweredConnections<Destination>({
       clock: options.clock,
       open: this.#live,
@@ -198,6 +202,7 @@ export class Connections {
     try {
       const dialled = await dial({ ...this.#dialOptions(target, way), ...more });
       this.unreached.connected(way);
+      this.plainCalls.note({ target, way });
       return dialled;
     } catch (thrown) {
       if (thrownFailure(thrown).code === 'connect_failed') this.unreached.failed(target, way);

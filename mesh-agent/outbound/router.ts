@@ -12,7 +12,7 @@ import { oncePer } from '#model/core/once-per.ts';
 import { type ResolvedTraffic, trafficSettingsOf } from '#model/network/defaults.ts';
 import { reservedService } from '#model/network/rules.ts';
 import type { Field } from '#http2/field.ts';
-import type { PairView, CallPathView, UnreachedTarget } from '#model/network/sidecar-view.ts';
+import type { PairView, CallPathView, PlainCall, UnreachedTarget } from '#model/network/sidecar-view.ts';
 import { describeRule, type Transport } from '#plan/network/policies/mtls-policy.ts';
 import { Balancer } from './balancer.ts';
 import { Connections, type ConnectionsOptions, type LiveConnection } from './connections.ts';
@@ -272,6 +272,10 @@ export class Calls {
 
   unreached(): UnreachedTarget[] {
     return this.#connections.unreached.list();
+  }
+
+  plainCalls(): PlainCall[] {
+    return this.#connections.plainCalls.list();
   }
 
   /** Returns the measurements of a called service's endpoints, for the balancing. */

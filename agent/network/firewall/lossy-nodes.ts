@@ -1,9 +1,10 @@
-// Measures the MTU of WireGuard's path to each node whose containers this node calls in the kernel. The test packets of
-// `LocalPath` are small, and pass where a call hangs.
+// Measures the MTU of the path to each node that this node calls in the kernel, or in plaintext through the sidecars.
+// The test packets of `LocalPath` and those that open a connection are small, and pass where a call hangs.
 // Guarantees: no pass waits for it. Nothing is sent to a node without recent calls.
+import { isIP } from 'node:net';
 import PQueue from 'p-queue';
 import { sameJson } from '#model/core/json.ts';
-import type { ContainerRanges } from '#plan/core/node/network-view.ts';
+import type { NodeSnapshot } from '#plan/core/node/snapshot.ts';
 import { calledNodes } from '#plan/network/cuts/node-conditions.ts';
 import type { AddressPair } from '#plan/network/firewall/local-connections.ts';
 import type { Clock } from '#platform/ports.ts';
@@ -38,16 +39,16 @@ export class LossyNodes implements Part {
   }
 
   follow({ snapshot }: Pick<PassResult, 'snapshot'>): void {
-    const ranges = snapshot.firewall?.ranges;
-    if (ranges?.hasWireguard && this.#options.clock.monotonic() >= this.#dueMs) void this.#measureAll(ranges);
+    if (this.#options.clock.monotonic() >= this.#dueMs) void this.#measureAll(snapshot);
   }
 
-  async #measureAll(ranges: ContainerRanges): Promise<void> {
-    const { clock, onChange, recentCalls } = this.#options;
+  async #measureAll(snapshot: NodeSnapshot): Promise<void> {
+    const { clock, onChange } = this.#options;
     this.#dueMs = Infinity;
-    const called = calledNodes(ranges, await recentCalls());
-    const results = await new PQueue({ concurrency: atOnce }).addAll(called.map((node) => () => this.#isLossy(node)));
-    const lossy = called.filter((_, index) => results[index]);
+    const paths = [...(await this.#calledAddresses(snapshot))];
+    const queue = new PQueue({ concurrency: atOnce });
+    const results = await Promise.all(paths.map(([ip, node]) => queue.add(() => this.#isLossy(node, ip))));
+    const lossy = [...new Set(paths.filter((_, index) => results[index]).map(([, node]) => node))].sort();
     this.#dueMs = clock.monotonic() + everyMs;
     if (sameJson(lossy, this.#nodes)) return;
 
@@ -55,11 +56,22 @@ export class LossyNodes implements Part {
     onChange();
   }
 
-  /** Measures the path to a node. Without a clear result, the previous one stays. */
-  async #isLossy(node: string): Promise<boolean> {
-    const { measureMtu, wireguard } = this.#options;
-    const peer = wireguard?.peers()?.find(({ name, type }) => type === 'node' && name === node);
-    const mtu = peer && (await measureMtu?.(peer.address));
+  /** Returns the IP addresses of the paths that calls take, each with its node. */
+  async #calledAddresses({ firewall, mesh }: NodeSnapshot): Promise<Map<string, string>> {
+    const { recentCalls, wireguard } = this.#options;
+    const plainCalls = [...mesh.served.values()].flatMap((served) => served.plainCalls ?? []);
+    // The sidecar is trusted less than the agent, which passes the address to `ping`.
+    const addresses = new Map(plainCalls.filter(({ ip }) => isIP(ip)).map(({ ip, node }) => [ip, node]));
+
+    const calledInKernel = firewall?.ranges?.hasWireguard ? calledNodes(firewall.ranges, await recentCalls()) : [];
+    for (const { address, name, type } of wireguard?.peers() ?? [])
+      if (type === 'node' && calledInKernel.includes(name)) addresses.set(address, name);
+    return addresses;
+  }
+
+  /** Measures a path to a node. Without a clear result, the previous one stays. */
+  async #isLossy(node: string, ip: string): Promise<boolean> {
+    const mtu = await this.#options.measureMtu?.(ip);
     return typeof mtu === 'object' ? mtu.is_silent : this.#nodes.includes(node);
   }
 }

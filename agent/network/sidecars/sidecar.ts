@@ -309,6 +309,7 @@ interface AdminService {
   closed_streams?: object;
   subsets?: [unknown, unknown][];
   unreached?: { target: unknown; node: unknown }[];
+  plain_calls?: { target: unknown; node: unknown; ip: unknown }[];
 }
 
 // These throw for a value of another type: a sidecar that was taken over must not stop the agent.
@@ -341,6 +342,7 @@ const servedBy = ({
   closed_streams,
   subsets,
   unreached,
+  plain_calls,
 }: AdminService) => ({
   service: text(service),
   configDigest: text(config_digest),
@@ -353,6 +355,9 @@ const servedBy = ({
   }),
   ...(subsets && { subsets: subsets.map(([id, name]): [string, string] => [text(id), text(name)]) }),
   ...(unreached && { unreached: unreached.map(({ target, node }) => ({ target: text(target), node: text(node) })) }),
+  ...(plain_calls && {
+    plainCalls: plain_calls.map(({ target, node, ip }) => ({ target: text(target), node: text(node), ip: text(ip) })),
+  }),
   problems: problems.map((problem) =>
     text(typeof problem === 'string' ? problem : (problem.message ?? JSON.stringify(problem))),
   ),

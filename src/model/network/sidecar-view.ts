@@ -71,6 +71,11 @@ export interface UnreachedTarget {
   node: string;
 }
 
+/** A service that was called in plaintext, and the node and IP address of the instance that got the call. */
+export interface PlainCall extends UnreachedTarget {
+  ip: string;
+}
+
 /** A policy, a revocation, an address or the cluster's record, as one process of a sidecar enforces it. */
 export interface RecordText {
   key: string;

@@ -91,7 +91,7 @@ export interface FirewallSnapshot {
   local?: { callers: ByTarget; services: ReadonlyMap<string, CalledService>; isListed: boolean } | undefined;
   /** The nodes, also this one, to whose containers test packets do not get through. Absent: none. */
   blockedNodes?: readonly string[];
-  /** The nodes to which WireGuard loses large packets without an error. Absent: none. */
+  /** The called nodes whose path loses large packets without an error. Absent: none. */
   lossyNodes?: readonly string[];
   /** Set while the tests from containers to their sidecar keep failing. */
   sidecarFailure?: SidecarFailure | undefined;

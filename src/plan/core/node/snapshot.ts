@@ -283,6 +283,8 @@ export interface ServedView {
   subsets?: [instance: string, subset: string][];
   /** The called services to which it gets no connection on another node. */
   unreached?: { target: string; node: string }[];
+  /** The instances on other nodes that it has called in plaintext. */
+  plainCalls?: { target: string; node: string; ip: string }[];
 }
 
 /** A program that the agent runs for itself, such as a sidecar. */

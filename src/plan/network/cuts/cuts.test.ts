@@ -34,6 +34,11 @@ test('a node names the calls that its sidecars do not get through, and those in 
   assert.deepEqual(unreachableNodes(lossy), [
     reasonOf('node_unreachable', { peer: 'c', calls: ['app to cache'], cause: 'mtu' }),
   ]);
+  const plainCalls = ['b', 'c'].map((node) => ({ target: 'api', node, ip: '192.0.2.2' }));
+  const plain = { served: new Map([['web', { plainCalls } as ServedView]]) };
+  assert.deepEqual(unreachableNodes({ ...lossy, mesh: plain }), [
+    reasonOf('node_unreachable', { peer: 'c', calls: ['app to cache', 'web to api'], cause: 'mtu' }),
+  ]);
   const idle = { mesh: { served: new Map() }, firewall: { ...firewall, recentCalls: [] } };
   assert.deepEqual(unreachableNodes(idle), []);
 });

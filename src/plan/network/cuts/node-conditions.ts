@@ -30,7 +30,7 @@ export function unreachableNodes(snapshot: CallsSnapshot): Reason<'node_unreacha
   const sidecarCalls = [...snapshot.mesh.served].flatMap(([source, { unreached = [] }]) =>
     unreached.map((call) => ({ source, ...call })),
   );
-  const failing: FailingCall[] = [...sidecarCalls, ...failingInKernel(snapshot)];
+  const failing: FailingCall[] = [...sidecarCalls, ...hangingInPlaintext(snapshot), ...failingInKernel(snapshot)];
   const byNode = Map.groupBy(failing, ({ node }) => node);
   return [...byNode]
     .sort(([a], [b]) => (a < b ? -1 : 1))
@@ -49,6 +49,15 @@ export function calledNodes({ others }: ContainerRanges, calls: readonly Address
   const targets = [...new Set(calls.map(({ target }) => target))];
   const called = others.filter(({ isDirect, range }) => isDirect && targets.some((target) => isInRange(range, target)));
   return [...new Set(called.map(({ node }) => node))];
+}
+
+/** Returns the calls in plaintext through the sidecars to lossy nodes. With TLS, the handshake fails instead. */
+function hangingInPlaintext({ firewall, mesh }: CallsSnapshot): FailingCall[] {
+  return [...mesh.served].flatMap(([source, { plainCalls = [] }]) =>
+    plainCalls
+      .filter(({ node }) => firewall?.lossyNodes?.includes(node))
+      .map(({ node, target }) => ({ source, target, node, isLossy: true })),
+  );
 }
 
 /**

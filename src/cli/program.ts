@@ -81,6 +81,7 @@ import { addScaleCommand } from '#cli/apps/scale.ts';
 import { addSecretCommands } from '#cli/secrets/secret.ts';
 import { addStackCommands } from '#cli/stacks/stack.ts';
 import { addStatusCommand } from '#cli/explain/status.ts';
+import { addBaseDomainCommands } from '#cli/ingress/base-domain.ts';
 import { addTlsCommands } from '#cli/ingress/tls.ts';
 import { addTopCommand } from '#cli/explain/top/index.ts';
 import { addUpgradeCommand } from '#cli/install/upgrade.ts';
@@ -329,6 +330,7 @@ function addAppAndDataCommands(program: Command, host: Host): void {
   const domain = program.command('domain');
   addDomainCommands(domain);
   addTlsCommands(domain);
+  addBaseDomainCommands(domain);
 
   const job = program.command('job');
   addJobCommands(job);

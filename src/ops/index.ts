@@ -107,6 +107,7 @@ export { listActivities } from '#ops/activities/list.ts';
 export { waitFloatingAddress } from '#ops/ingress/floating-address.ts';
 export { waitEnforced } from '#ops/access/enforcement.ts';
 export { addDevice, deleteDevice } from '#ops/network/devices.ts';
+export { setBaseDomain, showBaseDomain, suggestDomain, unsetBaseDomain } from '#ops/ingress/base-domain.ts';
 export { checkDomain } from '#ops/ingress/dns.ts';
 export { listHostCertificates, readInternalRoot } from '#ops/ingress/tls.ts';
 export { listCalls } from '#ops/network/calls.ts';

@@ -15,7 +15,6 @@ import { describeTerms, exampleHost, labelOf, withoutDns } from '#model/stacks/c
 import { follow } from '#ops/core/stream.ts';
 import type { AppInput, ShownApp } from '#ops/catalogs/apps.ts';
 import { describeHostAccess, escapeInvisible } from '#plan/grants/describe-access.ts';
-import type { Terminal } from '#platform/terminal.ts';
 import { addCatalogCommands } from './catalog.ts';
 
 export function addAppCommands(program: Command): void {
@@ -51,7 +50,7 @@ export function addAppCommands(program: Command): void {
       const flagInput = await inputOf(flags);
       const shown = await context.ops.showApp({ template: name, stack });
       const template = `${shown.app.catalog}/${shown.app.name}`;
-      return run(context, { ...flagInput, stack, template, ...(await ask(context.terminal, shown, flagInput)) }, flags);
+      return run(context, { ...flagInput, stack, template, ...(await ask(context, shown, flagInput)) }, flags);
     });
   withOptions(group.command('update <stack>'))
     .addOption(
@@ -71,7 +70,7 @@ function withOptions(command: Command<[string]>) {
   return deploymentFlags(command)
     .option(
       '--host <host>',
-      'host name of the app; HOST=SERVICE:PORT gives one of its ports another; may be given more than once',
+      'host name of the app (default: STACK.BASE); HOST=SERVICE:PORT gives one of its ports another; may be given more than once',
       collect,
     )
     .option('--env-file <file>', "environment variables that replace the template's, as lines NAME=VALUE")
@@ -111,13 +110,13 @@ async function inputOf({
 
 /** Asks for the host name and the variables that the flags lack. Without a terminal, the operation names them. */
 async function ask(
-  terminal: Terminal,
+  { ops, terminal }: Context,
   { missing, routes }: ShownApp,
   { hosts, variables: presets }: Answers,
 ): Promise<Answers> {
   const variables = { ...presets };
   if (!terminal.ask) return {};
-  const needsHost = hosts === undefined && routes.length > 0;
+  const needsHost = hosts === undefined && routes.length > 0 && (await ops.showBaseDomain()).domain === undefined;
   const chosenHosts = needsHost
     ? [parseHostFlag((await terminal.ask(`host name of the app (${withoutDns}): `)).trim())]
     : hosts;

@@ -20,20 +20,26 @@ export async function changeServiceFrom(context: Context, input: ChangeInput, fl
   );
 }
 
+/** Returns the host name below the base domain for a service, which may have its short name. */
+async function suggestedHost({ ops }: Context, name: string): Promise<string> {
+  const service = await ops.completeName({ name });
+  return (await ops.suggestDomain({ service })).host;
+}
+
 const command = (group: Command, name: string) =>
   deploymentFlags(group.command(name).argument('<service>').addOption(allowFlag()));
 
 /** Adds these commands below `domain`. */
 export function addDomainCommands(domain: Command): void {
   command(domain, 'add')
-    .argument('<host>')
+    .argument('[host]')
     .option(
       '--port <port>',
       'the port of the app (default: that of its other domains, or its only one)',
       positiveNumber,
     )
     .run(async (context, service, hostArgument, { port, ...flags }) => {
-      const host = hostArgument.toLowerCase();
+      const host = hostArgument?.toLowerCase() ?? (await suggestedHost(context, service));
       const code = await changeServiceFrom(context, { service, domains: { [host]: { port } } }, flags);
       if (code === exitCodes.done) context.terminal.err(`${(await context.ops.checkDomain({ host })).message}\n`);
       return code;

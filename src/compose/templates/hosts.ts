@@ -1,9 +1,11 @@
 // Gives each domain of a template a host name and a route.
-// Guarantees: a route has a host name that the user has given, or one below it. No template claims any other.
+// Guarantees: a route has a host name that the user has given, or one below it. Directly below `.local` or the base
+// domain, that is a name which ends in a dash and the given one. No template claims any other.
 import { type AddedRoute, isHostName } from '#compose/added-routes.ts';
 import { isNumericHost } from '#model/core/address.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { ClusterMeta } from '#model/core/generated.ts';
+import { wildcardOf } from '#model/ingress/routes.ts';
 import { labelOf, withoutDns } from '#model/stacks/catalogs.ts';
 import { defaultTls } from '#plan/ingress/cluster/https.ts';
 import type { Domain, Template } from './template.ts';
@@ -12,13 +14,14 @@ import type { Domain, Template } from './template.ts';
 export class Hosts {
   readonly #template: Template;
   readonly #userRoutes: readonly AddedRoute[];
+  readonly #baseDomain: string | undefined;
   /** The variable that has the app's own host name. */
   readonly #mainVariable: string | undefined;
   /** Returns the scheme that a host name gets by default. */
   readonly schemeOf: (host: string) => string;
 
   /** `addedRoutes`: one without a service is the host name of the app. The others are those of single ports. */
-  constructor(template: Template, addedRoutes: readonly AddedRoute[], acme: ClusterMeta['acme']) {
+  constructor(template: Template, addedRoutes: readonly AddedRoute[], acme: ClusterMeta['acme'], baseDomain?: string) {
     if (
       addedRoutes.filter(({ service }) => service === undefined).length > 1 ||
       !addedRoutes.every(({ host }) => isHostName(host))
@@ -28,6 +31,7 @@ export class Hosts {
       });
     this.#template = template;
     this.#userRoutes = addedRoutes;
+    this.#baseDomain = baseDomain;
     this.schemeOf = (host) => (defaultTls(host, acme) === 'off' ? 'http' : 'https');
     const names = [...template.variables].flatMap(([name, text]) => (text === '${domain}' ? name : []));
     const routed = template.domains.flatMap(({ host }) => names.filter((name) => host.includes(`\${${name}}`)));
@@ -90,13 +94,22 @@ export class Hosts {
     return this.#userRoutes.find(({ port = first, service }) => service === domain.service && port === domain.port);
   }
 
-  /** Returns a name below the app's host name. For `.local`, which allows only one label, it joins them with a dash. */
+  /** Returns a name below the app's host name. */
   #subdomain(words: string): string {
-    return `${labelOf(words) || 'app'}${this.hostOf().endsWith('.local') ? '-' : '.'}${this.hostOf()}`;
+    return `${labelOf(words) || 'app'}${this.#suffixOf(this.hostOf())}`;
+  }
+
+  /**
+   * Returns the end of the names below a host name. They are joined with a dash in `.local`, which allows only one
+   * label, and below the base domain, whose wildcard certificate covers only one.
+   */
+  #suffixOf(host: string): string {
+    return host.endsWith('.local') || wildcardOf(host) === `*.${this.#baseDomain}` ? `-${host}` : `.${host}`;
   }
 
   #isUnderUserHost(name: string): boolean {
-    const isBelow = (host: string): boolean => name.endsWith(`${host.endsWith('.local') ? '-' : '.'}${host}`);
-    return isHostName(name) && this.#userRoutes.some(({ host }) => name === host || isBelow(host));
+    return (
+      isHostName(name) && this.#userRoutes.some(({ host }) => name === host || name.endsWith(this.#suffixOf(host)))
+    );
   }
 }

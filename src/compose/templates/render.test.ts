@@ -126,6 +126,15 @@ test('each domain gets a route, and the app the same host name with the right sc
     ['https://s3.example.net', 3, 's3.example.net'],
   );
   assert.throws(() => render(toml, web, { hosts: [] }), /needs a host name/);
+  const baseDomain = 'apps.example.org';
+  assert.deepEqual(
+    render(toml, web, { hosts: [], baseDomain })
+      .routes.map((route) => route.host)
+      .sort(),
+    ['files-notes.apps.example.org', 'notes.apps.example.org', 'web-notes.apps.example.org'],
+  );
+  assert.deepEqual(render(toml, web, { baseDomain }).routes, render(toml, web).routes);
+  assert.deepEqual(render('', web, { hosts: [], baseDomain }).hosts, []);
   const address = [{ host: '192.168.1.5' }];
   assert.equal(render(domain('${domain}'), web, { hosts: address }).routes[0]?.host, '192.168.1.5');
   assert.throws(() => render(toml, web, { hosts: address }), /web:81 needs a host name of its own/);

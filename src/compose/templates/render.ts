@@ -10,6 +10,7 @@ import { parseCompose } from '#compose/file/parse.ts';
 import type { Part } from '#compose/file/part.ts';
 import type { ClusterMeta } from '#model/core/generated.ts';
 import { isWithin } from '#model/core/path.ts';
+import { defaultHostOf } from '#model/ingress/base-domain.ts';
 import { hostAccessOf, parseAccess } from '#plan/grants/host-access.ts';
 import { describePublished } from '#plan/stacks/published.ts';
 import { isolationOf, refuseUnconfined, withoutRandomPorts } from './confine.ts';
@@ -24,6 +25,8 @@ export interface RenderInput extends Sources {
   stack: string;
   hosts: readonly AddedRoute[];
   acme: ClusterMeta['acme'];
+  /** Without `hosts`, an app with routes gets its host name below it. */
+  baseDomain?: string | undefined;
   /**
    * The last deployment, and whose lines count in a conflict. Of a deleted stack only the passwords count, which its
    * data has.
@@ -53,6 +56,8 @@ export interface Rendered {
   /** Without `image_volumes`. */
   bundle: ComposeBundle;
   summary: AppSummary;
+  /** The given host names, or the one below the base domain. */
+  hosts: readonly AddedRoute[];
   /** The files without the user's changes. */
   unedited: ComposeBundle['files'];
   /** The values that were generated now. */
@@ -77,7 +82,8 @@ export function renderTemplate(input: RenderInput): Rendered {
   const previous = input.previous?.isDeleted ? undefined : input.previous;
   const installedTemplateText = Object.values(input.previous?.bundle.template_files ?? {}).join('\n');
   const { compose: plain, fixed, template } = replacePasswords(input.template, known, installedTemplateText);
-  const hosts = new Hosts(template, input.hosts, input.acme);
+  const chosenHosts = chooseHosts(template, input);
+  const hosts = new Hosts(template, chosenHosts, input.acme, input.baseDomain);
   const { diverging, taken } = sharedValuesOf(template, input, new Expander(template.variables, input, hosts));
   const expander = new Expander(template.variables, { ...input, known: { ...taken, ...known } }, hosts);
   const compose = template.domains.length > 0 ? withoutRandomPorts(plain, parseTemplate(plain)) : plain;
@@ -128,12 +134,19 @@ export function renderTemplate(input: RenderInput): Rendered {
   return {
     bundle,
     summary,
+    hosts: chosenHosts,
     unedited: filesOf(unedited),
     variables: Object.fromEntries(Object.entries(expander.values).filter(([name]) => !Object.hasOwn(known, name))),
     diverging,
     changes: previous ? diffFiles(previous.bundle.template_files ?? {}, templateFiles) : [],
     refused: conversion.findings.filter(({ effect }) => effect === 'refused'),
   };
+}
+
+/** Returns the host names that the user has given. Without any, a web app gets its name below the base domain. */
+function chooseHosts({ domains }: Template, { baseDomain, hosts, stack }: RenderInput): readonly AddedRoute[] {
+  const host = defaultHostOf(stack, baseDomain);
+  return hosts.length === 0 && domains.length > 0 && host !== undefined ? [{ host }] : hosts;
 }
 
 /** Returns the names of the passwords that the records have outside of `env`, which a deployment encrypts. */

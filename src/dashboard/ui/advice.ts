@@ -50,6 +50,7 @@ const catalogs = () => page('open the catalogs', '/deploy?from=catalog');
 const backupTargets = () => page('open the backup targets', '/settings/backups');
 const registries = () => page('open the registry logins', '/settings/registries');
 const alerts = () => page('open the alert channels', '/settings/alerts');
+const domains = () => page('open the settings of domains', '/settings/domains');
 const logForwarding = () => page('open the forwarding of logs', '/settings/logs');
 const databases = () => page('open the databases', '/databases');
 const nodePage = ({ node }: { node: string }) => page(`open the node ${node}`, `/nodes/${node}`);
@@ -289,6 +290,7 @@ const targets: { [N in CommandName]?: (input: CommandInput<N>) => Target | undef
   readInternalRoot: () => show('see the root certificate', 'readInternalRoot', {}),
   renewCertificates: (input) => run(`renew the certificates of ${input.holder}`, 'renewCertificates', input, 'it gets new certificates'),
   revokeCertificates: (input) => run('revoke the certificate', 'revokeCertificates', { ...input, reissue: true }, 'no peer accepts it any more'),
+  setBaseDomain: domains,
 
   // Users
   createApiToken: users,

@@ -156,6 +156,8 @@ export const operationCommands = {
   explainPolicy: ['network policy explain', { source: arg, target: arg }],
   listHostCertificates: ['domain list'],
   readInternalRoot: ['domain root-ca'],
+  setBaseDomain: ['domain base set', { domain: arg }],
+  unsetBaseDomain: ['domain base unset'],
   suggestMissingPolicies: ['network policy suggest'],
 
   // Nodes
@@ -224,7 +226,7 @@ export const operationCommands = {
 // biome-ignore format: a table
 const localCommands = {
   // Stacks, services and records
-  addDomain: ['domain add', { service: arg, host: arg, port: numberOption('--port') }],
+  addDomain: ['domain add', { service: arg, host: optionalArg, port: numberOption('--port') }],
   apply: ['apply', { kind: optionalArg, files: { ...repeatedOption('-f'), isRequired: true }, force }],
   copyFiles: ['cp', { from: arg, to: arg }],
   debug: ['exec --debug', { instance: arg, command: programArgs }],

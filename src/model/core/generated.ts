@@ -2651,6 +2651,10 @@ export interface ClusterMeta {
   ingress?: IngressProxies;
   acme?: Acme;
   /**
+   * A new web app gets the host name `NAME.BASE` below this domain, unless it is given another. `domain base set` sets it. A change affects no existing route.
+   */
+  base_domain?: string;
+  /**
    * Host name of the dashboard and the API. Only ingress nodes that run a controller serve it, with a certificate of the ACME server. No service gets a route for it.
    */
   dashboard_host?: string;
@@ -7051,6 +7055,10 @@ export interface Stack {
        * The commit of the catalog that was deployed.
        */
       commit: string;
+      /**
+       * The base domain at the installation, if the app has a host name directly below it. Its further host names are directly below it too.
+       */
+      base_domain?: Hostname;
       /**
        * As `--host`.
        *

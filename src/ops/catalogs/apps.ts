@@ -9,6 +9,7 @@ import type { TemplateTexts } from '#compose/templates/template.ts';
 import { type Advice, advise, commandFor, messageFields, warningFields, warningsIn } from '#model/core/advice.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { Catalog, Deployment, Stack } from '#model/core/generated.ts';
+import { wildcardOf } from '#model/ingress/routes.ts';
 import { describeTerms, exampleHost, labelOf } from '#model/stacks/catalogs.ts';
 import type { AgentsContext } from '#ops/core/agents.ts';
 import { deployBundle, diffBundle } from '#ops/stacks/deploy.ts';
@@ -44,7 +45,10 @@ export interface AppInput
   > {
   /** `[CATALOG/]NAME` of the template to install. Without it, the stack is updated from its template. */
   template?: string | undefined;
-  /** One without a service is the host name of the app. Default of an update: those of the last deployment. */
+  /**
+   * One without a service is the host name of the app. Default: `STACK.BASE` below the base domain; for an update,
+   * those of the last deployment.
+   */
   hosts?: Pick<AddedRoute, 'host' | 'port' | 'service'>[] | undefined;
   /** They become variables of the cluster, and have precedence over the template's. */
   variables?: Record<string, string> | undefined;
@@ -57,7 +61,7 @@ export interface AppInput
   seed?: string | undefined;
 }
 
-type Choices = Pick<RenderInput, 'hosts' | 'known' | 'previous' | 'stack'> & Pick<AppInput, 'seed'>;
+type Choices = Pick<RenderInput, 'baseDomain' | 'hosts' | 'known' | 'previous' | 'stack'> & Pick<AppInput, 'seed'>;
 
 /** Converts a template to the files of a stack. Passwords are derived from `seed`, which is random by default. */
 async function render(
@@ -138,7 +142,8 @@ async function readStart(context: StackContext, { hosts, prefer, stack, template
   if (template !== undefined) {
     const found = await findTemplate(context, template);
     const record = await checkInstall(context, stack, found);
-    return { found, record, hosts: hosts ?? [], previous: record && (await readDeleted(context, record)) };
+    const baseDomain = (await readRecord(context, 'cluster', []))?.base_domain;
+    return { found, record, baseDomain, hosts: hosts ?? [], previous: record && (await readDeleted(context, record)) };
   }
   const record = await readStackRecord(context, stack);
   const installedTemplate = record?.source?.template;
@@ -156,7 +161,9 @@ async function readStart(context: StackContext, { hosts, prefer, stack, template
       },
     );
   const found = await findTemplate(context, `${installedTemplate.catalog}/${installedTemplate.name}`);
-  return { found, record, hosts: hosts ?? installedTemplate.hosts ?? [], previous: { bundle, prefer } };
+  // Not that of the cluster, whose change must not rename or publish an app.
+  const { base_domain: baseDomain } = installedTemplate;
+  return { found, record, baseDomain, hosts: hosts ?? installedTemplate.hosts ?? [], previous: { bundle, prefer } };
 }
 
 type Prepared = [deployment: DeployInput, basis: Basis, warnings: (string | Advice)[]];
@@ -169,7 +176,7 @@ type Prepared = [deployment: DeployInput, basis: Basis, warnings: (string | Advi
 async function* prepare(context: StackContext, input: AppInput): AsyncGenerator<StackEvent, Prepared> {
   const { hosts: _hosts, prefer, seed, template, variables: givenVariables = {}, ...options } = input;
   const { stack } = options;
-  const { found, hosts, previous, record } = await readStart(context, input);
+  const { baseDomain, found, hosts, previous, record } = await readStart(context, input);
   const { app, catalog } = found;
   const storedVariables = await readVariables(context, record);
   const replaced = Object.keys(givenVariables).filter(
@@ -185,7 +192,14 @@ async function* prepare(context: StackContext, input: AppInput): AsyncGenerator<
       },
     );
   const known = { ...storedVariables, ...givenVariables };
-  const rendered = await render(context, found, { stack, hosts, known, seed, ...(previous && { previous }) });
+  const rendered = await render(context, found, {
+    stack,
+    baseDomain,
+    hosts,
+    known,
+    seed,
+    ...(previous && { previous }),
+  });
   const { bundle, changes, summary, unedited, variables: generatedVariables } = rendered;
   const missingRequired = summary.missing.flatMap(({ is_required: isRequired, name }) => (isRequired ? name : []));
   if (missingRequired.length > 0)
@@ -212,13 +226,16 @@ async function* prepare(context: StackContext, input: AppInput): AsyncGenerator<
         advise`Its generated values are kept as secrets. To see them: ${commandFor('stackVariables', { stack })}`,
       ),
     };
+  const usesBase =
+    baseDomain !== undefined && rendered.hosts.some(({ host }) => wildcardOf(host) === `*.${baseDomain}`);
+  const installed = { catalog: catalog.name, name: app.name, commit: catalog.commit, hosts: [...rendered.hosts] };
   const deployment: DeployInput = {
     ...options,
     bundle: { ...bundle, image_volumes: await found.repository.imageVolumes(summary.images) },
     setVariables: { ...givenVariables, ...generatedVariables },
     basedOn: currentNumber(record),
     origin: { type: 'template', template: `${catalog.name}/${app.name}`, commit: catalog.commit },
-    source: { template: { catalog: catalog.name, name: app.name, commit: catalog.commit, hosts } },
+    source: { template: { ...installed, ...(usesBase && { base_domain: baseDomain }) } },
   };
   const warnings = warningsOf(input, rendered, (await readStackState(context, input.stack)).lineage);
   if (template !== undefined || !previous) return [deployment, { type: 'template' }, warnings];

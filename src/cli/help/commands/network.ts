@@ -12,10 +12,11 @@ export const networkTexts: CommandTexts = {
   },
   'domain add': {
     summary: 'route a domain to a service, and check its DNS',
-    text: 'Route a host name to a service, and check its DNS. Point the name at an ingress node; a public name then gets HTTPS by itself. In a stack, the domain stays for later deployments.',
+    text: 'Route a host name to a service, and check its DNS. Point the name at an ingress node; a public name then gets HTTPS by itself. In a stack, the domain stays for later deployments.\nWithout a host name, the service gets one below the base domain: STACK.BASE, or SERVICE.BASE if another service has that.',
     args: host,
     examples: {
       'Publish a service': 'domain add shop-web shop.example.org',
+      'Publish it below the base domain': 'domain add shop-web',
       'Choose one of several ports': 'domain add shop-web admin.example.org --port 9000',
     },
   },
@@ -34,6 +35,21 @@ export const networkTexts: CommandTexts = {
     summary: 'list each domain, and when its certificate expires',
     text: 'List each host name on each ingress node, with the state, the expiry and the issuer of its certificate.',
     examples: { 'See whether a domain has HTTPS': 'domain list' },
+  },
+  'domain base': { summary: 'give each new web app a host name below one domain', guides: ['routes'] },
+  'domain base set': {
+    summary: 'set the base domain, and check its DNS',
+    text: 'Set the domain below which new web apps get their host names, as NAME.BASE. Point the DNS record `*.BASE` at your ingress nodes. Existing apps keep their domains, and a compose file gets none by itself.',
+    args: { domain: 'the domain, such as apps.example.org' },
+    examples: { 'Serve new apps at NAME.apps.example.org': 'domain base set apps.example.org' },
+  },
+  'domain base show': {
+    summary: 'print the base domain, if there is one',
+    examples: { 'Print it': 'domain base show' },
+  },
+  'domain base unset': {
+    summary: 'remove the base domain; existing apps keep their domains',
+    examples: { 'Choose each host name yourself again': 'domain base unset' },
   },
   'domain root-ca': {
     summary: 'print the root certificate for routes with `tls: internal`',

@@ -25,6 +25,7 @@ export default function Install({ template }: { template: string }) {
   const [seed] = useState(newSeed);
   const stack = values.stack.trim();
   const host = hostOf(values.host);
+  const baseDomain = useOperation('showBaseDomain', {}, { watch: ['cluster'] }).data?.domain;
   const { page, callbacks } = useProgress(stack);
   const form = ({ missing, routes }: Shown) => (
     <Section title="Install">
@@ -32,8 +33,12 @@ export default function Install({ template }: { template: string }) {
       {routes.length > 0 && (
         <TextField
           label="Host name"
-          placeholder={`${name}.example.org`}
-          hint="Without a domain, use a name that ends in .local"
+          placeholder={`${stack}.${baseDomain ?? 'example.org'}`}
+          hint={
+            baseDomain
+              ? `Leave it empty for ${stack}.${baseDomain}`
+              : 'Without a domain, use a name that ends in .local'
+          }
           {...bind('host')}
         />
       )}
@@ -61,7 +66,7 @@ export default function Install({ template }: { template: string }) {
           }}
           isDisabled={
             stack === '' ||
-            (routes.length > 0 && host === '') ||
+            (routes.length > 0 && host === '' && baseDomain === undefined) ||
             missing.some((variable) => variable.is_required && !variables[variable.name])
           }
           command={commandLine('installApp', { template, stack, host })}

@@ -4,11 +4,13 @@ import { Redirect, useParams } from 'wouter';
 import { Page, Tabs } from '#dashboard/ui/layout.tsx';
 import { Alerts } from './alerts.tsx';
 import { BackupTargets } from './backups.tsx';
+import { Domains } from './domains.tsx';
 import { LogForwarding } from './logs.tsx';
 import { Registries } from './registries.tsx';
 
 const tabs: readonly { id: string; label: string; content: ComponentType }[] = [
   { id: 'backups', label: 'Backups', content: BackupTargets },
+  { id: 'domains', label: 'Domains', content: Domains },
   { id: 'registries', label: 'Registries', content: Registries },
   { id: 'alerts', label: 'Alerts', content: Alerts },
   { id: 'logs', label: 'Logs', content: LogForwarding },

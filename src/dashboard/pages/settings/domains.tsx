@@ -1,0 +1,82 @@
+// The domain below which apps get their host names.
+import { commandLine } from '#model/core/advice.ts';
+import { useOperation } from '#dashboard/api/queries.ts';
+import { Action } from '#dashboard/ui/action.tsx';
+import { TextField, useFields } from '#dashboard/ui/fields.tsx';
+import { Empty, Facts, Loaded, Section } from '#dashboard/ui/layout.tsx';
+import { hostOf } from '#dashboard/ui/values.ts';
+
+const routesStay = 'existing apps keep their domains';
+
+export function Domains() {
+  const base = useOperation('showBaseDomain', {}, { watch: ['cluster'] });
+  const current = base.data?.domain;
+  const actions = base.data && (
+    <>
+      {current !== undefined && <UnsetBase current={current} />}
+      <SetBase current={current} />
+    </>
+  );
+  return (
+    <Section title="Base domain" actions={actions}>
+      <Loaded query={base}>
+        {({ domain }) =>
+          domain === undefined ? (
+            <Empty title="No base domain yet">With one, each new web app gets a host name below it.</Empty>
+          ) : (
+            <Base domain={domain} />
+          )
+        }
+      </Loaded>
+    </Section>
+  );
+}
+
+/** Shows the base domain, and whether its wildcard record leads to the cluster. */
+function Base({ domain }: { domain: string }) {
+  const check = useOperation('checkDomain', { host: `*.${domain}` }, { watch: [] });
+  const dns = <Loaded query={check}>{({ message }) => message}</Loaded>;
+  return <Facts facts={{ 'New web apps get': `NAME.${domain}`, DNS: dns }} />;
+}
+
+function SetBase({ current }: { current: string | undefined }) {
+  const { values, bind, reset } = useFields({ domain: '' });
+  const domain = hostOf(values.domain);
+  const label = current === undefined ? 'Set the base domain' : 'Change the base domain';
+  const difference = { path: 'base_domain', before: current, after: domain };
+  return (
+    <Action
+      label={label}
+      look="primary"
+      title={label}
+      operation="setBaseDomain"
+      input={{ domain }}
+      isIncomplete={domain === ''}
+      changes={[{ subject: 'cluster', action: 'update', differences: [difference], notes: [routesStay] }]}
+      command={commandLine('setBaseDomain', { domain: domain || 'DOMAIN' })}
+      onClose={reset}
+    >
+      <TextField
+        label="Domain"
+        placeholder="apps.example.org"
+        hint={`Point the DNS record *.${domain || 'apps.example.org'} at your ingress nodes`}
+        {...bind('domain')}
+      />
+    </Action>
+  );
+}
+
+function UnsetBase({ current }: { current: string }) {
+  const difference = { path: 'base_domain', before: current };
+  return (
+    <Action
+      label="Remove"
+      look="danger"
+      title="Remove the base domain"
+      operation="unsetBaseDomain"
+      input={{}}
+      changes={[{ subject: 'cluster', action: 'update', differences: [difference], notes: [routesStay] }]}
+      command={commandLine('unsetBaseDomain')}
+    />
+  );
+}

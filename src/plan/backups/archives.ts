@@ -133,14 +133,15 @@ export const outsideWindow = 'the archive does not have that time';
  */
 export function pointOf(archives: readonly Archive[], { backupTargets }: Targets, at: string): Point | undefined {
   const points = archives.flatMap((archive) =>
-    // By their times: a clock that was behind has dated a newer one before data that it already has.
     intactBasesOf(archive)
-      .toSorted((a, b) => msOf(b.at) - msOf(a.at))
       .flatMap((base) => {
         const wal = base.wal.findLast(({ until }) => msOf(until) >= msOf(at));
         const target = backupTargets.get(base.target)?.record;
-        return wal && target && msOf(base.at) <= msOf(at) ? { archive, base, wal: wal.id, target, at } : [];
-      }),
+        return wal && target && msOf(base.at) <= msOf(at) ? { base, wal, target } : [];
+      })
+      // After a jump of the clock, two seem to cover the time. The one that was running then has WAL soon after it.
+      .sort((a, b) => msOf(a.wal.until) - msOf(b.wal.until))
+      .map(({ base, target, wal }) => ({ archive, base, wal: wal.id, target, at })),
   );
   return points.find(({ base }) => !base.has_failed) ?? points[0];
 }

@@ -789,10 +789,7 @@ test('a damaged archive is repaired while it gets no WAL; a damaged base backup 
 for (const days of [70, -365])
   test(`after a clock that was off by ${days} days, the archive continues, and restores the earlier times`, () => {
     const cluster = new Cluster();
-    for (let day = 0; day < 10; day++) {
-      cluster.wait(dayS);
-      cluster.wait(30, 4);
-    }
+    passDays(cluster, 10);
     const pointAt = (at = '') => pointOf([cluster.record], cluster.tables, at)?.base.id;
     const earlier = [cluster.windows[0]?.from, timestamp(cluster.nowMs - 1000 * dayS)];
     const before = earlier.map(pointAt);
@@ -807,3 +804,48 @@ for (const days of [70, -365])
     assert.equal(cluster.windows[0]?.from, earlier[0]);
     assert.equal(pointAt(timestamp(cluster.nowMs - 100 * 1000 * dayS)), undefined);
   });
+
+function passDays(cluster: Cluster, days: number): void {
+  for (let day = 0; day < days; day++) {
+    cluster.wait(dayS);
+    cluster.wait(30, 4);
+  }
+}
+
+test('WAL of a clock that was ahead restores nothing, even after its date has come', () => {
+  const cluster = new Cluster();
+  passDays(cluster, 3);
+  cluster.jump(20 * dayS);
+  cluster.wait(20, 2);
+  cluster.jump(-20 * dayS);
+  cluster.wait(30, 5);
+  const expired = timestamp(cluster.nowMs + 7000 * dayS);
+
+  passDays(cluster, 22);
+  assert.equal(pointOf([cluster.record], cluster.tables, expired), undefined);
+});
+
+test('base backups of a clock that was ahead from the start hide no later one when their date comes', () => {
+  const cluster = new Cluster();
+  passDays(cluster, 1);
+  cluster.jump(-20 * dayS);
+  cluster.wait(30, 5);
+
+  passDays(cluster, 21);
+  assert.ok(pointOf([cluster.record], cluster.tables, timestamp(cluster.nowMs - 5000 * dayS)));
+});
+
+test('a base backup of a clock that was behind by hours restores no time before it was taken', () => {
+  const cluster = new Cluster();
+  passDays(cluster, 3);
+  cluster.wait(600, 36);
+  const anHourAgo = timestamp(cluster.nowMs - 1000 * hourS);
+  const baseOf = () => pointOf([cluster.record], cluster.tables, anHourAgo)?.base.id;
+  const before = baseOf();
+
+  cluster.jump(-2 * hourS);
+  cluster.wait(30, 5);
+  cluster.jump(2 * hourS);
+  cluster.wait(30, 5);
+  assert.equal(baseOf(), before ?? assert.fail());
+});

@@ -228,7 +228,10 @@ export class Connections {
     const { discovery, identity } = this.#options;
     const own = { serverName, identity: identity(), revoked: discovery.revoked(), onRefused: () => undefined };
     return dial({ ...this.#dialOptions(target, way), ...own }).then(
-      ({ stream }) => Boolean(stream.destroy()),
+      ({ stream }) => {
+        this.#endUnused(stream);
+        return true;
+      },
       (thrown: unknown) => thrownFailure(thrown).code !== 'connect_failed',
     );
   }
@@ -267,8 +270,12 @@ export class Connections {
    * early. If this fails, the instance waits until no caller has connected for a while.
    */
   async #confirmLeaving(target: string, route: Route): Promise<void> {
+    this.#endUnused(await this.openToSidecar(target, route.address, leavingName));
+  }
+
+  /** Ends a connection that has served its purpose with the handshake. */
+  #endUnused(stream: Socket): void {
     const { clock, limits } = this.#options;
-    const stream = await this.openToSidecar(target, route.address, leavingName);
     // The peer closes the connection: a reset from this side could overtake the end of the handshake.
     const cancel = clock.deadline(limits.handshakeMs, () => stream.destroy());
     stream.once('close', cancel).resume().end();

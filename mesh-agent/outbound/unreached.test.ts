@@ -160,7 +160,9 @@ test('a sidecar reports a path that drops the large packets of an open connectio
   await once(pooled, 'data');
   await clock.advance(10_000);
   await waitFor('the test of the idle connection', () => path.ended > 0);
+  await clock.advance(60_000);
   assert.deepEqual([appConnections, unreached()], [1, undefined]);
+  assert.doesNotMatch(await mesh.registry.metrics(), /handshake_timeout/);
 
   path.mtu = 1400;
   pooled.write(Buffer.alloc(4000));

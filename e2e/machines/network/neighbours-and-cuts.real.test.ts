@@ -224,9 +224,14 @@ test('a cut between two nodes shows in problems, status and why, with the calls 
 test('a path that drops large packets is a problem of the calls that take it, and doctor names its MTU', async () => {
   const database = await addressOf(far, 'shop-db');
   await waitFor('a call in the kernel', () => calls('shop-app', database));
-  const inPlaintext = { ...policyOf('legacy', 'api', 'allow'), mode: 'disabled', mtls_required: false };
-  await cluster.admin.apply([serviceOf('legacy', on(near), { image: busyboxImage }), inPlaintext], '--wait');
-  await waitFor('a call in plaintext', () => calls('legacy', 'api'));
+  const inPlaintext = {
+    ...policyOf('*', 'legacy', 'allow'),
+    policy_id: 'legacy',
+    mode: 'disabled',
+    mtls_required: false,
+  };
+  await cluster.admin.apply([serviceOf('legacy', on(far), { image: busyboxImage }), inPlaintext], '--wait');
+  await waitFor('a call in plaintext', () => calls('web', 'legacy'));
   await far.must(`nft 'table ip narrow { chain in { type filter hook prerouting priority -500;
     ip saddr ${near.ip} ip length > 1300 drop; }; }'`);
 
@@ -234,7 +239,7 @@ test('a path that drops large packets is a problem of the calls that take it, an
     await calls('shop-app', database);
     assert.match(
       (await cutProblems()).join('\n'),
-      /node-2: its path to node-3 drops large packets.*legacy to api.*shop-app to shop-db/,
+      /node-2: its path to node-3 drops large packets.*shop-app to shop-db.*web to legacy/,
     );
     return true;
   });

@@ -25,6 +25,7 @@ export interface LossyNodesOptions extends Pick<AgentInterfaces, 'measureMtu'> {
 
 export class LossyNodes implements Part {
   readonly #options: LossyNodesOptions;
+  readonly #queue = new PQueue({ concurrency: atOnce });
   #nodes: readonly string[] = [];
   /** Infinite during a measurement. */
   #dueMs = -Infinity;
@@ -42,12 +43,16 @@ export class LossyNodes implements Part {
     if (this.#options.clock.monotonic() >= this.#dueMs) void this.#measureAll(snapshot);
   }
 
+  /** Starts no further measurement. */
+  close(): void {
+    this.#queue.pause();
+  }
+
   async #measureAll(snapshot: NodeSnapshot): Promise<void> {
     const { clock, onChange } = this.#options;
     this.#dueMs = Infinity;
     const paths = [...(await this.#calledAddresses(snapshot))];
-    const queue = new PQueue({ concurrency: atOnce });
-    const results = await Promise.all(paths.map(([ip, node]) => queue.add(() => this.#isLossy(node, ip))));
+    const results = await Promise.all(paths.map(([ip, node]) => this.#queue.add(() => this.#isLossy(node, ip))));
     const lossy = [...new Set(paths.filter((_, index) => results[index]).map(([, node]) => node))].sort();
     this.#dueMs = clock.monotonic() + everyMs;
     if (sameJson(lossy, this.#nodes)) return;

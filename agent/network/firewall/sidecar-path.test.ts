@@ -20,20 +20,35 @@ async function problemOf(bed: Bed) {
 test('containers that keep failing to reach their sidecar are a condition of the node, until they reach it', () =>
   withBed(async (bed) => {
     await withApp(bed);
-    bed.host.firewall.sidecarFailure = dropped;
+    bed.host.firewall.sidecarFailureOf = () => dropped;
     await bed.clock.advance(14_000);
     assert.equal(await problemOf(bed), undefined, 'a sidecar restarts in this time');
 
     await bed.clock.until(async () => (await problemOf(bed)) !== undefined, 60_000, 'the condition');
     assert.deepEqual((await problemOf(bed))?.details, { fails: 'names', chains: dropped.chains });
-    bed.host.firewall.sidecarFailure = undefined;
+    bed.host.firewall.sidecarFailureOf = () => undefined;
     await bed.clock.until(async () => (await problemOf(bed)) === undefined, 15_000, 'its end');
   }));
 
 test('an app that may have a firewall of its own does not decide for the node', () =>
   withBed(async (bed) => {
     await withApp(bed, { run: { driver: 'docker', image: 'example/app:1', sandbox: { cap_add: ['NET_ADMIN'] } } });
-    bed.host.firewall.sidecarFailure = dropped;
+    bed.host.firewall.sidecarFailureOf = () => dropped;
     await bed.clock.advance(180_000);
     assert.equal(await problemOf(bed), undefined);
+  }));
+
+test('services that fail one after another are no problem of the node while a further one works', () =>
+  withBed(async (bed) => {
+    await withApp(bed);
+    for (const service of ['a', 'b', 'c', 'd']) await bed.assign(`${service}-0`, { service });
+    const isReady = async () => (await bed.instance('d-0', 'd'))?.state === 'ready';
+    await bed.clock.until(isReady, 120_000, 'the services');
+    let working: number | undefined;
+    bed.host.firewall.sidecarFailureOf = (pid) => (pid === (working ??= pid) ? undefined : dropped);
+
+    for (let seconds = 0; seconds < 180; seconds += 5) {
+      await bed.clock.advance(5000);
+      assert.equal(await problemOf(bed), undefined);
+    }
   }));

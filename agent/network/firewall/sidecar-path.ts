@@ -18,6 +18,7 @@ export class SidecarPath implements Part {
   /** In a row. */
   #failures = 0;
   #lastFailure: SidecarFailure | undefined;
+  #isFailing = false;
   /** Infinite during a test. */
   #dueMs = -Infinity;
   #timer: Timer | undefined;
@@ -27,9 +28,9 @@ export class SidecarPath implements Part {
     this.#options = options;
   }
 
-  /** Returns the last failure, if the tests keep failing. */
+  /** Returns the last failure, if the tests keep failing for all services. */
   failure(): SidecarFailure | undefined {
-    return this.#failures >= failuresForReport ? this.#lastFailure : undefined;
+    return this.#isFailing ? this.#lastFailure : undefined;
   }
 
   /** Starts a test if one is due. Without a container to test, no call fails. */
@@ -39,8 +40,8 @@ export class SidecarPath implements Part {
     if (!probes) return;
 
     const probe = probes[this.#tests % probes.length];
-    if (probe) void this.#test(probe);
-    else this.#note(undefined);
+    if (probe) void this.#test(probe, probes.length);
+    else this.#note(undefined, 0);
   }
 
   close(): void {
@@ -48,13 +49,13 @@ export class SidecarPath implements Part {
     this.#timer?.cancel();
   }
 
-  async #test({ dnsAddress, pid }: SidecarProbe): Promise<void> {
+  async #test({ dnsAddress, pid }: SidecarProbe, services: number): Promise<void> {
     const { clock, firewall, onChange } = this.#options;
     this.#dueMs = Infinity;
     this.#tests++;
     // A test that could not run, as after the exit of its container, shows nothing.
     await firewall?.probeSidecar(pid, dnsAddress).then(
-      (failure) => this.#note(failure),
+      (failure) => this.#note(failure, services),
       () => undefined,
     );
 
@@ -63,10 +64,11 @@ export class SidecarPath implements Part {
     if (this.#failures > 0 && !this.#isClosed) this.#timer = clock.after(pauseMs, onChange);
   }
 
-  #note(failure: SidecarFailure | undefined): void {
-    const wasReported = this.failure() !== undefined;
+  #note(failure: SidecarFailure | undefined, services: number): void {
+    const wasFailing = this.#isFailing;
     this.#failures = failure ? this.#failures + 1 : 0;
+    this.#isFailing = failure !== undefined && (wasFailing || this.#failures >= failuresForReport(services));
     this.#lastFailure = failure;
-    if (wasReported !== (this.failure() !== undefined) && !this.#isClosed) this.#options.onChange();
+    if (wasFailing !== this.#isFailing && !this.#isClosed) this.#options.onChange();
   }
 }

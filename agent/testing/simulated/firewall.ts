@@ -14,8 +14,8 @@ export class SimulatedFirewall {
   /** Undefined: Docker has no chain for the rules of others. */
   forwarding: 'closed' | 'open' | undefined;
   isDockerFlushed = false;
-  /** Set if another firewall keeps containers from their sidecar. */
-  sidecarFailure: SidecarFailure | undefined;
+  /** Returns a failure if another firewall keeps a container from its sidecar. */
+  sidecarFailureOf: (pid: number) => SidecarFailure | undefined = () => undefined;
   /** Text of each table, by name. */
   readonly tables = new Map<string, string>();
   readonly local = new Set<string>();
@@ -81,7 +81,7 @@ export class SimulatedFirewall {
       restoreDockerChains: () => pass('restoreDockerChains', () => void (this.isDockerFlushed = false)),
       allowLocalCalls: () => pass('allowLocalCalls', () => void (this.forwarding = 'open')),
       probeLocalCall: () => pass('probeLocalCall', () => this.forwarding === 'open'),
-      probeSidecar: () => Promise.resolve(this.sidecarFailure),
+      probeSidecar: (pid) => Promise.resolve(this.sidecarFailureOf(pid)),
       localConnections: () => Promise.resolve([]),
       notedCalls: () => Promise.resolve({ passed: [], refused: [] }),
       resetConnections: () => Promise.resolve(),

@@ -2,7 +2,7 @@
 import { advise, commandFor } from '#model/core/advice.ts';
 import { because, editMeta, listed, nodeLogsCommand } from '#model/core/phrases.ts';
 import { fact, row } from '#model/core/reason-row.ts';
-import { wireguardPort } from './wireguard.ts';
+import { wireguardInterface, wireguardPort } from './wireguard.ts';
 
 /** For an absent node of a WireGuard mesh, whose agent may well run. */
 export const checkMeshPath = advise`run ${commandFor('diagnoseHere')} on the node: it must reach UDP port ${wireguardPort} of the control plane`;
@@ -287,12 +287,12 @@ export const networkReasons = {
     (_, { pool }) => `let the firewall accept connections from containers. With ufw: ufw allow in on br-+ from ${pool}`,
     'critical',
   ),
-  /** `chains`: each as `FAMILY TABLE CHAIN`. */
+  /** `chains`: each as `FAMILY TABLE CHAIN`. `hook`: `input` or `forward`. */
   chain_drops: row(
-    { chains: 'texts', pool: 'text' },
+    { chains: 'texts', hook: 'text', pool: 'text' },
     ({ chains }) => dropsByDefault(chains),
-    (_, { pool }) =>
-      `add these rules at the top of that chain in /etc/nftables.conf, and load that file again: ct state established,related accept; iifname "br-*" ip saddr ${pool} accept`,
+    (_, { hook, pool }) =>
+      `add these rules at the top of that chain in /etc/nftables.conf, and load that file again: ct state established,related accept; iifname "br-*" ip saddr ${pool} accept${hook === 'forward' ? `; ct status dnat accept; iifname "${wireguardInterface}" accept` : ''}`,
     'critical',
   ),
   no_way_out: row(

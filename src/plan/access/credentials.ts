@@ -321,7 +321,7 @@ export function isBackedBy(
  * Returns the credentials to delete before a new one of their type is added: ended ones, and sessions that it
  * displaces. A session displaces its user's oldest like it, or in a full cluster the oldest of the user who has the
  * most. If a limit is reached and nothing can be displaced, returns the refusal as text. Ended ones stay until
- * they have ended by `trustedMs` too.
+ * they have ended by `trustedMs` too. Logins that are dated in the future take no room, and stay until they end.
  */
 export function makeRoom(
   existing: readonly Credential[],

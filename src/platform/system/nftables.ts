@@ -188,7 +188,7 @@ export async function listDroppingChains(at: 'forward' | 'input'): Promise<strin
   if (error !== undefined) return [];
   return (JSON.parse(out) as Listed).nftables
     .flatMap(({ chain }) => (chain?.hook === at && chain.policy === 'drop' ? chain : []))
-    .filter(({ family, name }) => ['inet', 'ip'].includes(family) && name !== at.toUpperCase())
+    .filter(({ family, name }) => family === 'inet' || (family === 'ip' && name !== at.toUpperCase()))
     .map(({ family, name, table }) => `${family} ${table} ${name}`)
     .slice(0, maxChains);
 }

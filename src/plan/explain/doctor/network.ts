@@ -75,7 +75,7 @@ export function checkSidecarPaths(nodes: readonly Node[]): Finding[] {
 /** Returns the chains of another firewall that drop by default at a hook, as the likely cause of lost packets. */
 function dropAt(hook: 'forward' | 'input', { droppingChains, pool }: Packets): Trouble | undefined {
   const chains = droppingChains?.[hook] ?? [];
-  return chains.length === 0 ? undefined : troubleOf(reasonOf('chain_drops', { chains, pool }));
+  return chains.length === 0 ? undefined : troubleOf(reasonOf('chain_drops', { chains, hook, pool }));
 }
 
 function rulesTrouble(isolation: MachineFacts['isolation']): Trouble | undefined {

@@ -7,8 +7,8 @@ import type { LocalInstance } from '#plan/core/node/local-instance.ts';
 import { type NodeSnapshot, writtenRulesOf } from '#plan/core/node/snapshot.ts';
 import { networkAt } from '#plan/network/firewall/local-connections.ts';
 
-/** A sidecar restarts in less time than these tests take. */
-export const failuresForReport = 4;
+/** Returns the failures in a row that are a problem: one for each service, and for longer than a sidecar restarts. */
+export const failuresForReport = (services: number): number => Math.max(4, services);
 
 /** Returns the least time until the next test, after so many failures in a row. */
 export const testPauseMs = (failures: number): number => (failures === 0 ? 20_000 : 5000);

@@ -1,5 +1,6 @@
 // Remembers the instances on other nodes that one service has called in plaintext. Such a call has no handshake that
-// would fail on a path that drops large packets, so the agent measures the MTU of these paths.
+// would fail on a path that drops large packets, so the agent measures the MTU of these paths. An instance counts
+// for as long as it is ready, and the service watches it.
 import { parseCalledName } from '#model/core/address.ts';
 import type { PlainCall } from '#model/network/sidecar-view.ts';
 import { type Destination, keyOfWay, type RemoteEndpointOptions, remoteEndpointOf } from './remote-endpoint.ts';

@@ -1,6 +1,6 @@
 // Measures the MTU of the path to each node that this node calls in the kernel, or in plaintext through the sidecars.
 // The test packets of `LocalPath` and those that open a connection are small, and pass where a call hangs.
-// Guarantees: no pass waits for it. Nothing is sent to a node without recent calls.
+// Guarantees: no pass waits for it. Nothing is sent to a node that no service here has called.
 import { isIP } from 'node:net';
 import PQueue from 'p-queue';
 import { sameJson } from '#model/core/json.ts';

@@ -25,3 +25,9 @@ test('a base backup whose WAL ends before it begins offers no time to restore', 
   const targets = { backupTargets: new Map([['nas', {}]]) } as unknown as Parameters<typeof windowsOf>[1];
   assert.deepEqual(windowsOf([{ bases } as Archive], targets), []);
 });
+
+test('an outage in which the next base backup begins ends no WAL that both have', () => {
+  const wal = [{ id: 'a', until: day(5) }];
+  const bases = [4, 1].map((from) => ({ at: day(from), wal }) as Base);
+  assert.deepEqual(intactBasesOf({ bases } as Archive), bases);
+});

@@ -21,6 +21,8 @@ export const archiveSuffix = '-wal';
 
 /** A restart of the server, or of a controller, takes less. */
 const stalledMs = 300_000;
+/** A record keeps one snapshot of WAL for each hour, so a longer pause is an outage, or a jump of the clock. */
+const maxWalPauseMs = 90 * 60_000;
 
 /** Parses a timestamp to milliseconds since 1970. Returns 0 if it is absent or invalid. */
 export const msOf = (time: string | undefined): number => parseTimestamp(time ?? '') ?? 0;
@@ -63,6 +65,35 @@ function withoutMisdatedWal({ bases }: Archive): Base[] {
   );
 }
 
+/** Returns the index of the WAL snapshot that ends a long pause around a time; -1 if there is no such pause. */
+function pauseAround({ at, wal }: Base, timeMs: number): number {
+  const index = wal.findLastIndex(({ until }) => msOf(until) >= timeMs);
+  const startMs = msOf(wal[index + 1]?.until ?? at);
+  const isPause = index >= 0 && startMs <= timeMs && msOf(wal[index]?.until) - startMs > maxWalPauseMs;
+  return isPause ? index : -1;
+}
+
+/**
+ * Returns the index of the first WAL snapshot of a base backup after a jump ahead; -1 if `successor` shows no such
+ * jump. It shows one by beginning in a pause of that WAL, unless it has the next snapshot too, as after an outage.
+ */
+function jumpShownBy(successor: Base, base: Base): number {
+  if (msOf(base.wal[0]?.until) <= msOf(successor.at)) return -1;
+
+  const index = pauseAround(base, msOf(successor.at));
+  const next = base.wal[index];
+  if (!next || !isAhead(msOf(next.until), msOf(successor.at))) return -1;
+  return successor.wal.some(({ id }) => id === next.id) ? -1 : index;
+}
+
+/** Returns base backups without the WAL that follows a jump ahead, even after its date has come. */
+function withoutWalAfterJump(bases: readonly Base[]): Base[] {
+  return bases.map((base, position) => {
+    const jumps = bases.slice(0, position).map((successor) => jumpShownBy(successor, base));
+    return { ...base, wal: base.wal.slice(Math.max(-1, ...jumps) + 1) };
+  });
+}
+
 /**
  * Corrects the time of each base backup that is dated before all of its predecessors, which follow it in the list. A
  * clock that was behind has dated it before data that it already has, so it counts from the end of the previous WAL.
@@ -74,14 +105,26 @@ function withoutBackdating(bases: readonly Base[]): Base[] {
     // A single one may as well be from a clock that was ahead.
     const isBackdated = predecessors.length > 1 && predecessors.every(({ at }) => msOf(at) > msOf(base.at));
     const previousEnd = predecessors.at(-1)?.wal[0]?.until;
-    corrected.push(isBackdated && previousEnd ? { ...base, at: previousEnd } : base);
+    corrected.push(
+      isBackdated && previousEnd && !hasRunThrough(bases, base, predecessors) ? { ...base, at: previousEnd } : base,
+    );
   }
   return corrected.toReversed();
 }
 
+/**
+ * Checks whether a base backup or a later one has WAL from the time of its predecessors. Then those were dated ahead: a
+ * clock that was behind jumps over that time.
+ */
+function hasRunThrough(bases: readonly Base[], base: Base, predecessors: readonly Base[]): boolean {
+  const isInTheirTime = ({ until }: Base['wal'][number]): boolean =>
+    predecessors.some(({ at, wal }) => msOf(at) <= msOf(until) && msOf(until) <= msOf(wal[0]?.until));
+  return bases.slice(0, bases.indexOf(base) + 1).some(({ wal }) => wal.some(isInTheirTime));
+}
+
 /** Returns the base backups of an archive with their WAL, without what is misdated or a repair has found damaged. */
 export function intactBasesOf(archive: Archive): Base[] {
-  const bases = withoutBackdating(withoutMisdatedWal(archive));
+  const bases = withoutBackdating(withoutWalAfterJump(withoutMisdatedWal(archive)));
   if (!archive.damaged?.length) return bases;
   return bases
     .filter((base) => !isDamaged(archive, base))
@@ -128,22 +171,24 @@ export const outsideWindow = 'the archive does not have that time';
 
 /**
  * Returns the base backup and the WAL snapshot that restore a server to the time `at`, or undefined if no archive
- * covers it. Prefers a base backup whose replay has not failed. Of its WAL snapshots (listed newest first), it takes
- * the oldest that reaches the time, so that a later intruder on the node has not written it.
+ * covers it. Prefers a base backup whose replay has not failed, and then one whose WAL has no pause at that time. Of
+ * its WAL snapshots (listed newest first), it takes the oldest that reaches the time, so that a later intruder on the
+ * node has not written it.
  */
 export function pointOf(archives: readonly Archive[], { backupTargets }: Targets, at: string): Point | undefined {
   const points = archives.flatMap((archive) =>
+    // By their times: a clock that was behind has dated a newer one before data that it already has.
     intactBasesOf(archive)
+      .toSorted((a, b) => msOf(b.at) - msOf(a.at))
       .flatMap((base) => {
         const wal = base.wal.findLast(({ until }) => msOf(until) >= msOf(at));
         const target = backupTargets.get(base.target)?.record;
-        return wal && target && msOf(base.at) <= msOf(at) ? { base, wal, target } : [];
-      })
-      // After a jump of the clock, two seem to cover the time. The one that was running then has WAL soon after it.
-      .sort((a, b) => msOf(a.wal.until) - msOf(b.wal.until))
-      .map(({ base, target, wal }) => ({ archive, base, wal: wal.id, target, at })),
+        return wal && target && msOf(base.at) <= msOf(at) ? { archive, base, wal: wal.id, target, at } : [];
+      }),
   );
-  return points.find(({ base }) => !base.has_failed) ?? points[0];
+  const sound = points.filter(({ base }) => !base.has_failed);
+  // A clock that was behind has jumped over the time, so its base backup has later data.
+  return sound.find(({ base }) => pauseAround(base, msOf(at)) < 0) ?? sound[0] ?? points[0];
 }
 
 /**

@@ -10,8 +10,6 @@ import { isOwnAt } from '#plan/backups/inherited.ts';
 /** The limit of the schema, for base backups and for the WAL of each. */
 const maxListed = 200;
 const hourMs = 3_600_000;
-/** Several uploads of WAL take less. */
-const overtakingMs = 600_000;
 
 /** Checks whether a base backup still gets new WAL. A sealed one has no `segment`. */
 export const isOpen = ({ segment }: Base): boolean => segment !== undefined;
@@ -54,25 +52,6 @@ function withWal(base: Base, { id, until }: Base['wal'][number], nowMs: number):
   const hourOf = (index: number): number => Math.floor(msOf(base.wal[index]?.until) / hourMs);
   const oldestPerHour = base.wal.filter((_snapshot, index) => hourOf(index) !== hourOf(index + 1));
   return { ...base, wal: [{ id, until: timestamp(untilMs) }, ...oldestPerHour].slice(0, maxListed) };
-}
-
-/**
- * Returns base backups without the WAL whose time is ahead, and which the running clock is about to reach. From then on
- * that WAL would seem to have the transactions up to that time. A clock that has kept its time for more than a day is
- * believed, and looks as far ahead as it has run, because the machine may be off when the time comes.
- */
-function withoutOvertakenWal(bases: readonly Base[], nowMs: number): Base[] {
-  const newestAhead = bases.findIndex(({ wal }) => isAhead(msOf(wal[0]?.until), nowMs));
-  const firstSince = bases[newestAhead - 1];
-  if (!firstSince) return [...bases];
-
-  const runMs = nowMs - msOf(firstSince.at);
-  const reachedMs = nowMs + (runMs > dayMs ? runMs : overtakingMs);
-  const isOvertaken = ({ until }: Base['wal'][number]): boolean =>
-    isAhead(msOf(until), nowMs) && msOf(until) <= reachedMs;
-  return bases
-    .map((base) => ({ ...base, wal: base.wal.filter((wal) => !isOvertaken(wal)) }))
-    .filter((base) => base.wal.length > 0 || isOpen(base));
 }
 
 /**
@@ -208,12 +187,12 @@ function afterWal({ is_large: _wasLarge, ...before }: Archive, { nowMs, order, s
   const current = bases.find((base) => isOpen(base) && base.wal.length > 0);
   const isFirstWal =
     current !== undefined && record.bases.some((base) => base.id === current.id && base.wal.length === 0);
-  const next = { ...record, bases: withoutOvertakenWal(bases, nowMs), last_order: order.order_id };
+  const next = { ...record, bases, last_order: order.order_id };
   // `is_large` is ignored here, because the WAL on the node shrinks only with the next upload.
   if (isFirstWal)
     return sealBaseBackups(
       { ...next, base: { at: current.at } },
-      (base) => base.id !== current.id && msOf(base.at) <= msOf(current.at),
+      (base) => base !== current && msOf(base.at) <= msOf(current.at),
     );
   return { ...next, ...(isLarge && { is_large: true }) };
 }

@@ -827,11 +827,12 @@ test('WAL of a clock that was ahead restores nothing, even after its date has co
 
 test('base backups of a clock that was ahead from the start hide no later one when their date comes', () => {
   const cluster = new Cluster();
-  passDays(cluster, 1);
+  cluster.wait(hourS, 26);
   cluster.jump(-20 * dayS);
   cluster.wait(30, 5);
 
-  passDays(cluster, 21);
+  passDays(cluster, 18);
+  cluster.wait(hourS, 72);
   assert.ok(pointOf([cluster.record], cluster.tables, timestamp(cluster.nowMs - 5000 * dayS)));
 });
 
@@ -848,4 +849,12 @@ test('a base backup of a clock that was behind by hours restores no time before 
   cluster.jump(2 * hourS);
   cluster.wait(30, 5);
   assert.equal(baseOf(), before ?? assert.fail());
+});
+
+test('a step back of five minutes leaves no hole in the times that can be restored', () => {
+  const cluster = new Cluster();
+  cluster.wait(600, 36);
+  cluster.jump(-300);
+  cluster.wait(30, 30);
+  assert.equal(cluster.windows.length, 1);
 });

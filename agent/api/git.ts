@@ -4,6 +4,7 @@
 import type { IncomingMessage } from 'node:http';
 import PQueue from 'p-queue';
 import { answerChannel } from '#agent/core/channel.ts';
+import { postStatus } from '#agent/git/commit-status.ts';
 import type { Repositories } from '#agent/git/repositories.ts';
 import { resolveRef, scanHostKey } from '#agent/git/server.ts';
 import { archiveRoot } from '#api/agent-protocol.ts';
@@ -28,8 +29,8 @@ const registries = new RegistryClient();
 const maxVolumesLength = 4096;
 
 /**
- * Serves requests about a git repository on an upgraded connection: its host key, its refs, and the files of a commit.
- * Without `stack`, the repository is a catalog.
+ * Serves requests about a git repository on an upgraded connection: its host key, its refs, and the files and the
+ * status of a commit. Without `stack`, the repository is a catalog.
  */
 export async function answerGit(source: GitSource, stack: string | undefined, upgrade: IncomingMessage): Promise<void> {
   await source.repositories.admit();
@@ -39,6 +40,10 @@ export async function answerGit(source: GitSource, stack: string | undefined, up
     await turns.take(`${request.type} ${stack ?? request.remote.url}`, async () => {
       if (request.type === 'host_key') return reply({ host_key: await scanHostKey(request.remote, signal) });
       if (request.type === 'resolve') return reply(await resolveRef(request.remote, signal, request.ref));
+      if (request.type === 'status') {
+        await postStatus(request.remote, request.commit, request.status, signal);
+        return reply({});
+      }
       if (request.type === 'volumes') {
         const lookups = request.images.map((image) => () => volumesOf(source, stack, image, signal));
         return reply(Object.fromEntries((await new PQueue({ concurrency: 4 }).addAll(lookups)).flat()));

@@ -1,6 +1,6 @@
 // Reads the files of a commit from git's objects.
 // Guarantees: nothing is checked out, so no hook, filter or attribute of the repository has an effect, and no symlink
-// leads to the machine.
+// leads to the machine. A submodule is fetched only if one of its files is used.
 import { isUtf8 } from 'node:buffer';
 import { buffer } from 'node:stream/consumers';
 import tar, { type Header } from 'tar-stream';
@@ -8,24 +8,27 @@ import { PartReader } from '#agent/core/part-reader.ts';
 import { archiveRoot, singleFile } from '#api/agent-protocol.ts';
 import { maxContent } from '#api/git-protocol.ts';
 import { bytesText } from '#model/core/bytes.ts';
-import { PhotonError } from '#model/core/errors.ts';
+import { compareTexts } from '#model/core/compare.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { isWithin, normalizePath } from '#model/core/path.ts';
 import { maxSecretBytes } from '#model/secrets/secrets.ts';
-import { type RepositoryFile, repositoryRoot, submoduleError } from '#model/stacks/git.ts';
-import {
-  checkLink,
-  findEntry,
-  type GitTree,
-  matchesPattern,
-  parseTree,
-  type TreeEntry,
-} from '#plan/stacks/git-tree.ts';
+import { type GitRemote, type RepositoryFile, repositoryRoot } from '#model/stacks/git.ts';
+import { addListing, checkLink, findEntry, matchesPattern, type TreeEntry } from '#plan/stacks/git-tree.ts';
+import { parseSubmodules, submoduleRemote } from '#plan/stacks/submodules.ts';
 import { type GitRun, runGit, startGit } from './program.ts';
 
-type Place = Pick<GitRun, 'directory' | 'signal'>;
+/** A commit that is on the builder's disk. */
+export interface FetchedCommit extends Pick<GitRun, 'directory' | 'signal'> {
+  remote: GitRemote;
+  commit: string;
+}
+
+type FetchSubmodule = (remote: GitRemote, commit: string) => Promise<FetchedCommit>;
 
 const block = 512;
 const maxReadBytes = 2 ** 20;
+/** Nested ones count too. */
+const maxSubmodules = 64;
 const lacksFile = () => new PhotonError('invalid_argument', 'the commit lacks a file');
 const tooLarge = (what: string, bytes: number) => new PhotonError('too_large', `${what} more than ${bytesText(bytes)}`);
 
@@ -34,27 +37,36 @@ const tooLarge = (what: string, bytes: number) => new PhotonError('too_large', `
  */
 const timeOf = ({ id }: TreeEntry): Date => new Date(Date.UTC(2025, 0) + Number.parseInt(id.slice(0, 6), 16) * 1000);
 
-/** Reads objects, one after another, with one run of git. */
+/** Reads objects, one after another. It runs one git at a time, for the repository of the last object. */
 class Blobs {
-  readonly #git: ReturnType<typeof startGit>;
-  readonly #reader: PartReader;
+  readonly #commitAt: (root: string) => FetchedCommit;
   readonly #targets = new Map<string, string>();
+  #running: { root: string; git: ReturnType<typeof startGit>; reader: PartReader } | undefined;
   #left = maxContent;
+  #starts = 0;
 
-  constructor(place: Place) {
-    this.#git = startGit({ ...place, script: "git cat-file --batch='%(objectname)'" });
-    this.#reader = new PartReader(this.#git.output, lacksFile);
+  constructor(commitAt: (root: string) => FetchedCommit) {
+    this.#commitAt = commitAt;
   }
 
-  async *chunks({ id, size }: TreeEntry): AsyncGenerator<Buffer> {
-    this.#git.input.write(`${id}\n`);
-    await this.#expect(`${id}\n`);
-    yield* this.#reader.chunks(size);
-    await this.#expect('\n');
+  async *chunks({ id, root, size }: TreeEntry): AsyncGenerator<Buffer> {
+    const { git, reader } = this.#running?.root === root ? this.#running : this.#start(root);
+    const expect = async (text: string): Promise<void> => {
+      if (String(await reader.whole(text.length)) !== text) throw lacksFile();
+    };
+    git.input.write(`${id}\n`);
+    await expect(`${id}\n`);
+    yield* reader.chunks(size);
+    await expect('\n');
   }
 
-  async #expect(text: string): Promise<void> {
-    if (String(await this.#reader.whole(text.length)) !== text) throw lacksFile();
+  #start(root: string) {
+    // A chain of symlinks can alternate between two repositories, and each start of git takes time.
+    if (++this.#starts > 4 * maxSubmodules)
+      throw new PhotonError('too_large', 'too many paths lead from one submodule to another');
+    this.#running?.git.stop();
+    const git = startGit({ ...this.#commitAt(root), script: "git cat-file --batch='%(objectname)'" });
+    return (this.#running = { root, git, reader: new PartReader(git.output, lacksFile) });
   }
 
   /** Reads the whole content of a file. Throws `too_large` if all calls together read more than one answer may have. */
@@ -70,45 +82,47 @@ class Blobs {
   };
 
   [Symbol.dispose](): void {
-    this.#git.stop();
+    this.#running?.git.stop();
   }
 }
 
 /**
  * Paths are absolute, and begin with `repositoryRoot`. Each method throws `invalid_argument` and `too_large` for the
- * content.
+ * content, and as `fetchCommit` for a submodule. The caller must call one method at a time.
  */
 export class CommitFiles {
-  readonly #place: Place;
-  readonly #commit: string;
-  readonly #tree: GitTree;
+  readonly #fetchSubmodule: FetchSubmodule;
+  readonly #tree = new Map<string, TreeEntry>();
+  /** By the `root` of their entries. */
+  readonly #commits = new Map<string, FetchedCommit>();
+  #submodules = 0;
 
-  private constructor(place: Place, commit: string, tree: GitTree) {
-    this.#place = place;
-    this.#commit = commit;
-    this.#tree = tree;
+  private constructor(fetchSubmodule: FetchSubmodule) {
+    this.#fetchSubmodule = fetchSubmodule;
   }
 
-  static async open(place: Place, commit: string): Promise<CommitFiles> {
-    const listing = await runGit({ ...place, script: 'git ls-tree -r -t -l -z "$1^{commit}"', args: [commit] });
-    return new CommitFiles(place, commit, parseTree(listing));
+  static async open(fetched: FetchedCommit, fetchSubmodule: FetchSubmodule): Promise<CommitFiles> {
+    const files = new CommitFiles(fetchSubmodule);
+    await files.#add(repositoryRoot, fetched);
+    return files;
   }
 
   async describe(): Promise<{ author: string; subject: string }> {
-    const said = await runGit({ ...this.#place, script: 'git log -1 --format=%an%n%s "$1" --', args: [this.#commit] });
+    const fetched = this.#commitAt(repositoryRoot);
+    const said = await runGit({ ...fetched, script: 'git log -1 --format=%an%n%s "$1" --', args: [fetched.commit] });
     const [author = '', subject = ''] = said.split('\n', 2).map((line) => line.slice(0, 200));
     return { author, subject };
   }
 
   /** Returns the kind of each of these paths that exists, and the content of files up to the size of a secret. */
   async find(paths: readonly string[]): Promise<Record<string, RepositoryFile>> {
-    using blobs = new Blobs(this.#place);
+    using blobs = new Blobs(this.#commitAt);
     const found: Record<string, RepositoryFile> = {};
     for (const path of paths) {
       // Thousands of paths through long symlinks must not block the agent.
       await new Promise(setImmediate);
       const entry = await this.#find(path, blobs);
-      if (!entry || entry.kind === 'symlink') continue;
+      if (entry?.kind !== 'file' && entry?.kind !== 'directory') continue;
       const content = entry.kind === 'file' && entry.size <= maxSecretBytes && (await blobs.whole(entry));
       found[path] = {
         kind: entry.kind,
@@ -121,16 +135,15 @@ export class CommitFiles {
 
   /** Returns a file of up to 1 MiB; undefined if the path leads to none. */
   async read(path: string): Promise<Buffer | undefined> {
-    using blobs = new Blobs(this.#place);
+    using blobs = new Blobs(this.#commitAt);
     const entry = await this.#find(path, blobs);
-    if (entry?.kind === 'submodule') throw submoduleError(path);
     if (entry && entry.size > maxReadBytes) throw tooLarge(`${path} has`, maxReadBytes);
     return entry?.kind === 'file' ? await blobs.whole(entry) : undefined;
   }
 
-  /** Returns the text files of up to 1 MiB that match, by relative path. */
+  /** Returns the text files of up to 1 MiB that match, by relative path. Fetches no submodule. */
   async texts(patterns: readonly string[]): Promise<Record<string, string>> {
-    using blobs = new Blobs(this.#place);
+    using blobs = new Blobs(this.#commitAt);
     const found: [string, string][] = [];
     for (const [at, entry] of [...this.#tree.values()].entries()) {
       if (at % 1000 === 0) await new Promise(setImmediate);
@@ -150,16 +163,17 @@ export class CommitFiles {
   /**
    * Yields a directory of the commit as a tar file, with its names below `root`. If that is `archiveRoot`, `path` may
    * also be a single file. The same files give the same bytes in every commit, so that their service is not updated.
-   * Throws for submodules and unsafe symlinks.
+   * Throws for unsafe symlinks.
    */
   async *archive(path: string, root: '.' | typeof archiveRoot = '.'): AsyncGenerator<Buffer> {
-    using blobs = new Blobs(this.#place);
+    using blobs = new Blobs(this.#commitAt);
     const top = await this.#find(path, blobs);
     if (!top || (top.kind === 'file' && root !== archiveRoot))
       throw new PhotonError('invalid_argument', `${JSON.stringify(path)} is no directory of the repository`);
-    const entries = [...this.#tree.values()].filter((entry) => isWithin(entry.path, top.path));
-    const submodule = entries.find(({ kind }) => kind === 'submodule');
-    if (submodule) throw submoduleError(submodule.path);
+    // The loop also visits the entries that it adds, and so the nested submodules.
+    for (const entry of this.#tree.values())
+      if (entry.kind === 'submodule' && isWithin(entry.path, top.path)) await this.#addSubmodule(entry);
+    const entries = this.#entriesWithin(top.path);
     for (const link of entries.filter(({ kind }) => kind === 'symlink'))
       checkLink(link.path, await blobs.targetOf(link), root === archiveRoot ? top.path : undefined);
     for (const entry of entries) {
@@ -187,9 +201,60 @@ export class CommitFiles {
     yield Buffer.alloc(2 * block);
   }
 
-  #find(path: string, blobs: Blobs): Promise<TreeEntry | undefined> {
-    return findEntry(this.#tree, normalizePath(path), blobs.targetOf);
+  /** Returns the entry that a path leads to, and fetches the submodules on its way. */
+  async #find(path: string, blobs: Blobs): Promise<TreeEntry | undefined> {
+    const entry = await findEntry(this.#tree, normalizePath(path), blobs.targetOf);
+    if (entry?.kind !== 'submodule') return entry;
+    await this.#addSubmodule(entry);
+    return this.#find(path, blobs);
   }
+
+  /** Returns the entries of a directory, in an order that does not depend on when its submodules were added. */
+  #entriesWithin(path: string): TreeEntry[] {
+    const entries = [...this.#tree.values()].filter((entry) => isWithin(entry.path, path));
+    return entries.sort((a, b) => compareTexts(a.root, b.root));
+  }
+
+  async #add(root: string, fetched: FetchedCommit): Promise<void> {
+    const script = 'git ls-tree -r -t -l -z "$1^{commit}"';
+    addListing(this.#tree, root, await runGit({ ...fetched, script, args: [fetched.commit] }));
+    this.#commits.set(root, fetched);
+  }
+
+  /** Replaces a submodule with its files. As with git, one without a URL in .gitmodules is an empty directory. */
+  async #addSubmodule({ id, path, root }: TreeEntry): Promise<void> {
+    if (++this.#submodules > maxSubmodules)
+      throw new PhotonError('too_large', `the commit uses more than ${maxSubmodules} submodules`);
+    try {
+      const url = (await this.#submoduleUrls(root)).get(path.slice(root.length + 1));
+      if (url === undefined) return addListing(this.#tree, path, '');
+      const remote = submoduleRemote(this.#commitAt(root).remote, url);
+      await this.#add(path, await this.#fetchSubmodule(remote, id));
+    } catch (thrown) {
+      const { code, message, next } = asPhotonError(thrown);
+      const name = JSON.stringify(path.slice(repositoryRoot.length + 1).slice(0, 100));
+      const advice =
+        code === 'git_denied'
+          ? "Let the stack's token or deploy key read it. Only a submodule on the repository's own host gets these"
+          : next;
+      throw new PhotonError(code, `submodule ${name}: ${message}`, { next: advice });
+    }
+  }
+
+  /** Reads the .gitmodules of the repository at `root`. As git does, it follows no symlink and no include. */
+  async #submoduleUrls(root: string): Promise<Map<string, string>> {
+    const file = this.#tree.get(`${root}/.gitmodules`);
+    if (file?.kind !== 'file') return new Map();
+    if (file.size > maxReadBytes) throw tooLarge('.gitmodules has', maxReadBytes);
+    const script = 'git config --no-includes --list -z --blob "$1"';
+    return parseSubmodules(await runGit({ ...this.#commitAt(root), script, args: [file.id] }));
+  }
+
+  readonly #commitAt = (root: string): FetchedCommit => {
+    const fetched = this.#commits.get(root);
+    if (!fetched) throw lacksFile();
+    return fetched;
+  };
 }
 
 /**

@@ -322,21 +322,167 @@ test('symlinks, include, extends, env_file and secrets read no file outside of t
   });
 });
 
-test('a submodule is never fetched, and is an error only if it is used', async () => {
-  const inner = await git.push('public-inner', { 'a.env': 'A=1' });
-  const requested: string[] = [];
-  git.intercept = ({ url = '' }) => requested.push(url) < 0;
+/** Returns the files of a commit that has these submodules, each as its URL and its commit, by path. */
+function withSubmodules(submodules: Record<string, [url: string, commit: string, more?: string]>) {
+  const entries = Object.entries(submodules);
+  const sections = entries.map(
+    ([path, [url, , more = '']]) => `[submodule "${path}"]\npath = ${path}\nurl = ${url}\n${more}`,
+  );
+  const links = entries.map(([path, [, submodule]]) => [path, { submodule }] as const);
+  return { '.gitmodules': sections.join('\n'), ...Object.fromEntries(links) };
+}
+
+test('private submodules, also nested ones, have the files that git clones, and are fetched only if they are used', async () => {
+  const deep = await git.push('deep', { 'run.sh': { executable: 'true' }, up: { symlink: '../a.env' } });
+  const inner = await git.push('inner', { 'a.env': 'A=1', ...withSubmodules({ deep: ['../deep.git', deep] }) });
+  await git.push('inner', { 'a.env': 'A=later' });
   const { commit, repository } = await pushed('outer', {
-    '.gitmodules': `[submodule "lib"]\npath = vendor/lib\nurl = ${git.httpsUrl('public-inner')}\n`,
-    'vendor/lib': { submodule: inner },
+    ...withSubmodules({
+      'vendor/lib': ['./../inner.git', inner],
+      'vendor/absolute': [git.httpsUrl('deep'), deep],
+      'vendor/skipped': ['../missing.git', inner, 'update = none\n'],
+    }),
     'compose.yaml': compose,
-    'uses.yaml': `${compose}    env_file: vendor/lib/a.env\n`,
+    'uses.yaml': `${compose}    env_file: vendor/lib/deep/up\n    environment: { COMMIT: "\${SOURCE_COMMIT}" }\n`,
   });
+  const requested = new Set<string | undefined>();
+  git.intercept = ({ url = '' }) => !requested.add(url.split('/')[1]);
   await repository.readProject({ commit });
-  const refusal = { code: 'invalid_argument', message: /vendor\/lib.*submodule/ };
-  await assert.rejects(repository.readProject({ commit, names: ['uses.yaml'] }), refusal);
-  await assert.rejects(repository.directories(commit).measure('/repository/vendor'), refusal);
-  assert.deepEqual([...new Set(requested.map((url) => url.split('/')[1]))], ['outer.git']);
+  assert.deepEqual([...requested], ['outer.git']);
+
+  const { bundle } = await repository.readProject({ commit, names: ['uses.yaml'] });
+  assert.deepEqual(convertPacked(bundle, { stack: 'shop' }).services[0]?.run?.env, { A: '1', COMMIT: commit });
+
+  const clone = `${scratch.dir}/clone`;
+  const login = `http.extraHeader=Authorization: Basic ${btoa(`anna:${git.token}`)}`;
+  await runProgram('git', ['-c', login, 'clone', '--recurse-submodules', git.httpsUrl('outer'), clone]);
+  const directory = await unpacked(repository.directories(commit).read('/repository'));
+  await runProgram('diff', ['--recursive', '--no-dereference', '--exclude=.git', clone, `${directory}/data`]);
+  assert.equal(statSync(`${directory}/data/vendor/lib/deep/run.sh`).mode & 0o777, 0o755);
+});
+
+test('a submodule gets the token on the same server even if its URL is for SSH, and on no other', async (t) => {
+  const other = await startGitServer(net.gateway);
+  t.after(() => other.stop());
+  writeFileSync(`${scratch.dir}/both.pem`, git.caPem + other.caPem, { mode: 0o644 });
+  process.env['GIT_SSL_CAINFO'] = `${scratch.dir}/both.pem`;
+  t.after(() => void (process.env['GIT_SSL_CAINFO'] = git.caFile));
+  const logins: unknown[] = [];
+  other.intercept = ({ headers }) => logins.push(headers.authorization) < 0;
+
+  const secret = await git.push('secret', { a: 'private' });
+  const foreign = await other.push('public-lib', {
+    a: 'public',
+    ...withSubmodules({ back: [git.httpsUrl('secret'), secret] }),
+  });
+  const { commit } = await pushed(
+    'mixed',
+    withSubmodules({
+      own: [`git@${net.gateway}:secret.git`, secret],
+      foreign: [other.httpsUrl('public-lib'), foreign],
+    }),
+  );
+  await repositories.withCommit({ stack: 'shop', remote: remoteOf('mixed'), commit }, context.signal, async (files) => {
+    assert.equal(String(await files.read('/repository/own/a')), 'private');
+    assert.equal(String(await files.read('/repository/foreign/a')), 'public');
+    await assert.rejects(files.read('/repository/foreign/back/a'), {
+      code: 'git_denied',
+      message: /^submodule "foreign\/back"/,
+    });
+  });
+  assert.deepEqual([...new Set(logins)], [undefined]);
+});
+
+test('a submodule is read with the deploy key, and from a server with protocol 0 even if no branch ends at it', async () => {
+  const inner = await git.push('pinned', { a: '1' });
+  await git.push('pinned', { a: '2' });
+  const commit = await git.push(
+    'pinning',
+    withSubmodules({ lib: ['../pinned.git', inner], lost: ['../pinned.git', 'a'.repeat(40)] }),
+  );
+  const key = await git.newKey();
+  git.allowKeys(key.publicKey);
+  git.intercept = (request) => !delete request.headers['git-protocol'];
+  const overSsh = { url: git.sshUrl('pinning'), private_key: key.privateKey, host_key: git.hostKey };
+  for (const remote of [overSsh, remoteOf('pinning')]) {
+    const directories = at(remote).directories(commit);
+    assert.equal(readFileSync(`${await unpacked(directories.read('/repository/lib'))}/data/a`, 'utf8'), '1');
+    await assert.rejects(directories.measure('/repository/lost'), { code: 'not_found', message: /submodule "lost"/ });
+  }
+});
+
+test('a hostile .gitmodules runs no command, reads no file, and reaches neither loopback nor metadata', async (t) => {
+  let connections = 0;
+  const local = createServer((socket) => void (connections++, socket.destroy()));
+  await once(local.listen(0, '127.0.0.1'), 'listening');
+  t.after(() => local.close());
+  const { port } = local.address() as AddressInfo;
+  const inner = await git.push('harmless', { a: '1' });
+  const measure = async (files: Record<string, GitFile>) => {
+    const { commit, repository } = await pushed('hostile', files);
+    return repository.directories(commit).measure('/repository');
+  };
+
+  const invalid = [
+    'ext::sh -c id',
+    '--upload-pack=id',
+    'ssh://-oProxyCommand=id/a',
+    '-oProxyCommand=id:a',
+    'file:///repository',
+    '/repository',
+    `../../127.0.0.1:${port}/a.git`,
+    'https://anna:hunter2@example.org/a.git',
+  ];
+  for (const url of invalid)
+    await assert.rejects(
+      measure(withSubmodules({ lib: [url, inner] })),
+      { code: 'invalid_argument', message: /^submodule "lib": (?!.*hunter2)/ },
+      url,
+    );
+  for (const url of [`http://127.0.0.1:${port}/a.git`, `https://localhost:${port}/a`, 'git@169.254.169.254:a.git'])
+    await assert.rejects(measure(withSubmodules({ lib: [url, inner] })), { code: 'policy_refused' }, url);
+  assert.equal(connections, 0);
+
+  await measure(
+    withSubmodules({ lib: ['../harmless.git', inner, 'update = !exit 1\n[include]\npath = /etc/passwd\n'] }),
+  );
+  await measure({ '.gitmodules': { symlink: '/etc/passwd' }, lib: { submodule: inner } });
+  await assert.rejects(measure({ '.gitmodules': '[broken', lib: { submodule: inner } }), { code: 'invalid_argument' });
+  const many = Array.from({ length: 65 }, (_, n) => [`lib${n}`, { submodule: inner }] as const);
+  await assert.rejects(measure(Object.fromEntries(many)), { code: 'too_large', message: /64 submodules/ });
+});
+
+test('a status goes to the API of Gitea or GitHub Enterprise, only with a trusted certificate, and past no redirect', async (t) => {
+  const commit = 'a'.repeat(40);
+  const status = {
+    context: 'shop',
+    state: 'success',
+    description: 'Deployed',
+    target_url: 'https://a.example',
+  } as const;
+  const requests: string[] = [];
+  const postWith = (codes: number[], remote = remoteOf('ada/shop')) => {
+    requests.length = 0;
+    git.intercept = ({ headers, method, url }, response) => {
+      requests.push(`${method} ${url} ${headers.authorization}`);
+      return !!response.writeHead(codes.shift() ?? 500, { location: '/elsewhere' }).end('an internal page');
+    };
+    return at(remote).postStatus(commit, status);
+  };
+  await assert.rejects(postWith([201]), { code: 'git_unreachable' });
+  assert.equal(requests.length, 0);
+
+  process.env['SSL_CERT_FILE'] = git.caFile;
+  t.after(() => void delete process.env['SSL_CERT_FILE']);
+  await postWith([307, 201]);
+  assert.deepEqual(
+    requests,
+    ['v1', 'v3'].map((api) => `POST /api/${api}/repos/ada/shop/statuses/${commit} token ${git.token}`),
+  );
+  await assert.rejects(postWith([403, 404]), { code: 'git_denied', message: /^(?!.*internal page).*403/ });
+  await assert.rejects(postWith([502]), { code: 'git_unreachable' });
+  await assert.rejects(postWith([201], { url: 'https://localhost/ada/shop', token: 'a' }), { code: 'policy_refused' });
+  await assert.rejects(postWith([201], { url: `http://${net.gateway}/ada/shop`, token: 'a' }), { code: 'git_denied' });
 });
 
 test('a commit with too many files, too large ones, or entries that leave their directory is refused', async () => {

@@ -6,6 +6,7 @@ import { chown, lstat, mkdir, mkdtemp, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import PQueue from 'p-queue';
 import { withRoom } from '#agent/core/disk-room.ts';
+import { bytesText } from '#model/core/bytes.ts';
 import { canonicalJson, sha256Hex } from '#model/core/digest.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { NodePolicy } from '#model/core/generated.ts';
@@ -17,9 +18,9 @@ import { gitLimits } from '#plan/stacks/git-failures.ts';
 import { KeyedMutex } from '#platform/keyed-mutex.ts';
 import type { NodePorts } from '#platform/ports.ts';
 import { succeeds } from '#platform/promises.ts';
-import { CommitFiles } from './commit-files.ts';
+import { CommitFiles, type FetchedCommit } from './commit-files.ts';
 import { gitUid, runGit } from './program.ts';
-import { fetchCommit } from './server.ts';
+import { fetchCommit, fetchSubmodule } from './server.ts';
 
 export interface RepositoriesOptions extends Pick<NodePorts, 'clock' | 'clusterId' | 'nodeId' | 'store'> {
   directory: string;
@@ -33,6 +34,21 @@ interface Cached {
   bytes: number;
   users: number;
   cancelExpiry?: () => void;
+}
+
+/** Without `stack`, the repository is a catalog. */
+interface Source {
+  stack: string | undefined;
+  remote: GitRemote;
+  commit: string;
+}
+
+/** A commit that one request uses. */
+interface Held {
+  key: string;
+  commit: string;
+  cached: Cached;
+  wasCached: boolean;
 }
 
 const keepMs = 24 * 3_600_000;
@@ -71,35 +87,65 @@ export class Repositories {
   }
 
   /**
-   * Calls `use` with the files of a commit, which it fetches unless it is cached. If `use` fails and the cached
-   * repository turns out to be damaged, it drops that and throws `git_unreachable`. Otherwise throws as `Repository` of
-   * src/ops/stacks.
+   * Calls `use` with the files of a commit. It fetches that commit, and those of the submodules that `use` reads, unless
+   * they are cached. If `use` fails and a cached repository turns out to be damaged, it drops that and throws
+   * `git_unreachable`. Otherwise throws as `Repository` of src/ops/stacks.
    */
   async withCommit<T>(
-    { commit, remote, stack }: { stack: string | undefined; remote: GitRemote; commit: string },
+    { commit, remote, stack }: Source,
     signal: AbortSignal,
     use: (files: CommitFiles) => Promise<T>,
   ): Promise<T> {
-    if (!isCommitId(commit)) throw new PhotonError('invalid_argument', 'the id of the commit is invalid');
-    const key = sha256Hex(canonicalJson({ commit, remote, stack }));
-    const cachedBefore = this.#cached.get(key);
-    const fetch = async (): Promise<Cached> =>
-      this.#acquire(key) ?? this.#inTurn(() => this.#fetch(key, remote, commit, signal));
-    const cached = this.#acquire(key) ?? (await this.#owners.take(stack ?? remote.url, fetch));
-    const place = { directory: cached.directory, signal };
+    const held: Held[] = [];
+    const open = async (source: Source, fetch: typeof fetchCommit): Promise<FetchedCommit> => {
+      // The cache can't drop commits that are in use.
+      if (held.reduce((sum, { cached }) => sum + cached.bytes, 0) > maxBytes)
+        throw new PhotonError('too_large', `the commit and its submodules exceed ${bytesText(maxBytes)}`);
+      const found = await this.#hold(source, fetch, signal);
+      held.push(found);
+      return { remote: source.remote, commit: source.commit, directory: found.cached.directory, signal };
+    };
+
     try {
-      return await use(await CommitFiles.open(place, commit));
+      const fetched = await open({ stack, remote, commit }, fetchCommit);
+      return await use(
+        await CommitFiles.open(fetched, (remote, commit) => open({ stack, remote, commit }, fetchSubmodule)),
+      );
     } catch (thrown) {
-      if (!cachedBefore || (await succeeds(runGit({ ...place, script: verify, args: [commit] }))) || signal.aborted)
-        throw thrown;
-      await this.#drop(key, cached);
-      throw new PhotonError('git_unreachable', "the builder's copy of the commit was damaged", {
-        next: 'Retry: it fetches a new one',
-      });
+      for (const found of held) await this.#refuseDamaged(found, signal);
+      throw thrown;
     } finally {
-      if (--cached.users === 0)
-        cached.cancelExpiry = this.#options.clock.deadline(keepMs, () => void this.#drop(key, cached));
+      for (const { cached, key } of held)
+        if (--cached.users === 0)
+          cached.cancelExpiry = this.#options.clock.deadline(keepMs, () => void this.#drop(key, cached));
     }
+  }
+
+  /** Returns a commit from the cache, or else fetches it. The caller counts as one of its users. */
+  async #hold(source: Source, fetch: typeof fetchCommit, signal: AbortSignal): Promise<Held> {
+    const { commit, remote, stack } = source;
+    if (!isCommitId(commit)) throw new PhotonError('invalid_argument', 'the id of the commit is invalid');
+    const key = sha256Hex(canonicalJson(source));
+    const known = this.#acquire(key);
+    if (known) return { key, commit, cached: known, wasCached: true };
+
+    const download = () =>
+      this.#fetch(key, (directory, full) => fetch(remote, commit, directory, AbortSignal.any([signal, full])));
+    const cached = await this.#owners.take(
+      stack ?? remote.url,
+      async () => this.#acquire(key) ?? this.#inTurn(download),
+    );
+    return { key, commit, cached, wasCached: false };
+  }
+
+  /** Throws `git_unreachable` if a commit from the cache is damaged, and drops it. */
+  async #refuseDamaged({ cached, commit, key, wasCached }: Held, signal: AbortSignal): Promise<void> {
+    const check = { directory: cached.directory, signal, script: verify, args: [commit] };
+    if (!wasCached || (await succeeds(runGit(check))) || signal.aborted) return;
+    await this.#drop(key, cached);
+    throw new PhotonError('git_unreachable', "the builder's copy of the commit was damaged", {
+      next: 'Retry: it fetches a new one',
+    });
   }
 
   /** Queues a fetch. If it takes too long, the queue starts the next one, and this one continues. */
@@ -121,7 +167,7 @@ export class Repositories {
   }
 
   /** Fetches a commit into a new directory and adds it to the cache, which it then shrinks to its limit. */
-  async #fetch(key: string, remote: GitRemote, commit: string, signal: AbortSignal): Promise<Cached> {
+  async #fetch(key: string, fetch: (directory: string, diskFull: AbortSignal) => Promise<void>): Promise<Cached> {
     await this.#emptied;
     const { clock, directory: path } = this.#options;
     await mkdir(path, { recursive: true, mode: 0o700 });
@@ -130,9 +176,7 @@ export class Repositories {
     try {
       if (process.getuid?.() === 0) await chown(directory, gitUid, gitUid);
       const shrink = () => Promise.all([this.#shrink(0), this.#options.makeRoom?.()]);
-      await withRoom({ clock, path, shrink }, (full) =>
-        fetchCommit(remote, commit, directory, AbortSignal.any([signal, full])),
-      );
+      await withRoom({ clock, path, shrink }, (full) => fetch(directory, full));
       const packs = join(directory, 'objects/pack');
       for (const name of await readdir(packs)) cached.bytes += (await lstat(join(packs, name))).size;
     } catch (thrown) {

@@ -12,7 +12,7 @@ import { type GitRun, runGit, type Server } from './program.ts';
 const lookups = new PQueue({ concurrency: 1 });
 
 /** Resolves the host of a Git remote. Refuses a host with only loopback, link-local or metadata addresses. */
-async function findServer(remote: GitRemote): Promise<Server> {
+export async function findServer(remote: GitRemote): Promise<Server> {
   const url = parseGitUrl(remote.url);
   const { host, scheme } = url;
   if (scheme === 'http' && remote.token) throw new PhotonError('invalid_argument', 'a token needs a URL with https');
@@ -117,5 +117,23 @@ export async function fetchCommit(
     const tag = new RegExp(`^(\\w+)\\t.*\\n${commit}\\t.*\\^\\{\\}$`, 'm').exec(tags)?.[1];
     if (!isCommitId(tag)) throw thrown;
     await fetch(tag);
+  });
+}
+
+/**
+ * Fetches the commit of a submodule into an empty directory. That is often the end of no branch, which a server with
+ * protocol 0 gives only as part of the history.
+ */
+export async function fetchSubmodule(
+  remote: GitRemote,
+  commit: string,
+  directory: string,
+  signal: AbortSignal,
+): Promise<void> {
+  await fetchCommit(remote, commit, directory, signal).catch(async (thrown: unknown) => {
+    if (asPhotonError(thrown).code !== 'not_found') throw thrown;
+    const script = `git fetch --quiet --no-tags --no-recurse-submodules -- "$1" 'refs/heads/*:refs/heads/*'
+      git rev-parse --quiet --verify "$2^{commit}" || true`;
+    if ((await askServer(remote, { script, args: [commit], directory, signal })) === '') throw thrown;
   });
 }

@@ -21,6 +21,7 @@ import {
   isFaultOfBuilder,
   registryWordsOf,
   type StackBuildLimits,
+  withCommitArgument,
 } from '#plan/images/stack-builds.ts';
 import { lacksArchitecture } from '#model/nodes/architecture.ts';
 import { Redactor } from '#plan/secrets/redactor.ts';
@@ -279,7 +280,7 @@ export class StackBuilds {
   async #buildAll(job: Job): Promise<BuiltImages> {
     const { builder, limits, queue, withCommit } = this.#options;
     const { request, stack, stop } = job;
-    const builds = request.builds.map(checkBuild);
+    const builds = request.builds.map((build) => withCommitArgument(checkBuild(build), request.commit));
     const tools = this.#tools;
     if (!builder)
       throw new PhotonError('unsupported', 'could not build: a builder needs Docker, and an agent that runs as root', {

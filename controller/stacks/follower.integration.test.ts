@@ -827,3 +827,41 @@ test("a commit is not deployed to Podman before the node's policy allows its sta
   await allow(stack);
   assert.equal((await push('web:2')).state, 'deployed');
 });
+
+test('with a token, the outcome of each commit is posted once, and no failure of a post affects a deployment', async (t) => {
+  const { admin, attemptOf, connect, git, lead, push, status, until } = await bed(t);
+  const posts = () => git.requests.flatMap((request) => (request.type === 'status' ? request : []));
+  const posted = (state: string, { commit }: CommitAttempt) =>
+    until(async () => {
+      const found = (await status())?.posted;
+      return found?.commit === commit && found.state === state ? found : undefined;
+    });
+  await lead();
+  const first = git.push(url, composeOf('web:1'));
+  await connect();
+  await attemptOf(first);
+  await push('web:2');
+  assert.deepEqual(posts(), []);
+
+  await connect({ token: 'token' });
+  const deployed = await push('web:3');
+  await posted('success', deployed);
+  await lead();
+  await posted('failure', await push('bad'));
+  const successes = posts().filter(({ commit, status }) => commit === deployed.commit && status.state === 'success');
+  assert.equal(successes.length, 1);
+  assert.match(posts().at(-1)?.status.target_url ?? '', /\/stacks\/shop$/);
+
+  git.statusFailure = new PhotonError('git_unreachable', 'the server responds with 502');
+  const delayed = await push('web:4');
+  assert.equal(delayed.state, 'deployed');
+  git.statusFailure = undefined;
+  await posted('success', delayed);
+
+  git.statusFailure = new PhotonError('git_denied', 'the token may not write them');
+  const refused = await push('web:5');
+  assert.equal(refused.state, 'deployed');
+  await posted('success', refused);
+  const { events } = await collect(ops.stackStatus(admin, { stack }));
+  assert.match(JSON.stringify(events), /commits get no status at the git server: the token may not write them/);
+});

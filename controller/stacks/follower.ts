@@ -1,7 +1,7 @@
 // The leading controller polls the repository of each stack that follows one, deploys its commits, and reports
 // their outcomes.
 // Guarantees: does so with the rights of a deployer of that stack. A slow stack delays no other. A poll that finds
-// nothing new writes nothing.
+// nothing new writes nothing. No deployment waits for the post of a commit's status.
 // Callers must: call `close`.
 import type { Lead } from '#controller/alerts/alerts.ts';
 import type { Kills } from '#loop/kills.ts';
@@ -13,6 +13,7 @@ import { oncePer } from '#model/core/once-per.ts';
 import type { GitRemote } from '#model/stacks/git.ts';
 import { parseRecord } from '#model/validation/parse-entry.ts';
 import { remoteOf } from '#ops/stacks/commit.ts';
+import { postCommitStatus } from '#ops/stacks/commit-status.ts';
 import type { StackContext } from '#ops/stacks/directories.ts';
 import { openRepository } from '#ops/stacks/repository.ts';
 import { readValid } from '#ops/store/change.ts';
@@ -20,6 +21,7 @@ import { readRecord } from '#ops/store/read.ts';
 import type { Principal } from '#plan/access/principal.ts';
 import { afterFailure, type Backoff } from '#plan/core/backoff.ts';
 import { plainText } from '#plan/explain/problems/alert-texts.ts';
+import { type DueStatus, dueStatus } from '#plan/stacks/commit-status.ts';
 import {
   afterTrouble,
   attemptBackoff,
@@ -108,6 +110,8 @@ export class Follower {
 
 type Tools = Omit<Work, 'followed'>;
 
+type TaskKind = 'poll' | 'attempt' | 'outcome' | 'post';
+
 interface Task {
   /** What it works on. */
   subject: unknown;
@@ -125,7 +129,7 @@ class Following {
   readonly #options: FollowerOptions;
   readonly #stack: string;
   readonly #fence: Guard;
-  readonly #tasks = new Map<'poll' | 'attempt' | 'outcome', Task>();
+  readonly #tasks = new Map<TaskKind, Task>();
   /** Kept, because each read of a secret is audited. */
   #remote: GitRemote | undefined;
   #head: string | undefined;
@@ -149,8 +153,8 @@ class Following {
   }
 
   /**
-   * Starts the tasks that are due: polling the repository, deploying a new commit, and copying the outcome of its
-   * deployment to the stack's status. A running task for another commit is aborted.
+   * Starts the tasks that are due: polling the repository, deploying a new commit, copying the outcome of its
+   * deployment to the stack's status, and posting that to the git server. A running task for another commit is aborted.
    */
   advance(followed: Followed, history: readonly KeptDeployment[]): void {
     if (this.isStopped) return;
@@ -171,19 +175,25 @@ class Following {
     const { status } = followed;
     if (status && withOutcome(status, history, clock.now()) !== status)
       this.#run('outcome', status.attempt, ({ save }) => save((stored) => withOutcome(stored, history, clock.now())));
+
+    const due = dueStatus(this.git, status);
+    const mayHaveToken = !this.#remote || this.#remote.token !== undefined;
+    if (due && mayHaveToken) this.#run('post', due, (work) => this.#post(work, due));
   }
 
   /**
    * Starts a task, unless one of its kind runs, or has failed with the same `subject` (such as the commit) and waits
-   * for its retry. A running task with another subject is aborted, except a poll; a later call then starts the new one.
+   * for its retry. A running task with another subject is aborted, except a poll and a post; a later call then starts
+   * the new one.
    */
-  #run(kind: 'poll' | 'attempt' | 'outcome', subject: unknown, run: (work: Tools) => Promise<void>): void {
+  #run(kind: TaskKind, subject: unknown, run: (work: Tools) => Promise<void>): void {
     const { clock, log, random } = this.#options;
     const stack = this.#stack;
     const before = this.#tasks.get(kind);
     const isSame = sameJson(before?.subject, subject);
-    // `ended` is a promise that exists while the task runs. Frequent webhooks must not abort each poll.
-    if (before?.ended) return isSame || kind === 'poll' ? undefined : before.stop.abort();
+    // `ended` is a promise that exists while the task runs. Frequent webhooks must not abort each poll, and an aborted
+    // post could reach the server after the next one.
+    if (before?.ended) return isSame || kind === 'poll' || kind === 'post' ? undefined : before.stop.abort();
     const failures = isSame ? before?.failures : undefined;
     if (failures && clock.monotonic() < failures.retryAt) return;
     const stop = new AbortController();
@@ -219,6 +229,18 @@ class Following {
     if (!sameJson(record.source?.git, this.git))
       throw new PhotonError('conflict', 'the source of the stack has changed');
     return { record, revision: modRevision, status: await readRecord(context, 'stack-status', [this.#stack]) };
+  }
+
+  /** Posts the status of a commit if the stack has a token, and saves that the server has accepted or refused it. */
+  async #post(work: Tools, due: DueStatus): Promise<void> {
+    const { context, save } = work;
+    const stack = this.#stack;
+    const remote = (this.#remote ??= await remoteOf(context, stack, this.git));
+    if (remote.token === undefined || !sameJson(dueStatus(this.git, (await this.#read(work)).status), due)) return;
+
+    const refusal = await postCommitStatus(context, { stack, remote }, due);
+    const problem = refusal !== undefined && { problem: plainText(refusal, maxMessageLength) };
+    await save((status) => ({ ...status, posted: { ...due, request: this.git.request, ...problem } }));
   }
 
   /** Asks the repository for the latest commit, saves whether that has failed, and sets the time of the next poll. */

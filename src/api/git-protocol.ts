@@ -7,7 +7,7 @@ import { on } from 'node:events';
 import type { WebSocket } from 'ws';
 import { type ErrorCode, PhotonError } from '#model/core/errors.ts';
 import { isObject, parseJsonObject } from '#model/core/json.ts';
-import { type GitRemote, isCommitId, isHostKey, isRef } from '#model/stacks/git.ts';
+import { type CommitStatus, type GitRemote, isCommitId, isHostKey, isRef } from '#model/stacks/git.ts';
 import { plainText } from './agent-protocol.ts';
 
 /** Paths are absolute, and begin with `repositoryRoot`. Each comment names the answer. */
@@ -24,6 +24,8 @@ export type GitQuestion =
   | { type: 'texts'; commit: string; patterns: readonly string[] }
   /** As `LocalDirectories.read`. */
   | { type: 'archive'; commit: string; path: string }
+  /** `{}`, when the git server has accepted this status of the commit. */
+  | { type: 'status'; commit: string; status: CommitStatus }
   /** The paths that each readable image declares as volumes. */
   | { type: 'volumes'; images: readonly string[] };
 
@@ -56,10 +58,15 @@ export function isGitRemote(value: unknown): value is GitRemote {
   return isText(url) && isSecret(key) && isSecret(token) && (hostKey === undefined || isHostKey(hostKey));
 }
 
+function isCommitStatus(value: unknown): boolean {
+  const { context, description, state, target_url: link } = isObject(value) ? value : {};
+  return [context, description, state, link].every((field) => isText(field) && field.length <= 2000);
+}
+
 /** Parses the client's message. Throws `invalid_argument`. */
 export function parseGitRequest(text: string): GitRequest {
   const fields = parseJsonObject(text) ?? {};
-  const { commit, images, path, paths, patterns, ref, remote, type } = fields;
+  const { commit, images, path, paths, patterns, ref, remote, status, type } = fields;
   const isValid: Record<GitQuestion['type'], boolean> = {
     host_key: true,
     resolve: ref === undefined || isRef(ref),
@@ -67,6 +74,7 @@ export function parseGitRequest(text: string): GitRequest {
     files: isCommitId(commit) && isTexts(paths, 2000),
     texts: isCommitId(commit) && isTexts(patterns, 20) && String(patterns).length <= 2000,
     archive: isCommitId(commit) && isText(path),
+    status: isCommitId(commit) && isCommitStatus(status),
     volumes: isTexts(images, 100),
   };
   if (isGitRemote(remote) && Object.entries(isValid).some(([name, is]) => is && name === type))

@@ -6948,6 +6948,7 @@ export interface StackStatus {
      */
     is_lasting: boolean;
   };
+  posted?: PostedStatus;
   /**
    * When the last signed webhook arrived.
    */
@@ -7018,6 +7019,31 @@ export interface CommitAttempt {
    * The number of its deployment.
    */
   deployment?: number;
+}
+/**
+ * The last status of a commit that the git server has accepted or refused.
+ */
+export interface PostedStatus {
+  /**
+   * Its id.
+   */
+  commit: string;
+  /**
+   * `source.git.request` of the stack at that time.
+   */
+  request: string;
+  /**
+   * `error`: a later commit or a pause has ended its deployment.
+   */
+  state: 'pending' | 'success' | 'failure' | 'error';
+  /**
+   * Its text.
+   */
+  description: string;
+  /**
+   * Why the server has refused it.
+   */
+  problem?: string;
 }
 /**
  * The source, the settings and the current deployment of a stack: key `stacks/{stack}`. The commands below `stack` write it; `edit` and `apply` change its settings.

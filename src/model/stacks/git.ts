@@ -2,6 +2,7 @@
 // Guarantees: what passes a check here is no option of git or ssh, names no transport helper, and means the same host
 // to both.
 import { PhotonError } from '#model/core/errors.ts';
+import type { PostedStatus } from '#model/core/generated.ts';
 
 /** The role of the nodes that fetch and build. */
 export const builderRole = 'builder';
@@ -92,20 +93,22 @@ export function isHostKey(text: unknown): text is string {
   );
 }
 
-/** What a path of a commit leads to. `submodule`: it is one, or is inside of one. */
+/** The build argument, and the variable of compose files, that has the id of the commit. */
+export const commitVariable = 'SOURCE_COMMIT';
+
+/** What a path of a commit leads to. */
 export interface RepositoryFile {
-  kind: 'file' | 'directory' | 'submodule';
+  kind: 'file' | 'directory';
   is_executable?: boolean;
   /** Absent if the file is larger than a secret may be. */
   base64?: string;
 }
 
-export function submoduleError(path: string): PhotonError {
-  return new PhotonError(
-    'invalid_argument',
-    `${JSON.stringify(path)} is part of a submodule, and builders fetch no submodules`,
-    {
-      next: 'Commit its files to the repository itself, as with git subtree',
-    },
-  );
+/** The status of a commit, as the APIs of GitHub and Gitea take it. */
+export interface CommitStatus {
+  /** Its name. A later status with the same one replaces it. */
+  context: string;
+  state: PostedStatus['state'];
+  description: string;
+  target_url: string;
 }

@@ -18,7 +18,7 @@ import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import type { MessageEvent } from '#ops/core/stream.ts';
 import { hasSecret, readValid, validated } from '#ops/store/change.ts';
 import { mirroredEntry } from '#ops/store/mirrored-records.ts';
-import { readOne, readRecord, readRecords } from '#ops/store/read.ts';
+import { readOne, readRecord } from '#ops/store/read.ts';
 import { type Row, type WaitEvent, type WaitResult, waitRows } from '#ops/store/wait-rows.ts';
 import type { Consent } from '#ops/write/grant-requests.ts';
 import { createDeployKey } from '#pki/deploy-key.ts';
@@ -40,6 +40,7 @@ import { changeStackRecord, readHistory, readStackRecord, readVariables, recordO
 import { readStack } from './records.ts';
 import { storeVariables } from './redeploy.ts';
 import { openRepository } from './repository.ts';
+import { readControllerUrl } from './urls.ts';
 
 /** The input of `connectStack`. An absent setting stays as it is. */
 export interface ConnectInput {
@@ -277,6 +278,8 @@ export async function* describeFollowing(
     const { state, text } = commitProgress({ record, revision, status }, git);
     if (state === 'waiting') yield note(text);
   }
+  if (status?.posted?.request === git.request && status.posted.problem !== undefined)
+    yield note(`commits get no status at the git server: ${status.posted.problem}`);
   if (status?.webhook_at !== undefined) yield note(`last webhook: ${status.webhook_at}`);
 }
 
@@ -333,13 +336,8 @@ export async function stackWebhook(
   const id = gitSecret(stack, 'webhook');
   const secret = (rotate === true ? undefined : await readText(context, id)) ?? context.random.hex(32);
   await putText(context, id, secret);
-  const host = (await readRecord(context, 'cluster', []))?.dashboard_host;
-  const [api = ''] = (await readRecords(context, 'controller')).flatMap((record) => record.api);
-  return {
-    url: (host === undefined ? api : `https://${host}`) + webhookPath(stack),
-    secret,
-    is_dashboard_host: host !== undefined,
-  };
+  const { isDashboardHost, url } = await readControllerUrl(context);
+  return { url: url + webhookPath(stack), secret, is_dashboard_host: isDashboardHost };
 }
 
 /**

@@ -13,6 +13,7 @@ import { isObject, ownField } from '#model/core/json.ts';
 import { isWithin, normalizePath } from '#model/core/path.ts';
 import {
   checkRef,
+  type CommitStatus,
   type GitRemote,
   isCommitId,
   isHostKey,
@@ -147,6 +148,7 @@ export class Repository {
     const sanitize = (text: unknown): string =>
       plainText(typeof text === 'string' ? text.slice(0, 200) : '').toWellFormed();
     const project = {
+      commit,
       directory,
       names: names?.length ? names : undefined,
       env_files,
@@ -223,6 +225,11 @@ export class Repository {
     return Object.fromEntries(images.flatMap((image) => (isPaths(found[image]) ? [[image, found[image]]] : [])));
   }
 
+  /** Posts the status of a commit to GitHub or Gitea. Throws `git_denied` if the server refuses it. */
+  async postStatus(commit: string, status: CommitStatus): Promise<void> {
+    await this.#ask({ type: 'status', commit, status });
+  }
+
   #ask(question: GitQuestion): Promise<Record<string, unknown>> {
     return this.#builders.answer(this.#question(question));
   }
@@ -245,5 +252,5 @@ function directoryOf(path: string): string {
 
 function isFile(value: unknown): value is RepositoryFile {
   const { base64 = '', kind } = isObject(value) ? value : {};
-  return (kind === 'file' || kind === 'directory' || kind === 'submodule') && typeof base64 === 'string';
+  return (kind === 'file' || kind === 'directory') && typeof base64 === 'string';
 }

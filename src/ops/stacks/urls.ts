@@ -40,3 +40,12 @@ export async function stackUrls(context: OpContext, { stack }: { stack: string }
   const services = (await readRecords(context, 'service')).filter((record) => record.stack === stack);
   return (await readUrls(context, services))(services.flatMap(({ routes = [] }) => routes));
 }
+
+/** Returns the URL of the API and the dashboard: with the dashboard's host name, or else with a controller's address. */
+export async function readControllerUrl(context: OpContext): Promise<{ url: string; isDashboardHost: boolean }> {
+  const host = (await readRecord(context, 'cluster', []))?.dashboard_host;
+  if (host !== undefined) return { url: `https://${host}`, isDashboardHost: true };
+
+  const [url = ''] = (await readRecords(context, 'controller')).flatMap((record) => record.api);
+  return { url, isDashboardHost: false };
+}

@@ -16,6 +16,8 @@ export const memoryHostKey = 'ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIBERERERERERER
 export class MemoryGit {
   /** While it is set, each request throws it. */
   failure: PhotonError | undefined;
+  /** While it is set, each post of a status throws it. */
+  statusFailure: PhotonError | undefined;
   /** The volumes that images declare. Other images can't be read. */
   imageVolumes: Record<string, string[]> = {};
   readonly requests: (GitRequest & { stack: string | undefined })[] = [];
@@ -35,6 +37,7 @@ export class MemoryGit {
     const request = parseGitRequest(JSON.stringify(given));
     this.requests.push({ ...request, stack });
     if (this.failure) throw this.failure;
+    if (this.statusFailure && request.type === 'status') throw this.statusFailure;
     if (request.type !== 'archive') return yield Buffer.from(JSON.stringify(this.#valueOf(request)));
     const archive = tar.pack();
     const header = { mode: 0o755, mtime: new Date(0) };
@@ -52,6 +55,7 @@ export class MemoryGit {
   #valueOf(request: Exclude<GitRequest, { type: 'archive' }>): object {
     if (request.type === 'host_key') return { host_key: memoryHostKey };
     if (request.type === 'volumes') return this.imageVolumes;
+    if (request.type === 'status') return {};
     if (request.type === 'resolve') {
       const branches = this.#branches.get(request.remote.url);
       if (!branches) throw new PhotonError('git_denied', 'the server has no such repository');

@@ -4,7 +4,7 @@ import { imageReference } from '#model/apps/startable.ts';
 import { bytesText } from '#model/core/bytes.ts';
 import { type ErrorCode, PhotonError } from '#model/core/errors.ts';
 import { isWithin, normalizePath } from '#model/core/path.ts';
-import { repositoryRoot } from '#model/stacks/git.ts';
+import { commitVariable, repositoryRoot } from '#model/stacks/git.ts';
 import { buildLimits } from './build-container.ts';
 import { reservedSpace } from './pushes.ts';
 import { isLocalAddress } from './registry-addresses.ts';
@@ -121,6 +121,15 @@ export function checkBuild({
   return build.secrets.length + build.contexts.length > maxInputs
     ? refuse(`more than ${maxInputs} secrets and contexts`)
     : build;
+}
+
+/**
+ * Adds the commit to the arguments of a build, unless the compose file sets that argument. BuildKit ignores an argument
+ * until a stage declares it, so other steps stay cached, and an image without it keeps its id.
+ */
+export function withCommitArgument(build: CheckedBuild, commit: string): CheckedBuild {
+  if (build.args.some(([name]) => name === commitVariable)) return build;
+  return { ...build, args: [...build.args, [commitVariable, commit]] };
 }
 
 /** Returns the words of a Dockerfile and its arguments that may be a registry. `docker.io` is the first. */

@@ -1,9 +1,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { findEntry, matchesPattern, parseTree } from './git-tree.ts';
+import { addListing, findEntry, matchesPattern, type TreeEntry } from './git-tree.ts';
 
 const listing = (...entries: string[]): string =>
   entries.map((entry) => `${entry.replace(' ', ' blob 0a       1\t')}\0`).join('');
+
+function parseTree(text: string): Map<string, TreeEntry> {
+  const tree = new Map<string, TreeEntry>();
+  addListing(tree, '/repository', text);
+  return tree;
+}
 
 test('a symlink resolves as on a disk, but only within the tree', async () => {
   const links: Record<string, string> = {
@@ -46,6 +52,15 @@ test('a tree that git would not check out is refused', () => {
     ['100644 /a'],
   ])
     assert.throws(() => parseTree(listing(...entries)), { code: 'invalid_argument' }, entries.join());
+});
+
+test('the limits of a commit include its submodules, whose entries stay below them', () => {
+  const half = `100644 blob 0a ${2 ** 29 + 1}\tlarge\0`;
+  const withSubmodule = (text: string) => () =>
+    addListing(parseTree(half + listing('160000 sub')), '/repository/sub', text);
+  assert.throws(withSubmodule(half), { code: 'too_large' });
+  assert.throws(withSubmodule(listing('100644 ../other')), { code: 'invalid_argument' });
+  assert.doesNotThrow(withSubmodule(listing('100644 large')));
 });
 
 test('a star matches within one part of a path', () => {

@@ -9,15 +9,17 @@ import { repositoryRoot } from '#model/stacks/git.ts';
 export interface TreeEntry {
   /** Absolute, below `repositoryRoot`. */
   path: string;
+  /** The top directory of the repository that has it: `repositoryRoot`, or a submodule. */
+  root: string;
   kind: 'file' | 'directory' | 'symlink' | 'submodule';
   isExecutable: boolean;
-  /** Of its object. */
+  /** Of its object; for a submodule, of its commit. */
   id: string;
   size: number;
 }
 
 /** By path. A directory comes before its entries. */
-export type GitTree = ReadonlyMap<string, TreeEntry>;
+type GitTree = ReadonlyMap<string, TreeEntry>;
 
 const maxEntries = 100_000;
 const maxBytes = 2 ** 30;
@@ -34,21 +36,23 @@ const kinds: Readonly<Record<string, TreeEntry['kind']>> = {
 const parentOf = (path: string): string => path.slice(0, path.lastIndexOf('/'));
 
 /**
- * Parses the listing of a commit. Throws `too_large`, and `invalid_argument` for an entry that git would not check out.
+ * Adds the listing of a commit to a tree, as the directory `root`: the top of the repository, or one of its submodules.
+ * Throws `too_large` for the whole tree, and `invalid_argument` for an entry that git would not check out.
  */
-export function parseTree(listing: string): GitTree {
+export function addListing(tree: Map<string, TreeEntry>, root: string, listing: string): void {
   const lines = listing.split('\0', maxEntries + 2).slice(0, -1);
-  if (lines.length > maxEntries)
+  if (tree.size + lines.length > maxEntries)
     throw new PhotonError('too_large', `the commit has more than ${maxEntries} files and directories`);
-  const tree = new Map<string, TreeEntry>();
-  tree.set(repositoryRoot, { path: repositoryRoot, kind: 'directory', isExecutable: false, id: '0', size: 0 });
-  let bytes = 0;
+
+  let bytes = tree.values().reduce((sum, { size }) => sum + size, 0);
+  tree.set(root, { path: root, root, kind: 'directory', isExecutable: false, id: '0', size: 0 });
   for (const line of lines) {
     const [, mode = '', id = '', size = '', name = ''] = /^(\d+) \w+ (\w+) +(\d+|-)\t(.*)$/s.exec(line) ?? [];
-    const path = `${repositoryRoot}/${name}`;
+    const path = `${root}/${name}`;
     const kind = kinds[mode] ?? 'file';
-    const entry = { path, kind, isExecutable: mode === '100755', id, size: Number(size) || 0 };
-    const isTooLong = Math.max(name.length, kind === 'symlink' ? entry.size : 0) > maxPathLength;
+    const entry = { path, root, kind, isExecutable: mode === '100755', id, size: Number(size) || 0 };
+    const isTooLong =
+      Math.max(path.length - repositoryRoot.length - 1, kind === 'symlink' ? entry.size : 0) > maxPathLength;
     if (
       isTooLong ||
       /\/(\.{0,2}|\.git)$/i.test(path) ||
@@ -63,7 +67,6 @@ export function parseTree(listing: string): GitTree {
       throw new PhotonError('too_large', `the files of the commit exceed ${bytesText(maxBytes)}`);
     tree.set(path, entry);
   }
-  return tree;
 }
 
 /**

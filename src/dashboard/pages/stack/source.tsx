@@ -42,6 +42,7 @@ function Repository({ stack, git }: { stack: string; git: Sources['git'] }) {
     'Branch or tag': git.ref,
     Directory: git.path,
     'New commits': git.paused ? <Status tone="warn">Paused by {git.paused.by}</Status> : 'Are deployed',
+    'Commit status': status?.posted?.problem && `Not posted: ${status.posted.problem}`,
     'Last webhook': status?.webhook_at && <Time at={status.webhook_at} />,
   };
   return (

@@ -90,6 +90,7 @@ test-smoke: setup ## Run the main capabilities on real parts (etcd, Docker, Cadd
 	node e2e/run.ts smoke
 
 test-apps: setup ## Take four real apps from their deployment to a restore and a reboot, as root. Needs micromamba
+	@e2e/conda.sh
 	node e2e/run.ts apps
 
 setup-real: setup docs/.site/node_modules/.setup ## Also install the programs of all real tests, as root. Needs micromamba

@@ -163,6 +163,7 @@ test('with 1,000 services every page does so too, stays small, and makes no link
     if ((await page.locator('a[href*=deleteNode], a[href*=hostile]').count()) > 0)
       faults.push(`${address} links an app's output`);
   }
+  assert.ok(loaded.has('/stacks/shop/calls') && loaded.has('/stacks/shop/data'));
   assert.match([...(loaded.get('/services/shop-app-7')?.texts ?? [])].join(), /photoncloud-ctl node delete node-1/);
 });
 

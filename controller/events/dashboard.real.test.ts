@@ -76,7 +76,7 @@ const region = (name: string) => page.getByRole('region', { name, exact: true })
 
 test('the overview leads from a crash of last night to its cause and logs, without routine events or internal jobs', async () => {
   await region('Recent changes').getByText('deployment 4 by anna').waitFor();
-  await region('Services').getByRole('link', { name: 'shop-api' }).waitFor();
+  await region('Apps').getByRole('link', { name: 'shop' }).waitFor();
   assert.doesNotMatch(
     await page.getByRole('main').innerText(),
     /Caddy does not respond|caddy_unreachable|shop-create-db/,

@@ -19,9 +19,8 @@ export interface ComposeFile {
   volumes: Record<string, null>;
 }
 
-export interface Stage {
-  cluster: InstalledCluster;
-  server: Machine;
+/** An app whose files are on the server, and whose images are in the registry. */
+export interface Project {
   laptop: Laptop;
   /** As the user wrote it, before any update. */
   compose: ComposeFile;
@@ -29,34 +28,50 @@ export interface Stage {
   projectDir: string;
   /** Of the images in the registry, by name. */
   digests: Map<string, string>;
-  pausePulls: Internet['pausePulls'];
   /** Runs photoncloud-ctl in `projectDir`, and returns its output. Rejects unless it exits with 0. */
   ctl(...args: string[]): Promise<string>;
+}
+
+export interface Stage extends Project {
+  cluster: InstalledCluster;
+  server: Machine;
+  pausePulls: Internet['pausePulls'];
+  /** Prepares a further app, by the name of its folder. */
+  addProject(name: string): Promise<Project>;
   stop(): Promise<void>;
 }
 
-/** Prepares a machine before `install`. */
-type Prepare = (server: Machine) => Promise<void>;
+interface StageOptions {
+  /** Prepares the machine before `install`. */
+  prepare?: (server: Machine) => Promise<void>;
+  /** As for `startInternet`. */
+  hasS3?: boolean;
+}
 
-export async function startStage(app: App, prepare?: Prepare): Promise<Stage> {
+export async function startStage(app: App, options: StageOptions = {}): Promise<Stage> {
   const scratch = await createScratch(`${app.name}-internet`);
   try {
-    return await startIn(scratch, app, prepare);
+    return await startIn(scratch, app, options);
   } catch (error) {
     await scratch.close();
     throw error;
   }
 }
 
-async function startIn(scratch: Scratch, app: App, prepare: Prepare | undefined): Promise<Stage> {
-  const sourceDir = join(import.meta.dirname, app.name);
-  const compose = parse(readFileSync(join(sourceDir, 'compose.yaml'), 'utf8')) as ComposeFile;
-  const images = [...Object.values(compose.services).map((service) => service.image), app.update.image];
-  const [route] = compose.services[app.update.service]?.['x-photoncloud']?.routes ?? [];
-  const domain = route?.host ?? assert.fail(`the service ${app.update.service} has no route`);
+/** Reads the compose file of an app, and finds its images and its domain. */
+function readProject(name: string): { compose: ComposeFile; images: string[]; domain: string } {
+  const compose = parse(readFileSync(join(import.meta.dirname, name, 'compose.yaml'), 'utf8')) as ComposeFile;
+  const services = Object.values(compose.services);
+  const [route] = services.flatMap((service) => service['x-photoncloud']?.routes ?? []);
+  const domain = route?.host ?? assert.fail(`the app ${name} has no route`);
+  return { compose, images: services.map((service) => service.image), domain };
+}
+
+async function startIn(scratch: Scratch, app: App, { hasS3 = false, prepare }: StageOptions): Promise<Stage> {
+  const first = readProject(app.name);
 
   // Missing images are built during the installation. `pushImages` reports a failure.
-  const building = buildImages(images).catch(() => undefined);
+  const building = buildImages([...first.images, app.update.image]).catch(() => undefined);
   scratch.onClose(() => building);
   const certificate = createPublicCertificate(scratch);
   const cluster = await installCluster({
@@ -71,25 +86,33 @@ async function startIn(scratch: Scratch, app: App, prepare: Prepare | undefined)
   scratch.onClose(() => cluster.stop());
   const { net, first: server } = cluster;
 
-  const { registry, pausePulls, acmeRoot } = await startInternet({ net, scratch, certificate, server, domain });
+  const internet = await startInternet({ net, scratch, certificate, server, domain: first.domain, hasS3 });
   await building;
-  const digests = await pushImages(registry, images);
 
   const caFile = join(scratch.dir, 'acme-root.crt');
-  writeFileSync(caFile, acmeRoot);
+  writeFileSync(caFile, internet.acmeRoot);
   const { netns } = await net.addHost('laptop', 3);
-  const laptop = { netns, scratch, domain, serverIp: server.ip, caFile };
 
-  const projectDir = `/root/${app.name}`;
-  for (const name of readdirSync(sourceDir)) {
-    await server.write(`${projectDir}/${name}`, readFileSync(join(sourceDir, name)));
-  }
+  const addProject = async (name: string, laterImages: readonly string[] = []): Promise<Project> => {
+    const { compose, domain, images } = readProject(name);
+    const digests = await pushImages(internet.registry, [...images, ...laterImages]);
+    if (domain !== first.domain) await server.must('cat >>/etc/hosts', { input: `${server.ip} ${domain}\n` });
 
-  const env = `PHOTONCLOUD_TIMEOUT=${patienceMs / 1000}s`;
-  const ctl = async (...args: string[]): Promise<string> => {
-    const output = await server.must(`cd ${projectDir}; ${env} photoncloud-ctl ${args.map(quote).join(' ')} 2>&1`);
-    console.log(`$ photoncloud-ctl ${args.join(' ')}\n${output}`);
-    return output;
+    const sourceDir = join(import.meta.dirname, name);
+    const projectDir = `/root/${name}`;
+    for (const file of readdirSync(sourceDir)) {
+      await server.write(`${projectDir}/${file}`, readFileSync(join(sourceDir, file)));
+    }
+
+    const env = `PHOTONCLOUD_TIMEOUT=${patienceMs / 1000}s`;
+    const ctl = async (...args: string[]): Promise<string> => {
+      const output = await server.must(`cd ${projectDir}; ${env} photoncloud-ctl ${args.map(quote).join(' ')} 2>&1`);
+      console.log(`$ photoncloud-ctl ${args.join(' ')}\n${output}`);
+      return output;
+    };
+    return { laptop: { netns, scratch, domain, serverIp: server.ip, caFile }, compose, projectDir, digests, ctl };
   };
-  return { cluster, server, laptop, compose, projectDir, digests, pausePulls, ctl, stop: () => scratch.close() };
+
+  const project = await addProject(app.name, [app.update.image]);
+  return { ...project, cluster, server, pausePulls: internet.pausePulls, addProject, stop: () => scratch.close() };
 }

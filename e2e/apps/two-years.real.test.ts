@@ -25,7 +25,7 @@ let elapsedDays = 0;
 const notes: string[] = [];
 
 before(async () => {
-  stage = await startStage(wordpress, prepareClock);
+  stage = await startStage(wordpress, { prepare: prepareClock });
   await stage.ctl('stack', 'deploy', wordpress.name);
   await wordpress.setUp?.(new Browser(stage.laptop));
   await stage.server.must('mkdir /srv/backups');

@@ -6,7 +6,7 @@ import { Deploy } from './pages/deploy/index.tsx';
 import { EventsPage } from './pages/events.tsx';
 import { Jobs } from './pages/jobs.tsx';
 import { Nodes } from './pages/nodes.tsx';
-import { Overview } from './pages/overview.tsx';
+import { Overview } from './pages/overview/index.tsx';
 import { Secrets } from './pages/secrets.tsx';
 import { Service } from './pages/service/index.tsx';
 import { Stack } from './pages/stack/index.tsx';

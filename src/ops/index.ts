@@ -9,7 +9,8 @@ export { restartStack, selectServices, stackVariables, startStack, stopStack } f
 export { convertBundle } from './stacks/convert.ts';
 export { deleteStack } from './stacks/delete.ts';
 export { deployStack, diffStack } from './stacks/deploy.ts';
-export { pullStack } from './stacks/pull.ts';
+export { pullStack, redeployStack } from './stacks/pull.ts';
+export { summarizeApps } from './stacks/summaries.ts';
 export { waitDeployed } from './stacks/wait.ts';
 export { commitNotes } from './stacks/commit.ts';
 export {
@@ -168,6 +169,7 @@ export { listUsage, usageHistory, watchUsage } from '#ops/explain/usage.ts';
 export { followEvents, listEvents, listPastProblems } from '#ops/explain/events.ts';
 export { diagnoseCluster } from '#ops/explain/doctor/diagnose.ts';
 export { clusterStatus, listProblems } from '#ops/explain/status.ts';
+export { checkRecoveryKey, showSetup } from '#ops/explain/setup.ts';
 export { explainSubject } from '#ops/explain/why.ts';
 export { addAlertChannel, deleteAlertChannel, listAlertChannels, testAlertChannel } from '#ops/explain/alerts.ts';
 export { listSinglePoints } from './explain/doctor/single-points.ts';

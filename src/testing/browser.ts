@@ -88,3 +88,25 @@ export async function updateScreenshot(page: Page, name: string): Promise<void> 
   await page.locator('.loading').first().waitFor({ state: 'detached' });
   await page.screenshot({ path: join(import.meta.dirname, '../../docs/images', `${name}.png`) });
 }
+
+const looks = {
+  light: { colorScheme: 'light', width: 1280 },
+  dark: { colorScheme: 'dark', width: 1280 },
+  phone: { colorScheme: 'light', width: 375 },
+} as const;
+
+/** Saves the page as it is now, light, dark and on a phone, as .work/pages/NAME-LOOK.png. */
+export async function savePictures(page: Page, name: string): Promise<void> {
+  const size = page.viewportSize();
+  const file = name.replaceAll(/\W+/g, '-').replaceAll(/^-|-$/g, '') || 'overview';
+  await page.locator('.loading').first().waitFor({ state: 'detached' });
+  const fullPage = (await page.getByRole('dialog').count()) === 0;
+  for (const [look, { colorScheme, width }] of Object.entries(looks)) {
+    await page.setViewportSize({ width, height: 800 });
+    await page.emulateMedia({ colorScheme });
+    // A chart is drawn again in the frame after such a change.
+    await page.evaluate('new Promise((resolve) => requestAnimationFrame(() => requestAnimationFrame(resolve)))');
+    await page.screenshot({ path: join(import.meta.dirname, '../../.work/pages', `${file}-${look}.png`), fullPage });
+  }
+  if (size) await page.setViewportSize(size);
+}

@@ -12,7 +12,7 @@ import type { Page } from 'playwright-core';
 import { ClusterAgents } from '#api/cluster-agents.ts';
 import { checkAccessible } from '#testing/browser.ts';
 import { startDashboard } from '#testing/dashboard.ts';
-import { fillIn, submit } from '#testing/forms.ts';
+import { act, fillIn, submit } from '#testing/forms.ts';
 import { revisionOf } from '#model/apps/revision.ts';
 import type { Service, Stack } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
@@ -325,6 +325,13 @@ test('a repository is connected with its deploy key and a variable, shows its bu
     stack: 'blog',
     attempt: { ...attempt, state: 'needs_grant', stack_revision: revision },
   });
+  // The commit is no deployment yet, but the overview and the list of deployments have it.
+  await visit('/');
+  await page.getByRole('listitem', { name: 'blog', exact: true }).getByText('Needs approval').waitFor();
+  await visit('/stacks/blog/deployments');
+  await button('Approve').waitFor();
+  assert.ok(!(await page.getByRole('main').innerText()).includes(commit.slice(0, 8)));
+  await visit('/stacks/blog');
   await button('Approve').click();
   await dialog().getByRole('button', { name: 'Approve' }).click();
   await dialog().getByText('MODE="demo"').waitFor();
@@ -361,4 +368,54 @@ test("a stack's deployer rolls back in Revisions, which changes only the service
     await visit(`/deploy?from=${form}`, own);
     assert.equal(await own.getByLabel('Stack', { exact: true }).inputValue(), 'notes');
   }
+});
+
+test("on an app's page, a domain goes to the service that the user chooses, and the app stops and starts", async () => {
+  await visit('/deploy?stack=wiki');
+  await field('Compose file').fill(compose(1, '  db:\n    image: localhost/db:1\n    expose: [5432]'));
+  await act(page, 'Deploy');
+  await page.getByRole('link', { name: 'Open the stack' }).click();
+  await fillIn(page, 'Add a domain', { 'Host name': 'wiki.example.org' });
+  assert.equal(await dialog().getByLabel('Service', { exact: true }).inputValue(), '');
+  await dialog().getByLabel('Service', { exact: true }).selectOption('wiki-web');
+  await confirm('Add a domain');
+  await page.getByRole('listitem', { name: 'wiki.example.org' }).getByText('→ wiki-web').waitFor();
+  assert.equal((await stored<Service>('service', 'wiki-db')).routes, undefined);
+
+  await act(page, 'Stop');
+  await button('Redeploy').waitFor({ state: 'detached' });
+  assert.equal((await stored<Service>('service', 'wiki-db')).stopped, true);
+  await act(page, 'Start');
+  await act(page, 'Redeploy');
+  await page.getByRole('listitem', { name: 'Deployment 3' }).getByText('Redeployment').waitFor();
+});
+
+test('each step of the setup leads to where it is done, and a search finds an app by its service', async () => {
+  const steps = page.getByRole('region', { name: 'Set up the cluster' });
+  const places = {
+    Domain: 'Set the base domain',
+    'Backup target': 'Add a backup target',
+    Alerts: 'Add an alert channel',
+  };
+  for (const [step, action] of Object.entries(places)) {
+    await visit('/');
+    await steps.getByRole('link', { name: `${step} is left to do` }).click();
+    await button(action).waitFor();
+  }
+  await visit('/settings/domains');
+  await act(page, 'Set the base domain', { Domain: 'apps.example.org' });
+  for (let at = 0; at < 12; at++)
+    await api.put(keyOf('demo', 'service', `single-${at}`), {
+      name: `single-${at}`,
+      ports: { http: 80 },
+      protocol: 'http',
+    });
+
+  await visit('/');
+  await steps.getByRole('link', { name: 'Domain is done' }).waitFor();
+  await steps.getByText('2 of 5 done').waitFor();
+  await field('Search apps').fill('wiki-db');
+  const cards = page.getByRole('region', { name: 'Apps' }).getByRole('listitem');
+  await cards.nth(1).waitFor({ state: 'detached' });
+  assert.equal(await cards.getAttribute('aria-label'), 'wiki');
 });

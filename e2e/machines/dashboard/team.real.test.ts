@@ -180,7 +180,7 @@ async function checkNotOffered(page: Page, path: string, text: string, operation
 test('the invitation that install has printed logs the admin in, once', async () => {
   const link = /https:\S+\/invitation#\w+/.exec(cluster.installOutput)?.[0] ?? assert.fail(cluster.installOutput);
   admin = await accept(link, 'admin');
-  await admin.getByText('No services yet').waitFor();
+  await admin.getByText('No apps yet').waitFor();
   await checkAccessible(admin);
   const stranger = await browser.open();
   await stranger.goto(link);
@@ -220,7 +220,7 @@ test('the app gets a database, and writes to it', async () => {
     'CPU in millicores': '500',
     'Memory in MiB': '384',
   });
-  await follow(admin, 'Overview', 'notes-web');
+  await follow(admin, 'Overview', 'notes', 'notes-web');
   await act(admin, 'Create a database');
   await serves('/cgi-bin/notes', 'notes:\n');
   assert.equal(await get('/cgi-bin/notes?milk'), 'notes:\nmilk\n');
@@ -252,7 +252,7 @@ test('a wrong value takes the app down; its page says why, and a rollback repair
   await act(admin, 'Roll back');
   await visit(admin, '/stacks/notes/deployments');
   const deployment = (number: number) => admin.getByRole('listitem', { name: `Deployment ${number}` });
-  assert.match(await deployment(5).innerText(), /by admin\b.*notes-web:THEME/s);
+  assert.match(await deployment(5).innerText(), /notes-web:THEME.*by admin\b/s);
   await deployment(5)
     .getByText(/rolled back to deployment 4/)
     .waitFor();
@@ -266,7 +266,7 @@ test('a wrong value takes the app down; its page says why, and a rollback repair
 
 test('a viewer sees the app, is offered no change, and is refused by the API', async () => {
   const viewer = await invite({ Name: 'vera', Role: 'viewer' });
-  await follow(viewer, 'notes-web');
+  await follow(viewer, 'notes', 'notes-web');
   await region(viewer, 'Domains')
     .getByRole('link', { name: `http://${domain}`, exact: true })
     .waitFor();
@@ -290,11 +290,11 @@ test('a deployer of another stack deploys that one, and neither sees nor changes
   await act(deployer, 'Deploy');
   await deployer.getByRole('status').getByText('Ready', { exact: true }).waitFor();
   await follow(deployer, 'Overview');
-  await region(deployer, 'Services').getByRole('link', { name: 'blog-web' }).waitFor();
+  await region(deployer, 'Apps').getByRole('link', { name: 'blog' }).waitFor();
   await region(deployer, 'Recent changes').getByText('by dora').waitFor();
   assert.doesNotMatch(await deployer.getByRole('main').innerText(), /notes|team\.internal/);
   await checkAccessible(deployer);
-  await follow(deployer, 'blog-web');
+  await follow(deployer, 'blog', 'blog-web');
   await fillIn(deployer, 'Add a domain', { 'Host name': domain });
   await deployer.getByText(`the host name ${domain} is in use outside its stack`).waitFor();
   await visit(deployer, '/services/notes-web');
@@ -311,7 +311,7 @@ test('a deployer of another stack deploys that one, and neither sees nor changes
 });
 
 test('after a reboot, the admin finds when and why the app crashed, its last output and its usage', async () => {
-  await follow(admin, 'Overview', 'notes-web');
+  await follow(admin, 'Overview', 'notes', 'notes-web');
   await openTab('Usage');
   // A node records a minute when it is over.
   const memory = chart(/^Memory\. Peak [1-9]/);
@@ -325,7 +325,7 @@ test('after a reboot, the admin finds when and why the app crashed, its last out
 
   await visit(admin, '/');
   await region(admin, 'Recent changes').getByText('the machine has rebooted').waitFor();
-  await follow(admin, 'notes-web');
+  await follow(admin, 'notes', 'notes-web');
   await region(admin, 'Recent crashes').getByRole('link', { name: 'All events' }).click();
   const output = admin.getByRole('group', { name: `Last output of ${crash.instance}` });
   const event = region(admin, 'What happened').getByRole('listitem').filter({ has: output }).last();

@@ -86,12 +86,12 @@ test('a link logs in once and replaces a session only on request, and without a 
   const { url } = await cluster.ctlJson<{ url: string }>(['dashboard']);
   const address = `${serving.apiUrl}/login${new URL(url).hash}`;
   page = await browser.open(address);
-  await page.getByText('No services yet').waitFor();
+  await page.getByText('No apps yet').waitFor();
   assert.equal(page.url(), `${serving.apiUrl}/`);
   await checkAccessible(page);
   await visit(`/login${new URL((await cluster.ctlJson<{ url: string }>(['dashboard'])).url).hash}`);
   await page.getByRole('button', { name: 'Use the link' }).click();
-  await page.getByText('No services yet').waitFor();
+  await page.getByText('No apps yet').waitFor();
 
   const other = await browser.open();
   await other.goto(address);
@@ -103,7 +103,7 @@ test('a link logs in once and replaces a session only on request, and without a 
 });
 
 test('a compose file is deployed after its difference is confirmed, and its stack shows the calls', async () => {
-  await link('Deploy a stack').click();
+  await link('Deploy an app').click();
   await page.getByLabel('Stack').first().fill('shop');
   await page.getByLabel('Compose file').fill(composeFile);
   await page.getByRole('button', { name: 'Deploy', exact: true }).click();
@@ -112,6 +112,7 @@ test('a compose file is deployed after its difference is confirmed, and its stac
   await confirm('Deploy');
   await visit('/stacks/shop');
   await page.locator('.page-head').getByText('Ready', { exact: true }).waitFor();
+  await select(link('Calls'));
   await page.getByRole('group', { name: 'Map of calls' }).getByRole('link', { name: 'cache' }).waitFor();
   await page.getByRole('row', { name: 'shop-web → shop-api' }).waitFor();
 });
@@ -181,12 +182,11 @@ test('the overview leads to the cause of a failure and its last output, and a ro
   const command = ['/busybox', 'sh', '-c', `echo connected to db:5432; echo '${lastLine}'; exit 1`];
   await apply(cluster, await changed('shop-api', {}, { command }));
   await region('Problems').getByText(/exit/i).first().waitFor();
-  await region('Services')
+  await region('Apps')
     .getByText(/Update blocked|Not ready/)
     .first()
     .waitFor();
   await checkAccessible(page);
-  await updateScreenshot(page, 'overview');
   await select(region('Problems').getByRole('link', { name: 'shop-api' }).first());
   await region('Why').getByRole('group', { name: 'Last output' }).getByText(lastLine).waitFor();
   const rollBack = region('Why').getByRole('button', { name: 'Roll back' });
@@ -244,8 +244,10 @@ test('a deployer of one stack is offered only its actions, and a viewer none', a
     const other = await browser.open();
     await other.setExtraHTTPHeaders({ authorization: `Bearer ${token}` });
     await other.goto(serving.apiUrl);
-    await other.getByRole('table', { name: 'services' }).waitFor();
-    assert.equal(await other.getByRole('link', { name: 'stats-reports', exact: true }).count(), 0);
+    const apps = other.getByRole('region', { name: 'Apps' }).getByRole('link');
+    await apps.first().waitFor();
+    assert.deepEqual(await apps.allInnerTexts(), ['shop']);
+    await select(apps);
     const answered = other.waitForResponse(
       (response) => response.request().postData()?.includes('scaleServices') === true,
     );
@@ -261,7 +263,7 @@ test('a deployer of one stack is offered only its actions, and a viewer none', a
 test('the overview, a stack and a service fit a phone, and the keyboard scales a service', async () => {
   for (const path of ['/', '/stacks/shop', '/services/shop-cache']) {
     await visit(path);
-    await page.getByRole('table').first().waitFor();
+    await page.getByRole('table').or(region('Apps').getByRole('list')).first().waitFor();
     await checkFitsPhone(page);
   }
   await page.getByRole('button', { name: 'Scale' }).press('Enter');

@@ -10,14 +10,14 @@ export const layouts: Readonly<Record<string, Readonly<Record<string, string>>>>
     'Manifests and records': 'apply describe edit delete',
   },
   stack: {
-    'Deploy and run': 'deploy list status pull stop start delete',
+    'Deploy and run': 'deploy list status pull redeploy stop start delete',
     'Work with its files': 'diff edit export convert hand-back',
     'With `stack deploy --from`': 'webhook pause resume approve disconnect',
   },
   cluster: {
     Operate: 'dashboard upgrade rebalance control-plane alert log-forwarding',
     'Images and host access': 'registry image grant',
-    'Back up and restore': 'backup recovery-key reconnect confirm-restore',
+    'Back up and restore': 'backup recovery-key check-recovery-key reconnect confirm-restore',
     'Keys and certificates': 'seal unseal cert',
     Advanced: 'store init dev',
   },

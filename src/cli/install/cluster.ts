@@ -55,6 +55,13 @@ export function addClusterCommands(cluster: Command, env: Environment, stdin: ()
       'The controllers write a backup for this key within five minutes. Earlier backups need the previous key.\n',
     );
   });
+  cluster.command('check-recovery-key').run(async (context) => {
+    const { readRecoveryKey } = await import('#install/backup/backup-file.ts');
+    const text = (await context.terminal.ask?.('recovery key: ', true)) ?? Buffer.from(await stdin()).toString();
+    const { keys } = await readRecoveryKey(text, 'Type or paste it, or give it on standard input');
+    const result = await context.ops.checkRecoveryKey({ recipient: keys.recipient });
+    printText(context, result, () => 'this is the current recovery key\n');
+  });
   addSealCommands(cluster, stdin);
   addRestoreCommands(cluster, env);
 }

@@ -28,6 +28,7 @@ export function addStackCommands(program: Command, host: StackHost & { terminal:
   const stacks = program.command('stack');
   addDeploy(stacks, host);
   addPull(stacks);
+  addRedeploy(stacks);
   stacks.command('list').run((context) => list(context));
   stacks.command('status <stack>').run((context, stack) => status(context, stack));
   addStackHistory(stacks, env);
@@ -124,6 +125,15 @@ function addPull(stacks: Command): void {
     .addOption(allowFlag())
     .run((context, stack, services, flags) => {
       const run = (consent: Consent) => context.ops.pullStack({ stack, services, ...consent });
+      return deploy(context, stack, run, deployFlags(flags));
+    });
+}
+
+function addRedeploy(stacks: Command): void {
+  deploymentFlags(stacks.command('redeploy <stack>'))
+    .addOption(allowFlag())
+    .run((context, stack, flags) => {
+      const run = (consent: Consent) => context.ops.redeployStack({ stack, ...consent });
       return deploy(context, stack, run, deployFlags(flags));
     });
 }

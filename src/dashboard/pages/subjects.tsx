@@ -25,7 +25,8 @@ export function withProblems(
 /** The records that the state of a service depends on. */
 export const serviceKinds = ['service', 'service-status', 'instance', 'job-run', 'liveness'] as const;
 
-const urgency: readonly Tone[] = ['bad', 'warn', 'busy', 'good', 'idle'];
+/** The most urgent first. */
+export const urgency: readonly Tone[] = ['bad', 'warn', 'busy', 'good', 'idle'];
 
 /** Returns the label and the colour for the state of a service. */
 export function stateOf({ state, ready, desired, is_job: isJob, hasProblem }: ServiceSummary): {

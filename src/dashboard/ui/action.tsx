@@ -166,6 +166,7 @@ const granting = new Set<OperationName>([
   'approveCommit',
   'startDatabaseRotation',
   'pullStack',
+  'redeployStack',
   'restoreRevision',
   'putRecord',
   'writeEdit',

@@ -57,6 +57,18 @@ export async function createRecoveryKey(): Promise<{ recoveryKey: string; keys: 
   return { recoveryKey, keys: await keysOf(recoveryKey) };
 }
 
+/** Finds the recovery key in a text, such as a file of `age-keygen`. Throws `invalid_argument` with the advice `next`. */
+export async function readRecoveryKey(text: string, next: string): Promise<{ recoveryKey: string; keys: BackupKeys }> {
+  const recoveryKey = /AGE-SECRET-KEY-1[0-9A-Z]+/.exec(text.toUpperCase())?.[0] ?? '';
+  const keys = await keysOf(recoveryKey).catch(() => {
+    throw new PhotonError('invalid_argument', 'the recovery key is missing or mistyped', {
+      expected: 'AGE-SECRET-KEY-1…, as install has printed it',
+      next,
+    });
+  });
+  return { recoveryKey, keys };
+}
+
 /** Saves the keys in the CA directory. Root writes as its owner, who could have put a link there. */
 export async function saveBackupKeys(caDir: string, keys: BackupKeys): Promise<void> {
   const owner = await stat(caDir).catch((thrown: unknown) => {
@@ -101,13 +113,10 @@ export async function writeBackupFile(
  * Decrypts a backup. `keyText` contains the recovery key, as does a file of `age-keygen`. Throws `invalid_argument`.
  */
 export async function openBackupFile(encrypted: Buffer, where: string, keyText: string): Promise<OpenedBackup> {
-  const recoveryKey = /AGE-SECRET-KEY-1[0-9A-Z]+/.exec(keyText.toUpperCase())?.[0] ?? '';
-  const keys = await keysOf(recoveryKey).catch(() => {
-    throw new PhotonError('invalid_argument', 'the recovery key is missing or mistyped', {
-      expected: 'AGE-SECRET-KEY-1…, as install has printed it',
-      next: 'Give it with --recovery-key-file FILE, or on standard input after any keys of the target',
-    });
-  });
+  const { keys, recoveryKey } = await readRecoveryKey(
+    keyText,
+    'Give it with --recovery-key-file FILE, or on standard input after any keys of the target',
+  );
   const refused = (why: string, next: string): PhotonError => new PhotonError('invalid_argument', why, { where, next });
   const decrypter = new Decrypter();
   decrypter.addIdentity(recoveryKey);

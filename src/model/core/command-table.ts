@@ -68,6 +68,7 @@ export const operationCommands = {
   listStacks: ['stack list'],
   pauseStack: ['stack pause', { stack: arg }],
   pullStack: ['stack pull', { stack: arg, services: optionalArgs }],
+  redeployStack: ['stack redeploy', { stack: arg }],
   restartStack: ['rollout restart', { stack: stackArg }],
   resumeStack: ['stack resume', { stack: arg }],
   rollbackStack: ['rollout undo', { stack: stackArg, to: numberOption('--to'), restoreEnv: repeatedOption('--restore-env'), restoreAllEnv: toggle('--restore-all-env'), prune }],
@@ -76,6 +77,7 @@ export const operationCommands = {
   stackVariables: ['env list', { stack: stackArg }],
   stackWebhook: ['stack webhook', { stack: arg, rotate: toggle('--rotate') }],
   startStack: ['stack start', { stack: arg }],
+  stopStack: ['stack stop', { stack: arg }],
 
   // Services and jobs
   pauseRollout: ['rollout pause', { service: arg }],
@@ -131,6 +133,7 @@ export const operationCommands = {
 
   // Backups
   addBackupTarget: ['backup target add', { name: arg, location: arg, region: option('--region'), hostKey: option('--host-key'), force, keepKeys: toggle('--keep-keys'), dropsRegion: cliOnly(toggle('--region=')) }],
+  checkRecoveryKey: ['cluster check-recovery-key'],
   confirmRestore: ['cluster confirm-restore'],
   includeInBackups: ['backup include', { name: arg }],
   listBackups: ['backup list', { slots: optionalArg }],

@@ -2667,6 +2667,10 @@ export interface ClusterMeta {
    */
   backup?: BackupSettings;
   /**
+   * The public half of the recovery key that an operator has last shown to have, with `cluster check-recovery-key`.
+   */
+  checked_recovery_key?: string;
+  /**
    * The receiver of all logs. `cluster log-forwarding enable` sets it, and stores its URL and login as a secret.
    */
   log_forwarding?: {

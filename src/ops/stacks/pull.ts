@@ -1,16 +1,24 @@
-// Updates the images of a stack, in a deployment that starts from the services as they run.
+// Updates the images of a stack, or replaces its instances, in a deployment that starts from the services as they run.
 import { advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
+import type { DeploymentOrigin, Service } from '#model/core/generated.ts';
+import { updateSettingsOf } from '#model/apps/defaults.ts';
+import type { Entry } from '#model/store/entry.ts';
+import { pausedError } from '#ops/apps/rollouts.ts';
 import { grantSubject } from '#ops/write/change.ts';
 import { manifestOf } from '#ops/write/manifest.ts';
 import { planChanges } from '#ops/write/write.ts';
 import { confirmedGrants } from '#ops/write/grants.ts';
 import type { Consent } from '#ops/write/grant-requests.ts';
 import { readValid } from '#ops/store/change.ts';
+import { readRecords } from '#ops/store/read.ts';
 import type { Written } from '#ops/store/written.ts';
 import type { SecretsContext } from '#ops/core/secret-values.ts';
 import { isOfDatabase } from '#plan/databases/records.ts';
-import { isRolledOut } from '#plan/stacks/deployments.ts';
+import { awaitedOf } from '#plan/stacks/deploy.ts';
+import { isRolledOut, type StackState } from '#plan/stacks/deployments.ts';
+import { nextRestart } from '#plan/stacks/local-tags.ts';
+import type { PullPolicy } from '#plan/stacks/pulls.ts';
 import { registryTagOf } from '#plan/databases/kept-image.ts';
 import { selectServices, type StackPart } from './control.ts';
 import type { StackEvent } from './events.ts';
@@ -33,31 +41,85 @@ export async function* pullStack(
   context: SecretsContext,
   { services = [], stack, ...consent }: StackPart & Consent,
 ): AsyncGenerator<StackEvent, Written[]> {
+  const state = await readSettledState(context, stack);
+  const selected = yield* selectServices(context, { stack, services });
+  for (const { name } of selected.filter((service) => registryTagOf(service) === undefined && !isOfDatabase(service)))
+    yield { type: 'note', message: `service/${name} stays as it is: its image is not the tag of a registry` };
+
+  const tagged = selected.filter((service) => registryTagOf(service) !== undefined);
+  const entries = await Promise.all(tagged.map(({ name }) => readValid(context, 'service', [name])));
+  return yield* deployServices(context, { state, entries, policy: 'always', origin: { type: 'pull' }, consent });
+}
+
+/**
+ * Replaces all instances of a stack with new ones of the same images and settings. Unlike `restartStack`, this is a
+ * deployment: it is verified, and is in the history. Jobs, stopped services and the servers of `db create` stay as they
+ * are. Returns as `deployStack`. Throws `conflict` if nothing runs or a rollout is paused, and as `pullStack`.
+ * @role deployer for stacks, changes
+ */
+export async function* redeployStack(
+  context: SecretsContext,
+  { stack, ...consent }: { stack: string } & Consent,
+): AsyncGenerator<StackEvent, Written[]> {
+  const state = await readSettledState(context, stack);
+  const running = (yield* selectServices(context, { stack })).filter(
+    (service) => service.run && awaitedOf(service) === 'instances' && !service.stopped && !isOfDatabase(service),
+  );
+  if (running.length === 0)
+    throw new PhotonError('conflict', 'none of its services runs; nothing was written', {
+      where: `stack ${stack}`,
+      next: advise`To start stopped services: ${commandFor('startStack', { stack })}`,
+    });
+
+  const entries: ServiceEntry[] = [];
+  for (const { name } of running) {
+    const { modRevision, record } = await readValid(context, 'service', [name]);
+    if (updateSettingsOf(record).paused) throw pausedError(name);
+    const restart = nextRestart(record, await readRecords(context, 'revision', [name]));
+    entries.push({ modRevision, record: { ...record, restart } });
+  }
+  const origin = { type: 'pull', subject: 'redeployment' } as const;
+  return yield* deployServices(context, { state, entries, policy: 'never', origin, consent });
+}
+
+/** Reads a stack. Throws `conflict` until its current deployment has written its services, which are outdated then. */
+async function readSettledState(context: SecretsContext, stack: string): Promise<StackState> {
   await refuseOldFormat(context);
   const state = await readStackState(context, stack);
   const [current] = state.lineage;
-  // Until the current deployment has written its services, a pull would start from outdated ones.
-  if (current && !hasOutcome(current.status) && !isRolledOut(current))
-    throw new PhotonError('conflict', `deployment ${current.number} is under way; nothing was written`, {
-      where: `stack ${stack}`,
-      next: advise`Run the command again when it has ended. To see its progress: ${commandFor('stackStatus', { stack })}`,
-    });
+  if (!current || hasOutcome(current.status) || isRolledOut(current)) return state;
+  throw new PhotonError('conflict', `deployment ${current.number} is under way; nothing was written`, {
+    where: `stack ${stack}`,
+    next: advise`Run the command again when it has ended. To see its progress: ${commandFor('stackStatus', { stack })}`,
+  });
+}
 
-  const selected = yield* selectServices(context, { stack, services });
+type ServiceEntry = Pick<Entry<Service>, 'modRevision' | 'record'>;
+
+interface ServicesDeployment {
+  state: StackState;
+  entries: readonly ServiceEntry[];
+  policy: PullPolicy;
+  origin: DeploymentOrigin;
+  consent: Consent;
+}
+
+/** Stores a deployment that has these records, and the other services of the stack as they run. */
+async function* deployServices(
+  context: SecretsContext,
+  { consent, entries, origin, policy, state }: ServicesDeployment,
+): AsyncGenerator<StackEvent, Written[]> {
+  const { stack } = state.record;
   const present = recordsIn((yield* readStack(context, stack)).services);
-  for (const { name } of selected.filter((service) => registryTagOf(service) === undefined && !isOfDatabase(service)))
-    yield { type: 'note', message: `service/${name} stays as it is: its image is not the tag of a registry` };
-  const tagged = selected.filter((service) => registryTagOf(service) !== undefined);
-  const found = await Promise.all(tagged.map(({ name }) => readValid(context, 'service', [name])));
   const changes = yield* planPulls(context, {
     stack,
-    manifests: found.map(({ modRevision: readAt, record }) => ({
+    manifests: entries.map(({ modRevision: readAt, record }) => ({
       ...manifestOf(context, record, `stack ${stack}`),
       readAt,
       isUnreviewed: true,
     })),
     plan: (manifests) => planChanges(context, manifests, { whole: true }),
-    policyOf: () => 'always',
+    policyOf: () => policy,
     otherwise: advise`To update only other services, name them: ${commandFor('pullStack', { stack, services: ['SERVICE'] })}`,
   });
   const grants = await confirmedGrants(context, changes.map(grantSubject), consent);
@@ -65,5 +127,5 @@ export async function* pullStack(
 
   const plan = planWithSameFiles(state, present, changes);
   const { laterRevisions } = consent;
-  return yield* storeDeployment(context, { state, origin: { type: 'pull' }, changes, plan, grants, laterRevisions });
+  return yield* storeDeployment(context, { state, origin, changes, plan, grants, laterRevisions });
 }

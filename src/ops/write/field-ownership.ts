@@ -41,6 +41,7 @@ const owners: {
     dashboard_host: 'operator',
     floating_address: 'kept',
     backup: 'kept',
+    checked_recovery_key: 'kept',
     log_forwarding: 'kept',
     timings: 'kept',
   },

@@ -14,6 +14,12 @@ export const clusterTexts: CommandTexts = {
     examples: { 'Write a backup now': 'cluster backup prod.age' },
     guides: ['cluster-backup', 'disaster-recovery'],
   },
+  'cluster check-recovery-key': {
+    summary: 'check that your recovery key is the current one',
+    text: 'Ask for the recovery key, or read it from stdin, and compare its public half with the one for which the controllers encrypt their backups. The key stays on your computer. The dashboard then shows this step as done.',
+    examples: { 'Check the copy in your password manager': 'cluster check-recovery-key' },
+    guides: ['cluster-backup'],
+  },
   'cluster recovery-key': {
     summary: 'replace the key that decrypts new backups',
     text: 'Replace the recovery key, and print it once. Earlier backups need the previous key.',

@@ -44,6 +44,12 @@ export const stackTexts: CommandTexts = {
     examples: { 'Update the image of the database': 'stack pull shop db' },
     guides: ['images'],
   },
+  'stack redeploy': {
+    summary: 'replace all instances of a stack, in a deployment',
+    text: 'Deploy the services again, with the images and settings that they have. Unlike `rollout restart`, this is verified, and is listed in the history. Jobs, stopped services and the servers of `db create` stay as they are. For newer images, use `stack pull`.',
+    examples: { 'Give each service new containers': 'stack redeploy shop' },
+    guides: ['stack-history'],
+  },
   'stack stop': {
     summary: 'stop the services of a stack, and keep their data',
     text: 'Stop services and cron jobs until `stack start` or the next `stack deploy`. Their settings and volumes stay. The containers are removed, so files outside of volumes are lost.',

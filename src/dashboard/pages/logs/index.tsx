@@ -108,7 +108,7 @@ function Logs({ name, subject, parts }: LogsProps) {
 }
 
 /** Shows the selected log lines, and scrolls with new ones while the user is at the end. */
-function Lines({ selection, prefix }: { selection: Selection; prefix: string }) {
+export function Lines({ selection, prefix }: { selection: Selection; prefix: string }) {
   const { grep = '', previous, since, until } = selection;
   const follow = until === undefined && !previous;
   const isSearch = grep !== '' || (since ?? until) !== undefined;
@@ -118,7 +118,7 @@ function Lines({ selection, prefix }: { selection: Selection; prefix: string }) 
   useLayoutEffect(() => {
     if (isAtEnd.current) view.current?.scrollTo(0, view.current.scrollHeight);
   }, [lines]);
-  const nothing = `${isSearch ? 'No line matches' : 'No output'}${isDone ? '' : ' yet'}. ${isSearch || previous ? limits : ''}`;
+  const nothing = `${grep === '' ? 'No output' : 'No line matches'}${isDone ? '' : ' yet'}. ${isSearch || previous ? limits : ''}`;
   return (
     <>
       {error && <Failure error={error} />}

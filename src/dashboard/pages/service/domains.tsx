@@ -1,4 +1,5 @@
-// The routes of a service, with the DNS and the certificate of each host name.
+// The routes of a service or a stack, with the DNS and the certificate of each host name.
+import { useState } from 'react';
 import { Link } from 'wouter';
 import { commandLine } from '#model/core/advice.ts';
 import { useMay } from '#dashboard/api/current-user.ts';
@@ -6,10 +7,10 @@ import { useOperation } from '#dashboard/api/queries.ts';
 import type { RecordOf, ResultOf } from '#dashboard/api/types.ts';
 import { Urls } from '#dashboard/pages/subjects.tsx';
 import { Action } from '#dashboard/ui/action.tsx';
-import { TextField, useFields } from '#dashboard/ui/fields.tsx';
+import { SelectField, TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Failure, Loaded, Section } from '#dashboard/ui/layout.tsx';
 import { useSettled } from '#dashboard/ui/review.tsx';
-import { Paragraph, Status, Time } from '#dashboard/ui/text.tsx';
+import { Paragraph, QuietButton, Status, Time } from '#dashboard/ui/text.tsx';
 import { hostOf } from '#dashboard/ui/values.ts';
 import { type OfService, recordsOf, useStackOf } from './service.ts';
 
@@ -30,33 +31,56 @@ const certificateStates = {
   unknown: ['idle', 'Certificate unknown'],
 } as const;
 
-/** Shows the domains of a service with their certificates, and its TCP and UDP routes. */
+type Routed = Pick<RecordOf<'service'>, 'name' | 'routes' | 'stack'>;
+
+interface DomainListProps {
+  services: readonly Routed[];
+  /** Of their stack. */
+  record: RecordOf<'stack'> | undefined;
+  /** Undefined while they are unknown. */
+  urls: readonly string[] | undefined;
+}
+
+/** Each shown domain sends a request for its DNS. */
+const firstDomains = 3;
+
 export function Domains({ service }: OfService) {
-  const { name, routes = [] } = service;
-  const record = useStackOf(service);
+  const { name } = service;
   const { data: states } = useOperation('listServices', { service: name }, { watch: recordsOf(name) });
-  const urls = states?.[0]?.urls ?? [];
+  return <DomainList services={[service]} record={useStackOf(service)} urls={states && (states[0]?.urls ?? [])} />;
+}
+
+/** Shows the domains of some services with their certificates, and their TCP and UDP routes. */
+export function DomainList({ services, record, urls }: DomainListProps) {
+  const [limit, setLimit] = useState(firstDomains);
+  const routes = services.flatMap((service) => service.routes ?? []);
   const certificates = useOperation(
     'listHostCertificates',
     {},
     { watch: ['ingress', 'tls-report', 'liveness'], enabled: routes.length > 0 },
   );
-  const hosts = [...new Set(routes.flatMap(({ host }) => host ?? []))];
+  const domains = services.flatMap((service) =>
+    [...new Set(service.routes?.flatMap(({ host }) => host ?? []))].map((host) => ({ host, service })),
+  );
+  const add = services.length > 0 && <Add services={services} />;
   return (
-    <Section title="Domains" note={hosts.length === 0 && 'None yet'} actions={<Add service={service} />}>
+    <Section title="Domains" note={domains.length === 0 && 'None yet'} actions={add}>
       {certificates.error && <Failure error={certificates.error} />}
       {routes.length > 0 && (
         <ul className="card list" aria-label="Domains">
-          {hosts.map((host) => {
-            const hostUrls = urls.filter((url) => url.split(/[/:]+/)[1] === host);
+          {domains.slice(0, limit).map(({ host, service }) => {
+            const hostUrls = urls?.filter((url) => url.split(/[/:]+/)[1] === host) ?? [];
             return (
-              <li key={host} aria-label={host}>
+              <li key={`${service.name} ${host}`} aria-label={host}>
                 <div className="row">
-                  <strong className="grow">{hostUrls.length > 0 ? <Urls urls={hostUrls} /> : host}</strong>
+                  <span className="grow wraps">
+                    <strong>{hostUrls.length > 0 ? <Urls urls={hostUrls} /> : host}</strong>{' '}
+                    {services.length > 1 && <span className="muted unbroken">→ {service.name}</span>}
+                  </span>
                   <Remove service={service} record={record} host={host} />
                 </div>
                 <Dns host={host} />
-                {certificates.data && states && (
+                {certificates.data && urls && (
                   <Certificate
                     all={certificates.data.filter((certificate) => certificate.host === host)}
                     isSecure={hostUrls[0]?.startsWith('http:') !== true}
@@ -65,6 +89,11 @@ export function Domains({ service }: OfService) {
               </li>
             );
           })}
+          {domains.length > limit && (
+            <li>
+              <QuietButton onClick={() => setLimit(limit + 10)}>Show more ({domains.length - limit})</QuietButton>
+            </li>
+          )}
           {routes.map(
             ({ listen, protocol = 'tcp' }) =>
               listen && (
@@ -117,25 +146,33 @@ function Certificate({ all, isSecure }: { all: ResultOf<'listHostCertificates'>;
   );
 }
 
-/** Shows the button that adds a domain to a service. */
-function Add({ service: { name, stack } }: OfService) {
-  const { values, bind, reset } = useFields({ host: '', port: '' });
+/** Shows the button that adds a domain to one of these services. */
+function Add({ services }: Pick<DomainListProps, 'services'>) {
+  const { values, bind, reset } = useFields({ host: '', port: '', service: '' });
+  // Only a service that is public already is chosen for the user: the first one may be a database.
+  const suggested = services.length === 1 ? services[0] : services.find(({ routes = [] }) => routes.length > 0);
+  const name = values.service || (suggested?.name ?? '');
+  const stack = services[0]?.stack;
+  const choices = [...(suggested ? [] : [{ value: '', label: 'Choose…' }]), ...services.map((service) => service.name)];
   const host = hostOf(values.host);
   const port = Number(values.port) || undefined;
   const debouncedHost = useSettled(host);
   return (
     <Action
       label="Add a domain"
-      title={`Add a domain to ${name}`}
+      title={`Add a domain to ${name || stack}`}
       operation="changeService"
       input={{ service: name, domains: { [host]: { port } } }}
       stack={stack}
-      isIncomplete={host === ''}
-      command={commandLine('addDomain', { service: name, host, port })}
+      isIncomplete={host === '' || name === ''}
+      command={commandLine('addDomain', { service: name || 'SERVICE', host, port })}
       onOpen={reset}
     >
       <div className="fields">
         <TextField label="Host name" placeholder="shop.example.org" required {...bind('host')} />
+        {services.length > 1 && (
+          <SelectField label="Service" options={choices} required {...bind('service')} value={name} />
+        )}
         <TextField
           label="Port"
           type="number"
@@ -158,7 +195,11 @@ function Remove({
   service: { name, stack },
   record,
   host,
-}: OfService & { record: RecordOf<'stack'> | undefined; host: string }) {
+}: {
+  service: Routed;
+  record: RecordOf<'stack'> | undefined;
+  host: string;
+}) {
   const mayChange = useMay('changeService', stack);
   const { git, template } = record?.source ?? {};
   if (record?.deployment && !record.overrides?.[name]?.routes?.some((route) => route.host === host)) {

@@ -13,6 +13,7 @@ import { CheckField, CopyField, useFields } from '#dashboard/ui/fields.tsx';
 import { Empty, Failure, Loaded, Notice, Section } from '#dashboard/ui/layout.tsx';
 import { LoadedTable } from '#dashboard/ui/table.tsx';
 import { count, Paragraph, printable, Status, Time } from '#dashboard/ui/text.tsx';
+import { RecoveryKey } from './recovery-key.tsx';
 import { blankTarget, storageOf, TargetFields, typeNames } from './target-fields.tsx';
 
 type Target = ResultOf<'listBackupTargets'>[number];
@@ -224,6 +225,7 @@ function Recovery({ targets }: { targets: readonly Target[] }) {
               of the oldest S3 or SFTP target, its keys, and the <strong>recovery key</strong>. The installer has
               printed that key once; it starts with <code>AGE-SECRET-KEY-1</code>. The cluster does not have it.
             </p>
+            <RecoveryKey />
             <details>
               <summary>If you do not have the recovery key</summary>
               <CopyField

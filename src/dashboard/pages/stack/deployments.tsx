@@ -1,53 +1,37 @@
-// The deployments of a stack: their author and origin, what each changed, and the rollback to one.
+// The deployments of a stack: their result, their logs, what each changed, and the rollback to one.
 import { useState } from 'react';
 import { commandLine } from '#model/core/advice.ts';
 import { useMay } from '#dashboard/api/current-user.ts';
-import { useOperation } from '#dashboard/api/queries.ts';
-import type { ResultOf } from '#dashboard/api/types.ts';
+import { isUnderWay } from '#dashboard/pages/apps.tsx';
+import { Lines } from '#dashboard/pages/logs/index.tsx';
 import { ServiceLinks } from '#dashboard/pages/subjects.tsx';
 import { Action } from '#dashboard/ui/action.tsx';
 import { CheckField } from '#dashboard/ui/fields.tsx';
 import { Empty, Loaded } from '#dashboard/ui/layout.tsx';
-import { printable, Status, Time, wordsOf } from '#dashboard/ui/text.tsx';
 import { BuildLog } from './build-log.tsx';
 import { Compared } from './compared.tsx';
+import { type Deployment, DeploymentHead } from './deployment-head.tsx';
 import { PausesCommits } from './pauses-commits.tsx';
-import type { OfStack } from './stack.ts';
+import { UndeployedCommit } from './source.tsx';
+import { type OfStack, useHistory } from './stack.ts';
 
-type Deployment = ResultOf<'stackHistory'>[number];
-
-const tones: Partial<Record<string, 'bad' | 'good' | 'idle' | 'warn'>> = {
-  succeeded: 'good',
-  unverified: 'warn',
-  paused: 'warn',
-  failed: 'bad',
-  'rolled back': 'bad',
-  applied: 'idle',
-  superseded: 'idle',
-  cancelled: 'idle',
-};
 const maxServices = 10;
 
 export default function Deployments({ stack, record }: OfStack) {
-  const enabled = (record?.deployment ?? record?.deployments) !== undefined;
-  const history = useOperation('stackHistory', { stack }, { watch: [`stack/${stack}`, 'deployment-status'], enabled });
-  if (!enabled) return <Empty title="No deployment yet" />;
+  const history = useHistory({ stack, record });
+  const git = record?.source?.git;
+  const list = (found: readonly Deployment[]) => (
+    <ol className="card list deployments" aria-label="Deployments">
+      {found.map((deployment, at) => (
+        <Row key={deployment.number} stack={stack} record={record} deployment={deployment} later={found.slice(0, at)} />
+      ))}
+    </ol>
+  );
   return (
-    <Loaded query={history}>
-      {(found) => (
-        <ol className="card list" aria-label="Deployments">
-          {found.map((deployment, at) => (
-            <Row
-              key={deployment.number}
-              stack={stack}
-              record={record}
-              deployment={deployment}
-              later={found.slice(0, at)}
-            />
-          ))}
-        </ol>
-      )}
-    </Loaded>
+    <>
+      {git && <UndeployedCommit stack={stack} git={git} />}
+      {history.isEnabled ? <Loaded query={history}>{list}</Loaded> : <Empty title="No deployment yet" />}
+    </>
   );
 }
 
@@ -56,54 +40,50 @@ interface RowProps extends Omit<OfStack, 'services'> {
   later: readonly Deployment[];
 }
 
-/** Shows one deployment of a stack, with its changes or its build log on request. */
+/** Shows one deployment of a stack, with its logs or its changes on request. One that is under way shows its log. */
 function Row(props: RowProps) {
-  const { stack, deployment } = props;
+  const { stack, deployment, later } = props;
   const { number, origin, state, changed: services = [], version, has_built_images: built } = deployment;
-  const [shown, setShown] = useState<string>();
-  const views = {
-    Changes: version !== undefined && origin.type !== 'pull' && origin.type !== 'scale',
-    'Build log': origin.type === 'commit' && built,
-  };
+  const [shown, setShown] = useState(isUnderWay(state) ? 'Log' : undefined);
   const isDeployer = useMay('compareDeployments', stack);
+  const views = {
+    Log: true,
+    'Build log': isDeployer && origin.type === 'commit' && built,
+    Changes: isDeployer && version !== undefined && origin.type !== 'pull' && origin.type !== 'scale',
+  };
+  const period = { since: deployment.created_at, until: later.at(-1)?.created_at };
   return (
     <li aria-label={`Deployment ${number}`}>
-      <div className="row revision">
-        <strong>Deployment {number}</strong>
-        <span className="muted grow">
-          <Time at={deployment.created_at} /> by{' '}
-          {printable(origin.author ? `${origin.author} (${deployment.created_by})` : deployment.created_by)}
-        </span>
-        <Status tone={tones[state] ?? 'busy'}>{wordsOf(state)}</Status>
-        {deployment.is_current && <Status tone="idle">Current</Status>}
-      </div>
-      <p>{printable(deployment.description.replace(/^./, (first) => first.toUpperCase()))}</p>
-      <p className="muted">{printable(deployment.summary)}</p>
+      <DeploymentHead deployment={deployment}>
+        {deployment.is_current && <small className="tag">Current</small>}
+      </DeploymentHead>
       <div className="row">
-        <span className="muted grow">
+        <span className="muted grow wraps">
           Services: <ServiceLinks names={services.slice(0, maxServices)} />
           {services.length > maxServices && ` and ${services.length - maxServices} more`}
         </span>
-        {Object.entries(views).map(
-          ([label, exists]) =>
-            isDeployer &&
-            exists && (
-              <button
-                key={label}
-                type="button"
-                className="quiet"
-                aria-expanded={shown === label}
-                onClick={() => setShown(shown === label ? undefined : label)}
-              >
-                {label}
-              </button>
-            ),
-        )}
-        {!deployment.is_current && version !== undefined && <RollBack {...props} />}
+        <div className="row">
+          {Object.entries(views).map(
+            ([label, exists]) =>
+              exists && (
+                <button
+                  key={label}
+                  type="button"
+                  className="quiet"
+                  aria-expanded={shown === label}
+                  onClick={() => setShown(shown === label ? undefined : label)}
+                >
+                  {label}
+                </button>
+              ),
+          )}
+          {!deployment.is_current && version !== undefined && <RollBack {...props} />}
+        </div>
       </div>
       {origin.type === 'files' && built && (
         <p className="muted">Its images were built on that machine, so the cluster has no build log.</p>
       )}
+      {shown === 'Log' && <Lines selection={{ subjects: [`stack/${stack}`], ...period }} prefix={`${stack}-`} />}
       {shown === 'Changes' && <Compared stack={stack} to={number} />}
       {shown === 'Build log' && <BuildLog stack={stack} commit={origin.commit ?? ''} />}
     </li>

@@ -11,6 +11,7 @@ import { Facts, Loaded, Notice, Section } from '#dashboard/ui/layout.tsx';
 import { Output, Paragraph, Status, Time, wordsOf } from '#dashboard/ui/text.tsx';
 import { hostOf, newSeed } from '#dashboard/ui/values.ts';
 import { BuildLog } from './build-log.tsx';
+import { shortCommit } from './stack.ts';
 
 type Sources = Required<NonNullable<RecordOf<'stack'>['source']>>;
 type Attempt = NonNullable<RecordOf<'stack-status'>['attempt']>;
@@ -58,7 +59,7 @@ function Repository({ stack, git }: { stack: string; git: Sources['git'] }) {
         <Loaded query={statuses}>
           {() =>
             attempt ? (
-              <Commit stack={stack} attempt={attempt} />
+              <Commit stack={stack} url={git.url} attempt={attempt} />
             ) : (
               !git.paused && <Status tone="busy">Waiting for a controller</Status>
             )
@@ -69,15 +70,40 @@ function Repository({ stack, git }: { stack: string; git: Sources['git'] }) {
   );
 }
 
+/** Shows the latest commit while it is no deployment: it is being built, waits for an approval, or has failed before. */
+export function UndeployedCommit({ stack, git }: { stack: string; git: Sources['git'] }) {
+  const attempt = useRecords('stack-status', stack).data?.find((status) => status.stack === stack)?.attempt;
+  if (attempt?.request !== git.request || attempt.state === 'deploying' || attempt.state === 'deployed') return null;
+  if (attempt.state === 'failed' && attempt.deployment !== undefined) return null;
+  return (
+    <div className="card padded column">
+      <Commit stack={stack} url={git.url} attempt={attempt} />
+    </div>
+  );
+}
+
+/** Shows the short id of a commit. For a repository with HTTPS, it links to the page of exactly that commit. */
+function CommitId({ url, commit }: { url: string; commit: string }) {
+  const id = <code>{shortCommit(commit)}</code>;
+  const repository = URL.parse(url);
+  if (repository?.protocol !== 'https:') return id;
+  const page = `${repository.origin}${repository.pathname.replace(/(\.git)?\/?$/, '')}/commit/${commit}`;
+  return (
+    <a href={page} target="_blank" rel="noreferrer">
+      {id}
+    </a>
+  );
+}
+
 /** Shows the attempt to deploy a commit, with its build log, and the approval if it needs a grant. */
-function Commit({ stack, attempt }: { stack: string; attempt: Attempt }) {
+function Commit({ stack, url, attempt }: { stack: string; url: string; attempt: Attempt }) {
   const { commit, state, since, message, retry, has_build_log: hasLog, notes_version: version } = attempt;
   const isDeployer = useMay('buildLog', stack);
   return (
     <>
       <div className="row" role="status">
         <strong>
-          Commit <code>{commit.slice(0, 12)}</code>
+          Commit <CommitId url={url} commit={commit} />
         </strong>
         <span className="muted grow">
           <Time at={since} />
@@ -94,16 +120,16 @@ function Commit({ stack, attempt }: { stack: string; attempt: Attempt }) {
           <Action
             label="Approve"
             look="primary"
-            title={`Approve commit ${commit.slice(0, 12)}`}
+            title={`Approve commit ${shortCommit(commit)}`}
             operation="approveCommit"
             input={{ stack, commit }}
-            changes={[
-              { subject: `stack/${stack}`, action: 'update', differences: [{ path: 'commit', after: commit }] },
-            ]}
+            changes={[{ subject: `stack/${stack}`, action: 'update', notes: ['this commit is deployed'] }]}
             command={commandLine('approveCommit', { stack, commit })}
           >
             <p className="muted">
-              Review this commit first. You see the host access that it asks for before anything is granted.
+              Review the commit <CommitId url={url} commit={commit} /> first. Another one can begin with the same
+              digits, so compare the whole id in the command below. You see the host access that it asks for before
+              anything is granted.
             </p>
           </Action>
         </div>
@@ -243,9 +269,9 @@ function Template({
                 href={`/deploy?from=catalog&app=${catalog}/${encodeURIComponent(name)}`}
               >{`${catalog}/${name}`}</Link>
             ),
-            Commit: <code>{commit.slice(0, 12)}</code>,
             Catalog:
-              newest && (newest === commit ? 'Has this commit' : <Status tone="busy">Has a newer commit</Status>),
+              newest &&
+              (newest === commit ? 'Unchanged' : <Status tone="busy">Has changed since the last update</Status>),
           }}
         />
       </div>

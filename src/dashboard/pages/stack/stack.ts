@@ -1,3 +1,4 @@
+import { useOperation } from '#dashboard/api/queries.ts';
 import type { RecordOf } from '#dashboard/api/types.ts';
 import type { ServiceSummary } from '#dashboard/pages/subjects.tsx';
 
@@ -9,3 +10,16 @@ export interface OfStack {
   /** Absent if its services were applied as manifests. */
   record: RecordOf<'stack'> | undefined;
 }
+
+export function useServiceRecords(stack: string) {
+  return useOperation('selectServices', { stack }, { watch: ['service'] });
+}
+
+/** Returns the deployments of a stack, newest first. The query is disabled while the stack has none. */
+export function useHistory({ stack, record }: Omit<OfStack, 'services'>) {
+  const enabled = (record?.deployment ?? record?.deployments) !== undefined;
+  return useOperation('stackHistory', { stack }, { watch: [`stack/${stack}`, 'deployment-status'], enabled });
+}
+
+/** Returns the beginning of a commit's id, as git and its hosts show it. */
+export const shortCommit = (commit: string): string => commit.slice(0, 7);

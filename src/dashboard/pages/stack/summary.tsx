@@ -1,94 +1,93 @@
-// The first tab of a stack: its source, its services, and the calls between them.
+// The first tab of a stack: its latest deployment, its backup, its traffic, its domains, its services and its source.
 import { lazy, Suspense } from 'react';
 import { Link } from 'wouter';
-import { commandLine } from '#model/core/advice.ts';
-import { useOperation } from '#dashboard/api/queries.ts';
+import { BackupStatus, urlsOf, useApps } from '#dashboard/pages/apps.tsx';
+import { DomainList } from '#dashboard/pages/service/domains.tsx';
 import { ServiceTable } from '#dashboard/pages/subjects.tsx';
-import { Action } from '#dashboard/ui/action.tsx';
 import { Loaded, Loading, Section } from '#dashboard/ui/layout.tsx';
-import { Table } from '#dashboard/ui/table.tsx';
-import { Status } from '#dashboard/ui/text.tsx';
-import { type Call, securityOf } from './calls.ts';
-import type { OfStack } from './stack.ts';
+import { DeploymentHead } from './deployment-head.tsx';
+import { type OfStack, useHistory, useServiceRecords } from './stack.ts';
 
-const CallMap = lazy(() => import('./call-map.tsx'));
 const Source = lazy(() => import('./source.tsx'));
+const Traffic = lazy(async () => ({ default: (await import('#dashboard/pages/usage/history.tsx')).Traffic }));
 
-/** The layout of more takes seconds, and is no longer readable. */
-const maxOnMap = 60;
-
-/** Shows a stack's source, its services, and the calls between them. */
 export function Summary({ stack, services, record }: OfStack) {
-  const calls = useOperation('listCalls', { stack }, { watch: ['service', 'policy', 'calls', 'cluster', 'instance'] });
+  const records = useServiceRecords(stack);
+  const urls = urlsOf(services);
+  const source = record?.source && (
+    <Suspense fallback={<Loading />}>
+      <Source record={record} />
+    </Suspense>
+  );
+  // A commit may be building, or wait for an approval.
+  const isSourceFirst = record?.source?.git !== undefined;
   return (
     <>
-      {record?.source && (
+      <div className="columns latest">
+        <LatestDeployment stack={stack} record={record} />
+        <Backup stack={stack} />
+      </div>
+      {isSourceFirst && source}
+      {urls.length > 0 && (
         <Suspense fallback={<Loading />}>
-          <Source record={record} />
+          <Traffic stack={stack} />
         </Suspense>
       )}
       <Section title="Services">
-        <ServiceTable services={services} first={50} />
+        <ServiceTable services={services} first={10} />
       </Section>
       {services.length > 0 && (
-        <Section title="Calls" note="Declared by services, or reported by nodes">
-          <Loaded query={calls}>
-            {(known) => (
-              <>
-                <Suspense fallback={<Loading />}>
-                  {services.length <= maxOnMap && known.length <= 3 * maxOnMap && (
-                    <CallMap stack={stack} services={services} calls={known} />
-                  )}
-                </Suspense>
-                {known.length > 0 && <Calls stack={stack} calls={known} />}
-              </>
-            )}
-          </Loaded>
-        </Section>
+        <Loaded query={records}>
+          {(found) => <DomainList services={found.filter(({ kind }) => kind !== 'job')} record={record} urls={urls} />}
+        </Loaded>
       )}
+      {!isSourceFirst && source}
     </>
   );
 }
 
-/** Lists the calls of a stack's services, with their security. Calls that the user can allow come first. */
-function Calls({ stack, calls }: { stack: string; calls: readonly Call[] }) {
+function LatestDeployment({ stack, record }: Omit<OfStack, 'services'>) {
+  const history = useHistory({ stack, record });
   return (
-    <Table
-      label="calls"
-      first={10}
-      rows={calls.toSorted((a, b) => Number(b.allowing !== undefined) - Number(a.allowing !== undefined))}
-      keyOf={({ source, target }) => `${source} ${target}`}
-      textOf={({ source, target }) => `${source} ${target}`}
-      columns={[
-        {
-          title: 'Call',
-          cell: ({ source, target }) => (
-            <>
-              <Link href={`/services/${source}`}>{source}</Link> <span className="muted">→</span>{' '}
-              <Link href={`/services/${target}`}>{target}</Link>
-            </>
-          ),
-        },
-        { title: 'Security', cell: (call) => <Status tone={securityOf(call).tone}>{securityOf(call).label}</Status> },
-        { title: 'Decided by', kind: 'detail', cell: ({ rule }) => <span className="muted">{rule}</span> },
-        { title: 'Actions', kind: 'actions', cell: (call) => call.allowing && <Allow stack={stack} call={call} /> },
-      ]}
-    />
+    <Section title="Latest deployment" actions={<Link href={`/stacks/${stack}/deployments`}>Show all</Link>}>
+      <div className="card padded">
+        {history.isEnabled ? (
+          <Loaded query={history}>{([latest]) => latest && <DeploymentHead deployment={latest} />}</Loaded>
+        ) : (
+          <span className="muted">None yet</span>
+        )}
+      </div>
+    </Section>
   );
 }
 
-function Allow({ stack, call: { source, target, allowing } }: { stack: string; call: Call }) {
-  const text = JSON.stringify(allowing);
+const backupTexts = {
+  saved: 'Each included volume has a backup.',
+  pending: 'The first backup is scheduled.',
+  unsaved: 'It has data without a scheduled backup. Its volumes say why.',
+  failed: 'A backup or its check has failed, or is overdue.',
+  excluded: 'Its volumes are excluded from backups.',
+  no_data: 'Its services keep no files of their own.',
+} as const;
+
+function Backup({ stack }: { stack: string }) {
+  const apps = useApps(stack);
   return (
-    <Action
-      label="Allow"
-      title={`Allow calls from ${source} to ${target}`}
-      operation="applyDocuments"
-      input={{ sources: [{ file: 'policy.json', text }] }}
-      stack={stack}
-      command={`echo '${text}' | ${commandLine('apply', { files: ['-'] })}`}
-    >
-      <p className="muted">Allow it only if you expect this call: a node could report calls that never happened.</p>
-    </Action>
+    <Section title="Backup" actions={<Link href={`/stacks/${stack}/data`}>Show volumes</Link>}>
+      <div className="card padded field">
+        <Loaded query={apps}>
+          {([app]) =>
+            app && (
+              <>
+                <p>
+                  <BackupStatus backup={app.backup} />
+                </p>
+                <p className="muted">{backupTexts[app.backup.state]}</p>
+              </>
+            )
+          }
+        </Loaded>
+      </div>
+    </Section>
   );
 }

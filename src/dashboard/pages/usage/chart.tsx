@@ -21,6 +21,8 @@ export interface ChartKind {
   least: number;
   /** It shows bars, and their total. */
   isCount?: boolean;
+  /** It is low, and its figure is the total until the user points at a time. */
+  isSmall?: boolean;
 }
 
 export interface Mark {
@@ -43,7 +45,6 @@ const clock = { hour: '2-digit', minute: '2-digit', hourCycle: 'h23' } as const;
 export const timeOf = (ms: number): string => new Date(ms).toLocaleString([], { ...day, ...clock });
 const tickOf = (ms: number): string =>
   new Date(ms).toLocaleString([], new Date(ms).setHours(0, 0, 0, 0) === ms ? day : clock);
-const height = 156;
 
 /** Returns the indexes of the points that have no neighbour, and which no line shows. */
 function lonePoints({ data }: Plot, line: number): number[] {
@@ -54,7 +55,7 @@ function lonePoints({ data }: Plot, line: number): number[] {
 /** Returns the options of a chart. It takes the colours from the element, as a canvas knows no CSS variables. */
 function optionsFor(
   element: HTMLElement,
-  { format, isCount, least, lines }: ChartKind,
+  { format, isCount, isSmall, least, lines }: ChartKind,
   range: [number, number],
 ): Plot.Options {
   const { color: ink, outlineColor: muted, borderColor: line, fontFamily, fontSize } = getComputedStyle(element);
@@ -73,15 +74,15 @@ function optionsFor(
   const bars = {
     width: 0,
     fill: ink,
-    paths: Plot.paths.bars?.({ align: 1, size: [0.9, Infinity, 2] }),
+    paths: Plot.paths.bars?.({ align: 1, size: [0.9, isSmall ? 12 : Infinity, 2] }),
     points: { show: false },
   };
   return {
     width: element.clientWidth,
-    height,
+    height: element.clientHeight,
     ms: 1,
     // The marks are in the padding above the data.
-    padding: [24, 16, 0, 0],
+    padding: [isSmall ? 8 : 24, 16, 0, 0],
     legend: { show: false },
     cursor: { y: false, drag: { x: true, y: false, setScale: false, dist: 8 } },
     scales: { x: { range }, y: { range: (_plot, _least, max) => [0, Math.max((max ?? 0) * 1.15, least)] } },
@@ -89,7 +90,8 @@ function optionsFor(
       { ...axis, size: 24, space: 70, grid: { show: false }, values: (_plot, times) => times.map(tickOf) },
       {
         ...axis,
-        size: 80,
+        size: isSmall ? 48 : 80,
+        space: isSmall ? 20 : 30,
         incrs: steps,
         grid: { stroke: line, width: 1 },
         values: (_plot, amounts) => amounts.map(format),
@@ -109,7 +111,7 @@ interface ChartProps {
 
 /** Draws one chart of the usage history, with marks for events. Selecting a range calls `onSelect`. */
 export function Chart({ kind, history: { points, step_s: stepS }, marks, onSelect }: ChartProps) {
-  const { format, isCount, label, lines, names } = kind;
+  const { format, isCount, isSmall, label, lines, names } = kind;
   const element = useRef<HTMLDivElement>(null);
   const [area, setArea] = useState<HTMLElement>();
   const [pointed, setPointed] = useState<number>();
@@ -127,7 +129,7 @@ export function Chart({ kind, history: { points, step_s: stepS }, marks, onSelec
     const hooks = { setCursor: [({ cursor }: Plot) => setPointed(cursor.idx ?? undefined)], setSelect: [select] };
     const data: Plot.AlignedData = [times, ...lines.map((field) => points.map((point) => point[field] ?? null))];
     const plot = new Plot({ ...optionsFor(parent, kind, [firstMs, lastMs]), hooks }, data, parent);
-    const observer = new ResizeObserver(() => plot.setSize({ width: parent.clientWidth, height }));
+    const observer = new ResizeObserver(() => plot.setSize({ width: parent.clientWidth, height: parent.clientHeight }));
     observer.observe(parent);
     setArea(plot.over);
     return () => {
@@ -136,31 +138,38 @@ export function Chart({ kind, history: { points, step_s: stepS }, marks, onSelec
     };
   }, [points, kind, isDark]);
   const known = points.flatMap((point) => lines.flatMap((field) => point[field] ?? []));
-  const summary = isCount
-    ? `Total ${format(known.reduce((sum, value) => sum + value, 0))}`
-    : `Peak ${format(Math.max(...known))}`;
+  const total = format(known.reduce((sum, value) => sum + value, 0));
+  const summary = isCount ? `Total ${total}` : `Peak ${format(Math.max(...known))}`;
+  const showsTotal = isSmall && pointed === undefined;
   const shown =
     pointed === undefined
       ? points.findLast((point) => lines.some((field) => point[field] !== undefined))
       : points[pointed];
   return (
     <figure className="card padded column">
-      <figcaption className="field">
-        <small className="muted">
-          {label} {shown && `at ${timeOf(Date.parse(shown.at))}`}
-        </small>
-        <p className="row">
-          {lines.map((field, at) => (
-            <span key={field} className={at > 0 ? 'muted' : undefined}>
-              <strong className="figure">{shown?.[field] === undefined ? unknown : format(shown[field])}</strong>{' '}
-              <small>{names?.[at]}</small>
-            </span>
-          ))}
-          <span className="grow" />
-          <small className="muted">{summary}</small>
-        </p>
-      </figcaption>
-      <div ref={element} className="chart" role="img" aria-label={`${label}. ${summary}`} />
+      {showsTotal ? (
+        <figcaption className="field">
+          <small className="muted">{label}</small>
+          <strong className="figure">{total}</strong>
+        </figcaption>
+      ) : (
+        <figcaption className="field">
+          <small className="muted">
+            {label} {shown && `at ${timeOf(Date.parse(shown.at))}`}
+          </small>
+          <p className="row">
+            {lines.map((field, at) => (
+              <span key={field} className={at > 0 ? 'muted' : undefined}>
+                <strong className="figure">{shown?.[field] === undefined ? unknown : format(shown[field])}</strong>{' '}
+                <small>{names?.[at]}</small>
+              </span>
+            ))}
+            <span className="grow" />
+            <small className="muted">{summary}</small>
+          </p>
+        </figcaption>
+      )}
+      <div ref={element} className={isSmall ? 'chart small' : 'chart'} role="img" aria-label={`${label}. ${summary}`} />
       {area &&
         createPortal(
           marks.map(({ atMs, mark, text, tone }, at) => (

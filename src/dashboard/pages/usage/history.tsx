@@ -1,6 +1,6 @@
 // The usage, restarts and requests of a service, a stack or a node in a time range, with marks for what happened then.
 import { useMemo } from 'react';
-import { Link, useSearchParams } from 'wouter';
+import { Link, useLocation, useSearchParams } from 'wouter';
 import { useOperation } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { Empty, Failure, Loaded, Notice, Section } from '#dashboard/ui/layout.tsx';
@@ -66,6 +66,75 @@ const markKinds = [
 
 const subjects = { service: 'routes', stack: 'services', node: 'nodes' } as const;
 
+/** Returns the range that a user has selected in a chart, with at least five minutes. */
+function selectedRange(sinceMs: number, untilMs: number): { since: string; until: string } {
+  return {
+    since: new Date(sinceMs).toISOString(),
+    until: new Date(Math.max(untilMs, sinceMs + 300_000)).toISOString(),
+  };
+}
+
+/**
+ * Returns the index at which a range up to now starts: at its first measurement or mark, or a new app would be one dot
+ * at the edge.
+ */
+function startOf({ points, step_s: stepS }: History, marks: readonly Mark[] = []): number {
+  const markedMs = Math.min(...marks.map(({ atMs }) => atMs));
+  const first = points.findIndex(
+    ({ at, ...figures }) => Object.values(figures).some(Boolean) || Date.parse(at) + stepS * 1000 > markedMs,
+  );
+  return Math.max(0, Math.min(first, points.length - minPoints));
+}
+
+function Unanswered({ history: { unanswered } }: { history: History }) {
+  return (
+    unanswered[0] && (
+      <Notice tone="warn" title={`The figures of ${unanswered.map(({ node_id: id }) => id).join(', ')} are missing`}>
+        <Paragraph text={unanswered[0].message} />
+      </Notice>
+    )
+  );
+}
+
+const smallCharts: readonly ChartKind[] = [
+  { label: 'Requests', lines: ['requests'], ...counted, isSmall: true },
+  { label: 'Errors', lines: ['errors'], ...counted, isSmall: true },
+];
+
+/** Shows the requests and errors of a stack in the last day, as two small charts. */
+export function Traffic({ stack }: { stack: string }) {
+  const history = useOperation('usageHistory', { subject: 'services', stack, since: fallback }, { watch: [] });
+  return (
+    <Section title="Traffic" note="Last 24 hours" actions={<Link href={`/stacks/${stack}/usage`}>Show more</Link>}>
+      <Loaded query={history}>{(found) => <SmallCharts stack={stack} history={found} />}</Loaded>
+    </Section>
+  );
+}
+
+function SmallCharts({ stack, history }: { stack: string; history: History }) {
+  const [, navigate] = useLocation();
+  const points = useMemo(() => history.points.slice(startOf(history)), [history]);
+  const hasRequests = points.some(({ requests }) => requests);
+  const zoom = (sinceMs: number, untilMs: number): void =>
+    navigate(`/stacks/${stack}/usage?${new URLSearchParams(selectedRange(sinceMs, untilMs))}`);
+  return (
+    <>
+      <Unanswered history={history} />
+      {hasRequests ? (
+        <div className="columns">
+          {smallCharts.map((kind) => (
+            <Chart key={kind.label} kind={kind} history={{ ...history, points }} marks={[]} onSelect={zoom} />
+          ))}
+        </div>
+      ) : (
+        history.unanswered.length === 0 && (
+          <p className="card padded muted">No requests were counted yet. Nodes record them once a minute.</p>
+        )
+      )}
+    </>
+  );
+}
+
 /** Shows the usage of a subject over a time range, as charts and totals. */
 export default function UsageHistory({ kind, name }: UsageProps) {
   const [range, setRange] = useTimeRange(fallback);
@@ -86,11 +155,7 @@ export default function UsageHistory({ kind, name }: UsageProps) {
       kind.mark === mark ? { ...kind, atMs: Date.parse(at), text: `${timeOf(Date.parse(at))} ${id}: ${message}` } : [],
     ),
   );
-  const zoom = (sinceMs: number, untilMs: number): void =>
-    setRange({
-      since: new Date(sinceMs).toISOString(),
-      until: new Date(Math.max(untilMs, sinceMs + 300_000)).toISOString(),
-    });
+  const zoom = (sinceMs: number, untilMs: number): void => setRange(selectedRange(sinceMs, untilMs));
   const kept = new URLSearchParams({ ...range }).toString();
   return (
     <>
@@ -141,21 +206,12 @@ function Charts({
   ...props
 }: Omit<Parameters<typeof Chart>[0], 'kind'> & { hasEnd: boolean; isNode: boolean }) {
   const { points: all, step_s: stepS, unanswered } = history;
-  // A range up to now starts at its first measurement or mark, or a new app would be one dot at the edge.
-  const markedMs = Math.min(...props.marks.map(({ atMs }) => atMs));
-  const first = all.findIndex(
-    ({ at, ...figures }) => Object.values(figures).some(Boolean) || Date.parse(at) + stepS * 1000 > markedMs,
-  );
-  const start = hasEnd ? 0 : Math.max(0, Math.min(first, all.length - minPoints));
+  const start = hasEnd ? 0 : startOf(history, props.marks);
   const points = useMemo(() => all.slice(start), [all, start]);
   const known = charts.filter(({ lines }) => points.some((point) => lines.some((field) => point[field] !== undefined)));
   return (
     <>
-      {unanswered[0] && (
-        <Notice tone="warn" title={`The figures of ${unanswered.map(({ node_id: id }) => id).join(', ')} are missing`}>
-          <Paragraph text={unanswered[0].message} />
-        </Notice>
-      )}
+      <Unanswered history={history} />
       {known.length === 0 ? (
         unanswered.length === 0 && (
           <Empty title="No measurements in this time">Each node records once a minute, and keeps up to 30 days.</Empty>

@@ -20,8 +20,8 @@ const contents: Record<NonNullable<Backups['backup_content']>, string> = {
   files: 'Changing files; for a consistent copy, set backup.stop: true',
 };
 
-/** Shows the backups of one service, or of all. `warning` says what else a restore does. */
-export function Backups({ service: only, warning }: { service?: string; warning?: string }) {
+/** Shows the backups of one service, of one stack, or of all. `warning` says what else a restore does. */
+export function Backups({ warning, ...only }: { service?: string; stack?: string; warning?: string }) {
   const backups = useOperation('listBackups', {}, { watch: ['backup'] });
   return (
     <Section title="Backups" note="Readable: the node has restored its files. Verified: its databases have opened too">
@@ -29,7 +29,7 @@ export function Backups({ service: only, warning }: { service?: string; warning?
         label="backups"
         first={10}
         query={backups}
-        isShown={({ service }) => (only ?? service) === service}
+        isShown={({ service, stack }) => (only.service ?? service) === service && (only.stack ?? stack) === stack}
         keyOf={slotOf}
         textOf={slotOf}
         empty={

@@ -15,34 +15,41 @@ import { Moves, StartMove } from './moves.tsx';
 type Volume = ResultOf<'listVolumes'>[number];
 
 export function Volumes() {
-  const volumes = useOperation('listVolumes', {}, { watch: ['volume', 'service', 'move', 'backup'], everyMs: 15_000 });
   return (
     <Page title="Volumes" summary="Data moves with its service, and stays after the service is deleted">
-      <LoadedTable
-        label="volumes"
-        first={10}
-        query={volumes}
-        keyOf={({ volume, node_id: node }) => `${node} ${volume}`}
-        textOf={({ volume, node_id: node, services }) => [volume, node, ...services].join(' ')}
-        empty={
-          <Empty title="No volumes yet">
-            <p>A volume appears when an instance mounts it.</p>
-          </Empty>
-        }
-        columns={[
-          { title: 'Volume', cell: ({ volume }) => <strong className="long">{printable(volume)}</strong> },
-          { title: 'State', kind: 'detail', cell: stateOf },
-          { title: 'Node', cell: ({ node_id: node }) => <Link href={`/nodes/${node}`}>{node}</Link> },
-          { title: 'Services', kind: 'detail', cell: ({ services }) => <ServiceLinks names={services} /> },
-          { title: 'Size', kind: 'number', cell: ({ size_bytes: size }) => <Amount of="memory_bytes" value={size} /> },
-          { title: 'Backup', kind: 'detail', cell: backupOf },
-          { title: 'Readable backup', kind: 'detail', cell: ({ readable_backup_at: at }) => <Time at={at} /> },
-          { title: 'Actions', kind: 'actions', cell: actionOf },
-        ]}
-      />
+      <VolumeTable />
       <Moves />
       <Backups />
     </Page>
+  );
+}
+
+export function VolumeTable(filter: { isShown?: (volume: Volume) => boolean }) {
+  const volumes = useOperation('listVolumes', {}, { watch: ['volume', 'service', 'move', 'backup'], everyMs: 15_000 });
+  return (
+    <LoadedTable
+      label="volumes"
+      first={10}
+      query={volumes}
+      {...filter}
+      keyOf={({ volume, node_id: node }) => `${node} ${volume}`}
+      textOf={({ volume, node_id: node, services }) => [volume, node, ...services].join(' ')}
+      empty={
+        <Empty title="No volumes yet">
+          <p>A volume appears when an instance mounts it.</p>
+        </Empty>
+      }
+      columns={[
+        { title: 'Volume', cell: ({ volume }) => <strong className="long">{printable(volume)}</strong> },
+        { title: 'State', kind: 'detail', cell: stateOf },
+        { title: 'Node', cell: ({ node_id: node }) => <Link href={`/nodes/${node}`}>{node}</Link> },
+        { title: 'Services', kind: 'detail', cell: ({ services }) => <ServiceLinks names={services} /> },
+        { title: 'Size', kind: 'number', cell: ({ size_bytes: size }) => <Amount of="memory_bytes" value={size} /> },
+        { title: 'Backup', kind: 'detail', cell: backupOf },
+        { title: 'Readable backup', kind: 'detail', cell: ({ readable_backup_at: at }) => <Time at={at} /> },
+        { title: 'Actions', kind: 'actions', cell: actionOf },
+      ]}
+    />
   );
 }
 

@@ -51,6 +51,10 @@ export const tour: Tour = async (ops, cluster) => {
     [await ops.listServices(context, { stack: 'other' }), await ops.listServices(context, { service: 'shop' })],
     [[], []],
   );
+  assert.deepEqual(await ops.summarizeApps(context, { stack: 'other' }), []);
+  assert.partialDeepStrictEqual(await ops.summarizeApps(context, {}), [
+    { kind: 'stack', name: stack, deployment: { state: 'succeeded' }, backup: { state: 'no_data' } },
+  ]);
   assert.equal((await collect(ops.stackStatus(context, { stack }))).result[0]?.image, 'db:1');
   assert.deepEqual((await collect(ops.stackVariables(context, { stack }))).result, [
     { service: 'shop-db', variables: {} },
@@ -61,13 +65,21 @@ export const tour: Tour = async (ops, cluster) => {
   assert.deepEqual((await ops.readStackVariables(context, { stack })).values, { TAG: '2' });
   assert.equal((await ops.compareDeployments(context, { stack, from: 1 })).changes[0]?.name, file);
   assert.equal((await ops.exportStack(context, { stack })).files.length, 2);
-  assert.equal((await collect(ops.rollbackStack(context, { stack, to: 1 }))).result[0]?.id, 'shop/4');
+  const { result: rolledBack } = await collect(ops.rollbackStack(context, { stack, to: 1 }));
+  assert.equal(rolledBack[0]?.id, 'shop/4');
   assert.equal((await ops.stackHistory(context, { stack })).length, 4);
   await collect(
     ops.changeService(context, { service: 'shop-db', domains: { 'db.example.org': { port: 80 } }, dryRun: true }),
   );
   const resolveHost = () => Promise.resolve([]);
   assert.equal((await ops.checkDomain({ ...context, resolveHost }, { host: 'db.example.org' })).state, 'unknown');
+  await settle(context, collect(ops.waitDeployed(context, { deployed: rolledBack, timeoutMs: 1000 })));
+  const { result: redeployed } = await collect(ops.redeployStack(context, { stack }));
+  await settle(context, collect(ops.waitDeployed(context, { deployed: redeployed, timeoutMs: 1000 })));
+  assert.equal((await ops.stackHistory(context, { stack }))[0]?.description, 'redeployment');
+  assert.equal((await collect(ops.selectServices(context, { stack }))).result[0]?.restart, 1);
+  await collect(ops.stopStack(context, { stack }));
+  await assert.rejects(collect(ops.redeployStack(context, { stack })), /none of its services runs/);
   assert.equal((await collect(ops.deleteStack(context, { stack, confirm: true }))).result[0]?.action, 'deleted');
   assert.deepEqual(await ops.listStacks(context), []);
 

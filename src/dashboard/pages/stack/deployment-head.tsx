@@ -1,0 +1,43 @@
+// What each view of a deployment shows: what it deployed, its result, its author and its duration.
+import type { ReactNode } from 'react';
+import type { ResultOf } from '#dashboard/api/types.ts';
+import { DeploymentStatus } from '#dashboard/pages/apps.tsx';
+import { printable, Time } from '#dashboard/ui/text.tsx';
+import { shortCommit } from './stack.ts';
+
+export type Deployment = ResultOf<'stackHistory'>[number];
+
+/** Returns what a deployment has brought, without the ids that its description has for a terminal. */
+function titleOf({ description, origin: { subject, template = '', type } }: Deployment): string {
+  if (type === 'commit') return subject || 'A commit';
+  if (type === 'template') return `Template ${template}`;
+  return description.replace(/^./, (first) => first.toUpperCase());
+}
+
+function durationText(seconds: number): string {
+  return seconds < 60 ? `${seconds} s` : `${Math.floor(seconds / 60)} min ${seconds % 60} s`;
+}
+
+/** `children` are beside its result. */
+export function DeploymentHead({ deployment, children }: { deployment: Deployment; children?: ReactNode }) {
+  const { created_at: at, created_by: user, duration_s: seconds, number, origin, state, summary } = deployment;
+  const author = origin.author ? `${origin.author} (${user})` : user;
+  const commit = origin.type === 'commit' && origin.commit;
+  return (
+    <div className="field long">
+      <div className="row">
+        <strong className="grow">{printable(titleOf(deployment))}</strong>
+        {children}
+        <DeploymentStatus state={state} />
+      </div>
+      <p className="muted">
+        Deployment {number}
+        {commit && ` · commit ${shortCommit(commit)}`} · <Time at={at} /> by {printable(author)}
+        {seconds !== undefined && ` · took ${durationText(seconds)}`}
+      </p>
+      {state !== 'succeeded' && summary !== state && (
+        <p>{printable(summary.replace(/^./, (first) => first.toUpperCase()))}</p>
+      )}
+    </div>
+  );
+}

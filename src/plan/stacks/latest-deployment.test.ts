@@ -1,0 +1,35 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { CommitAttempt, DeploymentStatus, Stack } from '#model/core/generated.ts';
+import { latestDeploymentOf } from './latest-deployment.ts';
+
+const earlier = '2026-12-01T00:00:00Z';
+const later = '2026-12-02T00:00:00Z';
+const git = { url: 'https://git.example.org/shop', ref: 'main', request: 'a1' };
+const record: Stack = { stack: 'shop', deployment: 1, source: { git } };
+const status: DeploymentStatus = {
+  stack: 'shop',
+  number: 2,
+  uid: 'u',
+  state: 'rolled_back',
+  started_at: earlier,
+  since: earlier,
+};
+const rolledBack = { state: 'rolled back', at: earlier };
+const attempt: CommitAttempt = { commit: 'c'.repeat(40), request: 'a1', state: 'failed', since: later };
+
+test('after an automatic rollback the latest deployment is the failed one, and one without a status is queued', () => {
+  assert.deepEqual(latestDeploymentOf(record, status, undefined), rolledBack);
+  assert.deepEqual(latestDeploymentOf({ ...record, deployment: 3 }, status, undefined), { state: 'queued' });
+  assert.equal(latestDeploymentOf({ stack: 'shop' }, undefined, undefined), undefined);
+});
+
+test('a later commit whose build runs or has failed counts, although it is no deployment', () => {
+  for (const state of ['building', 'failed'] as const)
+    assert.deepEqual(latestDeploymentOf(record, status, { ...attempt, state }), { state, at: later });
+});
+
+test('a commit does not count if it has a deployment, is of an earlier request, or is older', () => {
+  for (const more of [{ deployment: 2 }, { request: 'b2' }, { since: '2026-11-01T00:00:00Z' }])
+    assert.deepEqual(latestDeploymentOf(record, status, { ...attempt, ...more }), rolledBack);
+});

@@ -1,0 +1,33 @@
+// Says how the latest attempt to deploy a stack has ended, or how far it is. Pure.
+import type { DeploymentStatus, Stack, StackStatus } from '#model/core/generated.ts';
+import { stateName } from '#model/stacks/deployments.ts';
+import { convertHistory } from './format-3.ts';
+
+/** The latest deployment of a stack, or a later commit that has not become one. */
+export interface LatestDeployment {
+  /** As in the history of the stack. Of a commit: `fetching`, `building`, `needs approval` or `failed`. */
+  state: string;
+  /** When it got this state; absent while it is queued. */
+  at?: string;
+}
+
+const commitStates = { fetching: 'fetching', building: 'building', needs_grant: 'needs approval', failed: 'failed' };
+
+/** Returns undefined if the stack was never deployed. `status`: the one with the highest number. */
+export function latestDeploymentOf(
+  record: Stack,
+  status: DeploymentStatus | undefined,
+  attempt: StackStatus['attempt'],
+): LatestDeployment | undefined {
+  const latest = record.deployments ? convertHistory(record)[0]?.status : status;
+  if ((record.deployment ?? 0) > (latest?.number ?? 0)) return { state: stateName(undefined) };
+
+  const deployment = latest && { state: stateName(latest), at: latest.since };
+  if (!attempt || attempt.request !== record.source?.git?.request) return deployment;
+  if (attempt.state === 'deploying' || attempt.state === 'deployed') return deployment;
+  // A deployment says more about its own failure, such as that it has rolled back.
+  if (attempt.state === 'failed' && attempt.deployment !== undefined) return deployment;
+  return latest && latest.since > attempt.since
+    ? deployment
+    : { state: commitStates[attempt.state], at: attempt.since };
+}

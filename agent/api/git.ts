@@ -51,6 +51,7 @@ export async function answerGit(source: GitSource, stack: string | undefined, up
       return source.repositories.withCommit({ ...request, stack }, signal, async (files) => {
         if (request.type === 'archive') return send(files.archive(request.path, archiveRoot));
         if (request.type === 'describe') return reply(await files.describe());
+        if (request.type === 'logos') return reply(await files.logos(request.paths));
         return reply(await (request.type === 'files' ? files.find(request.paths) : files.texts(request.patterns)));
       });
     });

@@ -14,6 +14,7 @@ import { isWithin, normalizePath } from '#model/core/path.ts';
 import { maxSecretBytes } from '#model/secrets/secrets.ts';
 import { type GitRemote, type RepositoryFile, repositoryRoot } from '#model/stacks/git.ts';
 import { addListing, checkLink, findEntry, matchesPattern, type TreeEntry } from '#plan/stacks/git-tree.ts';
+import { logoUrlOf, maxLogoBytes } from '#plan/stacks/logos.ts';
 import { parseSubmodules, submoduleRemote } from '#plan/stacks/submodules.ts';
 import { type GitRun, runGit, startGit } from './program.ts';
 
@@ -156,6 +157,18 @@ export class CommitFiles {
         continue;
       const content = await blobs.whole(entry);
       if (isUtf8(content)) found.push([name, content.toString()]);
+    }
+    return Object.fromEntries(found);
+  }
+
+  /** Returns a data URL for each of these relative paths that is a logo. Follows no symlink and no submodule. */
+  async logos(paths: readonly string[]): Promise<Record<string, string>> {
+    using blobs = new Blobs(this.#commitAt);
+    const found: [string, string][] = [];
+    for (const path of paths) {
+      const entry = this.#tree.get(`${repositoryRoot}/${path}`);
+      const url = entry?.kind === 'file' && entry.size <= maxLogoBytes && logoUrlOf(await blobs.whole(entry));
+      if (url) found.push([path, url]);
     }
     return Object.fromEntries(found);
   }

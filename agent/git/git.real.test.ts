@@ -142,6 +142,28 @@ test('over HTTPS with a token, a commit becomes a bundle with the files that its
   });
 });
 
+test('a logo is a small regular file whose content is an image, whatever its name says', async () => {
+  const png = Buffer.from('89504e470d0a1a0a00', 'hex');
+  const svg = (content: string): string => `<svg xmlns="http://www.w3.org/2000/svg">${content}</svg>`;
+  const images = { 'app/bitmap.svg': png, 'app/drawing.png': svg('') };
+  const others = {
+    'app/large.png': Buffer.concat([png, Buffer.alloc(2 ** 20)]),
+    'app/page.svg': `<html>${svg('')}</html>`,
+    'app/entities.svg': `<!DOCTYPE svg [<!ENTITY a "b">]>${svg('&a;')}`,
+    'app/copies.svg': svg('<use href="#a"/>'.repeat(100)),
+    'app/text.png': 'text',
+    'app/inside.png': { symlink: 'bitmap.svg' },
+    'app/outside.svg': { symlink: '/etc/passwd' },
+    linked: { symlink: 'app' },
+  };
+  const { commit, repository } = await pushed('logos', { ...images, ...others });
+  const paths = [...Object.keys({ ...images, ...others }), 'app', 'linked/bitmap.svg', '../app/bitmap.svg', 'missing'];
+  assert.deepEqual(await repository.readLogos(commit, paths), {
+    'app/bitmap.svg': `data:image/png;base64,${png.toString('base64')}`,
+    'app/drawing.png': `data:image/svg+xml;base64,${btoa(svg(''))}`,
+  });
+});
+
 test('a ref is a branch or else a tag, a force-push moves it, and an earlier commit can still be read', async () => {
   const { commit: first, repository } = await pushed('refs', { a: '1' });
   const second = await git.push('refs', { a: '2' });

@@ -76,6 +76,12 @@ const readClipped = `[...document.querySelectorAll('main :is(button, .button, in
   .filter((one) => one.getBoundingClientRect().right > (one.closest('.scroll') ?? document.body).getBoundingClientRect().right + 1)
   .map((one) => one.innerText || one.ariaLabel)`;
 
+/** The hashes, whole commit ids and JSON that the page shows. Only a command to copy and an editor may have them. */
+const readRawValues = `[...document.querySelectorAll('main *:not(.command *, .code *, [role=log] *)')]
+  .filter((one) => one.checkVisibility())
+  .flatMap((one) => [...one.childNodes].flatMap((node) => (node.nodeType === Node.TEXT_NODE ? node.data : [])))
+  .filter((text) => /[0-9a-f]{16}|[{[]\\s*"/.test(text))`;
+
 /** Waits until only `held` requests are open, even after the page has drawn the responses. */
 async function quiet(held: readonly Route[] = []): Promise<void> {
   const isQuiet = (): boolean => [...open].every((request) => held.some((route) => route.request() === request));
@@ -165,6 +171,27 @@ test('with 1,000 services every page does so too, stays small, and makes no link
   }
   assert.ok(loaded.has('/stacks/shop/calls') && loaded.has('/stacks/shop/data'));
   assert.match([...(loaded.get('/services/shop-app-7')?.texts ?? [])].join(), /photoncloud-ctl node delete node-1/);
+});
+
+test('no page and no dialog shows JSON, a hash or the whole id of a commit', async () => {
+  const check = async (view: string): Promise<void> => {
+    await waitFor(view, async () => quiet().then(async () => (await page.locator('.loading').count()) === 0));
+    const [raw] = await page.evaluate<string[]>(readRawValues);
+    if (raw !== undefined) faults.push(`${view} shows ${raw.slice(0, 200)}`);
+  };
+  // These two list records by their ids, and ask for no decision.
+  const exceptions = ['/audit', '/advice?action=listCertificates'];
+  for (const address of loaded.keys().filter((address) => !exceptions.includes(address))) {
+    await load(address);
+    await check(address);
+    const openers = page.locator('main button[aria-haspopup=dialog]:enabled:visible');
+    for (const label of new Set(await openers.allInnerTexts())) {
+      await openers.getByText(label, { exact: true }).first().click();
+      await check(`${label} of ${address}`);
+      await page.keyboard.press('Escape');
+      await page.getByRole('dialog').waitFor({ state: 'detached' });
+    }
+  }
 });
 
 test('while a request is pending or has failed, no page says what it would not say with the response', async () => {

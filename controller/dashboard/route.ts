@@ -9,7 +9,9 @@ import { type DashboardFiles, dashboardFiles } from './bundle.ts';
 
 const policy = [
   "default-src 'none'",
-  ...['script', 'style', 'img', 'connect'].map((kind) => `${kind}-src 'self'`),
+  ...['script', 'style', 'connect'].map((kind) => `${kind}-src 'self'`),
+  // The logos of catalogs are data URLs.
+  "img-src 'self' data:",
   ...['base-uri', 'form-action', 'frame-ancestors', 'trusted-types'].map((name) => `${name} 'none'`),
   "require-trusted-types-for 'script'",
 ].join('; ');

@@ -5,6 +5,7 @@ import { describeFinding } from '#compose/file/findings.ts';
 import type { Kills } from '#loop/kills.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { CommitAttempt, GitSource, StackStatus } from '#model/core/generated.ts';
+import { shortCommit } from '#model/stacks/origin.ts';
 import { follow } from '#ops/core/stream.ts';
 import { deployCommit, putCommitNotes, remoteOf } from '#ops/stacks/commit.ts';
 import type { StackContext } from '#ops/stacks/directories.ts';
@@ -18,7 +19,6 @@ import {
   approvalOf,
   type Followed,
   isFaultOfCommit,
-  shortCommit,
 } from '#plan/stacks/following.ts';
 import { originOfFiles } from '#plan/stacks/deployments.ts';
 import type { Guard } from '#platform/ports.ts';

@@ -7,6 +7,7 @@ import { on } from 'node:events';
 import type { WebSocket } from 'ws';
 import { type ErrorCode, PhotonError } from '#model/core/errors.ts';
 import { isObject, parseJsonObject } from '#model/core/json.ts';
+import { maxLogos } from '#model/stacks/catalogs.ts';
 import { type CommitStatus, type GitRemote, isCommitId, isHostKey, isRef } from '#model/stacks/git.ts';
 import { plainText } from './agent-protocol.ts';
 
@@ -22,6 +23,8 @@ export type GitQuestion =
   | { type: 'files'; commit: string; paths: readonly string[] }
   /** The text of each file that matches, by its relative path. */
   | { type: 'texts'; commit: string; patterns: readonly string[] }
+  /** A data URL for each of these relative paths that is a logo; see `logoUrlOf`. */
+  | { type: 'logos'; commit: string; paths: readonly string[] }
   /** As `LocalDirectories.read`. */
   | { type: 'archive'; commit: string; path: string }
   /** `{}`, when the git server has accepted this status of the commit. */
@@ -73,6 +76,7 @@ export function parseGitRequest(text: string): GitRequest {
     describe: isCommitId(commit),
     files: isCommitId(commit) && isTexts(paths, 2000),
     texts: isCommitId(commit) && isTexts(patterns, 20) && String(patterns).length <= 2000,
+    logos: isCommitId(commit) && isTexts(paths, maxLogos),
     archive: isCommitId(commit) && isText(path),
     status: isCommitId(commit) && isCommitStatus(status),
     volumes: isTexts(images, 100),

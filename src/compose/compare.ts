@@ -1,9 +1,10 @@
 // Compares the files, variables, domains and databases of two deployments.
-// Guarantees: shows the text only of compose files, and of files that records have as plain text. Of others, it names
-// what has changed.
+// Guarantees: shows the text only of compose files, and of files that records have as plain text, without their
+// passwords. Of others, it names what has changed.
 import { createTwoFilesPatch, FILE_HEADERS_ONLY } from 'diff';
 import type { Stack } from '#model/core/generated.ts';
 import { relativePath } from '#model/core/path.ts';
+import { withoutCredentials } from '#model/secrets/passwords.ts';
 import { convertPacked } from './bundle.ts';
 import type { DeployedBundle } from './export.ts';
 import { parseEnvFile } from './file/env-file.ts';
@@ -41,7 +42,13 @@ export function compareBundles(stack: string, before: Side | undefined, after: S
     const patch =
       [previous, next].every((item) => !item || item.isShown) &&
       createTwoFilesPatch(name, name, previous?.value ?? '', next?.value ?? '', undefined, undefined, options);
-    return [{ name, action: !previous ? 'added' : next ? 'changed' : 'removed', ...(patch && { patch }) }];
+    return [
+      {
+        name,
+        action: !previous ? 'added' : next ? 'changed' : 'removed',
+        ...(patch && { patch: withoutCredentials(patch) }),
+      },
+    ];
   });
 }
 

@@ -54,7 +54,7 @@ export { runJob, stopRun, waitRun } from './jobs/runs.ts';
 
 // Catalogs
 export { deployApp, diffApp, showApp } from './catalogs/apps.ts';
-export { addCatalog, listCatalogs, removeCatalog, searchApps, updateCatalog } from './catalogs/catalogs.ts';
+export { addCatalog, listCatalogs, readLogos, removeCatalog, searchApps, updateCatalog } from './catalogs/catalogs.ts';
 
 // Records
 export { applyDocuments, diffDocuments, putRecord } from '#ops/records/apply.ts';

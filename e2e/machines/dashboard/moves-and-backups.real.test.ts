@@ -96,7 +96,7 @@ test('a backup shows that it is readable, and a restore returns the data of the 
     await ctl('backup run notes');
     await readableRow(3).waitFor();
   };
-  await act('Restore', backUpAgain, /The restore of notes\/0 from backup \w+ has started/);
+  await act('Restore', backUpAgain, /The restore of notes\/0 from the backup of .+ has started/);
   await waitFor(
     'the restore',
     async () => (await table('moves').getByText('Succeeded', { exact: true }).count()) === 2,

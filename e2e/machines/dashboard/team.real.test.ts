@@ -43,7 +43,8 @@ exec httpd -f -p 8080
 `;
 
 const catalog = {
-  'blueprints/notes/meta.json': JSON.stringify({ version: '1.0', description: 'Keeps short texts' }),
+  'blueprints/notes/meta.json': JSON.stringify({ version: '1.0', description: 'Keeps short texts', logo: 'logo.svg' }),
+  'blueprints/notes/logo.svg': '<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 8 8"><circle r="8"/></svg>',
   'blueprints/notes/docker-compose.yml': `services:
   web:
     image: ${postgres(15)}
@@ -191,6 +192,7 @@ test('the invitation that install has printed logs the admin in, once', async ()
 test('the admin adds a catalog and installs its app', async () => {
   await follow(admin, 'Deploy', 'From a catalog');
   await act(admin, 'Add a catalog', { Repository: git.httpsUrl('public') });
+  await admin.getByRole('list', { name: 'apps' }).locator('canvas').waitFor();
   await follow(admin, 'notes');
   await field(admin, 'Host name').fill('notes.internal');
   await checkAccessible(admin);

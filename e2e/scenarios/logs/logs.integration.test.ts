@@ -164,7 +164,7 @@ test('why, and an apply that fails, end with the last output of what failed', as
   assert.equal(applied.code, 1, applied.stdout + applied.stderr);
   assert.match(applied.stderr, /last output of broken-0-\S+:\n {2}no such database\n/);
   assert.match((await cluster.ctl(['why', 'broken'])).stdout, /last output of broken-0-\S+:\n {2}no such database\n/);
-  assert.match((await cluster.ctl(['status'])).stdout, /do: read its output: photoncloud-ctl logs broken-0-/);
+  assert.match((await cluster.ctl(['status'])).stdout, /do: .*read its output: photoncloud-ctl logs broken-0-/);
 });
 
 test('the output from before a restart is in the output of the instance, and --previous says so', async () => {

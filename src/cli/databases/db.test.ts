@@ -20,6 +20,31 @@ test('db shell of a service that db create has not created suggests exec', async
   await assert.rejects(ctl(context, 'db', 'shell', 'shop-db'), { next: /photoncloud-ctl exec shop-db/ });
 });
 
+test('db list shows the servers of compose files with their consumers, and none of their clients', async () => {
+  const context = await cluster();
+  const data = { source: 'data', target: '/var/lib/postgresql/data' };
+  const runs = {
+    db: { image: 'postgres:17' },
+    cache: { image: 'redis:alpine' },
+    vectors: { image: 'example/vectors:1', volumes: [data] },
+    events: { image: 'clickhouse/clickhouse-server:24' },
+    client: { image: 'postgres:17', args: ['sleep', 'infinity'] },
+    copier: { image: 'example/copier:1', volumes: [{ ...data, read_only: true }] },
+    api: { image: 'postgrest/postgrest:12' },
+  };
+  for (const [name, run] of Object.entries(runs)) {
+    const record = { name, ports: {}, protocol: 'tcp', run, ...(name === 'api' && { after: ['db'] }) };
+    await putAs(context, keyOf('demo', 'service', name), record);
+  }
+  assert.deepEqual(
+    (await listDatabases(context)).map(({ server }) => server),
+    ['cache', 'db', 'events', 'vectors'],
+  );
+  await ctl(context, 'db', 'list');
+  assert.match(context.printed.out, /^db +postgres:17 +not ready +\(not managed\) +api$/m);
+  await assert.rejects(ctl(context, 'db', 'shell', 'db'), { next: /photoncloud-ctl exec db/ });
+});
+
 test('db shell refuses to choose between two primaries', async () => {
   const context = await cluster();
   for (const at of [1, 2, 3])

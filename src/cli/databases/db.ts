@@ -89,7 +89,7 @@ function addShell(db: Command, env: Environment, streams: Streams): void {
     .option('-d, --database <database>', 'open this database, such as one that db list names')
     .runOnService(async (context, name, words, { database }) => {
       const server = (await context.ops.listDatabases()).find((database) => database.server === name);
-      const engine = server && parseImage(server.image)?.engine;
+      const engine = server && !server.unmanaged && parseImage(server.image)?.engine;
       if (!engine)
         throw new PhotonError('not_found', `${name} is not a server of db create`, {
           next: `To list the servers: ${commandLine('listDatabases')}. For a database of your own service, run its client with: ${commandLine('exec', { service: name, command: ['CLIENT'] })}`,
@@ -243,8 +243,11 @@ function keptTextOf({ restore, server }: ListedServer): string {
 
 /** Renders a table with a row for each database, and for each server that has none. */
 function tableOf(servers: readonly ListedServer[], colour: boolean): string {
-  const rows = servers.flatMap(({ databases, image, server, state }) =>
-    (databases.length > 0 ? databases : [{ database: '', services: [] }]).map((entry) => [
+  const rows = servers.flatMap(({ databases, image, server, state, unmanaged }) =>
+    (databases.length > 0
+      ? databases
+      : [{ database: unmanaged ? '(not managed)' : '', services: unmanaged?.consumers ?? [] }]
+    ).map((entry) => [
       server,
       image,
       'is_missing' in entry ? 'missing' : state,

@@ -92,8 +92,24 @@ export function useRecords<K extends Kind>(
   }) as UseQueryResult<RecordOf<K>[]>;
 }
 
-/** Returns the database servers. Pages share this query, and so its list of watched kinds. */
+const serverKinds = [
+  'service',
+  'service-status',
+  'database-change',
+  'archive',
+  'backup',
+  'backup-target',
+  'liveness',
+] as const;
+
+/** Returns all database servers, with those of compose files. Pages share this query, and so its watched kinds. */
+export function useAllServers() {
+  return useOperation('listDatabases', {}, { watch: serverKinds });
+}
+
+const managedServers = (servers: ResultOf<'listDatabases'>) => servers.filter(({ unmanaged }) => !unmanaged);
+
+/** Returns the database servers on which the cluster creates databases. */
 export function useServers(enabled = true) {
-  const watch = ['service', 'service-status', 'database-change', 'archive', 'backup-target', 'liveness'] as const;
-  return useOperation('listDatabases', {}, { watch, enabled });
+  return useQuery({ ...optionsOf('listDatabases', {}, { watch: serverKinds, enabled }), select: managedServers });
 }

@@ -1,6 +1,9 @@
 // Carries out an action of advice, if no other page offers it.
 import { useState } from 'react';
 import { Link, Redirect, useLocation, useSearchParams } from 'wouter';
+import { parse as parseYaml, stringify } from 'yaml';
+import { linesOf } from '#model/core/in-words.ts';
+import { withoutPasswords } from '#model/secrets/passwords.ts';
 import { useMay } from '#dashboard/api/current-user.ts';
 import { useOperation } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
@@ -52,6 +55,14 @@ function Content({ offer }: { offer: Offer }) {
   return offer.type === 'unseal' ? <Unseal command={offer.action.command} /> : <Edit {...offer} />;
 }
 
+/** Formats the result of an operation as lines. A certificate stays as it is. */
+function textOf(result: unknown): string {
+  const { records, root_pem: pem } = (result ?? {}) as Partial<ResultOf<'getRecords'> & ResultOf<'readInternalRoot'>>;
+  if (pem !== undefined) return pem;
+  const parts = records?.map(({ record }) => record) ?? [result].flat();
+  return parts.map((part) => linesOf(withoutPasswords(part)).join('\n')).join('\n\n') || 'None';
+}
+
 function Show({ columns, input, operation }: Lookup) {
   const table = (rows: Record<string, string | undefined>[]) => (
     <Table
@@ -68,7 +79,7 @@ function Show({ columns, input, operation }: Lookup) {
   return (
     <Loaded query={useOperation(operation, input)}>
       {(result: unknown) =>
-        Array.isArray(result) ? table(result) : <Output label="Result" text={JSON.stringify(result, undefined, 2)} />
+        Array.isArray(result) && columns.length > 0 ? table(result) : <Output label="Result" text={textOf(result)} />
       }
     </Loaded>
   );
@@ -205,13 +216,13 @@ function differencesOf(before: unknown, after: unknown, path = '$'): Difference[
 
 function parse(text: string): { document?: unknown; problem?: string } {
   try {
-    return { document: JSON.parse(text) };
+    return { document: parseYaml(text) };
   } catch (thrown) {
-    return { problem: `This is not valid JSON: ${(thrown as Error).message}` };
+    return { problem: `This is not valid YAML: ${(thrown as Error).message}` };
   }
 }
 
-/** Shows an editor for the JSON of a record, with the differences that saving would make. */
+/** Shows an editor for the YAML of a record, with the differences that saving would make. */
 function Editor(props: {
   read: ResultOf<'readForEdit'>;
   target: { kind: string; id: string | undefined; force: boolean };
@@ -219,7 +230,7 @@ function Editor(props: {
 }) {
   // The controller merges the edit with later changes, so its base must stay.
   const [{ base, document, id, kind, text: unparsed }] = useState(props.read);
-  const [text, setText] = useState(unparsed ?? JSON.stringify(document, undefined, 2));
+  const [text, setText] = useState(unparsed ?? stringify(document, { lineWidth: 0 }));
   const [done, setDone] = useState<ResultOf<'writeEdit'>>();
   const stack = kind === 'service' ? (base as { stack?: string } | undefined)?.stack : undefined;
   const mayDeploy = useMay('editStack', stack);
@@ -240,7 +251,7 @@ function Editor(props: {
           look="primary"
           title={`Save the ${kind} ${id}`}
           operation="writeEdit"
-          input={{ ...props.target, base: base && { ...base }, source: { file: 'record.json', text } }}
+          input={{ ...props.target, base: base && { ...base }, source: { file: 'record.yaml', text } }}
           stack={stack}
           changes={[{ subject: `${kind} ${id}`, action: differences.length > 0 ? 'update' : 'unchanged', differences }]}
           command={props.command}

@@ -82,6 +82,15 @@ export function Audit() {
   );
 }
 
+/** Parses a value of the audit log. One that was cut off stays a text. */
+function valueOf(json: string | undefined): unknown {
+  try {
+    return json && JSON.parse(json);
+  } catch {
+    return json;
+  }
+}
+
 /** Shows one entry of the audit log. */
 function Act({
   entry: { at, actor, action, subject, result, reason, changes = [], more_changes: more = 0, count: times = 1 },
@@ -102,7 +111,13 @@ function Act({
         {changes.length > 0 && (
           <details>
             <summary>{count(changes.length + more, 'field')}</summary>
-            <Differences differences={changes} />
+            <Differences
+              differences={changes.map(({ after, before, path }) => ({
+                path,
+                before: valueOf(before),
+                after: valueOf(after),
+              }))}
+            />
             {more > 0 && <small className="muted">The audit log does not list the other {more}.</small>}
           </details>
         )}

@@ -80,7 +80,6 @@ function SecretPage({ secret }: { secret: Named }) {
           query={history}
           keyOf={({ version }) => version}
           columns={[
-            { title: 'Version', kind: 'detail', cell: ({ version }) => <code>{version}</code> },
             {
               title: 'State',
               cell: (version) =>

@@ -3,6 +3,7 @@ import { Fragment, useState } from 'react';
 import { Link } from 'wouter';
 import { useOperation } from '#dashboard/api/queries.ts';
 import type { RecordOf, ResultOf } from '#dashboard/api/types.ts';
+import { withoutDigests } from '#dashboard/ui/differences.ts';
 import { Table } from '#dashboard/ui/table.tsx';
 import { Paragraph, QuietButton, Status, Time, type Tone, wordsOf } from '#dashboard/ui/text.tsx';
 
@@ -147,7 +148,11 @@ export function ServiceTable({ services, first }: { services: readonly ServiceSu
               } as const,
             ]
           : []),
-        { title: 'Runs', kind: 'detail', cell: ({ image }) => <code className="muted clipped">{image}</code> },
+        {
+          title: 'Runs',
+          kind: 'detail',
+          cell: ({ image }) => <code className="muted clipped">{withoutDigests(image ?? '')}</code>,
+        },
         {
           title: 'Ready',
           kind: 'number',

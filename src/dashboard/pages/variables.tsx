@@ -16,6 +16,8 @@ export interface Variable {
   name: string;
   /** Absent if it is secret. */
   value?: string;
+  /** What is shown of a secret value until the user asks for it. */
+  partly?: string | undefined;
   origin: ReactNode;
   /** Absent if it is changed elsewhere. */
   allows?: 'change' | 'removal';
@@ -66,7 +68,7 @@ export function Variables({ title, note, owner, variables, version, reveal }: Va
             title: 'Value',
             cell: (variable) =>
               valueOf(variable) === undefined ? (
-                <span className="muted">hidden</span>
+                <span className="muted long">{printable(variable.partly ?? 'hidden')}</span>
               ) : (
                 <code>{printable(valueOf(variable) ?? '')}</code>
               ),

@@ -1,6 +1,7 @@
 // Shows what an action would change, and the host access that it asks for.
 import type { ResultOf } from '#dashboard/api/types.ts';
 import type { WithActions } from '#model/core/advice.ts';
+import { linesOf } from '#model/core/in-words.ts';
 import { type Row, rowsOf } from './differences.ts';
 import { Notice } from './layout.tsx';
 import { count, Output, Paragraph, printable, Sentence, Status, type Tone } from './text.tsx';
@@ -128,6 +129,11 @@ export function splitChanges(changes: Preview['changes']): { own: Change[]; inte
   return { own, internal: internal.filter(({ action }) => action !== 'unchanged') };
 }
 
+/** Formats a step of the controller, without the hashes that name revisions. */
+function stepText({ key, reason }: Preview['actions'][number]): string {
+  return `${key.split('/').slice(-3).join('/')}: ${reason}`.replaceAll(/\b[0-9a-f]{16,64}\b/g, '…');
+}
+
 /** Shows the result of a dry run, without its host access. */
 export function Planned({ preview }: { preview: Preview }) {
   const { changes, actions, blocked, warnings = [] } = preview;
@@ -148,14 +154,26 @@ export function Planned({ preview }: { preview: Preview }) {
       {actions.length > 0 && (
         <details>
           <summary>The controller then takes {count(actions.length, 'step')}</summary>
-          <Output
-            label="Steps"
-            text={actions.map(({ key, reason }) => `${key.split('/').slice(-3).join('/')}: ${reason}`).join('\n')}
-          />
+          <Output label="Steps" text={actions.map(stepText).join('\n')} />
         </details>
       )}
     </>
   );
+}
+
+/**
+ * Returns all that a grant would cover, with its passwords: one of them could be a command. It leaves out only digests
+ * and the versions of secrets, which the id of the request binds.
+ */
+function executedLines({ executes: { run, ...others }, placement }: AccessRequest): string[] {
+  const nameOf = (image: string | undefined) =>
+    image?.replace(/^sha256:[0-9a-f]{64}$/, 'a built image').replace(/@sha256:[0-9a-f]{64}$/, ' (one fixed build)');
+  const secrets = run?.secrets?.map(({ variables, version: _version, ...use }) => ({
+    ...use,
+    variables: variables && Object.keys(variables),
+  }));
+  const images = { image: nameOf(run?.image), pinned_image: nameOf(run?.pinned_image) };
+  return linesOf({ ...run, ...images, secrets }).concat(linesOf({ ...others, placement }));
 }
 
 /** Shows which access to machines a service asks for, and what it would execute with it. */
@@ -166,7 +184,7 @@ export function HostAccess({
   request: AccessRequest;
   variables?: readonly string[] | undefined;
 }) {
-  const { service, access, granted, executes, placement, secrets = [] } = request;
+  const { service, access, granted, secrets = [] } = request;
   return (
     <Notice tone="warn" title={`${service} asks for access to the machines that run it`}>
       <ul>
@@ -188,7 +206,7 @@ export function HostAccess({
       {variables.length > 0 && <Output label={`Environment variables of ${service}`} text={variables.join('\n')} />}
       <details open={request.is_stored}>
         <summary>What it executes, and where</summary>
-        <Output label={`What ${service} executes`} text={JSON.stringify({ ...executes, placement }, undefined, 2)} />
+        <Output label={`What ${service} executes`} text={executedLines(request).join('\n')} />
       </details>
     </Notice>
   );

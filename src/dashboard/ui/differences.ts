@@ -1,5 +1,7 @@
 // Words the differences between two records for users.
-// Guarantees: no row has a fingerprint, the version of a secret, or the digest of an image.
+// Guarantees: no row has a fingerprint, the version of a secret, the digest of an image, JSON or a password.
+import { linesOf } from '#model/core/in-words.ts';
+import { withoutPasswords } from '#model/secrets/passwords.ts';
 
 /** One field that differs. An absent side is an addition or a removal. */
 export interface Difference {
@@ -37,15 +39,23 @@ function split(difference: Difference): Difference[] {
 }
 
 function textOf(value: unknown): string | undefined {
-  return value === undefined || (typeof value === 'string' && value !== '') ? value : JSON.stringify(value);
+  if (value === '') return '""';
+  return value === undefined || typeof value === 'string' ? value : linesOf(value).join('\n');
 }
 
-const withoutHashes = (value: unknown): string | undefined =>
-  textOf(value)
-    ?.replaceAll(/@sha256:[0-9a-f]{64}/g, '')
-    .replaceAll(/\.sha-[0-9a-f]{16,}/g, '')
-    .replaceAll(/sha256:[0-9a-f]{64}/g, 'a built image')
-    .replaceAll(/(?<=^|")[0-9a-f]{16,}(?="|$)/g, '…');
+/** Removes the digests from the names of images in a text. A built image has no other name. */
+export const withoutDigests = (text: string): string =>
+  text.replaceAll(/@sha256:[0-9a-f]{64}/g, '').replaceAll(/sha256:[0-9a-f]{64}/g, 'a built image');
+
+function withoutHashes(value: unknown): string | undefined {
+  const text = textOf(value);
+  return (
+    text &&
+    withoutDigests(text)
+      .replaceAll(/\.sha-[0-9a-f]{16,}/g, '')
+      .replaceAll(/(?<=^|: )[0-9a-f]{16,}(?=,|$)/gm, '…')
+  );
+}
 
 /**
  * Returns the row for a changed field, without hashes. If only hashes differ, it says just added, removed or changed.
@@ -82,7 +92,11 @@ export function rowsOf(differences: readonly Difference[]): Row[] {
   const variables = new Map<string, Row>();
   const secretEntries = new Map<string, { fields: Map<string, Difference>; hasVariables: boolean }>();
   const others: Row[] = [];
-  const all = differences.flatMap(split);
+  const all = differences.flatMap(split).map(({ after, before, path }) => ({
+    path,
+    before: withoutPasswords(before, path),
+    after: withoutPasswords(after, path),
+  }));
   const hasImage = all.some(({ path }) => path === '$.run.image');
   for (const difference of all.filter(({ path }) => !hasImage || path !== '$.run.pinned_image')) {
     const [, secretIndex, field = ''] = /^\$\.run\.secrets\[(\d+)\]\.(.+)/.exec(difference.path) ?? [];

@@ -9,6 +9,8 @@ interface PageProps {
   title: string;
   /** The pages above this one. */
   parents?: readonly { label: string; href: string }[];
+  /** Before the title. */
+  logo?: ReactNode;
   /** Beside the title. */
   status?: ReactNode;
   /** One line below the title. */
@@ -17,7 +19,7 @@ interface PageProps {
   children: ReactNode;
 }
 
-export function Page({ title, parents = [], status, summary, actions, children }: PageProps) {
+export function Page({ title, parents = [], logo, status, summary, actions, children }: PageProps) {
   return (
     <>
       <title>{`${title} · PhotonCloud`}</title>
@@ -33,6 +35,7 @@ export function Page({ title, parents = [], status, summary, actions, children }
             </nav>
           )}
           <div className="row">
+            {logo}
             <h1>{title}</h1>
             {status}
           </div>

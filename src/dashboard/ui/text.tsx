@@ -87,7 +87,7 @@ export function Sentence({ text, actions }: SentenceProps) {
   const capital = (words: string): string => words.replace(/^[a-z](?=[a-z]*,? )/, (first) => first.toUpperCase());
   return parts.map(({ action, isCode }, at) => {
     const words = shown[at] ?? '';
-    if (!isCode) return at === 0 ? capital(words) : words;
+    if (!isCode) return withShortDigests(at === 0 ? capital(words) : words);
 
     const offer = offers[at];
     if (offer) {
@@ -106,6 +106,9 @@ export function Sentence({ text, actions }: SentenceProps) {
     );
   });
 }
+
+/** Keeps only so much of an image's digest that two of them differ. */
+const withShortDigests = (text: string): string => text.replaceAll(/@sha256:([0-9a-f]{7})[0-9a-f]{57}/g, '@$1');
 
 /** Opens a link of a dialog in a new tab, so that the dialog keeps its input. */
 function keepDialog(event: MouseEvent<HTMLAnchorElement>): void {

@@ -5,6 +5,7 @@ import { deleteCommand, editCommand } from '#model/core/commands.ts';
 import { failure } from '#model/core/failures.ts';
 import { because, cpuKeys, memoryKeys, nodeLogsCommand } from '#model/core/phrases.ts';
 import { fact, row } from '#model/core/reason-row.ts';
+import { withoutCredentials } from '#model/secrets/passwords.ts';
 
 const rollout = fact({ service: 'text', revision: 'text', previous: 'text?' }, ({ revision, previous }) =>
   previous === undefined ? `revision ${revision}` : `from revision ${previous} to ${revision}`,
@@ -31,8 +32,9 @@ const signalTexts: Readonly<Record<number, string>> = {
   15: ' (SIGTERM)',
 };
 
-function withOutput(sentence: string, output: string | undefined): string {
-  return output === undefined ? sentence : `${sentence}; last output: ${output}`;
+/** Adds the last output of an app to a sentence. */
+export function withOutput(sentence: string, output: string | undefined): string {
+  return output === undefined ? sentence : `${sentence}; last output: ${withoutCredentials(output)}`;
 }
 
 export const appReasons = {
@@ -48,7 +50,7 @@ export const appReasons = {
     { services: 'texts', problems: 'texts' },
     ({ problems }) => `waits for ${problems.join('; ')}`,
     (_, { services: [first = 'SERVICE'] = [] }: { services?: readonly string[] }) =>
-      advise`see why ${first} is not ready: ${commandFor('explainSubject', { subject: `service/${first}` })}`,
+      advise`nothing if ${first} is only starting; otherwise fix it first: ${commandFor('explainSubject', { subject: `service/${first}` })}`,
   ),
   /** `services`: the way from one round to itself. */
   dependency_cycle: row(
@@ -78,14 +80,14 @@ export const appReasons = {
   unhealthy: row(
     { problem: 'text?' },
     ({ problem }) => problem ?? 'no longer ready',
-    ({ output }) => advise`read ${output}`,
+    ({ output }) => advise`fix the app or its health check. For more, read ${output}`,
   ),
   /** `timeout_ms`: the app was ready before, and did not respond within this time. It may be only slow. */
   probe_failed: row(
     { problem: 'text?', timeout_ms: 'number?' },
     ({ problem }) => problem ?? 'no health check has passed yet',
     ({ output }) =>
-      advise`read ${output}; check the port of the app, and its health check: healthcheck in a compose file, health in a record`,
+      advise`check the port of the app, and its health check: healthcheck in a compose file, health in a record. For more, read ${output}`,
   ),
   verify_pending: row(
     { problem: 'text?' },
@@ -110,7 +112,7 @@ export const appReasons = {
       code === undefined
         ? 'the app exited; the exit code is unknown'
         : `the app exited with code ${code}${signalTexts[code - 128] ?? ''}`,
-    ({ output, replace }) => advise`read ${output}; then ${replace}`,
+    ({ output, replace }) => advise`${replace}. For more, read ${output}`,
   ),
   not_restarted: row(
     { exit_code: 'number' },
@@ -135,7 +137,7 @@ export const appReasons = {
   crashed: row(
     { problem: 'text', ...crash },
     ({ problem, output }) => withOutput(problem, output),
-    ({ output }) => advise`read ${output}`,
+    ({ output }) => advise`fix the app or its settings. For more, read ${output}`,
   ),
   restarting: row(
     { after_s: 'number', problem: 'text?', ...crash },
@@ -251,14 +253,13 @@ export const appReasons = {
   rollout_deadline: row({}, () => 'a rollout is in progress', 'nothing: the rollout continues by itself'),
   rollout_paused: row(
     { service: 'text', revision: 'text', previous: 'text?' },
-    ({ revision, previous }) =>
-      `the rollout ${previous === undefined ? 'of revision' : `from revision ${previous} to`} ${revision} is paused`,
+    () => 'the rollout of the new revision is paused',
     ({ service }) => commandFor('resumeRollout', { service }),
     'notice',
   ),
   canary_waiting: row(
     { service: 'text', revision: 'text', previous: 'text?' },
-    ({ revision, previous }) => `revision ${revision} runs as a canary beside ${previous}, and waits for its promotion`,
+    () => 'the new revision runs as a canary beside the previous one, and waits for its promotion',
     ({ service }) => advise`${commandFor('promoteRollout', { service })}, or ${commandFor('undoRollout', { service })}`,
     'notice',
   ),
@@ -271,23 +272,23 @@ export const appReasons = {
   /** `made`: how many instances of the revision exist or existed. */
   rollout_failed: row(
     { revision: 'text', made: 'number?', previous: 'text?' },
-    ({ revision, made, previous }) =>
-      `the new revision ${revision} was not ready in time; ${
+    ({ made, previous }) =>
+      `the new revision was not ready in time; ${
         made === 0
           ? 'none of its instances could start'
           : previous === undefined
             ? 'its instances are kept'
-            : `ready instances of revision ${previous} are kept`
+            : 'ready instances of the previous one are kept'
       }`,
     ({ replace, service }) =>
-      advise`read the output of its instances: ${commandFor('readLogs', { subjects: [service] })}; then ${replace}`,
+      advise`${replace}. The output of its instances: ${commandFor('readLogs', { subjects: [service] })}`,
   ),
   rollout_rolled_back: row(
     { revision: 'text', previous: 'text?', secrets: 'text?' },
-    ({ revision, previous = 'before', secrets }) =>
-      `the new revision ${revision} was not ready in time; the service rolls back to revision ${previous}${secrets ? `, with ${secrets}` : ''}`,
+    ({ secrets }) =>
+      `the new revision was not ready in time; the service rolls back to the previous one${secrets ? `, with ${secrets}` : ''}`,
     ({ service }) =>
-      advise`read the output of the instances that failed: ${commandFor('readLogs', { subjects: [service], previous: true })}; then deploy or apply a fixed version`,
+      advise`deploy or apply a fixed version. The output of the instances that failed: ${commandFor('readLogs', { subjects: [service], previous: true })}`,
   ),
   // Events of instances.
   placed: fact(

@@ -10,10 +10,13 @@ function joinAgain({ node }: Pick<About, 'node'>): Advice {
   return advise`let it join again, which keeps its instances and data: ${commandFor('addNodes', { hosts: ['HOST'], node, replace: true })}. Without SSH, run ${commandFor('createToken', { node, replace: true })}, then the printed command on the machine`;
 }
 
-function replaceCertificate({ node }: About, { holder }: { holder: string }): Advice {
-  return holder === `node/${node}`
-    ? joinAgain({ node })
-    : advise`run ${commandFor('explainSubject', { subject: `node/${node}` })}`;
+/** Returns the advice on a certificate that the agent replaces by itself. */
+function awaitRenewal(about: About): string {
+  return `the agent requests a new one by itself; if that lasts, ${signerAdvice(about)}`;
+}
+
+function replaceCertificate(about: About, { holder }: { holder: string }): string | Advice {
+  return holder === `node/${about.node}` ? joinAgain(about) : awaitRenewal(about);
 }
 
 const correctClocks =
@@ -53,7 +56,7 @@ export const certificateReasons = {
   ),
   identity_lost: row({ problem: 'text', advice: 'text?' }, ({ problem }) => problem, joinAgain, 'critical'),
   api_unreachable: failure(signerAdvice),
-  api_denied: failure("the controller's log shows why it does not sign for this node"),
+  api_denied: failure("check that the node is neither deleted nor revoked; the controller's log has each refusal"),
   clock_skew: failure(correctClocks),
   // What doctor finds among files with keys.
   file_owner: row(
@@ -98,12 +101,13 @@ export const certificateReasons = {
     { holder: 'text' },
     ({ holder }) => `${holder} has a certificate and no assignment here`,
     ({ node }) =>
-      advise`nothing if its last instance has just ended; else run ${commandFor('explainSubject', { subject: `node/${node}` })}`,
+      advise`nothing if its last instance has just ended; otherwise check that the agent runs: ${commandFor('explainSubject', { subject: `node/${node}` })}`,
   ),
   certificate_replaced: row(
     { holder: 'text' },
     ({ holder }) => `${holder}: a newer certificate was issued than the one in use`,
-    ({ node }) => advise`run ${commandFor('explainSubject', { subject: `node/${node}` })}`,
+    ({ node }) =>
+      advise`check that the agent of the node runs, and that no copy of this machine does: ${commandFor('explainSubject', { subject: `node/${node}` })}`,
   ),
   certificate_unrecorded: row(
     { holder: 'text', fingerprint: 'text' },
@@ -156,7 +160,7 @@ export const certificateReasons = {
   revoked_in_use: row(
     { holders: 'texts' },
     ({ holders }) => `revoked certificates are still in use: ${listed(holders)}`,
-    ({ node }) => advise`see why it was not replaced: ${commandFor('explainSubject', { subject: `node/${node}` })}`,
+    awaitRenewal,
     'critical',
   ),
   revoked_soon: row(
@@ -251,7 +255,7 @@ export const certificateReasons = {
     { node: 'text', root: 'text' },
     ({ node, root }) => `node ${node} does not trust the root ${root} yet`,
     (_, { node }) =>
-      advise`wait a few seconds; if it stays, run ${commandFor('explainSubject', { subject: `node/${node}` })}`,
+      advise`wait a few seconds; if it stays, check that its agent runs and reaches the store: ${commandFor('explainSubject', { subject: `node/${node}` })}`,
   ),
   ca_node_absent: row(
     { node: 'text' },

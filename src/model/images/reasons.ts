@@ -81,9 +81,9 @@ export const imageReasons = {
   update_returned: row(
     { image: 'text' },
     ({ image }) =>
-      `the update to ${image} failed: the service has rolled back to its previous image, and does not try this one again`,
+      `the update to ${image} did not become ready: the service has rolled back to its previous image, and does not try this one again`,
     ({ service }) =>
-      advise`read why: ${commandFor('readLogs', { subjects: [service], previous: true })}; then push a fixed image`,
+      advise`push a fixed image. The output of the one that failed: ${commandFor('readLogs', { subjects: [service], previous: true })}`,
   ),
   /** `at`: the end of the backup before it. */
   update_failed: row(

@@ -13,14 +13,14 @@ export const ingressReasons = {
   route_errors: row(
     { routes: 'texts' },
     () => 'it passes on requests that an app keeps failing',
-    advise`see which services are affected: ${commandFor('listProblems')}`,
+    advise`fix the apps of these routes. Each has a problem of its own: ${commandFor('listProblems')}`,
     'notice',
   ),
   route_fails: row(
     { host: 'text', path: 'text' },
     ({ host, path }) => `requests for ${host}${path} keep failing with a server error (5xx), although the app is ready`,
     ({ service }) =>
-      advise`read the app's output: ${commandFor('readLogs', { subjects: [service] })}; check its settings, and its database`,
+      advise`check the app's settings, and its database. Its output: ${commandFor('readLogs', { subjects: [service] })}`,
     'critical',
   ),
   // Routes that the controller refuses.
@@ -103,13 +103,13 @@ export const ingressReasons = {
     ({ node, host, path, problem }) =>
       `node ${node} does not serve ${host}${path} yet${problem === undefined ? '' : `: ${problem}`}`,
     ({ node }) =>
-      advise`wait a few seconds; if it stays, run ${commandFor('explainSubject', { subject: `node/${node}` })}`,
+      advise`wait a few seconds; if it stays, check that the agent and the Caddy of the node run: ${commandFor('explainSubject', { subject: `node/${node}` })}`,
   ),
   ingress_behind: row(
     { node: 'text' },
     ({ node }) => `the agent of node ${node} has not applied its current routes yet`,
     ({ node }) =>
-      advise`wait a few seconds; if it stays, run ${commandFor('explainSubject', { subject: `node/${node}` })}`,
+      advise`wait a few seconds; if it stays, check that the agent and the Caddy of the node run: ${commandFor('explainSubject', { subject: `node/${node}` })}`,
   ),
   routed: row(
     {},
@@ -147,7 +147,7 @@ export const ingressReasons = {
     { node: 'text', host: 'text', path: 'text', service: 'text', problem: 'text' },
     ({ node, host, path, problem }) => `could not fetch ${host}${path} through node ${node}: ${problem}`,
     ({ node }, { service }) =>
-      advise`run ${commandFor('explainSubject', { subject: service })}, then ${commandFor('explainSubject', { subject: `node/${node}` })}`,
+      advise`check that the service is ready: ${commandFor('explainSubject', { subject: service })}, and that the node reaches it: ${commandFor('explainSubject', { subject: `node/${node}` })}`,
     'critical',
   ),
   // Caddy.
@@ -161,7 +161,10 @@ export const ingressReasons = {
     "the agent restarts its own Caddy within a minute if that hangs. Otherwise check that Caddy is installed and runs on the node, and its admin address in the agent's configuration",
     'critical',
   ),
-  caddy_refused: failure("read Caddy's log on the node", 'critical'),
+  caddy_refused: failure(
+    "correct the route or the setting that the error names. Caddy's log on the node has the details",
+    'critical',
+  ),
   caddy_too_old: row(
     {},
     () => 'its Caddy lacks the PROXY protocol, and refuses connections that use it',
@@ -205,7 +208,8 @@ export const ingressReasons = {
   https_expired: row(
     { host: 'text', expired_at: 'text' },
     ({ host, expired_at }) => `the certificate of ${host} expired ${expired_at}`,
-    (about) => advise`renew it: ${nodeLogsCommand(about)} shows why the node has no newer one`,
+    (about) =>
+      advise`check that the host name leads to the node, and that ports 80 and 443 are open; or store a new certificate if it is your own. Caddy's log has each attempt: ${nodeLogsCommand(about)}`,
     'critical',
   ),
   host_elsewhere: row(

@@ -29,7 +29,7 @@ export const installReasons = {
   backup_failed: row(
     { controller: 'text', step: 'text' },
     ({ controller, step }) => `the controller ${controller} could not ${step} its backup`,
-    'read why on its machine: journalctl -u photoncloud-controller --grep backup',
+    'check the free space of its machine, and the place to which it copies the backup; it retries every five minutes. The error may contain secrets, so only its log has it: journalctl -u photoncloud-controller --grep backup',
   ),
   backup_not_copied: row(
     {},

@@ -24,7 +24,7 @@ export const jobReasons = {
     { started: 'number', problem: 'text?' },
     ({ started, problem = 'the run failed' }) => `${problem}${started === 0 ? '; none of its tasks was started' : ''}`,
     ({ run, service }) =>
-      advise`read its output: ${commandFor('readJobOutput', { run })}; then run it again: ${commandFor('runJob', { job: service })}`,
+      advise`fix the job, and run it again: ${commandFor('runJob', { job: service })}. Its output: ${commandFor('readJobOutput', { run })}`,
   ),
   task_stopped: row(
     {},

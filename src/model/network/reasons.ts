@@ -122,18 +122,19 @@ export const networkReasons = {
       address === undefined
         ? 'the sidecar does not serve it yet'
         : `the sidecar can't take the app's calls at ${address}, which is in use by another process`,
-    ({ node }) => advise`see the conditions of its node: ${commandFor('explainSubject', { subject: `node/${node}` })}`,
+    ({ node }) =>
+      advise`wait a few seconds; if it stays, free that port or repair the sidecar of its node: ${commandFor('explainSubject', { subject: `node/${node}` })}`,
   ),
   sidecar_down: row(
     { problem: 'text' },
     ({ problem }) => problem,
-    (about) => advise`read the sidecar's log: ${nodeLogsCommand(about)}`,
+    (about) => advise`fix that; the agent retries. The sidecar's log has the details: ${nodeLogsCommand(about)}`,
     'critical',
   ),
   sidecar_problem: row(
     { service: 'text', problem: 'text' },
     ({ service, problem }) => `${service}: ${problem}`,
-    (about) => advise`read the sidecar's log: ${nodeLogsCommand(about)}`,
+    (about) => advise`fix that; the agent retries. The sidecar's log has the details: ${nodeLogsCommand(about)}`,
   ),
   sidecar_started: fact({ process: 'text' }, ({ process }) => `${process} started`),
   sidecar_restarted: fact({ process: 'text' }, ({ process }) => `${process} had exited and was restarted`),
@@ -246,7 +247,7 @@ export const networkReasons = {
   no_network: row(
     { problem: 'text', advice: 'text?' },
     ({ problem }) => `no new service can start here: ${problem}`,
-    "read the engine's log on the node",
+    "fix that on the node; the engine's log has the details",
     'critical',
   ),
   bridge_unknown: row(

@@ -114,11 +114,11 @@ export const nodeReasons = {
     ({ problem }) => `its container does not run, and the agent can't start it: ${problem}`,
     checkEngine,
   ),
-  engine_failed: failure("read the engine's log on the node; the agent retries"),
+  engine_failed: failure("fix that on the node; the agent retries, and the engine's log has the details"),
   processes_unknown: row(
     { problem: 'text' },
     ({ problem }) => `the agent can't list its processes: ${problem}`,
-    (about) => advise`read the log of the agent, which could not list its processes: ${nodeLogsCommand(about)}`,
+    (about) => advise`fix that on the node; the agent retries, and its log has the details: ${nodeLogsCommand(about)}`,
   ),
   driver_off: row(
     { driver: 'text', assignment: 'text?' },
@@ -285,7 +285,7 @@ export const nodeReasons = {
     {},
     () => 'it stays until another instance is ready in its place',
     ({ node, service }) =>
-      advise`run ${commandFor('explainSubject', { subject: `service/${service}` })}; to end the drain: ${uncordonCommand(node)}`,
+      advise`wait, or fix what keeps the new instance from being ready: ${commandFor('explainSubject', { subject: `service/${service}` })}; to end the drain: ${uncordonCommand(node)}`,
   ),
   // Events.
   agent_started: fact({ adopted: 'number' }, ({ adopted }) =>

@@ -50,7 +50,7 @@ export const secretReasons = {
   master_key_missing: row(
     { controller: 'text', key: 'text' },
     ({ controller, key }) => `the controller ${controller} lacks the master key ${key}`,
-    'it fetches the key from the other controllers; read why that fails: journalctl -u photoncloud-controller --grep master',
+    'it fetches the key from the other controllers, so check that it reaches their API. Its log has each attempt: journalctl -u photoncloud-controller --grep master',
   ),
   key_rotation_interrupted: row(
     { key: 'text' },

@@ -14,7 +14,7 @@ export function describeOrigin({
   to,
   type,
 }: DeploymentOrigin): string {
-  const id = commit?.slice(0, 12);
+  const id = commit && shortCommit(commit);
   const place = [machine, directory].filter(Boolean).join(':');
   if (service !== undefined) return `rollback of ${service}${subject ? `, which restored ${subject}` : ''}`;
   return {
@@ -29,3 +29,6 @@ export function describeOrigin({
     template: `template${template ? ` ${template}` : ''}${id ? ` at ${id}` : ''}`,
   }[type];
 }
+
+/** Returns the id of a commit for readers. An approval needs the whole one. */
+export const shortCommit = (commit: string): string => commit.slice(0, 12);

@@ -3,7 +3,7 @@ import { advise, commandFor } from '#model/core/advice.ts';
 import type { DeploymentOrigin } from '#model/core/generated.ts';
 import { listed } from '#model/core/phrases.ts';
 import { type Details, fact, row } from '#model/core/reason-row.ts';
-import { describeOrigin } from './origin.ts';
+import { describeOrigin, shortCommit } from './origin.ts';
 
 const deployment = {
   number: 'number',
@@ -82,13 +82,13 @@ export const stackReasons = {
   ),
   commit_failed: row(
     { stack: 'text', commit: 'text', problem: 'text' },
-    ({ commit, problem }) => `commit ${commit} has failed: ${problem}`,
+    ({ commit, problem }) => `commit ${shortCommit(commit)} has failed: ${problem}`,
     (_about, { stack }) =>
       advise`push a fix, or correct a variable with ${commandFor('setStackVariable', { stack, name: 'NAME' })}, or an option with stack deploy. For the logs of a crash: ${commandFor('stackLogs', { stack, previous: true })}. To try this commit again: ${commandFor('resumeStack', { stack })}`,
   ),
   commit_needs_grant: row(
     { stack: 'text', commit: 'text', problem: 'text' },
-    ({ commit, problem }) => `commit ${commit} waits for an operator: ${problem}`,
+    ({ commit, problem }) => `commit ${shortCommit(commit)} waits for an operator: ${problem}`,
     (_about, { commit, stack }) =>
       advise`review the commit, then run as an operator: ${commandFor('approveCommit', { stack, commit })}`,
   ),

@@ -19,7 +19,7 @@ import { GrantRecords } from '#ops/write/grant-records.ts';
 import type { Consent } from '#ops/write/grant-requests.ts';
 import { writeWithGrant } from '#ops/write/with-grant.ts';
 import { type Changed, changeRecord, readValid } from '#ops/store/change.ts';
-import { type Difference, differences } from '#ops/store/differences.ts';
+import { type Difference, differences, shownDifferences } from '#ops/store/differences.ts';
 import { readEntries, readRecord, readRecords } from '#ops/store/read.ts';
 import { checkVersions, readVersions } from '#ops/write/secret-versions.ts';
 import type { SecretsContext } from '#ops/core/secret-values.ts';
@@ -357,7 +357,7 @@ export async function readUndo(context: OpContext, { service: name, toRevision }
       const used = new Map(secretsOf(restored).map(({ version = '', ...id }) => [version, id]));
       return {
         target,
-        differences: differences(withPause(stored, false), restored).filter(
+        differences: shownDifferences(differences(withPause(stored, false), restored)).filter(
           ({ path }) => !path.startsWith('$.promoted'),
         ),
         secrets: [...used].map(([version, id]) => ({
@@ -449,8 +449,8 @@ export async function compareRevisions(
     const rollbackChanges = differences(withPause(record, false), withRevision(record, entry, history));
     compared.push({
       ...revision,
-      ...(previous && { from_previous: [...differences(previous.spec, spec), ...values] }),
-      to_return: rollbackChanges,
+      ...(previous && { from_previous: [...shownDifferences(differences(previous.spec, spec)), ...values] }),
+      to_return: shownDifferences(rollbackChanges),
     });
   }
   return compared;

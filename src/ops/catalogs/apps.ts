@@ -210,7 +210,11 @@ async function* prepare(context: StackContext, input: AppInput): AsyncGenerator<
         next: 'Write lines NAME=VALUE to a file, and add --env-file FILE',
       },
     );
-  yield { type: 'note', message: `The template ${app.name} is from ${describeTerms(catalog, true)}`, is_quote: true };
+  yield {
+    type: 'note',
+    message: `The template ${app.name} is from ${catalog.url} (${describeTerms(catalog)})`,
+    is_quote: true,
+  };
   if (template === undefined && changes.length === 0)
     yield {
       type: 'note',

@@ -7,7 +7,7 @@ import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { Catalog } from '#model/core/generated.ts';
 import { isObject, parseJsonObject } from '#model/core/json.ts';
 import { timestamp } from '#model/core/time.ts';
-import { labelOf } from '#model/stacks/catalogs.ts';
+import { findApps, labelOf, maxLogos, publicCatalog } from '#model/stacks/catalogs.ts';
 import { parseGitUrl } from '#model/stacks/git.ts';
 import { nearest } from '#model/validation/did-you-mean.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
@@ -23,10 +23,15 @@ import { checkExists, readExisting, readRecord, readRecords } from '#ops/store/r
 export interface ListedApp {
   name: string;
   catalog: string;
+  /** Its name for readers, such as `Uptime Kuma`. */
+  title: string;
   version: string;
   description: string;
+  /** In lower case. */
   tags: string[];
   links: string[];
+  /** The path of its logo in the catalog, for `readLogos`. */
+  logo?: string;
 }
 
 /** A template, and where it was read. */
@@ -41,31 +46,33 @@ export interface FoundTemplate {
 
 const pathOf = (name: string, file: string): string => `blueprints/${name}/${file}`;
 const allMetadataPattern = pathOf('*', 'meta.json');
-const isTemplateName = (name: string): boolean => /^\w[\w.-]{0,99}$/.test(name);
+const isPlainName = (name: string): boolean => /^\w[\w.-]{0,99}$/.test(name);
 const sanitizedLine = (value: unknown, maxLength = 200): string =>
   typeof value === 'string' ? plainText(value.slice(0, maxLength)).toWellFormed().trim() : '';
 const open = (context: AgentsContext, url: string): Promise<Repository> => openRepository(context, { remote: { url } });
 
 /** Returns a catalog's entry for an app from its metadata, with limits on the length of each text. */
 function appOf(name: string, catalog: string, meta: string | undefined): ListedApp {
-  const { description, links, tags, version } = parseJsonObject(meta) ?? {};
+  const { description, links, logo, name: title, tags, version } = parseJsonObject(meta) ?? {};
   const linesOf = (values: unknown): string[] =>
     Array.isArray(values) ? values.slice(0, 20).flatMap((value) => sanitizedLine(value) || []) : [];
   const urls = [...new Set(linesOf(isObject(links) ? Object.values(links) : []))];
   return {
     name,
     catalog,
+    title: sanitizedLine(title, 60) || name,
     version: sanitizedLine(version, 40),
     description: sanitizedLine(description, 500),
-    tags: linesOf(tags),
+    tags: [...new Set(linesOf(tags).map((tag) => tag.toLowerCase()))],
     links: urls,
+    ...(typeof logo === 'string' && isPlainName(logo) && { logo: pathOf(name, logo) }),
   };
 }
 
 function appsIn({ catalog, texts }: { catalog: Pick<Catalog, 'name'>; texts: Record<string, string> }): ListedApp[] {
   return Object.entries(texts).flatMap(([path, meta]) => {
     const name = path.split('/')[1] ?? '';
-    return path === pathOf(name, 'meta.json') && isTemplateName(name) ? appOf(name, catalog.name, meta) : [];
+    return path === pathOf(name, 'meta.json') && isPlainName(name) ? appOf(name, catalog.name, meta) : [];
   });
 }
 
@@ -177,13 +184,14 @@ async function readEach(context: AgentsContext, only: string | undefined, patter
       );
     }
   if (loaded.length > 0) return { read: loaded, failures };
-  const none = only === undefined ? 'the cluster has no catalog' : `there is no catalog ${only}`;
-  throw (
-    failures[0] ??
-    new PhotonError('not_found', none, {
+  if (failures[0]) throw failures[0];
+  if (only !== undefined)
+    throw new PhotonError('not_found', `there is no catalog ${only}`, {
       next: advise`An operator adds one with: ${commandFor('addCatalog', { url: 'URL' })}`,
-    })
-  );
+    });
+  throw new PhotonError('not_found', 'the cluster has no catalog', {
+    next: advise`An operator adds the public one with: ${commandFor('addCatalog', { url: publicCatalog })}`,
+  });
 }
 
 /**
@@ -195,15 +203,26 @@ export async function* searchApps(
   context: AgentsContext,
   { words = [] }: { words?: string[] },
 ): AsyncGenerator<WarningEvent, ListedApp[]> {
-  const terms = words.map((word) => word.toLowerCase());
-  const countMatches = (...texts: string[]) =>
-    terms.filter((term) => texts.some((text) => text.toLowerCase().includes(term))).length;
   const { failures, read } = await readEach(context, undefined, [allMetadataPattern]);
   for (const { message } of failures) yield { type: 'warning', message };
-  const apps = read
-    .flatMap(appsIn)
-    .filter((app) => countMatches(app.name, app.description, ...app.tags) === terms.length);
-  return apps.sort((a, b) => countMatches(b.name) - countMatches(a.name) || a.name.localeCompare(b.name));
+  return findApps(read.flatMap(appsIn), words);
+}
+
+/**
+ * Returns up to 24 logos of a catalog's apps as data URLs, by their paths. It leaves out a file that is missing, a
+ * symlink, larger than 256 KiB, or no PNG, JPEG, WebP, ICO or SVG image. An SVG image may contain scripts, so never open
+ * one as a page. Throws `invalid_argument`, `not_found`, and as `Repository`.
+ * @role viewer for stacks
+ */
+export async function readLogos(
+  context: AgentsContext,
+  { catalog, paths }: { catalog: string; paths: string[] },
+): Promise<Record<string, string>> {
+  if (paths.length > maxLogos)
+    throw new PhotonError('invalid_argument', `a request may name at most ${maxLogos} logos`);
+  const { record } = await readValid(context, 'catalog', [idOf('catalog', catalog)]);
+  const repository = await open(context, record.url);
+  return repository.readLogos(record.commit, paths);
 }
 
 /**
@@ -213,7 +232,7 @@ export async function* searchApps(
 export async function findTemplate(context: AgentsContext, reference: string): Promise<FoundTemplate> {
   const [, catalogName, name = ''] = /^(?:([^/]*)\/)?(.*)$/.exec(reference) ?? [];
   const paths = ['docker-compose.yml', 'template.toml', 'meta.json'].map((file) => pathOf(name, file));
-  const { failures = [], read = [] } = isTemplateName(name) ? await readEach(context, catalogName, paths) : {};
+  const { failures = [], read = [] } = isPlainName(name) ? await readEach(context, catalogName, paths) : {};
   const found = read.flatMap(({ catalog, repository, texts }) => {
     const [compose, toml, meta] = paths.map((path) => texts[path]);
     if (compose === undefined || toml === undefined) return [];

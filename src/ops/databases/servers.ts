@@ -45,10 +45,12 @@ import { keyIdsOf, modRevisionOf, recordIn } from '#plan/core/entries.ts';
 import { memberCounts, whyNoReplicas, withReplicas } from '#plan/databases/replicas.ts';
 import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
 import { subsetOf } from '#plan/core/observed-instance.ts';
-import { replicasOf } from '#model/apps/defaults.ts';
+import { dependenciesOf, replicasOf } from '#model/apps/defaults.ts';
 import { intentOf } from '#model/nodes/defaults.ts';
 import { silentNodes, withoutOverdue } from '#plan/nodes/silent.ts';
 import { allows } from '#plan/placement/constraints.ts';
+import { isDatabaseServer } from '#plan/volumes/database-detection.ts';
+import { imageNameOf } from '#plan/stacks/built-images.ts';
 import { withoutUndefined } from '#model/core/json.ts';
 
 /** The input of `createDatabaseServer`. */
@@ -264,6 +266,16 @@ export interface ListedServer {
    * of its last primary does not report.
    */
   state: 'ready' | 'degraded' | 'unknown' | 'not ready' | 'stopped' | 'upgrading';
+  /**
+   * Set if it is an ordinary service, as of a compose file, and not a server of `createDatabaseServer`. The cluster
+   * then knows neither its databases nor their passwords, and the other operations on databases refuse it.
+   */
+  unmanaged?: {
+    /** The services that depend on it. */
+    consumers: string[];
+    /** When its newest backup was made. */
+    backup_at?: string;
+  };
   /** It is a single PostgreSQL server to which `createDatabaseServer` can add replicas, if there are enough nodes. */
   can_add_replicas?: true;
   /** Of a server with replicas, by slot. */
@@ -285,18 +297,24 @@ export interface ListedServer {
   databases: ListedDatabase[];
 }
 
-/** Lists the database servers and their databases. Needs no controller. @role viewer for stacks */
+/**
+ * Lists the database servers and their databases, and then the services that are database servers too, such as those
+ * of compose files. Needs no controller.
+ * @role viewer for stacks
+ */
 export async function listDatabases(context: OpContext): Promise<ListedServer[]> {
   await checkExists(context);
   const facts = await readServerFacts(context);
   const servers = facts.services.flatMap((service) => serverOf(service) ?? []);
+  const others = facts.services.filter((service) => !serverOf(service) && isDatabaseServer(service));
+  const instancesOf = ({ name }: Service) => readRecords(context, 'instance', [name]);
 
-  return Promise.all(
-    servers.map(async (server) => {
-      const instances = await readRecords(context, 'instance', [server.service.name]);
-      return describeServer(server, instances, facts, context.clock.now());
-    }),
-  );
+  return Promise.all([
+    ...servers.map(async (server) =>
+      describeServer(server, await instancesOf(server.service), facts, context.clock.now()),
+    ),
+    ...others.map(async (service) => describeUnmanaged(service, await instancesOf(service), facts)),
+  ]);
 }
 
 type ServerFacts = Awaited<ReturnType<typeof readServerFacts>>;
@@ -372,6 +390,28 @@ function describeServer(server: Server, instances: ServiceInstance[], facts: Ser
     archive_problems: archiveProblems.map(({ message }) => message),
     allowed_stacks: allowedStacksOf(service),
     databases,
+  });
+}
+
+/** Returns what `db list` shows of an ordinary service that is a database server. */
+function describeUnmanaged(service: Service, instances: ServiceInstance[], facts: ServerFacts): ListedServer {
+  const { name, stack } = service;
+  const consumers = facts.services.filter((other) => dependenciesOf(other).includes(name));
+  const backupTimes = facts.backups
+    .filter((backup) => backup.service === name && backup.stack === stack)
+    .flatMap(({ snapshots = [] }) => snapshots.map(({ at }) => at));
+  const newest = backupTimes.sort().at(-1);
+
+  return withoutUndefined<ListedServer>({
+    server: name,
+    stack,
+    image: imageNameOf(service) ?? '',
+    state: stateOfServer(service, instances, undefined, facts),
+    unmanaged: { consumers: consumers.map((consumer) => consumer.name), ...(newest && { backup_at: newest }) },
+    windows: [],
+    archive_problems: [],
+    allowed_stacks: [],
+    databases: [],
   });
 }
 

@@ -1,5 +1,6 @@
 // Reads records together with those that belong to them.
 import type { MTLSPolicy, ServiceStatus } from '#model/core/generated.ts';
+import { withoutPasswords } from '#model/secrets/passwords.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { readEvents, subjectOfRecord } from './events.ts';
 import { findNamed, listed, type ListedRecord, type Selection } from '#ops/records/get.ts';
@@ -16,7 +17,7 @@ export interface Description extends ListedRecord {
 }
 
 /**
- * Returns the selected records with their status, events and related records. Throws `invalid_argument`, or `not_found`
+ * Returns the selected records with their status, events and related records, and hides their passwords. Throws `invalid_argument`, or `not_found`
  * if an id matches none.
  * @role viewer for stacks
  */
@@ -33,7 +34,7 @@ export async function describeRecords(context: OpContext, { kind: name, ids = []
       related: (await relatedTo(context, entry)).map(listed),
     });
   }
-  return descriptions;
+  return withoutPasswords(descriptions);
 }
 
 /** Reads the records that `describe` shows beside one, such as the instances of a service, and its events. */

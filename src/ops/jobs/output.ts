@@ -9,7 +9,7 @@ import type { OpContext } from '#ops/core/context.ts';
 import { documentOf, readEntries, reportedPrefixes } from '#ops/store/read.ts';
 import { type StoreEvent, stream, withMirror } from '#ops/core/stream.ts';
 import { latestRunOf } from './find-run.ts';
-import { isOver, newOutput } from '#plan/jobs/progress.ts';
+import { isOutputOf, isOver, newOutput } from '#plan/jobs/progress.ts';
 import { whenAborted } from '#ops/core/agents.ts';
 import { mirroredEntry } from '#ops/store/mirrored-records.ts';
 
@@ -50,13 +50,6 @@ async function* findRun(context: OpContext, { run: name, task }: OutputQuery): A
     });
   }
   return run;
-}
-
-/** Checks whether an output record is of this run and `task`, and from the node of the task's last attempt. */
-function isOutputOf({ run_id: id, service, tasks = [] }: JobRun, task: number | undefined, output: JobOutput): boolean {
-  if (task !== undefined && output.task !== String(task)) return false;
-  const node = tasks.find(({ index }) => String(index) === output.task)?.node_id;
-  return output.service === service && output.run_id === id && output.node_id === node;
 }
 
 /** Returns the documents with the output, sorted by task. @role viewer for stacks */

@@ -2,9 +2,10 @@
 // Guarantees: reads with the user's own rights, and each read is audited. Returns no value that looks like a password.
 import type { Run, Service } from '#model/core/generated.ts';
 import { ownField } from '#model/core/json.ts';
+import { isPasswordName } from '#model/secrets/passwords.ts';
 import { decodeVariables, type SecretContent, secretScopeOf, type SecretVersionId } from '#model/secrets/secrets.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
-import { type Difference, differences, isPasswordName, withoutUrlPasswords } from '#ops/store/differences.ts';
+import { type Difference, differences, shownDifferences } from '#ops/store/differences.ts';
 import { type Change, isService } from '#ops/write/change.ts';
 
 const variablesSecretOf = (run: Run | undefined) => run?.secrets?.find(({ variables }) => variables);
@@ -34,7 +35,7 @@ export function changedValues(
       decodedByVersion.set(key, found ? decodeVariables(found.value) : undefined);
     }
     const values = decodedByVersion.get(key);
-    return values && Object.fromEntries(listed.map((name) => [name, withoutUrlPasswords(values.get(name) ?? '')]));
+    return values && Object.fromEntries(listed.map((name) => [name, values.get(name) ?? '']));
   }
   return async (before: Run | undefined, after: Run | undefined): Promise<Difference[]> => {
     const [oldFingerprints = {}, newFingerprints = {}] = [before, after].map(
@@ -45,7 +46,7 @@ export function changedValues(
     );
     const from = await read(before, names);
     const to = await read(after, names);
-    return from && to ? differences(from, to, '$.run.env') : [];
+    return from && to ? shownDifferences(differences(from, to, '$.run.env')) : [];
   };
 }
 

@@ -11,6 +11,7 @@ import { adviceOn } from '#model/explain/advice.ts';
 import { gitSecret, gitSecretKinds } from '#model/secrets/secrets.ts';
 import { isCommitId, parseGitUrl, webhookPath } from '#model/stacks/git.ts';
 import { checkStackName } from '#model/stacks/rules.ts';
+import { shortCommit } from '#model/stacks/origin.ts';
 import { routePrefixes } from '#ops/apps/wait/routes-served.ts';
 import { describeObstacle } from '#ops/apps/wait/services.ts';
 import type { OpContext } from '#ops/core/context.ts';
@@ -23,13 +24,7 @@ import { type Row, type WaitEvent, type WaitResult, waitRows } from '#ops/store/
 import type { Consent } from '#ops/write/grant-requests.ts';
 import { createDeployKey } from '#pki/deploy-key.ts';
 import { recordIn } from '#plan/core/entries.ts';
-import {
-  type CommitRequest,
-  commitProgress,
-  describeDeployed,
-  followingObstacles,
-  shortCommit,
-} from '#plan/stacks/following.ts';
+import { type CommitRequest, commitProgress, describeDeployed, followingObstacles } from '#plan/stacks/following.ts';
 import { lineageOf } from '#plan/stacks/deployments.ts';
 import { diffBundle } from './deploy.ts';
 import { deployCommit, putText, readCommit, readDeployKey, readText, remoteOf } from './commit.ts';

@@ -2,7 +2,7 @@
 import type { Service } from '#model/core/generated.ts';
 import { childPath } from '#model/core/problem.ts';
 import { shortNameOf } from '#model/databases/requests.ts';
-import { isPasswordName, withoutUrlPasswords } from '#ops/store/differences.ts';
+import { isPasswordName, withoutCredentials } from '#model/secrets/passwords.ts';
 import { type Change, isService, type PlannedChange, plannedOf } from '#ops/write/change.ts';
 import { type ComposeDifference, composeDifferences, withComposeKey } from '#plan/stacks/compose-differences.ts';
 
@@ -32,7 +32,7 @@ function withValue(difference: ComposeDifference, { differences }: Change): Comp
   const { after, before } = differences.find(({ path }) => path === childPath('$.run.env', name)) ?? {};
   if (before === undefined && after === undefined) return difference;
 
-  const textOf = (value: unknown): string => withoutUrlPasswords(String(value)) || '""';
+  const textOf = (value: unknown): string => withoutCredentials(String(value)) || '""';
   return {
     key,
     ...(before !== undefined && { before: textOf(before) }),

@@ -24,6 +24,7 @@ import {
 } from '#model/stacks/git.ts';
 import type { AgentsContext } from '#ops/core/agents.ts';
 import { parse } from '#ops/write/parsers.ts';
+import { isLogoUrl } from '#plan/stacks/logos.ts';
 import { type Builders, findBuilders, type Question } from './builders.ts';
 import type { LocalDirectories } from './directories.ts';
 
@@ -211,6 +212,14 @@ export class Repository {
     const texts = await this.#ask({ type: 'texts', commit, patterns });
     if (!Object.values(texts).every((text) => typeof text === 'string')) return this.#builders.refuse();
     return texts as Record<string, string>;
+  }
+
+  /** Returns a data URL for each of these relative paths that is a logo. The images only pass through. */
+  async readLogos(commit: string, paths: readonly string[]): Promise<Record<string, string>> {
+    const logos = await this.#ask({ type: 'logos', commit, paths });
+    if (!Object.entries(logos).every(([path, url]) => paths.includes(path) && isLogoUrl(url)))
+      return this.#builders.refuse();
+    return logos as Record<string, string>;
   }
 
   /**

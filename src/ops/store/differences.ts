@@ -1,6 +1,7 @@
 // Compares two JSON values field by field.
 import { isObject, ownField, sameJson } from '#model/core/json.ts';
 import { childPath, show } from '#model/core/problem.ts';
+import { withoutPasswords } from '#model/secrets/passwords.ts';
 
 /** One field that differs. */
 export interface Difference {
@@ -30,6 +31,15 @@ export function differences(before: unknown, after: unknown, path = '$'): Differ
   return [{ path, ...(before !== undefined && { before }), ...(after !== undefined && { after }) }];
 }
 
+/** Returns differences as they may be shown: a changed password is listed, without its values. */
+export function shownDifferences(all: readonly Difference[]): Difference[] {
+  return all.map(({ after, before, path }) => ({
+    path,
+    ...(before !== undefined && { before: withoutPasswords(before, path) }),
+    ...(after !== undefined && { after: withoutPasswords(after, path) }),
+  }));
+}
+
 /** Formats one line: `$.replicas: 3 → 5`. Passwords in variables are hidden, because logs of a pipeline keep them. */
 export function describeDifference({ path, ...difference }: Difference): string {
   const [, encryptedVariable] = /^\$\.run\.secrets\[\d+\]\.variables(?:\.|(?=\[))(.+)/.exec(path) ?? [];
@@ -40,8 +50,7 @@ export function describeDifference({ path, ...difference }: Difference): string 
     ? listedIn(difference.before ?? difference.after, path.endsWith('.variables'))
     : [];
   if (variableNames.length > 0) return `${path} ${verb}, with the variables ${variableNames.join(', ')}`;
-  const [, envName] = /(?:^|[.\]])env[.[]"?([^"]*)/.exec(path) ?? [];
-  const text = (value: unknown): string => show(withoutPasswords(value, envName, path.endsWith('.env')));
+  const text = (value: unknown): string => show(withoutPasswords(value, path));
   if (!('before' in difference)) return `${path}: ${text(difference.after)} added`;
   if (!('after' in difference)) return `${path}: ${text(difference.before)} removed`;
   return `${path}: ${text(difference.before)} → ${text(difference.after)}`;
@@ -58,27 +67,4 @@ export function differenceLines(all: readonly Difference[]): string[] {
 function listedIn(part: unknown, isVariables: boolean): string[] {
   if (Array.isArray(part)) return part.flatMap((value) => listedIn(value, false));
   return isObject(part) ? (isVariables ? Object.keys(part) : listedIn(part['variables'], true)) : [];
-}
-
-/** Checks whether the name of an environment variable suggests a password. */
-export const isPasswordName = (name: string): boolean =>
-  /PASS|PWD|SECRET|TOKEN|KEY|CREDENTIAL|SALT|PRIVATE/i.test(name);
-
-/** Hides the password of each URL in a text. */
-export const withoutUrlPasswords = (text: string): string => text.replace(/(:\/\/[^:/@\s]*:)[^/\s]+@/g, '$1(hidden)@');
-
-/**
- * Hides what looks like a password, at any depth. `variable`: the name of the environment variable with this value.
- * `isEnv`: the value is an `env` object, whose keys are such names.
- */
-function withoutPasswords(value: unknown, variable?: string, isEnv = false): unknown {
-  if (typeof value === 'string' && variable !== undefined)
-    return isPasswordName(variable) ? '(hidden)' : withoutUrlPasswords(value);
-  if (Array.isArray(value)) return value.map((value) => withoutPasswords(value));
-  if (!isObject(value)) return value;
-  const entries = Object.entries(value).map(([name, value]) => [
-    name,
-    withoutPasswords(value, isEnv ? name : undefined, name === 'env'),
-  ]);
-  return Object.fromEntries(entries) as unknown;
 }

@@ -8,6 +8,7 @@ import { keyOf } from '#model/core/keys.ts';
 import { builderRole, isCommitId, type RepositoryFile, repositoryRoot } from '#model/stacks/git.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { matchesPattern } from '#plan/stacks/git-tree.ts';
+import { logoUrlOf } from '#plan/stacks/logos.ts';
 import { putAlive } from './agents.ts';
 import { putAs } from './context.ts';
 
@@ -70,6 +71,10 @@ export class MemoryGit {
     if (request.type === 'texts')
       return Object.fromEntries(
         all.filter(([name]) => request.patterns.some((pattern) => matchesPattern(name, pattern))),
+      );
+    if (request.type === 'logos')
+      return Object.fromEntries(
+        request.paths.map((path) => [path, logoUrlOf(Buffer.from(files[path] ?? '', 'latin1'))]),
       );
     const fileAt = (path: string): RepositoryFile | undefined => {
       const text = files[path.slice(repositoryRoot.length + 1)];

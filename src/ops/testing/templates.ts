@@ -3,10 +3,12 @@
 /** Returns the files of the catalog, by path. `page`: the text that the app serves. */
 export function catalogFiles({ image = 'notes:1', page = 'first' } = {}): Record<string, string> {
   const meta = (description: string, ...tags: string[]): string =>
-    JSON.stringify({ version: '1.0', description, tags });
+    JSON.stringify({ version: '1.0', description, tags, logo: 'logo.svg' });
   return {
     LICENSE: 'Harbour Licence\n\nCopyright (c) 2026 Ada\n',
     'blueprints/notes/meta.json': meta('Keeps short texts', 'wiki'),
+    'blueprints/notes/logo.svg':
+      '<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 8 8"><circle cx="4" cy="4" r="4" fill="teal"/></svg>',
     'blueprints/notes/docker-compose.yml': `services:
   web:
     image: ${image}

@@ -2,7 +2,7 @@
 import { type Advice, noteFields } from '#model/core/advice.ts';
 import type { Service } from '#model/core/generated.ts';
 import type { AnyRecord } from '#model/core/kinds.ts';
-import type { Difference } from '#ops/store/differences.ts';
+import { type Difference, shownDifferences } from '#ops/store/differences.ts';
 import type { Subject } from './grants.ts';
 import type { Written } from '#ops/store/written.ts';
 import type { WriteFacts } from './field-ownership.ts';
@@ -69,7 +69,7 @@ export function plannedOf(change: Change): PlannedChange {
     id: ids.join('/'),
     key,
     action: verdict,
-    differences,
+    differences: shownDifferences(differences),
     ...noteFields(notes),
     ...inPlainWords(change),
   };

@@ -1,6 +1,6 @@
 // The progress and the output of a job's run, and whether a cron job can start its next one. Pure.
 import { type Advice, adviceFields, advise, commandFor } from '#model/core/advice.ts';
-import type { JobRun, Service, ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
+import type { JobOutput, JobRun, Service, ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { obstaclesOf, type Progress } from '#plan/apps/rollouts/progress.ts';
@@ -95,4 +95,15 @@ export function newOutput(before: string, now: string): { text: string; missed: 
   const mark = before.slice(-1024);
   const at = now.lastIndexOf(mark);
   return at < 0 ? { text: now, missed: true } : { text: now.slice(at + mark.length), missed: false };
+}
+
+/** Checks whether an output record is of this run and `task`, and from the node of the task's last attempt. */
+export function isOutputOf(
+  { run_id: id, service, tasks = [] }: JobRun,
+  task: number | undefined,
+  output: JobOutput,
+): boolean {
+  if (task !== undefined && output.task !== String(task)) return false;
+  const node = tasks.find(({ index }) => String(index) === output.task)?.node_id;
+  return output.service === service && output.run_id === id && output.node_id === node;
 }

@@ -3,7 +3,7 @@
 // goes only to the repository's own scheme, host and port; that of github.com goes to api.github.com.
 import type { CommitAttempt, GitSource, PostedStatus, StackStatus } from '#model/core/generated.ts';
 import type { CommitStatus, GitUrl } from '#model/stacks/git.ts';
-import { shortCommit } from './following.ts';
+import { shortCommit } from '#model/stacks/origin.ts';
 
 /** A status that the git server should have. */
 export interface DueStatus extends Pick<CommitStatus, 'description' | 'state'> {

@@ -49,7 +49,7 @@ test('a changed field is named by its key in the compose file, with its value as
     'volumes: html:/html:ro added',
     'labels.team: a added',
     'expose: 80 added',
-    'healthcheck.test: ["true"] added',
+    'healthcheck.test: true added',
     'healthcheck.interval: 30s added',
     'deploy.replicas: 1 → 3',
     'depends_on: db added',
@@ -84,7 +84,7 @@ test('environment variables and secrets are named without values, versions and f
   assert.deepEqual(linesOf(withValue('one'), withValue('two')), [
     'environment.PLAIN: changed',
     'secrets: key has new content or settings',
-    'post_start: {"command":["init"]} changed',
+    'post_start: command: init changed',
   ]);
 });
 

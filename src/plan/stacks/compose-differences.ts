@@ -3,8 +3,10 @@
 // only the cluster writes.
 import { bytesText } from '#model/core/bytes.ts';
 import type { Publication, Run, SecretUse, Service } from '#model/core/generated.ts';
+import { inWords } from '#model/core/in-words.ts';
 import { isObject, sameJson } from '#model/core/json.ts';
 import { requestedDatabasesOf, urlSecretOf } from '#model/databases/requests.ts';
+import { withoutCredentials } from '#model/secrets/passwords.ts';
 import { deploymentSecretName } from '#model/secrets/secrets.ts';
 import { withoutDefaults } from '#model/validation/strip-defaults.ts';
 import { jobNameOf } from '#plan/databases/records.ts';
@@ -72,8 +74,8 @@ const rules = new Map<string, Rule>([
   ...sameNames.map((name): [string, Rule] => [`run.${name}`, name]),
   ...Object.entries<Rule>({
     'run.image': imageOf,
-    'run.command': ({ run }) => [{ key: 'entrypoint', text: JSON.stringify(run?.command) }],
-    'run.args': ({ run }) => [{ key: 'command', text: JSON.stringify(run?.args) }],
+    'run.command': ({ run }) => [{ key: 'entrypoint', text: inWords(run?.command) }],
+    'run.args': ({ run }) => [{ key: 'command', text: inWords(run?.args) }],
     'run.env': ({ run }) => variablesOf(run?.env),
     'run.unset_env': ({ run }) => variablesOf(Object.fromEntries(run?.unset_env?.map((name) => [name, null]) ?? [])),
     'run.secrets': (service) => service.run?.secrets?.flatMap((use) => secretOf(use, service)) ?? [],
@@ -114,7 +116,7 @@ const rules = new Map<string, Rule>([
     'placement.max_per_node': 'deploy.placement.max_replicas_per_node',
     'update.order': 'deploy.update_config.order',
     'health.type': healthTypeOf,
-    'health.command': ({ health }) => [{ key: 'healthcheck.test', text: JSON.stringify(health?.command) }],
+    'health.command': ({ health }) => [{ key: 'healthcheck.test', text: inWords(health?.command) }],
     'health.interval_s': ['healthcheck.interval', seconds],
     'health.timeout_s': ['healthcheck.timeout', seconds],
     'health.start_period_s': ['healthcheck.start_period', seconds],
@@ -169,7 +171,7 @@ export function withComposeKey(note: string): string {
 }
 
 function asNew({ key, text }: Setting): ComposeDifference {
-  return text === undefined ? { key, words: 'set' } : { key, after: truncate(text) };
+  return text === undefined ? { key, words: 'set' } : { key, after: shownTextOf(text) };
 }
 
 /** Returns the differences between the settings that a key had and has: changed, removed and added ones. */
@@ -195,11 +197,13 @@ function compare(key: string, oldSettings: readonly Setting[], newSettings: read
 }
 
 function textField(name: 'before' | 'after', text: string | undefined): Pick<ComposeDifference, 'before' | 'after'> {
-  return text === undefined ? {} : { [name]: truncate(text) };
+  return text === undefined ? {} : { [name]: shownTextOf(text) };
 }
 
-function truncate(text: string): string {
-  return text.length > maxTextLength ? `${text.slice(0, maxTextLength).toWellFormed()}…` : text;
+/** Returns a text without its passwords, and limited in length. */
+function shownTextOf(text: string): string {
+  const shown = withoutCredentials(text);
+  return shown.length > maxTextLength ? `${shown.slice(0, maxTextLength).toWellFormed()}…` : shown;
 }
 
 /** Lists the fields of a service as settings to compare, under their names in a compose file. */
@@ -228,11 +232,8 @@ function settingsOf(service: Service): Setting[] {
 function settingOf(key: string, value: unknown): Setting {
   if (key.includes('.env.')) return { key, hidden: value };
   if (typeof value === 'string') return { key, text: value };
-  return {
-    key,
-    text: JSON.stringify(value, (name, field: unknown) => (name === 'env' ? undefined : field)),
-    hidden: value,
-  };
+  const json = JSON.stringify(value, (name, field: unknown) => (name === 'env' ? undefined : field));
+  return { key, text: inWords(JSON.parse(json)), hidden: value };
 }
 
 function without(prefix: string, name: string): string {

@@ -9,6 +9,7 @@ import type { Progress } from '#plan/apps/rollouts/progress.ts';
 import type { BackoffRule } from '#plan/core/backoff.ts';
 import type { ExplainedReason } from '#plan/core/explained-reason.ts';
 import { describeFailure, hasOutcome, type KeptDeployment } from '#model/stacks/deployments.ts';
+import { shortCommit } from '#model/stacks/origin.ts';
 import { keepsFiles, originOfFiles } from './deployments.ts';
 
 type Trouble = NonNullable<StackStatus['poll']>;
@@ -39,7 +40,6 @@ const needUser: readonly ErrorCode[] = [
 
 export const isFaultOfCommit = (code: ErrorCode): boolean => contentErrors.includes(code);
 const isFetchingOrBuilding = ({ state }: CommitAttempt): boolean => state === 'fetching' || state === 'building';
-export const shortCommit = (commit: string): string => commit.slice(0, 12);
 
 /** The records of a stack. `revision`: the mod_revision of `record`. */
 export interface Followed {

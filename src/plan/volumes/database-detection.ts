@@ -69,6 +69,23 @@ export const runsDatabaseWithIdentity = (run: Run): boolean => runsDatabase(run)
 /** Where the images of database servers keep their data, whatever their names are. */
 const dataDirectory = /^\/(var\/lib\/(postgresql|mysql)|data\/db|bitnami\/(postgresql|mysql|mariadb|mongodb))(\/|$)/;
 
+/** Servers for which backups have no dump of their own, by the last part of the image's name. */
+const otherServers =
+  /(^|\/)(arangodb|cassandra|clickhouse(-server)?|cockroach|couchdb|dragonfly|influxdb|keydb|neo4j|surrealdb)$/;
+
+/**
+ * Checks whether users would call a service a database server. Unlike `holdsDatabase`, that includes a cache, and
+ * excludes an app with a dump command, and a service that only reads the files of a server.
+ */
+export function isDatabaseServer({ kind, run }: Pick<Service, 'kind' | 'run'>): boolean {
+  if (!run || kind === 'job') return false;
+  if (kindOfServer(run) !== undefined) return serverCommand.test(commandOf(run));
+  return (
+    dataVolumes(run).some(({ target }) => dataDirectory.test(target)) ||
+    otherServers.test(referenceOf(run.image ?? '').path)
+  );
+}
+
 /** Checks whether the record of a service shows that it is a database server. */
 export function holdsDatabase({ backup, kind, run }: Pick<Service, 'backup' | 'kind' | 'run'>): boolean {
   if (!run || kind === 'job') return false;

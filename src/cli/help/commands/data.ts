@@ -197,7 +197,11 @@ export const dataTexts: CommandTexts = {
     },
     guides: ['databases', 'postgres-failover'],
   },
-  'db list': { summary: 'list the servers, their databases and their services', examples: { 'List them': 'db list' } },
+  'db list': {
+    summary: 'list the servers, their databases and their services',
+    text: 'List the servers of `db create`, and those of compose files. The cluster does not know the databases of the latter, and shows them as `(not managed)`.',
+    examples: { 'List them': 'db list' },
+  },
   'db attach': {
     summary: 'give a service a database on a server',
     text: 'Create a database for a service, and give it the URL as an environment variable. Later deployments of its stack keep it.',

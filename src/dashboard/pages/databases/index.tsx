@@ -2,17 +2,18 @@
 import { Link, useLocation, useParams } from 'wouter';
 import { commandLine } from '#model/core/advice.ts';
 import { useOwnStack } from '#dashboard/api/current-user.ts';
-import { useServers } from '#dashboard/api/queries.ts';
+import { useAllServers } from '#dashboard/api/queries.ts';
 import { ServiceLinks } from '#dashboard/pages/subjects.tsx';
 import { Action } from '#dashboard/ui/action.tsx';
 import { changeOf } from '#dashboard/ui/changes.tsx';
 import { nameRule, SelectField, TextField, useFields } from '#dashboard/ui/fields.tsx';
-import { Empty, Page } from '#dashboard/ui/layout.tsx';
-import { LoadedTable } from '#dashboard/ui/table.tsx';
+import { Empty, Loaded, Page, Section } from '#dashboard/ui/layout.tsx';
+import { type Column, Table } from '#dashboard/ui/table.tsx';
 import { Time } from '#dashboard/ui/text.tsx';
+import { withoutDigests } from '#dashboard/ui/differences.ts';
 import { CreateDatabase } from './consumers.tsx';
 import { ServerPage } from './server.tsx';
-import { consumersOf, ServerStatus } from './servers.tsx';
+import { consumersOf, type Server, ServerStatus } from './servers.tsx';
 
 export function Databases() {
   const { name } = useParams();
@@ -20,42 +21,95 @@ export function Databases() {
 }
 
 function ServerList() {
-  const servers = useServers();
-  const hasServer = (servers.data?.length ?? 0) > 0;
+  const servers = useAllServers();
+  const managed = servers.data?.filter(({ unmanaged }) => !unmanaged) ?? [];
+  const others = servers.data?.filter(({ unmanaged }) => unmanaged) ?? [];
   return (
     <Page
       title="Databases"
-      summary="Each app gets a database of its own on a server"
+      summary="The database servers of your apps"
       actions={
         <>
-          <CreateServer isFirst={!hasServer} />
-          {hasServer && <CreateDatabase />}
+          <CreateServer isFirst={managed.length === 0} />
+          {managed.length > 0 && <CreateDatabase />}
         </>
       }
     >
-      <LoadedTable
+      <Loaded query={servers}>
+        {(all) => (
+          <>
+            {all.length === 0 && (
+              <Empty title="No databases yet">
+                <p>
+                  First create a database server. Then create a database on it for a service, which gets the connection
+                  string.
+                </p>
+              </Empty>
+            )}
+            {managed.length > 0 && <ManagedServers servers={managed} />}
+            {others.length > 0 && <OtherServers servers={others} />}
+          </>
+        )}
+      </Loaded>
+    </Page>
+  );
+}
+
+const keyOf = ({ server }: Server): string => server;
+const textOf = (server: Server): string => [server.server, server.image, ...consumersOf(server)].join(' ');
+const sharedColumns: readonly Column<Server>[] = [
+  { title: 'State', cell: (server) => <ServerStatus {...server} /> },
+  {
+    title: 'Image',
+    kind: 'detail',
+    cell: ({ image }) => <span className="muted clipped">{withoutDigests(image)}</span>,
+  },
+  { title: 'Consumers', kind: 'detail', cell: (server) => <ServiceLinks names={consumersOf(server)} /> },
+];
+
+function ManagedServers({ servers }: { servers: readonly Server[] }) {
+  return (
+    <Section title="Managed servers" note="Each app gets a database of its own on a server">
+      <Table
         label="database servers"
-        query={servers}
-        keyOf={({ server }) => server}
-        textOf={(server) => [server.server, server.image, ...consumersOf(server)].join(' ')}
-        empty={
-          <Empty title="No databases yet">
-            <p>
-              First create a database server. Then create a database on it for a service, which gets the connection
-              string.
-            </p>
-          </Empty>
-        }
+        rows={servers}
+        keyOf={keyOf}
+        textOf={textOf}
         columns={[
           { title: 'Server', cell: ({ server }) => <Link href={`/databases/${server}`}>{server}</Link> },
-          { title: 'State', cell: (server) => <ServerStatus {...server} /> },
-          { title: 'Image', kind: 'detail', cell: ({ image }) => <span className="muted clipped">{image}</span> },
-          { title: 'Consumers', kind: 'detail', cell: (server) => <ServiceLinks names={consumersOf(server)} /> },
+          ...sharedColumns,
           { title: 'Restore window ends', kind: 'detail', cell: ({ windows }) => <Time at={windows.at(-1)?.until} /> },
           { title: 'Databases', kind: 'number', cell: ({ databases }) => databases.length },
         ]}
       />
-    </Page>
+    </Section>
+  );
+}
+
+function OtherServers({ servers }: { servers: readonly Server[] }) {
+  return (
+    <Section title="Servers of apps" note="The compose file of an app sets their version and passwords">
+      <Table
+        label="servers of apps"
+        rows={servers}
+        keyOf={keyOf}
+        textOf={textOf}
+        columns={[
+          { title: 'Server', cell: ({ server }) => <Link href={`/services/${server}`}>{server}</Link> },
+          ...sharedColumns,
+          {
+            title: 'App',
+            kind: 'detail',
+            cell: ({ stack }) => stack && <Link href={`/stacks/${stack}`}>{stack}</Link>,
+          },
+          {
+            title: 'Last backup',
+            cell: ({ unmanaged }) =>
+              unmanaged?.backup_at ? <Time at={unmanaged.backup_at} /> : <span className="muted">None</span>,
+          },
+        ]}
+      />
+    </Section>
   );
 }
 

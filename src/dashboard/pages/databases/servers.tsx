@@ -4,9 +4,8 @@ import { Status, type Tone, wordsOf } from '#dashboard/ui/text.tsx';
 
 export type Server = ResultOf<'listDatabases'>[number];
 
-export const consumersOf = ({ databases }: Server): string[] => [
-  ...new Set(databases.flatMap(({ services }) => services)),
-];
+export const consumersOf = ({ databases, unmanaged }: Server): string[] =>
+  unmanaged?.consumers ?? [...new Set(databases.flatMap(({ services }) => services))];
 
 const tones: Partial<Record<Server['state'], Tone>> = { ready: 'good', stopped: 'idle', upgrading: 'busy' };
 

@@ -1,7 +1,7 @@
 // The apps of all catalogs, and the catalogs themselves.
 import { useQuery } from '@tanstack/react-query';
-import { Link } from 'wouter';
 import { commandLine } from '#model/core/advice.ts';
+import { publicCatalog } from '#model/stacks/catalogs.ts';
 import { call } from '#dashboard/api/client.ts';
 import { useOperation } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
@@ -11,6 +11,7 @@ import { Empty, Loaded, Section } from '#dashboard/ui/layout.tsx';
 import { Findings, type StackEvent } from '#dashboard/ui/review.tsx';
 import { Table } from '#dashboard/ui/table.tsx';
 import { count, Time } from '#dashboard/ui/text.tsx';
+import { AppCards } from './app-cards.tsx';
 import { DeployPage } from './page.tsx';
 
 type Catalog = ResultOf<'listCatalogs'>[number];
@@ -23,7 +24,11 @@ export default function FromCatalog() {
         {(found) =>
           found.length === 0 ? (
             <Empty title="No catalog yet">
-              <p>A catalog is a git repository with templates of apps. An operator can add one here.</p>
+              <p>
+                An operator can add Dokploy's public catalog, which has hundreds of apps, such as WordPress, Gitea and
+                n8n.
+              </p>
+              <AddPublicCatalog />
             </Empty>
           ) : (
             <>
@@ -50,26 +55,12 @@ function Apps({ catalogs }: { catalogs: readonly Catalog[] }) {
     refetchInterval: false,
   });
   return (
-    <Section title="Apps" note={search.data?.apps.length}>
+    <Section title="Apps">
       <Loaded query={search}>
         {({ apps, events }) => (
           <>
             <Findings events={events} />
-            <Table
-              label="apps"
-              first={20}
-              rows={apps}
-              keyOf={({ catalog, name }) => `${catalog}/${name}`}
-              textOf={({ description, name, tags }) => [name, description, ...tags].join(' ')}
-              columns={[
-                {
-                  title: 'App',
-                  cell: ({ catalog, name }) => <Link href={`/deploy?from=catalog&app=${catalog}/${name}`}>{name}</Link>,
-                },
-                { title: 'Description', cell: ({ description }) => <span className="muted">{description}</span> },
-                { title: 'Catalog', kind: 'detail', cell: ({ catalog }) => catalog },
-              ]}
-            />
+            <AppCards apps={apps} commits={new Map(catalogs.map(({ commit, name }) => [name, commit]))} />
           </>
         )}
       </Loaded>
@@ -124,6 +115,23 @@ function CatalogActions({ name }: { name: string }) {
   );
 }
 
+const fetchNote = 'a builder fetches the repository, which may take a minute';
+
+function AddPublicCatalog() {
+  const notes = [fetchNote, 'its templates are written by others, and nothing reviews them; no app is installed yet'];
+  return (
+    <Action
+      label="Add the public catalog"
+      look="primary"
+      title="Add the public catalog"
+      operation="addCatalog"
+      input={{ url: publicCatalog }}
+      changes={[{ subject: publicCatalog, action: 'create', notes }]}
+      command={commandLine('addCatalog', { url: publicCatalog })}
+    />
+  );
+}
+
 function AddCatalog() {
   const { values, bind, reset } = useFields({ url: '', name: '' });
   const url = values.url.trim();
@@ -139,7 +147,7 @@ function AddCatalog() {
         {
           subject: name ? `catalog/${name}` : 'catalog',
           action: 'create',
-          notes: ['a builder fetches the repository, which may take a minute'],
+          notes: [fetchNote],
         },
       ]}
       command={commandLine('addCatalog', { url, name })}
@@ -147,7 +155,7 @@ function AddCatalog() {
     >
       <TextField
         label="Repository"
-        hint="A public one with templates in Dokploy's format, such as https://github.com/Dokploy/templates"
+        hint={`A public one with templates in Dokploy's format, such as ${publicCatalog}`}
         required
         {...bind('url')}
       />

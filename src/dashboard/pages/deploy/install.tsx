@@ -5,10 +5,13 @@ import { useOwnStack } from '#dashboard/api/current-user.ts';
 import { useOperation } from '#dashboard/api/queries.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
+import { withoutDigests } from '#dashboard/ui/differences.ts';
 import { SecretField, TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Facts, Loaded, Notice, Page, Section } from '#dashboard/ui/layout.tsx';
 import { hostOf, newSeed } from '#dashboard/ui/values.ts';
 import { Output, printable } from '#dashboard/ui/text.tsx';
+import { summaryOf } from './app-cards.tsx';
+import { AppLogo } from './app-logo.tsx';
 import { useProgress } from './progress.tsx';
 
 type Shown = ResultOf<'showApp'>;
@@ -78,9 +81,10 @@ export default function Install({ template }: { template: string }) {
   return (
     page || (
       <Page
-        title={name}
+        title={printable(shown.data?.app.title ?? name)}
+        logo={shown.data && <AppLogo app={shown.data.app} commit={shown.data.catalog.commit} />}
         parents={[{ label: 'Catalog', href: '/deploy?from=catalog' }]}
-        summary={shown.data?.app.description}
+        summary={shown.data && summaryOf(shown.data.app)}
       >
         <Loaded query={shown}>
           {(found) => (
@@ -123,7 +127,7 @@ function About({ shown }: { shown: Shown }) {
         <Facts
           facts={{
             Version: app.version,
-            Images: lines(images),
+            Images: lines(images.map(withoutDigests)),
             Routes: lines([...new Set(routes.map(({ port, service }) => `${service}:${port}`))]),
             'Published ports': lines(published),
             'Generated secrets': generated.length > 0 && generated.length,

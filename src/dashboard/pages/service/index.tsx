@@ -4,6 +4,7 @@ import { Link, useParams } from 'wouter';
 import { useOperation, useRecords } from '#dashboard/api/queries.ts';
 import { History } from '#dashboard/pages/events.tsx';
 import { serviceOf, ServiceStatus, Urls, withProblems } from '#dashboard/pages/subjects.tsx';
+import { withoutDigests } from '#dashboard/ui/differences.ts';
 import { Empty, Failure, Loaded, Loading, Page, Tabs } from '#dashboard/ui/layout.tsx';
 import { ServiceActions } from './actions.tsx';
 import { Revisions } from './revisions.tsx';
@@ -51,7 +52,7 @@ export function Service() {
       summary={
         state && (
           <>
-            <span className="clipped">{state.image}</span>
+            <span className="clipped">{withoutDigests(state.image ?? '')}</span>
             <Urls urls={state.urls} />
           </>
         )

@@ -60,9 +60,9 @@ export function Revisions({ service }: OfService) {
 /** Shows one revision: its state, what it changed, and the button that rolls back to it. */
 function Row({ service, revision, changed }: OfService & { revision: Revision; changed: Revision['from_previous'] }) {
   return (
-    <li aria-label={`Revision ${revision.number ?? revision.revision}`}>
+    <li aria-label={`Revision ${revision.number ?? 'without a number'}`}>
       <div className="row revision">
-        <strong>Revision {revision.number ?? revision.revision}</strong>
+        <strong>Revision {revision.number ?? 'without a number'}</strong>
         <span className="muted grow">
           <Time at={revision.created_at} />
           {revision.based_on !== undefined && ` · based on revision ${revision.based_on}`}

@@ -1,23 +1,15 @@
 // What a service runs, and its environment variables.
 import type { ReactNode } from 'react';
 import { Link } from 'wouter';
+import { linesOf } from '#model/core/in-words.ts';
+import { hidden, shownValueOf, withoutPasswords } from '#model/secrets/passwords.ts';
 import { call } from '#dashboard/api/client.ts';
 import { ServiceLinks } from '#dashboard/pages/subjects.tsx';
 import { type Variable, Variables } from '#dashboard/pages/variables.tsx';
+import { withoutDigests } from '#dashboard/ui/differences.ts';
 import { Facts, Section } from '#dashboard/ui/layout.tsx';
 import { Output, printable } from '#dashboard/ui/text.tsx';
 import { type OfService, useStackOf } from './service.ts';
-
-/** Formats a value as one line for each field, without the punctuation of JSON. */
-function linesOf(value: unknown, path = ''): string[] {
-  const isPlain = (value: unknown): boolean => typeof value !== 'object' || value === null;
-  if (value === undefined) return [];
-  if (isPlain(value) || (Array.isArray(value) && value.every(isPlain)))
-    return [`${path && `${path}: `}${([value].flat() as (string | number | boolean)[]).join(' ')}`];
-  return Object.entries(value as object).flatMap(([name, value]) =>
-    linesOf(value, `${path} ${name.replaceAll('_', ' ')}`.trim()),
-  );
-}
 
 const code = (lines: readonly string[]): ReactNode =>
   lines.length > 0 &&
@@ -29,9 +21,18 @@ const code = (lines: readonly string[]): ReactNode =>
 
 /** Shows the settings of a service, and its whole record. */
 export default function Settings({ service }: OfService) {
-  const { name, stack, run, ports, extra_ports: extra = [], after = [], mod_revision: _revision, ...others } = service;
+  const {
+    name,
+    stack,
+    run,
+    ports,
+    extra_ports: extra = [],
+    after = [],
+    mod_revision: _revision,
+    ...others
+  } = withoutPasswords(service);
   const facts = {
-    Image: code(linesOf(run?.image)),
+    Image: code(linesOf(run?.image).map(withoutDigests)),
     Command: code(linesOf(run?.command)),
     Instances: others.mode === 'global' ? 'One on each node' : others.kind !== 'Job' && run && (others.replicas ?? 1),
     Schedule: code(linesOf(others.schedule)),
@@ -61,7 +62,7 @@ export default function Settings({ service }: OfService) {
         </div>
         <details>
           <summary>The whole record</summary>
-          <Output label={`Record of ${name}`} text={JSON.stringify(service, undefined, 2)} />
+          <Output label={`Record of ${name}`} text={linesOf(withoutPasswords(service)).join('\n')} />
         </details>
       </Section>
     </>
@@ -73,9 +74,16 @@ function Environment({ service }: OfService) {
   const { name, stack, run: { env = {}, secrets = [] } = {} } = service;
   const record = useStackOf(service);
   const variables = [
-    ...Object.entries(env).map(
-      ([key, value]): Variable => ({ name: key, value, origin: 'Its record', allows: 'removal' }),
-    ),
+    ...Object.entries(env).map(([key, value]): Variable => {
+      const shown = shownValueOf(key, value);
+      const partly = shown === hidden ? undefined : shown;
+      return {
+        name: key,
+        ...(shown === value ? { value } : { partly }),
+        origin: 'Its record',
+        allows: 'removal',
+      };
+    }),
     ...secrets.flatMap(({ name: secret, env: single, variables: listed = {} }): Variable[] =>
       single === undefined
         ? Object.keys(listed).map((key) =>
@@ -102,10 +110,11 @@ function Environment({ service }: OfService) {
       }
       owner={{ stack, service: name }}
       variables={variables.sort((a, b) => a.name.localeCompare(b.name))}
-      reveal={async () =>
-        (await call('stackVariables', { stack: stack ?? '', services: [name] })).find((entry) => entry.service === name)
-          ?.variables ?? {}
-      }
+      reveal={async () => {
+        if (stack === undefined) return env;
+        const found = await call('stackVariables', { stack, services: [name] });
+        return found.find((entry) => entry.service === name)?.variables ?? {};
+      }}
     />
   );
 }

@@ -34,9 +34,7 @@ export function Summary({ service }: OfService) {
   const instances = useRecords('instance', service.name);
   const revisions = useRecords('revision', service.name).data;
   const nameOf: NameOf = (revision) =>
-    revisions
-      ? String(revisions.find((candidate) => candidate.revision === revision)?.number ?? revision?.slice(0, 8) ?? '')
-      : '…';
+    revisions ? String(revisions.find((candidate) => candidate.revision === revision)?.number ?? '–') : '…';
   return (
     <>
       {rollsOut(service) && instances.data && <Rollout service={service} instances={instances.data} nameOf={nameOf} />}

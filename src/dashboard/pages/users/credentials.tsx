@@ -50,7 +50,7 @@ export function Credentials({ type, user, actions, children }: CredentialsProps)
   const shown = credentials.data?.filter((credential) => (user ?? credential.user) === credential.user);
   // Not in the dialog, which closes with the row of the token.
   const [revoked, setRevoked] = useState<ResultOf<'revokeApiToken'>>();
-  const endAction = ({ id, user: owner, is_current: isCurrent }: Credential) => (
+  const endAction = ({ id, name: label, user: owner, is_current: isCurrent }: Credential) => (
     <Action
       label={wordsOf(verb)}
       look="danger"
@@ -59,7 +59,7 @@ export function Credentials({ type, user, actions, children }: CredentialsProps)
       input={{ id }}
       changes={[
         {
-          subject: `${type}/${id}`,
+          subject: label ? `${type} ${printable(label)}` : `${type} of ${owner}`,
           action: 'delete',
           notes: [isCurrent ? 'this logs you out' : 'the logins that came from it end too'],
         },

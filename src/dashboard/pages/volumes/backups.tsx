@@ -101,6 +101,7 @@ function Actions({ backups, warning }: { backups: Backups; warning: string | und
   const { damaged = [], incomplete, snapshots, stack } = backups;
   const slots = slotOf(backups);
   const snapshot = chosen ?? snapshots[0]?.id;
+  const time = new Date(snapshots.find(({ id }) => id === snapshot)?.at ?? 0).toLocaleString();
   const skipDamaged = damaged.some(({ id }) => id === snapshot);
   const actionProps = (note: string) => ({
     stack,
@@ -123,7 +124,6 @@ function Actions({ backups, warning }: { backups: Backups; warning: string | und
       value: id,
       label: [
         `${new Date(at).toLocaleString()}${foundAt ? ' (unconfirmed)' : ''}`,
-        id,
         repository && 'inherited',
         lacks && 'incomplete dump',
         failedAt && 'failed',
@@ -155,7 +155,7 @@ function Actions({ backups, warning }: { backups: Backups; warning: string | und
             operation="runBackup"
             input={{ slots, task: 'verify', snapshot }}
             command={commandLine('verifyBackup', { slots, snapshot })}
-            showResult={started(`The verification of backup ${snapshot} is requested`, inState)}
+            showResult={started(`The verification of the backup of ${time} is requested`, inState)}
             {...actionProps('the node restores it to a scratch volume, and checks it')}
           >
             {choice}
@@ -167,7 +167,7 @@ function Actions({ backups, warning }: { backups: Backups; warning: string | und
             operation="restoreBackup"
             input={{ slots, snapshot, ...(skipDamaged && { skipDamaged }), confirm: true }}
             command={commandLine('restoreBackup', { slots, snapshot, skipDamaged })}
-            showResult={started(`The restore of ${slots} from backup ${snapshot} has started`, inMoves)}
+            showResult={started(`The restore of ${slots} from the backup of ${time} has started`, inMoves)}
             {...actionProps('the service stops, and starts on the backup; its present data is kept as another volume')}
           >
             {warning !== undefined && <Notice tone="warn" title={warning} />}

@@ -22,6 +22,8 @@ export const tour: Tour = async (ops, cluster) => {
   assert.equal((await ops.addCatalog(context, { url })).name, name);
   assert.equal((await ops.updateCatalog(context, { name })).changed, false);
   assert.equal((await collect(ops.searchApps(context, { words: ['WIKI'] }))).result.length, 1);
+  const paths = ['blueprints/notes/logo.svg', 'blueprints/notes/meta.json', 'blueprints/watcher/logo.svg'];
+  assert.deepEqual(Object.keys(await ops.readLogos(context, { catalog: name, paths })), paths.slice(0, 1));
   assert.deepEqual((await ops.showApp(context, { template: 'notes' })).generated, ['generated_secret']);
   const input = { stack: 'notes', template: 'notes', hosts: [{ host: 'notes.local' }] };
   assert.equal((await collect(ops.diffApp(context, input))).result.changes[0]?.action, 'create');

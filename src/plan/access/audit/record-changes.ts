@@ -1,5 +1,6 @@
 // Describes the changed fields of a record for the audit log. Pure.
-// Guarantees: the result contains no value of an environment variable, and has at most 60 kB.
+// Guarantees: the result contains no value of an environment variable and no recognizable password, and has at most 60 kB.
+import { hidden, withoutPasswords } from '#model/secrets/passwords.ts';
 import type { AuditedChanges } from '#plan/core/cluster/actions.ts';
 
 /** A changed field, with its JSON path. */
@@ -11,14 +12,13 @@ export interface ChangedField {
 
 const maxChanges = 32;
 const maxLength = 256;
-const hidden = '(hidden)';
 
 /** Returns the changes as short texts, limited in number, and without the values of environment variables. */
 export function auditedChanges(fields: readonly ChangedField[]): AuditedChanges {
   const changes = fields.slice(0, maxChanges).map(({ path, before, after }) => {
     const text = (value: unknown): string => {
       const isVariable = /\.env[.[]/.test(path) || (path.endsWith('.env') && isVariables('env', value));
-      return shortened(JSON.stringify(withoutVariables(value, isVariable)));
+      return shortened(JSON.stringify(withoutVariables(withoutPasswords(value), isVariable)));
     };
     return {
       path: shortened(path),

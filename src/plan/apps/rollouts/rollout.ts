@@ -267,28 +267,28 @@ function afterProgress(input: RolloutInput, rollout: RolloutState): RolloutState
   if (isComplete && !rollout.canary && state !== 'complete' && state !== 'rolled_back')
     return completed(rollout, input.replicas > 0);
   if (state === 'progressing' && nowMs >= (wrongChecksAtMs(input, rollout) ?? Number.POSITIVE_INFINITY)) {
-    const emptySubsetMessage = `with the checks of revision ${rollout.revision}, no instance was in the subset ${input.emptySubset} for ${emptyS} s`;
+    const emptySubsetMessage = `with the checks of the new revision, no instance was in the subset ${input.emptySubset} for ${emptyS} s`;
     return {
       ...rollout,
       state: 'rolled_back',
       deadline: timestamp(nowMs),
-      message: `${emptySubsetMessage}; the service rolls back to revision ${previous}`,
+      message: `${emptySubsetMessage}; the service rolls back to the previous one`,
     };
   }
   if (state !== 'progressing' || nowMs < (timeOf(rollout.deadline) ?? Number.POSITIVE_INFINITY)) return rollout;
   const { auto_rollback: autoRollback, deadline_s: deadlineS } = updateSettingsOf(service.record);
   const mayRollBack = autoRollback || followedOf(input)?.from !== undefined;
-  const lateMessage = `revision ${rollout.revision} was not ready within ${deadlineS} s`;
+  const lateMessage = `the new revision was not ready within ${deadlineS} s`;
   const ended = withoutCanary(rollout);
   if (hasChangedData(input) && !awaitsFirstPull(input))
     return { ...ended, state: 'failed', message: `${lateMessage}; it may have changed the data, so it stays` };
   if (mayRollBack && previous !== undefined && revisions?.has(previous)) {
     const secrets = describeVersions(revisions.get(previous)?.record.spec.run, service.record.run);
-    const message = `${lateMessage}; the service rolls back to revision ${previous}${secrets ? `, with ${secrets}` : ''}`;
+    const message = `${lateMessage}; the service rolls back to the previous one${secrets ? `, with ${secrets}` : ''}`;
     return { ...ended, state: 'rolled_back', message };
   }
   const keptMessage =
-    previous === undefined ? 'its instances are kept' : `ready instances of revision ${previous} are kept`;
+    previous === undefined ? 'its instances are kept' : 'ready instances of the previous one are kept';
   return { ...ended, state: 'failed', message: `${lateMessage}; ${keptMessage}` };
 }
 

@@ -290,7 +290,7 @@ describe('doctor', () => {
     [
       'a certificate with an unknown issuer',
       holder({ refusal: 'the issuer is unknown' }),
-      ['certificate', 'fail', /service\/web: .*the issuer is unknown/, /why node\/node-1/],
+      ['certificate', 'fail', /service\/web: .*the issuer is unknown/, /node-1 reaches a controller/],
     ],
     [
       "another certificate's key",
@@ -356,7 +356,11 @@ describe('doctor', () => {
         set(store.issued, [issued('web', 'node-1', 'b'), issued('web', 'node-2', 'c', { expires_at: at(-1) })]),
       ['expiry', 'fail', /have expired for service\/web on node-2$/, /./],
     ],
-    ['a revoked certificate', revoked('b', -1), ['revoked', 'fail', /still in use: service\/web$/, /why node\/node-1/]],
+    [
+      'a revoked certificate',
+      revoked('b', -1),
+      ['revoked', 'fail', /still in use: service\/web$/, /node-1 reaches a controller/],
+    ],
     [
       'a certificate that will soon be revoked',
       revoked('c', 1),

@@ -31,6 +31,8 @@ export interface ClusterFinding extends ExplainedReason, Scope {
   isQuiet?: boolean;
   /** The condition of a node that reports it. */
   condition?: Condition;
+  /** The last output of its app, if its message lacks that. `why` reads more of it from the node. */
+  output?: string | undefined;
   /** What its advice may name besides its scope. */
   about?: Partial<About>;
   /** Replaces the advice of its reason. */

@@ -18,6 +18,7 @@ import { type ClusterFinding, findingOf, quiet, serviceSubject } from './finding
 /** What is wrong with an instance. `crash`: the event that shows it. */
 interface Cause extends ExplainedReason {
   crash?: Event;
+  output?: string;
 }
 
 /**
@@ -37,7 +38,14 @@ export function instanceFindings(facts: IndexedFacts): ClusterFinding[] {
       ...aboutRollback(services.get(service)?.record.stack, statuses.get(service)?.record),
     };
     const advice = cause.crash && remedyFor(facts, record, cause.crash);
-    const finding = findingOf(serviceSubject(service), cause, { service, instance, node, about, advice });
+    const finding = findingOf(serviceSubject(service), cause, {
+      service,
+      instance,
+      node,
+      about,
+      advice,
+      output: cause.output,
+    });
     return isStuck(facts, record, cause) ? finding : quiet(finding);
   });
 }
@@ -66,7 +74,7 @@ function reportedCause(facts: IndexedFacts, record: ServiceInstance): Cause {
   const crash = crashes.has(reported.reason) ? lastCrash(facts, record.instance_id) : undefined;
   if (crash) {
     const message = `${reported.message}; ${crashesText(record, crash)}`;
-    return { ...reported, message, since: crash.first_at, crash };
+    return { ...reported, message, since: crash.first_at, crash, output: outputOfEvent(crash) };
   }
 
   const event = lastEvent(facts, 'instance', record.instance_id, reported.reason, 'unhealthy');
@@ -108,6 +116,21 @@ function recentCrash(facts: IndexedFacts, record: ServiceInstance): Cause | unde
 /** Returns the latest event of a crash or failed start. */
 export function lastCrash(facts: IndexedFacts, instanceId: string): Event | undefined {
   return lastEvent(facts, 'instance', instanceId, 'crashed', 'out_of_memory', 'start_failed');
+}
+
+/**
+ * Returns the ids of a revision's instances from the events, because the instances of a failed revision may be deleted.
+ */
+export function placedInstanceIds({ events }: IndexedFacts, name: string, revision: string): string[] {
+  return events.flatMap(({ record: { details, id, reason, service } }) =>
+    service === name && reason === 'placed' && details?.['revision'] === revision ? [id] : [],
+  );
+}
+
+/** Returns the latest crash of any instance of a service's revision. */
+export function lastCrashOf(facts: IndexedFacts, name: string, revision: string): Event | undefined {
+  const found = placedInstanceIds(facts, name, revision).flatMap((id) => lastCrash(facts, id) ?? []);
+  return found.sort((a, b) => eventTimeMs(a) - eventTimeMs(b)).at(-1);
 }
 
 /** Returns the last output of an app that exited, from its event. */

@@ -1,11 +1,13 @@
 // Findings of jobs: their failed runs.
 import { type Advice, advise, commandFor } from '#model/core/advice.ts';
 import { abilitiesOf, moduleFailure } from '#model/core/drivers.ts';
-import type { JobRun, Service } from '#model/core/generated.ts';
+import type { JobOutput, JobRun, Service } from '#model/core/generated.ts';
 import { explain } from '#model/explain/reasons.ts';
 import { lastFailedRuns } from '#model/jobs/failed-runs.ts';
+import { lastOutputLine } from '#plan/apps/health/last-output.ts';
 import { entriesOf } from '#plan/core/cluster/snapshot.ts';
 import { isOneOff } from '#plan/jobs/one-off.ts';
+import { isOutputOf } from '#plan/jobs/progress.ts';
 import type { IndexedFacts } from './facts.ts';
 import { type ClusterFinding, findingOf, quiet, serviceSubject } from './finding.ts';
 
@@ -14,9 +16,13 @@ import { type ClusterFinding, findingOf, quiet, serviceSubject } from './finding
  * job's latest failure and no later run has completed. That of a one-off run is always quiet: its operator sees the
  * result.
  */
-export function jobFindings({ nowMs, tables }: IndexedFacts): ClusterFinding[] {
+export function jobFindings({ all, nowMs, tables }: IndexedFacts): ClusterFinding[] {
   const runs = entriesOf(tables.jobRuns).map(({ record }) => record);
   const lastFailed = lastFailedRuns(runs, nowMs);
+  const outputs = Map.groupBy(
+    all.flatMap((parsed) => (parsed.ok && parsed.kind === 'job-output' ? parsed.entry.record : [])),
+    ({ run_id: id }) => id,
+  );
   return runs
     .filter(({ state }) => state === 'failed')
     .map((run) => {
@@ -24,10 +30,18 @@ export function jobFindings({ nowMs, tables }: IndexedFacts): ClusterFinding[] {
       const job = tables.services.get(service)?.record;
       const failure = explain('run_failed', { started: startedTasks(run), problem });
       const advice = moduleAdvice(job, run);
-      const finding = findingOf(serviceSubject(service), failure, { service, run: id, since, advice });
+      const output = failedOutput(run, outputs.get(id) ?? []);
+      const finding = findingOf(serviceSubject(service), failure, { service, run: id, since, advice, output });
       const isCurrent = job?.kind === 'job' && !isOneOff(job) && lastFailed.get(service) === run;
       return isCurrent ? finding : quiet(finding);
     });
+}
+
+/** Returns the last lines of the first task of a run that has failed. */
+function failedOutput(run: JobRun, outputs: readonly JobOutput[]): string | undefined {
+  const failed = run.tasks?.find(({ state }) => state === 'failed');
+  const output = failed && outputs.find((candidate) => isOutputOf(run, failed.index, candidate));
+  return output && lastOutputLine(output.text);
 }
 
 export function startedTasks({ tasks = [] }: JobRun): number {

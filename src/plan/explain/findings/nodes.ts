@@ -53,7 +53,7 @@ function absenceReason({ health, state }: NodeView): 'no_agent' | 'node_doubt' |
   return health === 'doubt' ? 'node_doubt' : 'node_lost';
 }
 
-const caddyFaults: ReadonlySet<string> = new Set<ReasonCode>([
+export const caddyFaults: ReadonlySet<string> = new Set<ReasonCode>([
   'caddy_off',
   'caddy_refused',
   'caddy_too_old',

@@ -5,7 +5,7 @@ import { machineUseOf } from '#model/apps/machine-use.ts';
 import { listed } from '#model/core/phrases.ts';
 import { runOf } from '#model/apps/run.ts';
 import { scheduleOf, serviceKindOf } from '#model/jobs/defaults.ts';
-import type { Event, JobRun, Node, Service, ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
+import type { JobRun, Node, Service, ServiceInstance, ServiceStatus } from '#model/core/generated.ts';
 import { parseKey } from '#model/core/keys.ts';
 import { leftNodesOf } from '#plan/core/cluster/status.ts';
 import { isAbsent } from '#plan/nodes/node-health.ts';
@@ -41,9 +41,9 @@ import {
 import { accountsFault } from '#plan/explain/findings/route-faults.ts';
 import { streamStates } from '#plan/explain/findings/streams.ts';
 import { meshModeOf } from '#model/network/defaults.ts';
-import { eventTimeMs, recordsOf, withoutUnknown } from '#plan/explain/findings/facts.ts';
+import { recordsOf, withoutUnknown } from '#plan/explain/findings/facts.ts';
 import { type ClusterFinding, findingOf, quiet, serviceSubject } from '#plan/explain/findings/finding.ts';
-import { lastCrash, outputOfEvent } from '#plan/explain/findings/instances.ts';
+import { lastCrashOf, outputOfEvent, placedInstanceIds } from '#plan/explain/findings/instances.ts';
 import { oldestFirst } from '#plan/core/entries.ts';
 
 const maxInstances = 8;
@@ -322,7 +322,7 @@ function blockRollout(why: Why, name: string, finding: ClusterFinding): void {
     from === undefined
       ? 'fix that: the controller then starts the missing instances'
       : advise`fix that; if the service itself did not change, then run ${commandFor('restartService', { service: name })}`;
-  const crash = lastCrashOf(why, name, revision);
+  const crash = lastCrashOf(why.facts, name, revision);
   const remedy = crash && capabilityRemedy(why.tables.services.get(name)?.record.run, outputOfEvent(crash));
   const createdCount = couldNotStart ? newInstances.length : Math.max(1, newInstances.length);
   const explained = explain(`rollout_${rollout.state}`, { revision, made: createdCount, previous: from });
@@ -350,24 +350,10 @@ const startReasons: ReadonlySet<string> = new Set([
  */
 function blockRolledBackRevision(why: Why, name: string, revision: string): boolean {
   const service = why.tables.services.get(name)?.record;
-  if (!service || placedInstanceIds(why, name, revision).length > 0) return false;
+  if (!service || placedInstanceIds(why.facts, name, revision).length > 0) return false;
   // During a rollout, a node may exceed max_per_node by one.
   const { max_per_node: _max, ...placement } = service.placement ?? {};
   return blockStart(why, `revision ${revision}`, { ...service, placement });
-}
-
-/**
- * Returns the ids of a revision's instances from the events, because the instances of a failed revision may be deleted.
- */
-function placedInstanceIds({ facts }: Why, name: string, revision: string): string[] {
-  return facts.events.flatMap(({ record: { details, id, reason, service } }) =>
-    service === name && reason === 'placed' && details?.['revision'] === revision ? [id] : [],
-  );
-}
-
-function lastCrashOf(why: Why, name: string, revision: string): Event | undefined {
-  const crashes = placedInstanceIds(why, name, revision).flatMap((id) => lastCrash(why.facts, id) ?? []);
-  return crashes.sort((a, b) => eventTimeMs(a) - eventTimeMs(b)).at(-1);
 }
 
 /** Adds to an explanation what happens next to a service, and when. */

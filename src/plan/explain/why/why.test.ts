@@ -653,7 +653,7 @@ test('if the only agent has stopped, the advice is to start it, and not to free 
   const adviceByReason = new Map(askProblems(cluster).map(({ advice, reason }) => [reason, advice]));
 
   assert.match(adviceByReason.get('node_failed') ?? '', /systemctl start photoncloud-agent/);
-  assert.match(adviceByReason.get('no_node') ?? '', /^repair node-1/);
+  assert.match(adviceByReason.get('no_node') ?? '', /systemctl start photoncloud-agent/);
 });
 
 test('a service that waits for a failed node shows until when', () => {
@@ -896,13 +896,13 @@ test('a retry without a known time shows the latest one', () => {
 test('a crashed app shows where its output is; undo is advised only if there is a previous revision', () => {
   const { cluster, id } = ailing('exited');
   const advice = (): string => obstacle(ask(cluster, 'service', ['web']), 'exited').advice;
-  assert.equal(advice(), `read its output: photoncloud-ctl logs ${id}; then deploy or apply a fixed version`);
+  assert.equal(advice(), `deploy or apply a fixed version. For more, read its output: photoncloud-ctl logs ${id}`);
   cluster.put('service', serviceOf('web', { run: { image: 'app:2' } }));
   cluster.settle();
   const [fresh] = cluster.instances('web');
   assert.ok(fresh);
   cluster.put('instance', { ...fresh, state: 'unhealthy', ...because('exited', 'odd') });
-  assert.match(advice(), /, or run photoncloud-ctl rollout undo web$/);
+  assert.match(advice(), /, or run photoncloud-ctl rollout undo web\. /);
 });
 
 test('an image that may not change its user gets the missing capabilities, even after its rollout failed', () => {

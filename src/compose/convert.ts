@@ -88,6 +88,8 @@ export interface Conversion {
   traefik: ReadonlyMap<string, TraefikRoutes>;
   /** The names of the `clusterVariables` that the files use. */
   usedVariables: string[];
+  /** The absolute paths of the files `.env` that `env_file` needs, and that the `clusterVariables` replace. */
+  absentEnvFiles: string[];
   /** The absolute paths of all compose files, also of included ones. */
   sources: string[];
   /** For a deployment: the backup settings at the top of the files, without commands. The services do not have them. */
@@ -130,6 +132,7 @@ export function convertCompose(input: ComposeInput): Conversion {
     builds,
     findings,
     usedVariables: [...cluster.used].sort(),
+    absentEnvFiles: [...(project?.absentEnvFiles ?? [])],
     sources: [...loader.sources],
     backup,
   };
@@ -217,6 +220,7 @@ function loadProject(
     directory,
     relative: new Map(),
     secrets: new Map(),
+    absentEnvFiles: new Set(),
     isDeployment: input.isDeployment === true,
     knownJobs: input.knownJobs,
     places: input.places,

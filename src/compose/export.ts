@@ -6,6 +6,7 @@ import { isWithin, normalizePath, relativePath } from '#model/core/path.ts';
 import { isServiceVariable } from '#model/stacks/rules.ts';
 import { type ComposeBundle, composeInputOf, convertPacked, packBundle, usualFiles } from './bundle.ts';
 import { parseEnvFile } from './file/env-file.ts';
+import { ClusterVariables } from './file/interpolate.ts';
 import { bytesOfFile } from './secrets.ts';
 
 /** A bundle, and the variables of the cluster with which it was deployed. */
@@ -29,7 +30,7 @@ export interface ExportedProject {
 /** Returns the files of a deployment as a project for Docker Compose, with notes on what it lacks. */
 export function exportBundle(stack: string, { bundle: deployed, variables }: DeployedBundle): ExportedProject {
   const built = new Set(Object.keys(deployed.built ?? {}));
-  const { builds, project, relative } = convertPacked(deployed, {
+  const { absentEnvFiles, builds, project, relative } = convertPacked(deployed, {
     stack,
     built,
     isDeployment: true,
@@ -57,8 +58,11 @@ export function exportBundle(stack: string, { bundle: deployed, variables }: Dep
     ]),
   );
   const env = envFileOf({ bundle, variables }, directory, isMounted(directory));
-  if (env !== undefined)
-    files.set(normalizePath(`${directory}/.env`), { base64: Buffer.from(env).toString('base64'), mode: '0600' });
+  const addEnvFile = (path: string, text: string) =>
+    files.set(normalizePath(path), { base64: Buffer.from(text).toString('base64'), mode: '0600' });
+  const stackLines = new ClusterVariables(variables).all().map(([name, value]) => `${name}=${quoted(value)}\n`);
+  for (const path of absentEnvFiles) addEnvFile(path, stackLines.join(''));
+  if (env !== undefined) addEnvFile(`${directory}/.env`, env);
   const archives = Object.entries(bundle.archives ?? {}).flatMap(([path, base64]) =>
     isMounted(path) ? { path: normalizePath(path), base64 } : [],
   );

@@ -40,6 +40,8 @@ export interface Project {
   relative: Map<string, RelativePath>;
   /** By name. The rules for `volumes`, `configs` and `secrets` add to it. */
   secrets: Map<string, GivenSecret>;
+  /** As in `Conversion`. The rule for `env_file` adds to it. */
+  absentEnvFiles: Set<string>;
   /** As in `ComposeInput`. */
   isDeployment: boolean;
   knownJobs: ReadonlySet<string> | undefined;

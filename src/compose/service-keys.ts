@@ -5,7 +5,7 @@ import { checkFields } from './check.ts';
 import { command, entrypoint } from './command-line.ts';
 import { containerKeys } from './container-keys.ts';
 import { cpus, deploy, gpus, memory, pids, platform, replicas } from './deploy.ts';
-import { parseEnvFile } from './file/env-file.ts';
+import { envFile, labelFile } from './env-files.ts';
 import { type Fields, fieldsOf, isOn, itemsOf, type Part, textOf } from './file/part.ts';
 import { healthcheck } from './health.ts';
 import { postStart, preStart } from './hooks.ts';
@@ -26,41 +26,6 @@ function textsOf(fields: Fields): Record<string, string> {
 
 const image: Rule = (part) => ({ run: { image: textOf(part) } });
 
-/** Returns the variables of env files, or the labels of label files. */
-function fileVariables(part: Part, key: string, { project, report }: Scope): [string, string][] {
-  return itemsOf(part).flatMap((item) => {
-    const keys = fieldsOf(item);
-    const path = textOf(keys.get('path') ?? item);
-    const absolutePath = project.files.resolve(item.source.directory, path);
-    // A repository has no .env, so the variables of the cluster are also enough without it.
-    const clusterVariables =
-      key === 'env_file' && absolutePath === project.files.resolve(project.directory, '.env')
-        ? project.cluster.all()
-        : [];
-    const text = project.files.read(absolutePath)?.text ?? (clusterVariables.length > 0 ? '' : undefined);
-    if (text === undefined) {
-      if (!keys.has('required') || isOn(keys.get('required')))
-        report('refused', item, key, `there is no text file ${path}`);
-      return [];
-    }
-    const context = {
-      variables: project.variables,
-      refuse: (why: string) => report('note', item, `a value in ${path} is kept as it is`, why),
-      missing: (name: string) =>
-        report('note', item, path, `the variable ${name} is not set, so an empty text is used`),
-    };
-    return [...parseEnvFile(text, context, textOf(keys.get('format')) === 'raw'), ...clusterVariables];
-  });
-}
-
-const envFile: Rule = (part, scope) => {
-  // A variable of `environment` without a value is unset, even if a file has it.
-  const own = fieldsOf(scope.keys.get('environment'));
-  return {
-    run: { env: Object.fromEntries(fileVariables(part, 'env_file', scope).filter(([name]) => !own.has(name))) },
-  };
-};
-
 /**
  * Converts `environment`. A name without a value gets that of the project; if there is none, it unsets the variable of
  * the image.
@@ -70,10 +35,6 @@ const environment: Rule = (part, { project }) => {
   const unset = [...fieldsOf(part).keys()].filter((name) => name !== '' && !Object.hasOwn(env, name));
   return { run: { env, ...(unset.length > 0 && { unset_env: unset.sort() }) } };
 };
-
-const labelFile: Rule = (part, scope) => ({
-  run: { labels: Object.fromEntries(fileVariables(part, 'label_file', scope)) },
-});
 
 const ulimits: Rule = (part, scope) => ({
   run: {

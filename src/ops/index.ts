@@ -27,7 +27,7 @@ export { handBackStack } from './stacks/hand-back.ts';
 export { compareDeployments, exportStack, stackHistory } from './stacks/history.ts';
 export { listServices, listStacks, stackStatus } from './stacks/list.ts';
 export { editStack, readStackFile, rollbackStack, setStackVariables } from './stacks/redeploy.ts';
-export { readStackVariables } from './stacks/variables.ts';
+export { parseVariables, readStackVariables } from './stacks/variables.ts';
 export { stackUrls } from './stacks/urls.ts';
 
 // Services and rollouts

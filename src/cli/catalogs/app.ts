@@ -9,7 +9,7 @@ import { printTable, printText, printWarnings, progressContext } from '#cli/outp
 import { printStackEvent } from '#cli/output/stack.ts';
 import { deploy, preview } from '#cli/stacks/deployment.ts';
 import { parseHostFlag } from '#compose/added-routes.ts';
-import { parseEnvFile } from '#compose/file/env-file.ts';
+import { importEnvFile } from '#compose/file/env-file.ts';
 import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import { describeTerms, exampleHost, labelOf, withoutDns } from '#model/stacks/catalogs.ts';
 import { follow } from '#ops/core/stream.ts';
@@ -101,10 +101,7 @@ async function inputOf({
   const unreadable = ({ message }: Error): never => {
     throw new PhotonError('invalid_argument', `could not read --env-file: ${message}`);
   };
-  const text = envFile === undefined ? '' : await readFile(envFile, 'utf8').catch(unreadable);
-  // A password with a dollar sign must not lose its end unnoticed.
-  const missing = (): never => unreadable(new Error('a value has a dollar sign; put it in single quotes'));
-  const variables = Object.fromEntries(parseEnvFile(text, { variables: new Map(), refuse: () => undefined, missing }));
+  const variables = envFile === undefined ? {} : importEnvFile(await readFile(envFile, 'utf8').catch(unreadable));
   return { dataOn, ignoreDataOn, keepImages, laterRevisions, hosts: host?.map(parseHostFlag), variables };
 }
 

@@ -22,10 +22,22 @@ export async function readSources(path: string, stdin: () => Promise<Uint8Array>
       names.map(async (name) => ({ file: join(path, name), text: await readText(join(path, name)) })),
     );
   } catch (thrown) {
-    if (thrown instanceof PhotonError) throw thrown;
-    const code = (thrown as NodeJS.ErrnoException).code ?? String(thrown);
-    throw new PhotonError('invalid_argument', `can't be read (${code})`, { where: path, cause: thrown });
+    throw unreadable(path, thrown);
   }
+}
+
+/** Reads the text of a file, or of stdin for `-`. Throws `invalid_argument`, and `invalid_record` unless it is UTF-8. */
+export async function readSource(path: string, stdin: () => Promise<Uint8Array>): Promise<string> {
+  if (path === '-') return decode(await stdin(), 'stdin');
+  return readText(path).catch((thrown: unknown) => {
+    throw unreadable(path, thrown);
+  });
+}
+
+function unreadable(path: string, thrown: unknown): PhotonError {
+  if (thrown instanceof PhotonError) return thrown;
+  const code = (thrown as NodeJS.ErrnoException).code ?? String(thrown);
+  return new PhotonError('invalid_argument', `can't be read (${code})`, { where: path, cause: thrown });
 }
 
 async function readText(path: string): Promise<string> {

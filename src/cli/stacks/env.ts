@@ -1,9 +1,8 @@
-// env list|set|unset: reads and changes the environment variables of a service, or those of a stack's compose files.
+// env list|set|import|unset: reads and changes the environment variables of a service, or those of a stack's compose files.
 // Guarantees: the value of an environment variable never comes from the arguments.
 import type { Command } from '@commander-js/extra-typings';
 import { commandLine } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import { isVariableName } from '#model/stacks/rules.ts';
 import { recordOfDocument } from '#ops/store/read.ts';
 import type { Consent } from '#ops/write/grant-requests.ts';
 import { escapeInvisible } from '#plan/grants/describe-access.ts';
@@ -22,6 +21,7 @@ import { changeServiceFrom } from './change-service.ts';
 import { deploy } from './deployment.ts';
 import { showingRequestedBuild } from './rebuild.ts';
 import { deployFlags, type Flags, type StackHost } from './redeploy.ts';
+import { checkName, fromFileFlag, readEnvFile, readValue } from './variable-input.ts';
 
 export function addEnvCommands(program: Command, stdin: StackHost['stdin']): void {
   const env = program.command('env');
@@ -31,21 +31,22 @@ export function addEnvCommands(program: Command, stdin: StackHost['stdin']): voi
     .run(async (context, subject, services) =>
       printVariables(context, await findServiceOrStack(context, subject, 'read'), services),
     );
-  deploymentFlags(command('set').addOption(allowFlag()))
+  deploymentFlags(command('set').addOption(fromFileFlag()).addOption(allowFlag()))
     .argument('<name>')
     // Commander would print them.
     .allowExcessArguments()
     .run(async (context, subject, name, flags, { args }) => {
-      if (args.length > 2 || name.includes('='))
-        throw refusal(subject, 'the value must not be an argument, which other users can see');
+      const usage = commandLine('setServiceVariable', { service: subject, name: 'NAME' });
+      checkName(name, args.slice(2), usage);
       const owner = await findServiceOrStack(context, subject, 'change');
-      if (owner.stack !== undefined && !isVariableName(name))
-        throw refusal(subject, 'the name of a variable has only letters, digits and underscores');
-
-      const value = await readValue(context, name, stdin);
-      // The usual cause is a failed command before a pipe.
-      if (value === '') throw refusal(subject, 'the value is empty');
+      const value = await readValue(context, { name, file: flags.fromFile, stdin, usage });
       return changeVariables(context, owner, { [name]: value }, flags);
+    });
+  deploymentFlags(command('import').addOption(allowFlag()))
+    .argument('<file>')
+    .run(async (context, subject, file, flags) => {
+      const variables = await readEnvFile(file, stdin);
+      return changeVariables(context, await findServiceOrStack(context, subject, 'change'), variables, flags);
     });
   deploymentFlags(command('unset').addOption(allowFlag()))
     .argument('<name...>')
@@ -53,20 +54,6 @@ export function addEnvCommands(program: Command, stdin: StackHost['stdin']): voi
       const variables = Object.fromEntries(names.map((name) => [name, null]));
       return changeVariables(context, await findServiceOrStack(context, subject, 'change'), variables, flags);
     });
-}
-
-function refusal(owner: string, problem: string): PhotonError {
-  return new PhotonError('invalid_argument', problem, {
-    next: `Use: ${commandLine('setServiceVariable', { service: owner, name: 'NAME' })}, and type or pipe the value`,
-  });
-}
-
-/** Reads the value of a variable from a prompt or stdin. */
-async function readValue({ terminal }: Context, name: string, stdin: StackHost['stdin']): Promise<string> {
-  if (terminal.ask) return terminal.ask(`Value of ${name}: `, true);
-  return Buffer.from(await stdin())
-    .toString()
-    .replace(/\r?\n$/, '');
 }
 
 /** Sets variables, or removes those with the value null, and waits for the deployment. Returns the exit code. */

@@ -48,11 +48,11 @@ export function ctl(context: DirectContext, ...args: string[]): Promise<number> 
   return ctlWith(context, {}, ...args);
 }
 
-const deploys = /^(stack (deploy|edit|pull)|rollout undo|env (un)?set|domain (add|delete)|db (at|de)tach) /;
+const deploys = /^(stack (deploy|edit|pull)|rollout undo|env (set|unset|import)|domain (add|delete)|db (at|de)tach) /;
 
 /** No node runs in these tests, so a command waits for its deployment only if it asks for that. */
 function detached(args: string[]): string[] {
-  const waits = args.some((arg) => /^--(wait|detach|take-over|from|help)/.test(arg));
+  const waits = args.some((arg) => /^--(wait|detach|take-over|from(?!-)|help)/.test(arg));
   return deploys.test(args.join(' ')) && !waits ? [...args, '--detach'] : args;
 }
 

@@ -1,11 +1,25 @@
 // Reads env files: lines of NAME=value, with quotes, comments and variables.
+import { PhotonError } from '#model/core/errors.ts';
+import { isVariableName } from '#model/stacks/rules.ts';
 import { interpolate, type Interpolation, overlay } from './interpolate.ts';
 
 const entry =
   /^[^\S\n\r\u2028\u2029]*(?:export[^\S\n]+)?([\w.[\]-]+)[^\S\n]*(?:[=:]([^\S\n]*(?:'(?:[^'\\]|\\[^])*'|"(?:[^"\\]|\\[^])*"|[^\n]*)))?/gm;
 const rawEntry = /^([\w.[\]-]+)(?:=([^\r\n]*))?\r?$/gm;
+const quotedValue = /^(?:'(?:[^'\\]|\\[^])*'|"(?:[^"\\]|\\[^])*")$/;
 /** A dollar sign after a backslash is no variable. */
-const escapes: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', '"': '"', '\\': '\\', $: '$$' };
+const escapes: Readonly<Record<string, string>> = {
+  a: '\x07',
+  b: '\b',
+  f: '\f',
+  n: '\n',
+  r: '\r',
+  t: '\t',
+  v: '\v',
+  '"': '"',
+  '\\': '\\',
+  $: '$$',
+};
 
 /**
  * Parses an env file into its variables. A value whose variables are invalid is kept as it is, as passwords may have
@@ -21,12 +35,51 @@ export function parseEnvFile(text: string, context: Interpolation, isRaw = false
   return found;
 }
 
+/**
+ * Parses an env file whose values replace the file, so that a mistake could not be seen later. Returns what Docker
+ * Compose finds in an empty environment. Throws `invalid_argument` with the number of a line that Compose refuses, or of
+ * which it would drop a part. No error quotes the text, which has passwords.
+ */
+export function importEnvFile(file: string): Record<string, string> {
+  const text = file.replace(/^\uFEFF/, '');
+  const refuse = (offset: number, problem: string, next: string): never => {
+    const line = text.slice(0, offset).split('\n').length;
+    throw new PhotonError('invalid_argument', `line ${line} ${problem}; nothing was written`, { next });
+  };
+  const checkGap = (start: number, end: number): void => {
+    const stray = text
+      .slice(start, end)
+      .replaceAll(/#.*/g, (comment) => ' '.repeat(comment.length))
+      .search(/\S/);
+    if (stray >= 0) refuse(start + stray, 'is not NAME=VALUE', 'Put a value of several lines in quotes');
+  };
+
+  const found = new Map<string, string>();
+  let end = 0;
+  for (const { 0: whole, 1: name = '', 2: rawValue, index } of text.matchAll(entry)) {
+    checkGap(end, index);
+    end = index + whole.length;
+    if (rawValue === undefined) continue;
+
+    if (!isVariableName(name))
+      refuse(index, 'has an invalid name', 'Use letters, digits, _, . and -, and begin with a letter or _');
+    if (/^\s*['"]/.test(rawValue) && !quotedValue.test(rawValue.trim()))
+      refuse(index, 'has a quote that is not closed', 'Close it, or put the value in the other kind of quotes');
+    // A password with a dollar sign must not lose its end unnoticed.
+    const refuseDollar = () =>
+      refuse(index, 'has a dollar sign that names no variable of an earlier line', 'Put the value in single quotes');
+    found.set(name, valueOf(rawValue, found, { variables: new Map(), refuse: refuseDollar, missing: refuseDollar }));
+  }
+  checkGap(end, text.length);
+  return Object.fromEntries(found);
+}
+
 /** Parses a value: removes its quotes or its comment, and substitutes variables unless it has single quotes. */
 function valueOf(rawValue: string, earlier: ReadonlyMap<string, string>, context: Interpolation): string {
   const text = rawValue.trim();
   const quote = /^(['"])([^]*)\1$/.exec(text);
   if (quote?.[1] === "'") return (quote[2] ?? '').replaceAll("\\'", "'");
-  const doubleQuoted = quote?.[2]?.replaceAll(/\\([^])/g, (all, letter: string) => escapes[letter] ?? all);
+  const doubleQuoted = quote?.[2]?.replaceAll(/\\(0[0-3][0-7]{2}|[^])/g, decodeEscape);
   const variables = overlay(context.variables, earlier);
   // As for Compose, only a space after a value starts a comment: `A= # b` has the value `# b`.
   const template = doubleQuoted ?? text.replace(/ #.*/s, '').trim();
@@ -37,4 +90,9 @@ function valueOf(rawValue: string, earlier: ReadonlyMap<string, string>, context
   };
   const value = interpolate(template, { ...context, variables, refuse });
   return isValid ? value : template;
+}
+
+/** Returns what a backslash in double quotes means with `code`: a character, or the octal digits after it. */
+function decodeEscape(sequence: string, code: string): string {
+  return code.length > 1 ? String.fromCodePoint(Number.parseInt(code, 8)) : (escapes[code] ?? sequence);
 }

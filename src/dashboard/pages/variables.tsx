@@ -6,6 +6,7 @@ import { useMay } from '#dashboard/api/current-user.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import { CheckField, TextArea, TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Empty, Failure, Section } from '#dashboard/ui/layout.tsx';
+import { usePastedVariables } from '#dashboard/ui/pasted-variables.tsx';
 import { Table } from '#dashboard/ui/table.tsx';
 import { printable, QuietButton } from '#dashboard/ui/text.tsx';
 
@@ -50,6 +51,7 @@ export function Variables({ title, note, owner, variables, version, reveal }: Va
           {revealed.data ? 'Hide' : 'Show'} the values
         </QuietButton>
       )}
+      <Paste owner={owner} />
       <Change owner={owner} label="Add a variable" />
     </div>
   );
@@ -87,7 +89,8 @@ export function Variables({ title, note, owner, variables, version, reveal }: Va
                     label="Remove"
                     look="danger"
                     title={`Remove ${variable.name}`}
-                    {...changeOf(owner, variable.name, null)}
+                    {...changeOf(owner, { [variable.name]: null })}
+                    command={commandsOf(owner).unset(variable.name)}
                   />
                 )}
               </>
@@ -99,27 +102,43 @@ export function Variables({ title, note, owner, variables, version, reveal }: Va
   );
 }
 
-/** Returns the part of an `Action` that sets a variable, or with null removes it. */
-function changeOf({ stack, service }: Owner, name: string, value: string | null) {
+/** Returns the part of an `Action` that sets variables, or with null removes them. */
+function changeOf({ stack, service }: Owner, variables: Record<string, string | null>) {
   return service === undefined
-    ? ({
-        operation: 'setStackVariables',
-        input: { stack: stack ?? '', setVariables: { [name]: value } },
-        stack,
-        command:
-          value === null
-            ? commandLine('unsetStackVariables', { stack: stack ?? '', names: [name] })
-            : commandLine('setStackVariable', { stack: stack ?? '', name }),
-      } as const)
-    : ({
-        operation: 'changeService',
-        input: { service, variables: { [name]: value } },
-        stack,
-        command:
-          value === null
-            ? commandLine('unsetServiceVariables', { service, names: [name] })
-            : commandLine('setServiceVariable', { service, name }),
-      } as const);
+    ? ({ operation: 'setStackVariables', input: { stack, setVariables: variables }, stack } as const)
+    : ({ operation: 'changeService', input: { service, variables }, stack } as const);
+}
+
+/** Returns the command lines that change the variables. */
+function commandsOf({ stack, service }: Owner) {
+  if (service === undefined)
+    return {
+      set: (name: string) => commandLine('setStackVariable', { stack, name }),
+      unset: (name: string) => commandLine('unsetStackVariables', { stack, names: [name] }),
+      import: commandLine('importStackVariables', { stack, file: '.env' }),
+    };
+  return {
+    set: (name: string) => commandLine('setServiceVariable', { service, name }),
+    unset: (name: string) => commandLine('unsetServiceVariables', { service, names: [name] }),
+    import: commandLine('importServiceVariables', { service, file: '.env' }),
+  };
+}
+
+/** Shows the action that sets all variables of a pasted `.env` file. */
+function Paste({ owner }: { owner: Owner }) {
+  const { field, reset, variables } = usePastedVariables();
+  return (
+    <Action
+      label="Import .env"
+      title={`Import variables into ${owner.service ?? owner.stack}`}
+      isIncomplete={Object.keys(variables).length === 0}
+      onClose={reset}
+      {...changeOf(owner, variables)}
+      command={commandsOf(owner).import}
+    >
+      {field}
+    </Action>
+  );
 }
 
 /** Shows the action that sets an environment variable: a new one, or the one with `name`. */
@@ -147,7 +166,8 @@ function Change({
         reset();
         setEmptyMeant(false);
       }}
-      {...changeOf(owner, values.name.trim(), values.value)}
+      {...changeOf(owner, { [values.name.trim()]: values.value })}
+      command={commandsOf(owner).set(values.name.trim())}
     >
       {name === undefined && <TextField label="Name" required {...bind('name')} />}
       <TextArea

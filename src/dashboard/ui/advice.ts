@@ -183,6 +183,7 @@ const targets: { [N in CommandName]?: (input: CommandInput<N>) => Target | undef
   rollbackStack: deployments,
   rollbackWithHostAccess: deployments,
   searchApps: catalogs,
+  importStackVariables: variables,
   setStackVariable: variables,
   stackHistory: deployments,
   stackLogs: ({ previous, stack }) => page(`open the logs of ${stack}`, `/stacks/${stack}/logs${previous ? '?previous=1' : ''}`),

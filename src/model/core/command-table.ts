@@ -240,6 +240,8 @@ const localCommands = {
   pushLocalImage: ['cluster image push', { image: arg, node: option('--node') }],
   removeDomain: ['domain delete', { service: arg, host: arg }],
   rollbackWithHostAccess: ['rollout undo --allow-host-access', { stack: stackArg }],
+  importServiceVariables: ['env import', { service: arg, file: arg }],
+  importStackVariables: ['env import', { stack: stackArg, file: arg }],
   setServiceVariable: ['env set', { service: arg, name: arg }],
   setStackVariable: ['env set', { stack: stackArg, name: arg }],
   stackLogs: ['logs', { stack: requiredOption('--stack'), previous: toggle('--previous') }],

@@ -48,5 +48,5 @@ export const serviceVariable = (service: string, name: string): string => `${ser
 /** Checks whether a name is one of `serviceVariable`. */
 export const isServiceVariable = (name: string): boolean => /^[a-z0-9-]{1,63}:[A-Za-z_][\w.-]{0,191}$/.test(name);
 
-/** Checks whether a compose file can use a variable of this name. */
-export const isVariableName = (name: string): boolean => /^[A-Za-z_]\w{0,255}$/.test(name);
+/** Checks whether a stack can have a variable of this name. With a dot or a hyphen, `${NAME}` can't name it. */
+export const isVariableName = (name: string): boolean => /^[A-Za-z_][\w.-]{0,255}$/.test(name);

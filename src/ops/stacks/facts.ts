@@ -45,7 +45,7 @@ import { readStack } from './records.ts';
 import { type PlannedSecret, protectValues } from './secrets.ts';
 import type { StackRequest } from './stored-input.ts';
 import { warnOfUnreadLabels } from './traefik.ts';
-import { planVariables } from './variables.ts';
+import { planVariables, refuseLostEnvFile } from './variables.ts';
 
 /** The result of `gatherFacts`. */
 export interface Facts extends ConvertedFacts, Pick<Provision, 'writeShared'> {
@@ -68,6 +68,7 @@ export async function* gatherFacts(context: StackContext, request: StackRequest)
     throw refusal('a takeover keeps the images of the containers', 'Leave out --build');
 
   const converted = yield* convertForNodes(context, request, stored);
+  await refuseLostEnvFile(context, request, converted);
   yield* checkInput(context, request, converted);
 
   const trust = decideTrust(request, converted, converted.volumeFacts.mayGrant);

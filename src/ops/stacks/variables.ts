@@ -1,14 +1,20 @@
 // The variables of a stack that are set in the cluster.
 // Guarantees: no message has a value.
+import { advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Stack } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { encodeVariables, maxVariables, variablesSecret } from '#model/secrets/secrets.ts';
 import { isServiceVariable, isVariableName } from '#model/stacks/rules.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import { parse } from '#ops/write/parsers.ts';
 import { GrantRecords } from '#ops/write/grant-records.ts';
+import { isKept } from '#plan/stacks/deployment-request.ts';
 import { type PlannedVariables, type StoredVariables, variablesAfter } from '#plan/stacks/variables.ts';
-import { readStackRecord, readVariables } from './record.ts';
+import type { ConvertedFacts } from './convert-for-nodes.ts';
+import { readContent, readStackRecord, readVariables } from './record.ts';
+import type { StackRequest } from './stored-input.ts';
 
 async function storedIn(context: SecretsContext, record: Stack | undefined): Promise<StoredVariables> {
   return { values: await readVariables(context, record), of_operators: record?.variables?.of_operators ?? [] };
@@ -39,7 +45,7 @@ export async function planVariables(
     Object.keys(planned.values).length > maxVariables
   )
     throw new PhotonError('invalid_argument', 'the name or the value of a variable is invalid; nothing was written', {
-      expected: `at most ${maxVariables} names of letters, digits and underscores, and values without a null byte`,
+      expected: `at most ${maxVariables} names of letters, digits, _, . and -, and values without a null byte`,
     });
   return planned;
 }
@@ -63,6 +69,29 @@ export async function putVariables(
 }
 
 /**
+ * Throws `invalid_argument` if new files lack a `.env` that the running services have their variables from, and the
+ * stack has none to replace them. That is a fresh clone, or a commit that removes the file.
+ */
+export async function refuseLostEnvFile(
+  context: SecretsContext,
+  { basis, stack }: StackRequest,
+  { conversion, services, state, variables }: ConvertedFacts,
+): Promise<void> {
+  const hasVariables = Object.keys(variables.values).some(isVariableName);
+  if (isKept(basis) || hasVariables || conversion.absentEnvFiles.length === 0) return;
+  if (services.length === 0 || state.lineage[0]?.version === undefined) return;
+
+  const { bundle, variables: clusterVariables } = (await readContent(context, state.record)).content;
+  const before = await parse(context, 'compose', bundle, { stack, clusterVariables });
+  const hadFile = Object.entries(bundle.files).some(([path, { text }]) => path.endsWith('/.env') && text);
+  if (!hadFile || before.absentEnvFiles.length > 0) return;
+  throw new PhotonError('invalid_argument', 'the services would lose the variables of .env; nothing was written', {
+    where: `stack ${stack}`,
+    next: advise`The last deployment had that file. Store its variables with ${commandFor('importStackVariables', { stack, file: '.env' })}, or add an empty one`,
+  });
+}
+
+/**
  * Returns the variables that are set in the cluster, with their values. If there are any, it needs the role `deployer`,
  * and is audited.
  * @role viewer for stacks, secret
@@ -72,4 +101,16 @@ export async function readStackVariables(
   { stack }: { stack: string },
 ): Promise<StoredVariables> {
   return storedIn(context, await readStackRecord(context, stack));
+}
+
+/**
+ * Returns the variables in the text of a `.env` file, as Docker Compose reads them. Stores nothing. Throws
+ * `invalid_argument` with the number of a line that is invalid, or that names an unknown variable.
+ * @role viewer for stacks, secret
+ */
+export async function parseVariables(
+  context: Partial<OpContext>,
+  { text }: { text: string },
+): Promise<{ variables: Record<string, string> }> {
+  return { variables: await parse(context, 'variables', text) };
 }

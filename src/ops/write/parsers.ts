@@ -11,6 +11,7 @@ export const parsers = {
   comparison: async () => (await import('#compose/compare.ts')).compareBundles,
   export: async () => (await import('#compose/export.ts')).exportBundle,
   repository: async () => (await import('#compose/repository.ts')).packRepository,
+  variables: async () => (await import('#compose/file/env-file.ts')).importEnvFile,
   template: async () => (await import('#compose/templates/render.ts')).renderTemplate,
 };
 

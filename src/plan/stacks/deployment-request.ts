@@ -124,10 +124,10 @@ export function describeStoredInput(request: DeploymentRequest, facts: FileFacts
   const unused = type === 'variables' ? set.filter((name) => !used.includes(name)) : [];
   if (removed.length > 0) messages.push(note(`Removes ${listed(removed)} from the variables of the cluster`));
   if (type === 'rollback' && set.length > 0) messages.push(note(`Restores the previous value of ${listed(set)}`));
-  for (const name of unused)
+  if (unused.length > 0)
     messages.push(
       warning(
-        advise`No compose file uses ${name}. To pass it to a service, add ${name} to its environment: ${commandFor('editStackFile', { stack })}`,
+        advise`No compose file uses ${listed(unused)}. To pass a variable to a service, add its name to environment, or add env_file: .env for all: ${commandFor('editStackFile', { stack })}`,
       ),
     );
 

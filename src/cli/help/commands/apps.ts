@@ -126,6 +126,19 @@ export const appTexts: CommandTexts = {
       'Type the value for a service at a prompt': 'env set shop-web API_KEY',
       'Set a variable that the compose file uses': 'echo 1.4.2 | env set shop TAG',
       'Set one of a service in a script': 'echo debug | env set shop-web LOG_LEVEL',
+      'Store a key with its final line break': 'env set shop SIGNING_KEY --from-file key.pem',
+    },
+  },
+  'env import': {
+    summary: 'set all environment variables of a .env file, and deploy the change',
+    text: [
+      'Read a file as Docker Compose reads .env, and set its variables as `env set` does, with one deployment. Other variables stay.',
+      'A value may use the variables of earlier lines, but not those of your shell. A file with an invalid line changes nothing.',
+    ].join('\n'),
+    args: { file: 'a file with lines NAME=VALUE, or - for stdin' },
+    examples: {
+      'Store the file that is not in the repository': 'env import shop .env',
+      'Do that before the first deployment': 'env import stack/shop .env',
     },
   },
   'env unset': {

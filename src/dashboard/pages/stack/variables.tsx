@@ -35,7 +35,7 @@ export default function StackVariables({ stack, services, record }: OfStack) {
       />
       <p className="muted">
         A service gets one of these if the <Link href={`/stacks/${stack}/edit`}>compose file</Link> uses it, as in{' '}
-        <code>{'${NAME}'}</code>. To change any environment variable of one service, open its settings:{' '}
+        <code>{'${NAME}'}</code>, and all of them with <code>env_file: .env</code>. To change any environment variable of one service, open its settings:{' '}
         {services.slice(0, 10).map(({ service }) => (
           <span key={service}>
             <Link href={`/services/${service}/settings`}>{service}</Link>{' '}

@@ -61,7 +61,8 @@ export const tour: Tour = async (ops, cluster) => {
   ]);
   const { file, number, text = '' } = await ops.readStackFile(context, { stack });
   await collect(ops.editStack(context, { stack, basedOn: number, file, text: text.replace('db:$', 'other:$') }));
-  await collect(ops.setStackVariables(context, { stack, setVariables: { TAG: '2' } }));
+  const { variables } = await ops.parseVariables(context, { text: 'TAG=2' });
+  await collect(ops.setStackVariables(context, { stack, setVariables: variables }));
   assert.deepEqual((await ops.readStackVariables(context, { stack })).values, { TAG: '2' });
   assert.equal((await ops.compareDeployments(context, { stack, from: 1 })).changes[0]?.name, file);
   assert.equal((await ops.exportStack(context, { stack })).files.length, 2);

@@ -1,0 +1,77 @@
+// The rules for `env_file` and `label_file`.
+// Guarantees: a missing `.env` is no refusal, because repositories leave that file out. The stack's variables replace it.
+import { commandLine } from '#model/core/advice.ts';
+import { parseEnvFile } from './file/env-file.ts';
+import { fieldsOf, isOn, itemsOf, type Part, textOf } from './file/part.ts';
+import type { Rule, Scope } from './scope.ts';
+
+type Entries = [name: string, value: string][];
+
+/** One item of `env_file` or `label_file`. */
+interface NamedFile {
+  item: Part;
+  /** As the compose file has it. */
+  name: string;
+  path: string;
+  isRequired: boolean;
+}
+
+function filesIn(part: Part, { project }: Scope): NamedFile[] {
+  return itemsOf(part).map((item) => {
+    const keys = fieldsOf(item);
+    const name = textOf(keys.get('path') ?? item);
+    const isRequired = !keys.has('required') || isOn(keys.get('required'));
+    return { item, name, path: project.files.resolve(item.source.directory, name), isRequired };
+  });
+}
+
+/** Returns the variables or the labels in a file. */
+function entriesOf({ isRequired, item, name, path }: NamedFile, key: string, { project, report }: Scope): Entries {
+  const text = project.files.read(path)?.text;
+  if (text === undefined) {
+    if (isRequired) report('refused', item, key, `there is no text file ${name}`);
+    return [];
+  }
+  const context = {
+    variables: project.variables,
+    refuse: (why: string) => report('note', item, `a value in ${name} is kept as it is`, why),
+    missing: (variable: string) =>
+      report('note', item, name, `the variable ${variable} is not set, so an empty text is used`),
+  };
+  return [...parseEnvFile(text, context, textOf(fieldsOf(item).get('format')) === 'raw')];
+}
+
+/** Checks whether a stack needs a `.env` that its files lack. An absolute path means a file of the user's machine. */
+function isAbsentDotEnv({ isRequired, name, path }: NamedFile, { project }: Scope): boolean {
+  const isRelativeDotEnv = path.endsWith('/.env') && !/^[/~]/.test(name);
+  return project.stack !== undefined && isRequired && isRelativeDotEnv && !project.files.read(path);
+}
+
+/** Returns the variables of one env file. Those of the stack follow the project's `.env`, and replace an absent one. */
+function variablesOfFile(file: NamedFile, scope: Scope): Entries {
+  const { project, report } = scope;
+  if (!isAbsentDotEnv(file, scope)) {
+    const isOfProject = file.path === project.files.resolve(project.directory, '.env');
+    return [...entriesOf(file, 'env_file', scope), ...(isOfProject ? project.cluster.all() : [])];
+  }
+
+  project.absentEnvFiles.add(file.path);
+  const variables = project.cluster.all();
+  if (variables.length === 0) {
+    const command = commandLine('importStackVariables', { stack: project.name, file: 'FILE' });
+    const why = `there is no ${file.name}, so the variables of the stack are used. It has none yet; to add them: ${command}`;
+    report('note', file.item, 'env_file', why);
+  }
+  return variables;
+}
+
+export const envFile: Rule = (part, scope) => {
+  // A variable of `environment` without a value is unset, even if a file has it.
+  const own = fieldsOf(scope.keys.get('environment'));
+  const variables = filesIn(part, scope).flatMap((file) => variablesOfFile(file, scope));
+  return { run: { env: Object.fromEntries(variables.filter(([name]) => !own.has(name))) } };
+};
+
+export const labelFile: Rule = (part, scope) => ({
+  run: { labels: Object.fromEntries(filesIn(part, scope).flatMap((file) => entriesOf(file, 'label_file', scope))) },
+});

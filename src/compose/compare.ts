@@ -5,6 +5,7 @@ import { createTwoFilesPatch, FILE_HEADERS_ONLY } from 'diff';
 import type { Stack } from '#model/core/generated.ts';
 import { relativePath } from '#model/core/path.ts';
 import { withoutCredentials } from '#model/secrets/passwords.ts';
+import { defaultIn } from '#model/stacks/defaults.ts';
 import { convertPacked } from './bundle.ts';
 import type { DeployedBundle } from './export.ts';
 import { parseEnvFile } from './file/env-file.ts';
@@ -83,7 +84,11 @@ function itemsOf(
       if (/^[A-Z_][A-Z\d_]*$/.test(name)) items.set(`${nameOf(path)}: variable ${name}`, { value });
   }
   for (const [name, value] of Object.entries(bundle.variables)) items.set(`variable ${name} of the shell`, { value });
-  for (const name of usedVariables) items.set(`variable ${name} of the cluster`, { value: variables[name] ?? '' });
+  for (const name of usedVariables) {
+    const inherited = defaultIn(name);
+    const title = inherited === undefined ? `variable ${name}` : `default ${inherited}`;
+    items.set(`${title} of the cluster`, { value: variables[name] ?? '' });
+  }
   for (const [service, { databases = [], routes = [] }] of Object.entries(overrides)) {
     for (const { host, port } of routes) items.set(`domain ${host} of ${service}`, { value: String(port) });
     for (const { env, name, server } of databases)

@@ -46,8 +46,13 @@ export interface ComposeInput {
   envFiles: readonly string[];
   /** The environment of the operator, which has precedence over env files. */
   variables: Variables;
-  /** They have precedence over all others, and count as the last lines of the project's `.env`. */
+  /**
+   * They have precedence over all others, and count as the last lines of the project's `.env`. But all others have
+   * precedence over those with an `inheritedName`.
+   */
   clusterVariables?: Readonly<Record<string, string>>;
+  /** The names of the stack's secrets in the cluster. An inherited default replaces only other external secrets. */
+  ownSecrets?: readonly string[];
   overrides?: Stack['overrides'];
   profiles: readonly string[];
   files: Files;
@@ -109,8 +114,8 @@ interface Draft {
 export function convertCompose(input: ComposeInput): Conversion {
   const collected = collectFindings();
   const { report } = collected;
-  const loader = new Loader(input.files, report);
   const cluster = new ClusterVariables(input.clusterVariables);
+  const loader = new Loader(input.files, report, cluster.defaults);
   const project = loadProject(input, { loader, cluster }, collected);
 
   const { backup, ofServices } = splitBackup(project && backupOfStack(project.model, report), input);
@@ -213,7 +218,9 @@ function loadProject(
     ownName,
     stack,
     model,
-    variables,
+    variables: overlay(variables, cluster.defaults),
+    ownVariables: variables,
+    ownSecrets: input.ownSecrets ?? [],
     cluster,
     files,
     built: input.built ?? new Set(),

@@ -33,7 +33,8 @@ function entriesOf({ isRequired, item, name, path }: NamedFile, key: string, { p
     return [];
   }
   const context = {
-    variables: project.variables,
+    variables: project.ownVariables,
+    defaults: project.cluster.defaults,
     refuse: (why: string) => report('note', item, `a value in ${name} is kept as it is`, why),
     missing: (variable: string) =>
       report('note', item, name, `the variable ${variable} is not set, so an empty text is used`),
@@ -47,19 +48,21 @@ function isAbsentDotEnv({ isRequired, name, path }: NamedFile, { project }: Scop
   return project.stack !== undefined && isRequired && isRelativeDotEnv && !project.files.read(path);
 }
 
+function isDotEnvOfProject({ path }: NamedFile, { project }: Scope): boolean {
+  return path === project.files.resolve(project.directory, '.env');
+}
+
 /** Returns the variables of one env file. Those of the stack follow the project's `.env`, and replace an absent one. */
 function variablesOfFile(file: NamedFile, scope: Scope): Entries {
   const { project, report } = scope;
-  if (!isAbsentDotEnv(file, scope)) {
-    const isOfProject = file.path === project.files.resolve(project.directory, '.env');
-    return [...entriesOf(file, 'env_file', scope), ...(isOfProject ? project.cluster.all() : [])];
-  }
+  if (!isAbsentDotEnv(file, scope))
+    return [...entriesOf(file, 'env_file', scope), ...(isDotEnvOfProject(file, scope) ? project.cluster.all() : [])];
 
   project.absentEnvFiles.add(file.path);
   const variables = project.cluster.all();
   if (variables.length === 0) {
     const command = commandLine('importStackVariables', { stack: project.name, file: 'FILE' });
-    const why = `there is no ${file.name}, so the variables of the stack are used. It has none yet; to add them: ${command}`;
+    const why = `there is no ${file.name}, so the variables of the stack are used. It has none of its own yet; to add them: ${command}`;
     report('note', file.item, 'env_file', why);
   }
   return variables;
@@ -68,8 +71,12 @@ function variablesOfFile(file: NamedFile, scope: Scope): Entries {
 export const envFile: Rule = (part, scope) => {
   // A variable of `environment` without a value is unset, even if a file has it.
   const own = fieldsOf(scope.keys.get('environment'));
-  const variables = filesIn(part, scope).flatMap((file) => variablesOfFile(file, scope));
-  return { run: { env: Object.fromEntries(variables.filter(([name]) => !own.has(name))) } };
+  const files = filesIn(part, scope);
+  const variables = new Map(files.flatMap((file) => variablesOfFile(file, scope)));
+
+  const hasDotEnv = files.some((file) => isDotEnvOfProject(file, scope) || isAbsentDotEnv(file, scope));
+  const defaults = hasDotEnv ? scope.project.cluster.allDefaults((name) => variables.has(name) || own.has(name)) : [];
+  return { run: { env: Object.fromEntries([...defaults, ...variables].filter(([name]) => !own.has(name))) } };
 };
 
 export const labelFile: Rule = (part, scope) => ({

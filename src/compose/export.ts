@@ -3,10 +3,10 @@
 // and keeps its lines. Each path is relative, and has no `..`.
 import { commandLine } from '#model/core/advice.ts';
 import { isWithin, normalizePath, relativePath } from '#model/core/path.ts';
-import { isServiceVariable } from '#model/stacks/rules.ts';
+import { defaultsAmong } from '#model/stacks/defaults.ts';
+import { isServiceVariable, isVariableName } from '#model/stacks/rules.ts';
 import { type ComposeBundle, composeInputOf, convertPacked, packBundle, usualFiles } from './bundle.ts';
 import { parseEnvFile } from './file/env-file.ts';
-import { ClusterVariables } from './file/interpolate.ts';
 import { bytesOfFile } from './secrets.ts';
 
 /** A bundle, and the variables of the cluster with which it was deployed. */
@@ -60,7 +60,9 @@ export function exportBundle(stack: string, { bundle: deployed, variables }: Dep
   const env = envFileOf({ bundle, variables }, directory, isMounted(directory));
   const addEnvFile = (path: string, text: string) =>
     files.set(normalizePath(path), { base64: Buffer.from(text).toString('base64'), mode: '0600' });
-  const stackLines = new ClusterVariables(variables).all().map(([name, value]) => `${name}=${quoted(value)}\n`);
+  const stackLines = Object.entries({ ...defaultsAmong(variables), ...variables })
+    .filter(([name]) => isVariableName(name))
+    .map(([name, value]) => `${name}=${quoted(value)}\n`);
   for (const path of absentEnvFiles) addEnvFile(path, stackLines.join(''));
   if (env !== undefined) addEnvFile(`${directory}/.env`, env);
   const archives = Object.entries(bundle.archives ?? {}).flatMap(([path, base64]) =>
@@ -114,15 +116,20 @@ const ignore = (): void => undefined;
 function envFileOf({ bundle, variables }: DeployedBundle, directory: string, isMounted: boolean): string | undefined {
   const { files } = composeInputOf(bundle);
   const textOf = (from: string, name: string): string => files.read(files.resolve(from, name))?.text ?? '';
-  const parse = (text: string, known: ReadonlyMap<string, string>) =>
-    parseEnvFile(text, { variables: known, refuse: ignore, missing: ignore });
+  const inherited = new Map(Object.entries(defaultsAmong(variables)));
+  const parse = (text: string, known: ReadonlyMap<string, string>, defaults?: typeof known) =>
+    parseEnvFile(text, { variables: known, defaults, refuse: ignore, missing: ignore });
   const setVariables = new Map(
-    Object.entries({ ...bundle.variables, ...variables }).filter(([name]) => !isServiceVariable(name)),
+    Object.entries({ ...bundle.variables, ...variables }).filter(([name]) => isVariableName(name)),
   );
   const dotEnvText = textOf(directory, '.env');
   const texts =
     bundle.env_files.length > 0 ? bundle.env_files.map((name) => textOf(bundle.directory, name)) : [dotEnvText];
-  const values = new Map([...texts.flatMap((text) => [...parse(text, setVariables)]), ...setVariables]);
+  const values = new Map([
+    ...inherited,
+    ...texts.flatMap((text) => [...parse(text, setVariables, inherited)]),
+    ...setVariables,
+  ]);
   const names = bundle.names.map((name) => relativePath(directory, files.resolve(bundle.directory, name))).join(':');
   // A mounted directory may have other compose files.
   const defaultNames = isMounted ? undefined : usualFiles((name) => textOf(directory, name) !== '')?.join(':');

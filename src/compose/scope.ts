@@ -26,6 +26,8 @@ export interface Project {
   /** All compose files as one. */
   model: Part;
   variables: Variables;
+  /** The same without the inherited defaults. */
+  ownVariables: Variables;
   cluster: ClusterVariables;
   files: Files;
   /** The stack of all services. */
@@ -44,6 +46,7 @@ export interface Project {
   absentEnvFiles: Set<string>;
   /** As in `ComposeInput`. */
   isDeployment: boolean;
+  ownSecrets: readonly string[];
   knownJobs: ReadonlySet<string> | undefined;
   places: ReadonlyMap<string, Place> | undefined;
   attached: ReadonlyMap<string, Attachment>;

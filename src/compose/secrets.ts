@@ -3,6 +3,7 @@
 import { sha256Hex } from '#model/core/digest.ts';
 import type { Run, SecretUse } from '#model/core/generated.ts';
 import { deploymentSecretName, maxSecretBytes } from '#model/secrets/secrets.ts';
+import { inheritedName } from '#model/stacks/defaults.ts';
 import { adviceOnUnsetVariable } from './file/interpolate.ts';
 import type { FoundFile } from './file/load.ts';
 import { fieldsOf, isOn, itemsOf, type Part, textOf } from './file/part.ts';
@@ -168,8 +169,13 @@ function secretOf(item: Part, scope: Scope): Run {
   }
   const use = { target, ...givenPermissions(item, 'secrets', scope) };
   const external = keys.get('external');
-  if (isOn(external) || fieldsOf(external).size > 0)
-    return { secrets: [{ name: textOf(keys.get('name')) || textOf(fieldsOf(external).get('name')) || name, ...use }] };
+  if (isOn(external) || fieldsOf(external).size > 0) {
+    const storedName = textOf(keys.get('name')) || textOf(fieldsOf(external).get('name')) || name;
+    const { cluster, ownSecrets } = scope.project;
+    const inherited = ownSecrets.includes(storedName) ? undefined : cluster.defaults.get(storedName);
+    if (inherited === undefined) return { secrets: [{ name: storedName, ...use }] };
+    return { secrets: [{ name: addProjectSecret('secret', name, Buffer.from(inherited), undefined, scope), ...use }] };
+  }
   if (text !== undefined)
     return { secrets: [{ name: addProjectSecret('secret', name, Buffer.from(text), undefined, scope), ...use }] };
   const variable = textOf(keys.get('environment'));
@@ -190,7 +196,10 @@ export const secrets: Rule = (part, scope) => joinRuns(itemsOf(part).map((item) 
 function secretVariablesIn(part: Part | undefined, clusterNames: ReadonlySet<string>): [name: string, at: Part][] {
   if (!part) return [];
   const names = (part.variables ?? []).filter(
-    (name) => clusterNames.has(name) || /PASS|SECRET|TOKEN|CREDENTIAL|_PWD|KEY(_|$)/i.test(name),
+    (name) =>
+      clusterNames.has(name) ||
+      clusterNames.has(inheritedName(name)) ||
+      /PASS|SECRET|TOKEN|CREDENTIAL|_PWD|KEY(_|$)/i.test(name),
   );
   const foundHere = names
     .filter((name) => !/_(FILE|DIR|PATH)$/i.test(name))

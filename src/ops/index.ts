@@ -26,7 +26,15 @@ export {
 export { handBackStack } from './stacks/hand-back.ts';
 export { compareDeployments, exportStack, stackHistory } from './stacks/history.ts';
 export { listServices, listStacks, stackStatus } from './stacks/list.ts';
-export { editStack, readStackFile, rollbackStack, setStackVariables } from './stacks/redeploy.ts';
+export {
+  deleteDefaults,
+  listDefaults,
+  readDefaults,
+  setDefaults,
+  shareDefaults,
+  unshareDefaults,
+} from './stacks/defaults.ts';
+export { deployDefaults, editStack, readStackFile, rollbackStack, setStackVariables } from './stacks/redeploy.ts';
 export { parseVariables, readStackVariables } from './stacks/variables.ts';
 export { stackUrls } from './stacks/urls.ts';
 

@@ -19,6 +19,7 @@ import { printResult } from '#cli/output/result.ts';
 import { followStack } from '#cli/output/stack.ts';
 import { changeServiceFrom } from './change-service.ts';
 import { deploy } from './deployment.ts';
+import { addDefaultCommands } from './env-defaults.ts';
 import { showingRequestedBuild } from './rebuild.ts';
 import { deployFlags, type Flags, type StackHost } from './redeploy.ts';
 import { checkName, fromFileFlag, readEnvFile, readValue } from './variable-input.ts';
@@ -54,6 +55,7 @@ export function addEnvCommands(program: Command, stdin: StackHost['stdin']): voi
       const variables = Object.fromEntries(names.map((name) => [name, null]));
       return changeVariables(context, await findServiceOrStack(context, subject, 'change'), variables, flags);
     });
+  addDefaultCommands(env, stdin);
 }
 
 /** Sets variables, or removes those with the value null, and waits for the deployment. Returns the exit code. */

@@ -46,12 +46,13 @@ export function importEnvFile(file: string): Record<string, string> {
     const line = text.slice(0, offset).split('\n').length;
     throw new PhotonError('invalid_argument', `line ${line} ${problem}; nothing was written`, { next });
   };
+  const refuseLine = (offset: number) => refuse(offset, 'is not NAME=VALUE', 'Put a value of several lines in quotes');
   const checkGap = (start: number, end: number): void => {
     const stray = text
       .slice(start, end)
       .replaceAll(/#.*/g, (comment) => ' '.repeat(comment.length))
       .search(/\S/);
-    if (stray >= 0) refuse(start + stray, 'is not NAME=VALUE', 'Put a value of several lines in quotes');
+    if (stray >= 0) refuseLine(start + stray);
   };
 
   const found = new Map<string, string>();
@@ -59,7 +60,10 @@ export function importEnvFile(file: string): Record<string, string> {
   for (const { 0: whole, 1: name = '', 2: rawValue, index } of text.matchAll(entry)) {
     checkGap(end, index);
     end = index + whole.length;
-    if (rawValue === undefined) continue;
+    if (rawValue === undefined) {
+      if (text[end] === '#') refuseLine(index);
+      continue;
+    }
 
     if (!isVariableName(name))
       refuse(index, 'has an invalid name', 'Use letters, digits, _, . and -, and begin with a letter or _');
@@ -79,7 +83,7 @@ function valueOf(rawValue: string, earlier: ReadonlyMap<string, string>, context
   const text = rawValue.trim();
   const quote = /^(['"])([^]*)\1$/.exec(text);
   if (quote?.[1] === "'") return (quote[2] ?? '').replaceAll("\\'", "'");
-  const doubleQuoted = quote?.[2]?.replaceAll(/\\(0[0-3][0-7]{2}|[^])/g, decodeEscape);
+  const doubleQuoted = quote?.[2]?.replaceAll(/\\(0\d{0,3}|[^])/g, decodeEscape);
   const variables = overlay(context.variables, earlier);
   // As for Compose, only a space after a value starts a comment: `A= # b` has the value `# b`.
   const template = doubleQuoted ?? text.replace(/ #.*/s, '').trim();
@@ -92,7 +96,9 @@ function valueOf(rawValue: string, earlier: ReadonlyMap<string, string>, context
   return isValid ? value : template;
 }
 
-/** Returns what a backslash in double quotes means with `code`: a character, or the octal digits after it. */
+/** Returns what a backslash in double quotes means with `code`, which is the character or the number after it. */
 function decodeEscape(sequence: string, code: string): string {
-  return code.length > 1 ? String.fromCodePoint(Number.parseInt(code, 8)) : (escapes[code] ?? sequence);
+  if (/^0[0-3][0-7]{2}$/.test(code)) return String.fromCodePoint(Number.parseInt(code, 8));
+  // Compose drops the zero of any other number.
+  return code.startsWith('0') ? `\\${code.slice(1)}` : (escapes[code] ?? sequence);
 }

@@ -1,6 +1,7 @@
 // Replaces variables in texts of compose files and env files, by the rules of the Compose Specification.
 import { commandLine } from '#model/core/advice.ts';
-import { isServiceVariable, serviceVariable } from '#model/stacks/rules.ts';
+import { defaultIn, inheritedName } from '#model/stacks/defaults.ts';
+import { isVariableName, serviceVariable } from '#model/stacks/rules.ts';
 
 export const adviceOnUnsetVariable = `set it in .env, or with ${commandLine('setStackVariable', { stack: 'STACK', name: 'NAME' })}`;
 
@@ -17,6 +18,8 @@ export function overlay(first: Variables, second: Variables): Variables {
 /** The variables that are set in the cluster. Notes which of them the files use. */
 export class ClusterVariables implements Variables {
   readonly used = new Set<string>();
+  /** Those that the stack inherits. They count only if nothing else has a value for the name. */
+  readonly defaults: Variables = { get: (name) => this.get(inheritedName(name)) };
   readonly #values: ReadonlyMap<string, string>;
 
   constructor(values: Readonly<Record<string, string>> = {}) {
@@ -28,11 +31,17 @@ export class ClusterVariables implements Variables {
     return this.#values.get(name);
   }
 
-  /** Returns those that are for all services. */
+  /** Returns the stack's own ones that are for all services. */
   all(): [string, string][] {
+    return [...this.#values.keys()].filter(isVariableName).map((name) => [name, this.get(name) ?? '']);
+  }
+
+  /** Returns the inherited defaults, except those for which `isSet` holds. */
+  allDefaults(isSet: (name: string) => boolean): [string, string][] {
     return [...this.#values.keys()]
-      .filter((name) => !isServiceVariable(name))
-      .map((name) => [name, this.get(name) ?? '']);
+      .flatMap((name) => defaultIn(name) ?? [])
+      .filter((name) => !isSet(name))
+      .map((name) => [name, this.defaults.get(name) ?? '']);
   }
 
   /** Returns those that are only for the service with this record, by the names that it gets. */
@@ -46,6 +55,8 @@ export class ClusterVariables implements Variables {
 
 export interface Interpolation {
   variables: Variables;
+  /** For names that neither `variables` nor an earlier line of an env file has. */
+  defaults?: Variables | undefined;
   refuse: (why: string) => void;
   /** Called for a variable without a value and without a default, which becomes ''. */
   missing: (name: string) => void;
@@ -112,7 +123,7 @@ function expand(inner: string, context: Interpolation, depth: number): string {
     return '';
   }
   if (operator === '') return valueOf(name, context);
-  const value = context.variables.get(name);
+  const value = lookUp(name, context);
   const isSet = value !== undefined && !(operator.startsWith(':') && value === '');
   const replaced = (): string => interpolate(word, context, depth + 1);
   if (operator.endsWith('+')) return isSet ? replaced() : '';
@@ -122,9 +133,13 @@ function expand(inner: string, context: Interpolation, depth: number): string {
   return '';
 }
 
-function valueOf(name: string, { missing, variables }: Interpolation): string {
-  const value = variables.get(name);
-  if (value === undefined) missing(name);
+function lookUp(name: string, { defaults, variables }: Interpolation): string | undefined {
+  return variables.get(name) ?? defaults?.get(name);
+}
+
+function valueOf(name: string, context: Interpolation): string {
+  const value = lookUp(name, context);
+  if (value === undefined) context.missing(name);
   return value ?? '';
 }
 

@@ -52,9 +52,12 @@ export class Loader {
   readonly sources = new Set<string>();
   readonly #files: Files;
   readonly #report: Report;
+  readonly #defaults: Variables | undefined;
   #included = 0;
 
-  constructor(files: Files, report: Report) {
+  /** `defaults`: the values of variables that are not set otherwise. */
+  constructor(files: Files, report: Report, defaults?: Variables) {
+    this.#defaults = defaults;
     this.#files = files;
     this.#report = report;
   }
@@ -74,7 +77,7 @@ export class Loader {
 
   /** Returns the top-level `name` of the last file that has one. */
   projectName({ directory, files, from, variables }: Application): string {
-    const silentLoader = new Loader(this.#files, () => undefined);
+    const silentLoader = new Loader(this.#files, () => undefined, this.#defaults);
     const names = files
       .flatMap((file) => silentLoader.#documents(file, from, directory, variables))
       .map((document) => textOf(fieldsOf(document).get('name')));
@@ -105,6 +108,7 @@ export class Loader {
   interpolation(variables: Variables, at: Pick<Part, 'source' | 'line'>): Interpolation {
     return {
       variables,
+      defaults: this.#defaults,
       refuse: (why) => this.#report('refused', at, 'the text', why),
       missing: (name) =>
         this.#report('note', at, name, `the variable is not set, so an empty text is used; ${adviceOnUnsetVariable}`),

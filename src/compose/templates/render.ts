@@ -4,7 +4,8 @@ import { type AddedRoute, withRoutes } from '#compose/added-routes.ts';
 import { type ComposeBundle, composeInputOf, convertPacked, imagesOf, maxFileBytes } from '#compose/bundle.ts';
 import type { Conversion } from '#compose/convert.ts';
 import type { Finding, Report } from '#compose/file/findings.ts';
-import { interpolate } from '#compose/file/interpolate.ts';
+import { defaultsAmong } from '#model/stacks/defaults.ts';
+import { interpolate, overlay } from '#compose/file/interpolate.ts';
 import { Loader } from '#compose/file/load.ts';
 import { parseCompose } from '#compose/file/parse.ts';
 import type { Part } from '#compose/file/part.ts';
@@ -251,7 +252,9 @@ function refuseCopies(
 /** Lists the variables that the compose file uses but that have no value, and whether each is required. */
 function missingIn(bundle: ComposeBundle): AppSummary['missing'] {
   const { files, variables: shellVariables } = composeInputOf(bundle);
-  const variables = new Loader(files, () => undefined).variables(['.env'], directory, shellVariables);
+  const defaults = new Map(Object.entries(defaultsAmong(bundle.variables)));
+  const loader = new Loader(files, () => undefined, defaults);
+  const variables = overlay(loader.variables(['.env'], directory, shellVariables), defaults);
   const found = new Map<string, boolean>();
   const missing = (name: string): void => void found.set(name, found.get(name) ?? false);
   const expand = (text: string): string => {

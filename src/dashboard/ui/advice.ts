@@ -62,6 +62,7 @@ const runPage = ({ run: id }: { run: string }) => page('open the run', `/jobs/${
 const stackPage = ({ stack }: { stack: string }) => page(`open the stack ${stack}`, `/stacks/${stack}`);
 const deployments = ({ stack }: { stack: string }) =>
   page(`open the deployments of ${stack}`, `/stacks/${stack}/deployments`);
+const defaults = () => page('open the defaults of the cluster', '/settings/variables');
 const variables = ({ stack }: { stack: string }) =>
   page(`open the variables of ${stack}`, `/stacks/${stack}/variables`);
 const serverPage = ({ server }: { server: string }) =>
@@ -184,6 +185,9 @@ const targets: { [N in CommandName]?: (input: CommandInput<N>) => Target | undef
   rollbackWithHostAccess: deployments,
   searchApps: catalogs,
   importStackVariables: variables,
+  listDefaults: defaults,
+  setDefault: defaults,
+  unshareDefaults: variables,
   setStackVariable: variables,
   stackHistory: deployments,
   stackLogs: ({ previous, stack }) => page(`open the logs of ${stack}`, `/stacks/${stack}/logs${previous ? '?previous=1' : ''}`),

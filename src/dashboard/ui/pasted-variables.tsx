@@ -40,3 +40,13 @@ export function usePastedVariables() {
   );
   return { field, variables, isIncomplete: text.trim() !== '' && names.length === 0, reset: () => setText('') };
 }
+
+/** Shows the field in a form in which most users need none. */
+export function FoldedField({ pasted }: { pasted: ReturnType<typeof usePastedVariables> }) {
+  return (
+    <details>
+      <summary>Paste a .env file</summary>
+      {pasted.field}
+    </details>
+  );
+}

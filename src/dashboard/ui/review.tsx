@@ -19,6 +19,7 @@ const dryRuns: Partial<Record<OperationName, OperationName>> = {
   connectStack: 'diffRepository',
   undoRollout: 'diffUndo',
   changeService: 'changeService',
+  deployDefaults: 'deployDefaults',
   editStack: 'editStack',
   rollbackStack: 'rollbackStack',
   setStackVariables: 'setStackVariables',

@@ -3705,6 +3705,12 @@ export interface Deployment {
    */
   built_images?: string[];
   /**
+   * By name, the versions of the cluster's defaults that the stack inherited at that time.
+   */
+  defaults?: {
+    [k: string]: SecretVersion;
+  };
+  /**
    * By service, the image that it replaced, as `TAG@DIGEST`. A rollback to an earlier deployment uses it.
    */
   previous_images?: {
@@ -7148,6 +7154,12 @@ export interface Stack {
      */
     of_operators?: string[];
   };
+  /**
+   * The defaults of the cluster that it inherits. Only an operator changes the list, with `env default share`. It stays as an empty list after the last `env default unshare`.
+   *
+   * @maxItems 1024
+   */
+  inherits?: string[];
   /**
    * By the name of a service: what `domain add` and `db attach` have given it. Each deployment adds it to the files.
    */

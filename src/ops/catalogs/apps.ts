@@ -86,8 +86,8 @@ export async function showApp(
 ): Promise<ShownApp> {
   const found = await findTemplate(context, template);
   const { app, catalog, texts: files, unsearched: warnings } = found;
-  const storedVariableNames =
-    (stack !== undefined && (await checkInstall(context, stack, found))?.variables?.names) || [];
+  const record = stack === undefined ? undefined : await checkInstall(context, stack, found);
+  const storedVariableNames = [...(record?.variables?.names ?? []), ...(record?.inherits ?? [])];
   const choices = { stack: stack ?? labelOf(app.name), hosts: [{ host: exampleHost }], known: {} };
   const { refused, summary, variables } = await render(context, found, choices);
   const missing = summary.missing.filter(({ name }) => !storedVariableNames.includes(name));

@@ -3,7 +3,7 @@
 // `keepImages`. So that content is the only record of them. No message has the value of an argument.
 import type { ImageBuild } from '#compose/build.ts';
 import { type Advice, advise, commandFor, messageFields } from '#model/core/advice.ts';
-import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import type { Stack } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { listed } from '#model/core/phrases.ts';
@@ -14,7 +14,7 @@ import { imagesWithOtherArguments } from '#plan/stacks/build-arguments.ts';
 import { builtImagesOf } from '#plan/stacks/built-images.ts';
 import type { StackFacts } from '#plan/stacks/deployment-request.ts';
 import type { DryRun } from './events.ts';
-import { changeStackRecord, type Content, readContent, readVariables } from './record.ts';
+import { changeStackRecord, type Content, findContent, readVariables } from './record.ts';
 import type { StackRequest } from './stored-input.ts';
 import { planVariables, putVariables } from './variables.ts';
 
@@ -45,19 +45,15 @@ export async function refuseOutdatedBuilds(
   const reusedImages = [...builtImagesOf(services).keys()].filter((image) => !builtNow.includes(image));
   if (reusedImages.length === 0) return;
 
-  // The files may not have been kept, and a viewer's preview may not read them.
-  const lastDeployment = await readContent(context, record).catch((thrown: unknown) => {
-    const { code } = asPhotonError(thrown);
-    if (code !== 'not_found' && code !== 'invalid_record' && !code.endsWith('_denied')) throw thrown;
-  });
-  if (!lastDeployment) return;
+  const lastContent = await findContent(context, record);
+  if (!lastContent) return;
   (await import('#compose/bundle.ts')).checkBundle(bundle);
-  const before = await buildsOf(context, stack, lastDeployment.content);
+  const before = await buildsOf(context, stack, lastContent);
   const after = await buildsOf(context, stack, { bundle, variables: variables.values });
 
   const outdated = imagesWithOtherArguments(before, after).filter((image) => reusedImages.includes(image));
   if (outdated.length === 0) return;
-  const isEditOfFiles = type === 'edit' && !sameJson(bundle.files, lastDeployment.content.bundle.files);
+  const isEditOfFiles = type === 'edit' && !sameJson(bundle.files, lastContent.bundle.files);
   const editHint = isEditOfFiles
     ? `Make this change in ${record.source?.git ? 'the repository' : 'your own files'}. `
     : '';

@@ -5,7 +5,8 @@ import type { ComposeBundle } from '#compose/bundle.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { isObject, ownField } from '#model/core/json.ts';
 import { builderRole, type GitRemote } from '#model/stacks/git.ts';
-import { checkStackName, isServiceVariable } from '#model/stacks/rules.ts';
+import { defaultsAmong } from '#model/stacks/defaults.ts';
+import { checkStackName, isVariableName } from '#model/stacks/rules.ts';
 import { type AgentsContext, askEachNode, withAgents } from '#ops/core/agents.ts';
 import type { WarningEvent } from '#ops/core/stream.ts';
 import { untilReported } from '#ops/images/push.ts';
@@ -50,12 +51,12 @@ export async function buildProject(
   const checked = builds.map(checkBuild);
   // The builder gets only the variables that a build uses: as a secret, or within the value of an argument.
   const isUsed = ([name, value]: [string, string]): boolean =>
-    !isServiceVariable(name) &&
+    isVariableName(name) &&
     checked.some(
       ({ args, secrets }) =>
         secrets.some((secret) => secret.name === name) || args.some(([, argument]) => argument.includes(value)),
     );
-  const used = Object.fromEntries(Object.entries(variables).filter(isUsed));
+  const used = Object.fromEntries(Object.entries({ ...defaultsAmong(variables), ...variables }).filter(isUsed));
   const builders = await findBuilders(context, stack);
   const answer = await builders.answer({
     ask: (agents, node, signal) =>

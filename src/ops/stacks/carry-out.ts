@@ -498,9 +498,11 @@ async function restoreSettings(step: Step): Promise<void> {
 
   let settings: Settings = record;
   for (const deployment of undone) settings = await undoSettings(context, settings, deployment);
-  await changeStackRecord(context, stack, () => ({
+  await changeStackRecord(context, stack, ({ inherits }) => ({
     ...record,
     ...settings,
+    // An operator may have changed it meanwhile.
+    inherits,
     deployment: undone.at(-1)?.previous?.deployment,
     by_deployer: undone.some(isOfDeployer) || record.by_deployer,
   }));

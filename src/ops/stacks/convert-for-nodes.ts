@@ -19,6 +19,7 @@ import type { StackEvent } from './events.ts';
 import { checkNamedNodes, findExisting } from './existing.ts';
 import { findAttachments } from './external-networks.ts';
 import type { LeftFacts } from './left-behind.ts';
+import { secretNames } from './secrets.ts';
 import type { StackRequest } from './stored-input.ts';
 import {
   findOldNames,
@@ -64,6 +65,7 @@ export async function* convertForNodes(
     bundle,
     stack,
     clusterVariables: variables.values,
+    ownSecrets: await secretNames(context, stack),
     overrides,
     known: alreadyReported,
     isDeployment: true,

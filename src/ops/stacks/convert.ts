@@ -28,7 +28,7 @@ type ParseContext = Pick<OpContext, 'parse' | 'principal'>;
 
 /** The input of `beginConversion`. `known`: deployed services, whose notes about jobs are not repeated. */
 type ConversionInput = ConvertInput &
-  Pick<ComposeInput, 'clusterVariables' | 'isDeployment' | 'overrides'> & { known?: readonly Service[] };
+  Pick<ComposeInput, 'clusterVariables' | 'isDeployment' | 'overrides' | 'ownSecrets'> & { known?: readonly Service[] };
 
 /** What the nodes have for the services of a deployment. */
 export type Placement = Pick<ComposeInput, 'attached' | 'built' | 'places' | 'taken'>;
@@ -60,7 +60,15 @@ export async function* convertRecords(
  */
 export async function* beginConversion(
   context: ParseContext,
-  { bundle, clusterVariables = {}, isDeployment = false, known = [], overrides, stack }: ConversionInput,
+  {
+    bundle,
+    clusterVariables = {},
+    isDeployment = false,
+    known = [],
+    overrides,
+    ownSecrets = [],
+    stack,
+  }: ConversionInput,
   running: readonly Service[],
 ): AsyncGenerator<FindingEvent, Unplaced> {
   if (stack !== undefined) checkStackName(stack);
@@ -75,6 +83,7 @@ export async function* beginConversion(
     knownJobs: new Set(known.filter((service) => awaitedOf(service) === 'run').map(({ name }) => name)),
     clusterVariables,
     overrides,
+    ownSecrets,
     ...(stack !== undefined && { stack }),
   };
   // This pass only finds the images: the conversion needs the volumes that they declare.

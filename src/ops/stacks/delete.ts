@@ -146,6 +146,8 @@ function* describeHistoryAndSecrets(
     };
   if (record && isComplete(records) && !failure)
     yield { type: 'note', ...messageFields(hasData ? stays : `Deleted ${history}`) };
+  if (record?.inherits?.length && hasData)
+    yield { type: 'note', message: `If you deploy it again, it still inherits ${record.inherits.join(', ')}` };
   if (record?.overrides && hasData)
     yield {
       type: 'note',

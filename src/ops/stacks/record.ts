@@ -11,6 +11,7 @@ import { isObject, parseJson, sameJson } from '#model/core/json.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { unlessThrown } from '#model/core/unless-thrown.ts';
 import { decodeVariables, deploymentsSecret, secretTitle, variablesSecret } from '#model/secrets/secrets.ts';
+import { defaultIn, type InheritedDefault, inheritedName, inheritedSecret } from '#model/stacks/defaults.ts';
 import { checkStackName } from '#model/stacks/rules.ts';
 import { encodeRecord, validateRecord } from '#model/validation/validate.ts';
 import type { OpContext } from '#ops/core/context.ts';
@@ -97,7 +98,7 @@ export function refuseOtherBase({ lineage: [current], record }: StackState, base
 export function refuseChanged(record: Stack, asRead: Stack): void {
   if (currentNumber(record) !== currentNumber(asRead) || record.cancelled !== asRead.cancelled)
     throw conflictError(record.stack, 'it was deployed, rolled back or deleted meanwhile');
-  if (!sameJson(record.variables, asRead.variables) || !sameJson(record.overrides, asRead.overrides))
+  if ((['variables', 'inherits', 'overrides'] as const).some((field) => !sameJson(record[field], asRead[field])))
     throw conflictError(record.stack, 'its variables or domains were changed meanwhile');
 }
 
@@ -132,10 +133,40 @@ export function changeStackRecord(
 type Loose<T> = { [Field in keyof T]: T[Field] | undefined };
 
 /**
- * Returns the variables that are set in the cluster. Needs a controller only if there are some. Throws as
- * `Secrets.read`.
+ * Returns the variables that are set in the cluster for a stack, with the defaults that it inherits. Needs a controller
+ * only if there are some. Throws as `readOwnVariables` and `readInherited`.
  */
 export async function readVariables(
+  context: SecretsContext,
+  record: Stack | undefined,
+): Promise<Record<string, string>> {
+  return { ...(await readOwnVariables(context, record)), ...(await readInherited(context, record)).values };
+}
+
+/**
+ * Returns the defaults that a stack inherits: their `values` by `inheritedName`, and their `versions`. Throws
+ * `not_found` if one is missing, and as `Secrets.read`.
+ */
+export async function readInherited(context: SecretsContext, record: Stack | undefined) {
+  if (!record?.inherits?.length) return { values: {}, versions: {} };
+  const { inherits, stack } = record;
+  const { value } = await withSecrets(context, (secrets) => secrets.read(inheritedSecret(stack)));
+  const defaults = JSON.parse(String(value)) as InheritedDefault[];
+
+  const missing = inherits.find((name) => !defaults.some((found) => found.name === name));
+  if (missing !== undefined)
+    throw new PhotonError('not_found', `the default ${missing} that it inherits is missing`, {
+      where: `stack ${stack}`,
+      next: advise`An operator can set it with ${commandFor('setDefault', { name: missing })}, or end that with ${commandFor('unshareDefaults', { stack, names: [missing] })}`,
+    });
+  return {
+    values: Object.fromEntries(defaults.map(({ name, value }) => [inheritedName(name), value])),
+    versions: Object.fromEntries(defaults.map(({ name, version }) => [name, version])),
+  };
+}
+
+/** Returns the variables that were set for this stack. Throws `invalid_record`, and as `Secrets.read`. */
+export async function readOwnVariables(
   context: SecretsContext,
   record: Stack | undefined,
 ): Promise<Record<string, string>> {
@@ -146,7 +177,8 @@ export async function readVariables(
     if (asPhotonError(thrown).code !== 'not_found') throw thrown;
   });
   const variables = found && decodeVariables(found.value);
-  if (variables) return Object.fromEntries(variables);
+  // A deployer can write this secret, and must not pass a value off as a default, which counts as an operator's.
+  if (variables) return Object.fromEntries([...variables].filter(([name]) => defaultIn(name) === undefined));
   throw new PhotonError('invalid_record', `version ${version} is ${found ? 'no list of variables' : 'missing'}`, {
     where: secretTitle(id),
     next: advise`Remove them all, and set them again: ${commandFor('unsetStackVariables', { stack: record.stack, names: record.variables.names })}. If its files need them, first run stack delete, which keeps the data`,
@@ -212,6 +244,18 @@ export async function readContent(
     where: `stack ${stack}`,
     next: 'Use another deployment, or deploy the compose files again',
   });
+}
+
+/**
+ * Returns the content of the current deployment; undefined if it was not kept, is damaged, or if the user may not read
+ * it, as in a viewer's preview.
+ */
+export async function findContent(context: SecretsContext, record: Stack): Promise<Content | undefined> {
+  const found = await readContent(context, record).catch((thrown: unknown) => {
+    const { code } = asPhotonError(thrown);
+    if (code !== 'not_found' && code !== 'invalid_record' && !code.endsWith('_denied')) throw thrown;
+  });
+  return found?.content;
 }
 
 const isTextsByName = (value: unknown): boolean =>

@@ -5,6 +5,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { Stack } from '#model/core/generated.ts';
 import { isWithin, normalizePath, relativePath } from '#model/core/path.ts';
 import { listed } from '#model/core/phrases.ts';
+import { defaultIn } from '#model/stacks/defaults.ts';
 import { hasOutcome } from '#model/stacks/deployments.ts';
 import type { AgentsContext } from '#ops/core/agents.ts';
 import type { SecretsContext } from '#ops/core/secret-values.ts';
@@ -17,6 +18,7 @@ import {
   lastChange,
   onlyVariablesSince,
   rollbackTarget,
+  type StackState,
 } from '#plan/stacks/deployments.ts';
 import { setBuildVariables } from './build-arguments.ts';
 import { deployBundle, diffBundle } from './deploy.ts';
@@ -166,14 +168,43 @@ export async function* setStackVariables(
   input: { stack: string; setVariables: Record<string, string | null> } & Consent & DryRun,
 ): Redeployed {
   const { setVariables, stack } = input;
-  const { lineage, record: stackRecord } = await readStackState(context, stack);
+  const state = await readStackState(context, stack);
   const names = Object.keys(setVariables);
-  const { names: storedNames = [] } = stackRecord.variables ?? {};
+  const { names: storedNames = [] } = state.record.variables ?? {};
   if (names.some((name) => setVariables[name] === null && !storedNames.includes(name)))
     throw new PhotonError('not_found', 'that variable is not set in the cluster; nothing was written', {
       where: `stack ${stack}`,
       next: advise`It has ${storedNames.join(', ') || 'none'}. To change those of .env: ${commandFor('editStackFile', { stack, file: '.env' })}`,
     });
+  return yield* deployVariables(context, state, input, names);
+}
+
+/**
+ * Deploys the current deployment with the defaults of the cluster that the stack inherits now. If the stack has no
+ * service, or its files were not kept, it only says so. Throws `not_found`.
+ * @role deployer for stacks, changes, secret
+ */
+export async function* deployDefaults(
+  context: RedeployContext,
+  input: { stack: string } & Consent & DryRun,
+): Redeployed {
+  const state = await readStackState(context, input.stack);
+  if (!state.record.inherits)
+    throw new PhotonError('not_found', 'no default of the cluster was shared with it; nothing was written', {
+      where: `stack ${input.stack}`,
+      next: advise`To list the defaults with their stacks: ${commandFor('listDefaults')}`,
+    });
+  return yield* deployVariables(context, state, { ...input, setVariables: {} }, ['the inherited defaults']);
+}
+
+/** Deploys the current deployment with other variables, or else stores them. `names`: what changes, for messages. */
+async function* deployVariables(
+  context: RedeployContext,
+  { lineage, record: stackRecord }: StackState,
+  input: Parameters<typeof setStackVariables>[1],
+  names: readonly string[],
+): Redeployed {
+  const { setVariables, stack } = input;
   const { services } = yield* readStack(context, stack);
   const isDeployed = services.length > 0 || (lineage.length > 0 && !hasOutcome(lineage[0]?.status));
   if (isDeployed && lineage[0]?.version !== undefined) {
@@ -185,7 +216,7 @@ export async function* setStackVariables(
   }
   if (input.dryRun) await planVariables(context, stackRecord, setVariables, true);
   else await storeVariables(context, stackRecord, setVariables);
-  const isNew = !stackRecord.source && !stackRecord.variables && lineage.length === 0;
+  const isNew = !stackRecord.source && !stackRecord.variables && !stackRecord.inherits && lineage.length === 0;
   const why =
     services.length > 0 ? 'has no kept files' : `${isNew ? 'did not exist until now, and ' : ''}has no services yet`;
   const next = advise`its next deployment${stackRecord.source?.git ? advise`. To start that: ${commandFor('resumeStack', { stack })}` : ''}`;
@@ -248,7 +279,9 @@ export async function* rollbackStack(
   });
   const valuesThen = new Map(Object.entries(variables));
   const valuesNow = new Map(Object.entries(stored));
-  const differing = usedVariables.filter((name) => valuesThen.get(name) !== valuesNow.get(name));
+  const changed = usedVariables.filter((name) => valuesThen.get(name) !== valuesNow.get(name));
+  const differing = changed.filter((name) => defaultIn(name) === undefined);
+  const laterDefaults = changed.flatMap((name) => defaultIn(name) ?? []);
   const restoreEnv = restoreAllEnv === true ? differing : namedVariables;
   if (restoreEnv.some((name) => !differing.includes(name)))
     throw new PhotonError(
@@ -277,6 +310,11 @@ export async function* rollbackStack(
     yield {
       type: 'warning',
       ...messageFields(advise`It keeps the later change of ${listed(unrestored)} in the cluster. ${restoreAdvice}`),
+    };
+  if (laterDefaults.length > 0)
+    yield {
+      type: 'warning',
+      message: `It keeps the later change of ${listed(laterDefaults)} in the defaults of the cluster, which only an operator undoes`,
     };
   const deployInput: DeployInput & DryRun = {
     ...input,

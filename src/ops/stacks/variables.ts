@@ -5,6 +5,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { Stack } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { encodeVariables, maxVariables, variablesSecret } from '#model/secrets/secrets.ts';
+import { defaultIn } from '#model/stacks/defaults.ts';
 import { isServiceVariable, isVariableName } from '#model/stacks/rules.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import type { OpContext } from '#ops/core/context.ts';
@@ -13,16 +14,13 @@ import { GrantRecords } from '#ops/write/grant-records.ts';
 import { isKept } from '#plan/stacks/deployment-request.ts';
 import { type PlannedVariables, type StoredVariables, variablesAfter } from '#plan/stacks/variables.ts';
 import type { ConvertedFacts } from './convert-for-nodes.ts';
-import { readContent, readStackRecord, readVariables } from './record.ts';
+import { findContent, readInherited, readOwnVariables, readStackRecord, readVariables } from './record.ts';
 import type { StackRequest } from './stored-input.ts';
 
-async function storedIn(context: SecretsContext, record: Stack | undefined): Promise<StoredVariables> {
-  return { values: await readVariables(context, record), of_operators: record?.variables?.of_operators ?? [] };
-}
-
 /**
- * Returns the stack's variables after `changes`, in which null removes one. `isChosen`: the user has chosen these
- * values, unlike those of a rollback. Writes nothing. Throws `invalid_argument`.
+ * Returns the stack's variables after `changes`, in which null removes one, with the defaults that it inherits.
+ * `isChosen`: the user has chosen these values, unlike those of a rollback. Writes nothing. Throws
+ * `invalid_argument`, and as `readVariables`.
  */
 export async function planVariables(
   context: SecretsContext,
@@ -32,12 +30,12 @@ export async function planVariables(
 ): Promise<PlannedVariables> {
   const requested = Object.entries(changes);
   const isOperator = requested.length > 0 && (await new GrantRecords(context).mayGrant());
-  const { names = [] } = record.variables ?? {};
+  const { names = [], of_operators: operatorNames = [] } = record.variables ?? {};
   // If all are removed, their values are not read, so that the user can remove damaged ones.
   const removesAll = names.every((name) => changes[name] === null);
   const before: StoredVariables = removesAll
     ? { values: Object.fromEntries(names.map((name) => [name, ''])), of_operators: [] }
-    : await storedIn(context, record);
+    : { values: await readOwnVariables(context, record), of_operators: operatorNames };
   const planned = variablesAfter(before, changes, { isChosen, isOperator });
   const isName = (name: string): boolean => isVariableName(name) || isServiceVariable(name);
   if (
@@ -47,18 +45,21 @@ export async function planVariables(
     throw new PhotonError('invalid_argument', 'the name or the value of a variable is invalid; nothing was written', {
       expected: `at most ${maxVariables} names of letters, digits, _, . and -, and values without a null byte`,
     });
-  return planned;
+
+  const inherited = await readInherited(context, record);
+  return { ...planned, values: { ...planned.values, ...inherited.values }, defaults: inherited.versions };
 }
 
 /**
- * Stores the values as a secret, and returns the `variables` field for the stack's record; undefined if there are none.
+ * Stores the own values as a secret, and returns the `variables` field for the stack's record; undefined if there are none.
  * They take effect once the record has that field. Throws as `Secrets.put`.
  */
 export async function putVariables(
   context: SecretsContext,
   { stack, variables: stored }: Stack,
-  { changed, of_operators: operatorNames, values }: PlannedVariables,
+  { changed, of_operators: operatorNames, values: all }: PlannedVariables,
 ): Promise<Stack['variables']> {
+  const values = Object.fromEntries(Object.entries(all).filter(([name]) => defaultIn(name) === undefined));
   const names = Object.keys(values).sort();
   if (names.length === 0) return undefined;
   if (stored && changed.length === 0 && sameJson(operatorNames, stored.of_operators ?? [])) return stored;
@@ -79,9 +80,10 @@ export async function refuseLostEnvFile(
 ): Promise<void> {
   const hasVariables = Object.keys(variables.values).some(isVariableName);
   if (isKept(basis) || hasVariables || conversion.absentEnvFiles.length === 0) return;
-  if (services.length === 0 || state.lineage[0]?.version === undefined) return;
+  const content = services.length > 0 ? await findContent(context, state.record) : undefined;
+  if (!content) return;
 
-  const { bundle, variables: clusterVariables } = (await readContent(context, state.record)).content;
+  const { bundle, variables: clusterVariables } = content;
   const before = await parse(context, 'compose', bundle, { stack, clusterVariables });
   const hadFile = Object.entries(bundle.files).some(([path, { text }]) => path.endsWith('/.env') && text);
   if (!hadFile || before.absentEnvFiles.length > 0) return;
@@ -92,15 +94,16 @@ export async function refuseLostEnvFile(
 }
 
 /**
- * Returns the variables that are set in the cluster, with their values. If there are any, it needs the role `deployer`,
- * and is audited.
+ * Returns the variables that are set in the cluster for a stack, and the defaults that it inherits, with their values.
+ * If there are any, it needs the role `deployer`, and is audited.
  * @role viewer for stacks, secret
  */
 export async function readStackVariables(
   context: SecretsContext,
   { stack }: { stack: string },
 ): Promise<StoredVariables> {
-  return storedIn(context, await readStackRecord(context, stack));
+  const record = await readStackRecord(context, stack);
+  return { values: await readVariables(context, record), of_operators: record?.variables?.of_operators ?? [] };
 }
 
 /**

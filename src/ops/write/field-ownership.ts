@@ -150,6 +150,7 @@ const owners: {
     backup: 'operator',
     source: 'deployment',
     variables: 'deployment',
+    inherits: 'kept',
     overrides: 'deployment',
     deployment: 'deployment',
     cancelled: 'deployment',

@@ -82,7 +82,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
   stack: {
     // Only through a deployment, which checks the grant of each service. The record refuses the commands of `backup`.
     executes: `source.template.catalog source.template.name source.template.commit source.template.hosts.host
-      source.template.hosts.service source.template.hosts.port variables.version variables.names variables.of_operators
+      source.template.hosts.service source.template.hosts.port variables.version variables.names variables.of_operators inherits
       deployments.version deployments.previous_images deployments.changed_specs source.git.url source.git.ref source.git.path source.git.files
       source.git.env_files source.git.profiles source.git.routes.host source.git.routes.service source.git.routes.port
       source.git.host_key source.git.request source.git.paused.by source.git.paused.at source.git.paused.cause overrides
@@ -100,7 +100,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       previous_images previous.deployment previous.settings previous.secrets settings`,
     harmless: `stack number uid created_at origin.type origin.machine origin.directory origin.commit origin.author
       origin.subject origin.template origin.to origin.rolled_back changed replaced dropped dropped_policies
-      unused_secrets uses_data awaits_images is_written built_images sets_backup`,
+      unused_secrets uses_data awaits_images is_written built_images sets_backup defaults`,
   },
   policy: {
     harmless: 'policy_id environment source_service target_service mtls_required mode access stack updated_at',

@@ -173,10 +173,11 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
   quota: { isSeen: (scope, { ids }) => scope.hasStack(ids['stack']) },
   stack: {
     toWrite: 'deployer',
-    needsOperator: (after, before) =>
-      after.variables?.of_operators && !sameJson(after.variables, before?.variables)
-        ? 'sets variables.of_operators'
-        : undefined,
+    needsOperator: (after, before) => {
+      if (!sameJson(after.inherits, before?.inherits)) return 'decides which defaults a stack inherits';
+      const keepsVariables = !after.variables?.of_operators || sameJson(after.variables, before?.variables);
+      return keepsVariables ? undefined : 'sets variables.of_operators';
+    },
     isSeen: (scope, { ids }) => scope.hasStack(ids['stack']),
     changeRefusal: () => undefined,
   },

@@ -8,6 +8,7 @@ import {
   isOidcSecret,
   type SecretId,
 } from '#model/secrets/secrets.ts';
+import { defaultIn } from '#model/stacks/defaults.ts';
 import { loginIn } from '#plan/secrets/registry-logins.ts';
 import type { UserRole } from '#plan/access/principal.ts';
 
@@ -29,6 +30,11 @@ export function secretRefusal(role: UserRole, { name, scope }: SecretId, isChang
   if (isTarget || (!isChange && repositoryPathIn({ name, scope }) !== undefined))
     return role === 'viewer' || role === 'deployer'
       ? `the keys of backups need the role operator, and you have ${role}`
+      : undefined;
+  // A deployer reads those that its stack inherits through `inheritedSecret`.
+  if (scope === clusterScope && defaultIn(name) !== undefined)
+    return role === 'viewer' || role === 'deployer'
+      ? `a default of the cluster needs the role operator, and you have ${role}`
       : undefined;
   if (scope === clusterScope) return "the cluster's own keys are only for controllers";
   const login = loginIn({ name, scope });

@@ -4,7 +4,9 @@ import { type Advice, advise, commandFor, messageFields, type WithActions } from
 import type { DeploymentOrigin, MTLSPolicy, Service } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { listed } from '#model/core/phrases.ts';
+import { defaultIn, inheritedName } from '#model/stacks/defaults.ts';
 import { builtImagesOf } from './built-images.ts';
+import { changedDefaults } from './defaults.ts';
 import { hasDeployerInput, keepsFiles, type StackState } from './deployments.ts';
 import { hasAddedDatabase, type Overrides, overridesOf, overrideWarnings } from './overrides.ts';
 import { type PlannedVariables, setByDeployers } from './variables.ts';
@@ -110,8 +112,8 @@ function keepsDeployerImage({ bundle }: DeploymentRequest, { conversion, service
 export function describeStoredInput(request: DeploymentRequest, facts: FileFacts): Message[] {
   const { basis, isPreview, origin: { type } = { type: 'files' }, stack } = request;
   const { conversion, services, state, variables } = facts;
-  const used = conversion.usedVariables;
-  const messages: Message[] = [];
+  const used = conversion.usedVariables.filter((name) => defaultIn(name) === undefined);
+  const messages = describeDefaults(request, facts);
 
   // The user's own files may have other values, so each deployment of them has this note.
   if (used.length > 0 && (basis.type === 'own' || isPreview || services.length === 0))
@@ -136,6 +138,25 @@ export function describeStoredInput(request: DeploymentRequest, facts: FileFacts
     messages.push(
       warning(
         advise`These files replace the edit of ${lastWithNewFiles.created_by} in deployment ${lastWithNewFiles.number}. To see what they change in it: ${commandFor('compareDeployments', { stack, from: lastWithNewFiles.number })}`,
+      ),
+    );
+  return messages;
+}
+
+/** Says which defaults of the cluster are new to the stack or have changed, and which of these no service gets. */
+function describeDefaults({ stack }: DeploymentRequest, { conversion, state, variables }: FileFacts): Message[] {
+  const { defaults = {} } = variables;
+  const changed = changedDefaults(state.lineage[0]?.defaults, defaults).filter((name) => Object.hasOwn(defaults, name));
+  const { used, unused } = Object.groupBy(changed, (name) =>
+    conversion.usedVariables.includes(inheritedName(name)) ? 'used' : 'unused',
+  );
+
+  const messages: Message[] = [];
+  if (used) messages.push(note(`Gets ${used.join(', ')} from the defaults of the cluster`));
+  if (unused)
+    messages.push(
+      warning(
+        advise`No service gets the cluster's default for ${listed(unused)}: the stack has its own value, or no compose file uses the name. To compare: ${commandFor('stackVariables', { stack })}`,
       ),
     );
   return messages;

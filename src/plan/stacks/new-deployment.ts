@@ -25,6 +25,7 @@ import { followerOf, sourceAfter } from './following.ts';
 import type { Overrides } from './overrides.ts';
 import { settingsText } from './settings.ts';
 import type { PlannedTakeover } from './takeover.ts';
+import type { PlannedVariables } from './variables.ts';
 
 /** A deployment that is planned and authorized. */
 export interface Draft {
@@ -48,6 +49,7 @@ export interface DraftFiles {
   /** The settings at their top. */
   backup: Stack['backup'];
   overrides: Overrides;
+  variables?: Pick<PlannedVariables, 'defaults'>;
   /** The ids of the built images that their services run. */
   builtImages: string[];
   secrets: readonly SecretVersionId[];
@@ -101,6 +103,7 @@ function buildRecord(draft: Draft, facts: RecordFacts): Deployment {
     uses_data: plan.usesData,
     grants: Object.fromEntries(digests),
     built_images: files ? files.builtImages : (current?.built_images ?? []),
+    defaults: (files ? files.variables?.defaults : current?.defaults) ?? {},
     previous_images: previousImages(draft, facts),
   };
   const deployment: Deployment = {
@@ -197,6 +200,7 @@ function changesNothing({ changes, files, grants, state }: Draft, deployment: De
   const hasSameInput =
     (deployment.version ?? current.version) === current.version &&
     (deployment.origin.commit ?? current.origin.commit) === current.origin.commit &&
+    sameJson(deployment.defaults, current.defaults) &&
     sameJson(backupAfter(record, current, files.backup), record.backup);
   if (!hasSameInput) return false;
   if (hasOutcome(current.status)) return isApplied && current.status?.state === 'succeeded';

@@ -1,15 +1,22 @@
 // Decides which variables of a stack count as an operator's. Pure.
 // Guarantees: only a value that an operator has chosen does, and only until a deployer changes any variable.
+import { defaultIn } from '#model/stacks/defaults.ts';
+import type { DefaultVersions } from './defaults.ts';
 
 /** The variables of a stack that are set in the cluster. */
 export interface StoredVariables {
+  /** `SERVICE:NAME` is only for one service, and `_default:NAME` is a default of the cluster that the stack inherits. */
   values: Record<string, string>;
-  /** The names of those that an operator has set. Any deployer of the stack may have set the others. */
+  /** The names of those that an operator has set. Any deployer of the stack may have set the others, except defaults. */
   of_operators: string[];
 }
 
 /** The variables after a change. `changed`: the names that get another value, or are removed. */
-export type PlannedVariables = StoredVariables & { changed: string[] };
+export interface PlannedVariables extends StoredVariables {
+  changed: string[];
+  /** Of the defaults among the values. */
+  defaults?: DefaultVersions;
+}
 
 /**
  * Applies changes, in which null removes a variable. `isChosen`: the user has given the values, instead of restoring
@@ -37,5 +44,5 @@ export function variablesAfter(
 
 /** Returns the names of the variables that a deployer may have set. */
 export function setByDeployers({ of_operators: trusted, values }: StoredVariables): string[] {
-  return Object.keys(values).filter((name) => !trusted.includes(name));
+  return Object.keys(values).filter((name) => !trusted.includes(name) && defaultIn(name) === undefined);
 }

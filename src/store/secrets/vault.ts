@@ -20,6 +20,7 @@ import {
   type SecretVersionId,
   stackOfScope,
 } from '#model/secrets/secrets.ts';
+import { defaultSecret, type InheritedDefault, inheritedSecret } from '#model/stacks/defaults.ts';
 import { timestamp } from '#model/core/time.ts';
 import type { MasterKey } from '#pki/ca/master-keys.ts';
 import { blocksOf, type SecretSpace, spaceRefusal } from '#plan/secrets/size-limits.ts';
@@ -132,7 +133,7 @@ export class Vault {
   /**
    * Reads a version for a user, by default the current one. The read is in the audit log before it is returned.
    * `isShown`: the user may get the value. Throws as `value`. For the id of a backup repository, it returns the derived
-   * password.
+   * password, and for `inheritedSecret` the defaults that the stack inherits now.
    */
   async read(
     id: SecretId,
@@ -140,16 +141,33 @@ export class Vault {
     actor: string,
     isShown = true,
   ): Promise<{ version: string; value: Buffer }> {
-    const path = repositoryPathIn(id);
-    const version = path === undefined ? (asked ?? (await this.current(id))) : 'derived';
+    const derived = await this.#derive(id);
+    const version = derived ? 'derived' : (asked ?? (await this.current(id)));
     if (version === undefined) throw missing(id);
-    const value =
-      path === undefined ? await this.value({ ...id, version }) : Buffer.from(await this.repositoryPassword(path));
+    const value = derived ?? (await this.value({ ...id, version }));
     const act = isShown
       ? { action: 'secret_read', reason: `version ${version}` }
       : { action: 'secret_used', reason: 'not shown to the user' };
     await this.#retry(id, () => this.#commit([], { ...act, actor, subject: secretTitle(id) }));
     return { version, value };
+  }
+
+  /** Returns the value of a secret that is not stored; undefined for any other. */
+  async #derive(id: SecretId): Promise<Buffer | undefined> {
+    const path = repositoryPathIn(id);
+    if (path !== undefined) return Buffer.from(await this.repositoryPassword(path));
+    if (id.name !== inheritedSecret(id.scope).name) return undefined;
+
+    const { clusterId, store } = this.#options;
+    const stack = parseRecord(clusterId, 'stack', (await store.get(keyOf(clusterId, 'stack', id.scope))).kv);
+    const defaults: InheritedDefault[] = [];
+    for (const name of stack?.inherits ?? []) {
+      const secret = defaultSecret(name);
+      const version = await this.current(secret);
+      if (version !== undefined)
+        defaults.push({ name, version, value: String(await this.value({ ...secret, version })) });
+    }
+    return Buffer.from(JSON.stringify(defaults));
   }
 
   /** Deletes all versions. Throws `not_found`, and `conflict` if the secret is in use. */

@@ -119,18 +119,18 @@ export const appTexts: CommandTexts = {
     text: [
       'For a service, give its containers an environment variable. In a stack, it is encrypted, overrides the compose file, and stays for later deployments. Outside a stack, every viewer can read it.',
       'For a stack, store the variable in the cluster. It acts like a line of .env, so the compose file must use it.',
-      'The value comes from a prompt or from stdin, so that it stays out of the history of your shell. A database keeps its old password: see `explain database-password`.',
+      'The value comes from a prompt, from stdin or from a file, so that it stays out of the history of your shell. A database keeps its old password: see `explain database-password`.',
     ].join('\n'),
     args: { name: 'name of the environment variable' },
     examples: {
       'Type the value for a service at a prompt': 'env set shop-web API_KEY',
       'Set a variable that the compose file uses': 'echo 1.4.2 | env set shop TAG',
-      'Set one of a service in a script': 'echo debug | env set shop-web LOG_LEVEL',
       'Store a key with its final line break': 'env set shop SIGNING_KEY --from-file key.pem',
+      'Set one of a service in a script': 'echo debug | env set shop-web LOG_LEVEL',
     },
   },
   'env import': {
-    summary: 'set all environment variables of a .env file, and deploy the change',
+    summary: 'set the variables of a .env file, and deploy them',
     text: [
       'Read a file as Docker Compose reads .env, and set its variables as `env set` does, with one deployment. Other variables stay.',
       'A value may use the variables of earlier lines, but not those of your shell. A file with an invalid line changes nothing.',
@@ -146,6 +146,59 @@ export const appTexts: CommandTexts = {
     text: 'Remove environment variables of `env set`, and deploy the change. The values of the compose file and of .env apply again.',
     args: { name: 'names of the environment variables' },
     examples: { 'Undo `env set`': 'env unset shop-web LOG_LEVEL' },
+  },
+  'env default': {
+    summary: 'set variables once, and share them with stacks',
+    text: 'A default of the cluster is a variable or a secret that several stacks need, such as the login of a mail server. A stack gets only those that an operator shares with it, and its own values win.',
+    guides: ['environment-variables'],
+  },
+  'env default list': {
+    summary: 'list the defaults, and the stacks that inherit them',
+    examples: { 'List them': 'env default list' },
+  },
+  'env default show': {
+    summary: 'print the value of a default',
+    text: 'Print the value of a default. This needs the role operator, and is recorded in the audit log.',
+    args: { name: 'name of the default' },
+    examples: { 'Print one': 'env default show SMTP_PASSWORD' },
+  },
+  'env default set': {
+    summary: 'set a default, and deploy its stacks',
+    text: 'Store a default encrypted, and deploy the stacks that inherit it, one after another. The command stops at the first one that fails. The value comes from a prompt, from stdin or from a file.',
+    args: { name: 'name of the default' },
+    examples: {
+      'Ask for the value': 'env default set SMTP_PASSWORD',
+      'Store a key': 'env default set SIGNING_KEY --from-file key.pem',
+    },
+  },
+  'env default import': {
+    summary: 'set all variables of a .env file as defaults',
+    text: 'Read a file as `env import` does, and set its variables as `env default set` does, with one deployment for each stack.',
+    args: { file: 'a file with lines NAME=VALUE, or - for stdin' },
+    examples: { 'Store the settings of a mail server': 'env default import mail.env' },
+  },
+  'env default unset': {
+    summary: 'delete defaults that no stack inherits',
+    args: { name: 'names of the defaults' },
+    examples: { 'Delete one': 'env default unset SMTP_PASSWORD' },
+  },
+  'env default share': {
+    summary: 'let a stack inherit defaults, and deploy it',
+    text: 'Let a stack inherit defaults, and deploy it. The stack need not exist yet. Its deployers can then read these values.',
+    args: { name: 'names of the defaults' },
+    examples: { 'Share the login of a mail server': 'env default share shop SMTP_USER SMTP_PASSWORD' },
+  },
+  'env default unshare': {
+    summary: 'stop sharing defaults with a stack',
+    text: 'End the inheritance of defaults, and deploy the stack without them. Its history keeps the values that it has used, so change those that its deployers must not know.',
+    args: { name: 'names of the defaults' },
+    examples: { 'End it for one': 'env default unshare shop SMTP_PASSWORD' },
+  },
+  'env default deploy': {
+    summary: 'deploy stacks with their current defaults',
+    text: 'Deploy stacks with the current values of the defaults that they inherit. Use it if `env default set` has stopped before its last stack.',
+    args: { stack: 'names of stacks; by default all that need it' },
+    examples: { 'Deploy all that need it': 'env default deploy' },
   },
   secret: {
     summary: 'store passwords and keys for services',

@@ -11,6 +11,7 @@ import { Action } from '#dashboard/ui/action.tsx';
 import { changeOf } from '#dashboard/ui/changes.tsx';
 import { CheckField, CopyField, SecretField, TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Loaded, Notice } from '#dashboard/ui/layout.tsx';
+import { FoldedField, usePastedVariables } from '#dashboard/ui/pasted-variables.tsx';
 import { Findings, type StackEvent } from '#dashboard/ui/review.tsx';
 import { QuietButton, Sentence } from '#dashboard/ui/text.tsx';
 import { hostOf } from '#dashboard/ui/values.ts';
@@ -55,6 +56,7 @@ function Form({ name, isDefault, stacks }: { name: string; isDefault: boolean; s
   const git = gitOf(name);
   const { values, bind } = useFields(textsOf(name, git));
   const [variables, setVariables] = useState<Variables>([]);
+  const pasted = usePastedVariables();
   const [prune, setPrune] = useState(false);
   const url = values.url.trim();
   const host = hostOf(values.host);
@@ -74,7 +76,7 @@ function Form({ name, isDefault, stacks }: { name: string; isDefault: boolean; s
     files: files.length > 0 || git?.files ? files : undefined,
     routes: routes.length > 0 || git?.routes ? routes : undefined,
     ...(isSsh ? { fingerprint: valueOf('fingerprint') } : { token: valueOf('token') }),
-    variables: Object.fromEntries(variables.filter(([key]) => key !== '')),
+    variables: { ...pasted.variables, ...Object.fromEntries(variables.filter(([key]) => key !== '')) },
     prune,
   };
   return (
@@ -117,6 +119,7 @@ function Form({ name, isDefault, stacks }: { name: string; isDefault: boolean; s
         />
       </div>
       <VariableFields variables={variables} onChange={setVariables} />
+      <FoldedField pasted={pasted} />
       {!git && (
         <CheckField
           label="Replace the services that this stack has from other files"
@@ -125,7 +128,7 @@ function Form({ name, isDefault, stacks }: { name: string; isDefault: boolean; s
         />
       )}
       <div className="row">
-        <Connect input={input} git={gitOf(input.stack)} />
+        <Connect input={input} git={gitOf(input.stack)} isIncomplete={pasted.isIncomplete} />
       </div>
     </div>
   );
@@ -159,7 +162,7 @@ function VariableFields({ variables, onChange }: { variables: Variables; onChang
 }
 
 /** Shows the button that connects a stack to a git repository, and deploys it. */
-function Connect({ input, git }: { input: InputOf<'connectStack'>; git: Git }) {
+function Connect({ input, git, isIncomplete }: { input: InputOf<'connectStack'>; git: Git; isIncomplete: boolean }) {
   const [events, setEvents] = useState<StackEvent[]>([]);
   const { stack, url, ref, path, files = [], routes = [], variables = {}, token, fingerprint, prune } = input;
   const settings = Object.entries({ url, ref, path, files: input.files, routes: input.routes }).filter(
@@ -183,7 +186,7 @@ function Connect({ input, git }: { input: InputOf<'connectStack'>; git: Git }) {
       title={`Deploy ${stack} from its repository`}
       operation="connectStack"
       input={input}
-      isDisabled={stack === '' || url === ''}
+      isDisabled={stack === '' || url === '' || isIncomplete}
       changes={[{ ...changeOf(`stack/${stack}`, git, Object.fromEntries(settings)), notes }]}
       command={commandLine('connectStack', { stack, url, ...options })}
       showError={explainDenial}

@@ -8,6 +8,7 @@ import { Action } from '#dashboard/ui/action.tsx';
 import { withoutDigests } from '#dashboard/ui/differences.ts';
 import { SecretField, TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Facts, Loaded, Notice, Page, Section } from '#dashboard/ui/layout.tsx';
+import { FoldedField, usePastedVariables } from '#dashboard/ui/pasted-variables.tsx';
 import { hostOf, newSeed } from '#dashboard/ui/values.ts';
 import { Output, printable } from '#dashboard/ui/text.tsx';
 import { summaryOf } from './app-cards.tsx';
@@ -25,6 +26,9 @@ export default function Install({ template }: { template: string }) {
     host: '',
   });
   const [variables, setVariables] = useState<Record<string, string>>({});
+  const pasted = usePastedVariables();
+  const typed = Object.entries(variables).filter(([, value]) => value);
+  const allVariables = { ...pasted.variables, ...Object.fromEntries(typed) };
   const [seed] = useState(newSeed);
   const stack = values.stack.trim();
   const host = hostOf(values.host);
@@ -54,6 +58,7 @@ export default function Install({ template }: { template: string }) {
           onChange={({ target }) => setVariables({ ...variables, [variable]: target.value })}
         />
       ))}
+      <FoldedField pasted={pasted} />
       <div className="row">
         <Action
           label="Install"
@@ -65,12 +70,13 @@ export default function Install({ template }: { template: string }) {
             template,
             seed,
             hosts: host ? [{ host }] : [],
-            variables: Object.fromEntries(Object.entries(variables).filter(([, value]) => value)),
+            variables: allVariables,
           }}
           isDisabled={
             stack === '' ||
+            pasted.isIncomplete ||
             (routes.length > 0 && host === '' && baseDomain === undefined) ||
-            missing.some((variable) => variable.is_required && !variables[variable.name])
+            missing.some((variable) => variable.is_required && !allVariables[variable.name])
           }
           command={commandLine('installApp', { template, stack, host })}
           {...callbacks}

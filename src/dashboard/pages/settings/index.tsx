@@ -5,12 +5,14 @@ import { Page, Tabs } from '#dashboard/ui/layout.tsx';
 import { Alerts } from './alerts.tsx';
 import { BackupTargets } from './backups.tsx';
 import { Domains } from './domains.tsx';
+import { Defaults } from './defaults.tsx';
 import { LogForwarding } from './logs.tsx';
 import { Registries } from './registries.tsx';
 
 const tabs: readonly { id: string; label: string; content: ComponentType }[] = [
   { id: 'backups', label: 'Backups', content: BackupTargets },
   { id: 'domains', label: 'Domains', content: Domains },
+  { id: 'variables', label: 'Variables', content: Defaults },
   { id: 'registries', label: 'Registries', content: Registries },
   { id: 'alerts', label: 'Alerts', content: Alerts },
   { id: 'logs', label: 'Logs', content: LogForwarding },

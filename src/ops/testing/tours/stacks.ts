@@ -69,6 +69,14 @@ export const tour: Tour = async (ops, cluster) => {
   const { result: rolledBack } = await collect(ops.rollbackStack(context, { stack, to: 1 }));
   assert.equal(rolledBack[0]?.id, 'shop/4');
   assert.equal((await ops.stackHistory(context, { stack })).length, 4);
+  const names = ['TZ'];
+  await ops.setDefaults(context, { values: { TZ: 'UTC' } });
+  assert.deepEqual((await ops.readDefaults(context, { names })).values, { TZ: 'UTC' });
+  await ops.shareDefaults(context, { stack, names });
+  assert.deepEqual((await ops.listDefaults(context)).outdated, [stack]);
+  await collect(ops.deployDefaults(context, { stack }));
+  await ops.unshareDefaults(context, { stack, names });
+  await ops.deleteDefaults(context, { names });
   await collect(
     ops.changeService(context, { service: 'shop-db', domains: { 'db.example.org': { port: 80 } }, dryRun: true }),
   );

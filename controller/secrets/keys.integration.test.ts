@@ -13,6 +13,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { MasterKeys, SecretValue } from '#model/core/generated.ts';
 import { keyOf, prefixOf, secretsPrefix } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
+import { defaultSecret, inheritedSecret } from '#model/stacks/defaults.ts';
 import { type KeysContext, rotateKey, splitNewKey, unsealKey } from '#ops/secrets/master-key.ts';
 import { clusterStatus } from '#ops/explain/status.ts';
 import { collect, putAs } from '#ops/testing/context.ts';
@@ -280,6 +281,15 @@ test('after the loss of the key, a new one needs --key-is-lost, and secrets can 
   await assert.rejects(read('a'), { message: /no longer has/, next: 'Set the secret again' });
   await set('a', 'again');
   assert.equal(await read('a'), 'again');
+});
+
+test('a stack keeps its defaults through a rotation, even after a theft', async (t) => {
+  const { context, keysOfValues, rotate, secrets } = await bed(t);
+  const { version } = await secrets.put({ ...defaultSecret('A'), value: Buffer.from('a') });
+  await putAs(context, keyOf(clusterId, 'stack', 'shop'), { stack: 'shop', inherits: ['A'] });
+  const id = await rotate({ is_stolen: true });
+  const { value } = await secrets.read(inheritedSecret('shop'));
+  assert.deepEqual([JSON.parse(String(value)), await keysOfValues()], [[{ name: 'A', version, value: 'a' }], [id]]);
 });
 
 test("after a theft, the cluster's own keys are replaced when the rotation has ended, and values stay", async (t) => {

@@ -10,6 +10,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { MasterKeys } from '#model/core/generated.ts';
 import { keyOf, parseKey, prefixOf } from '#model/core/keys.ts';
 import { clusterScope } from '#model/secrets/secrets.ts';
+import { defaultIn } from '#model/stacks/defaults.ts';
 import type { MasterKey } from '#pki/ca/master-keys.ts';
 import type { ClusterStore, KeyValue, Log } from '#platform/ports.ts';
 import type { Write } from '#store/commit.ts';
@@ -69,7 +70,7 @@ export async function encryptAgain(
 
 /**
  * Returns the writes that delete the cluster's own keys, so that controllers create new ones. It leaves out those that
- * one of the master keys `kept` decrypts.
+ * one of the master keys `kept` decrypts, and the defaults of the cluster, which are values of users.
  */
 export async function ownKeyDeletions({ clusterId, store }: ClusterStore, kept: readonly string[]): Promise<Write[]> {
   const list = async (kind: 'secret' | 'secret-value') =>
@@ -79,6 +80,6 @@ export async function ownKeyDeletions({ clusterId, store }: ClusterStore, kept: 
   const nameOf = ({ key }: KeyValue): string | undefined => parseKey(clusterId, key)?.ids['name'];
   const usable = values.filter(({ value }) => kept.some((id) => value.includes(id))).map(nameOf);
   return [...records, ...values]
-    .filter((kv) => !usable.includes(nameOf(kv)))
+    .filter((kv) => !usable.includes(nameOf(kv)) && defaultIn(nameOf(kv) ?? '') === undefined)
     .map(({ key, modRevision }) => ({ key, expect: modRevision }));
 }

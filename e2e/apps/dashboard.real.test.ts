@@ -179,6 +179,19 @@ test('Redeploy replaces all containers, also with host access, and shows its log
   }
 });
 
+test('a redeployment that pulls changes nothing without a newer image, and the command redeploys too', async () => {
+  const previous = await containersOf('gitea');
+  await visit('/stacks/gitea');
+  await fillIn(page, 'Redeploy', {});
+  await page.getByLabel('Pull newer images').check();
+  await submit(page, 'Redeploy', 'No tag names a newer image');
+  assert.deepEqual(await containersOf('gitea'), previous);
+
+  await projects.gitea.ctl('stack', 'redeploy', 'gitea');
+  assert.notDeepEqual(await containersOf('gitea'), previous);
+  assert.equal(await statusOf('gitea'), '200');
+});
+
 test('an app counts as saved once all its services are, and its page lists only its own data', async () => {
   const input = `${s3Keys.access_key_id}\n${s3Keys.secret_access_key}\n`;
   await stage.server.must(`photoncloud-ctl backup target add far https://${s3Host}/backups`, { input });

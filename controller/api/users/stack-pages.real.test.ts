@@ -203,6 +203,13 @@ test('a viewer is offered no change and gets no file, and a deployer of another 
   );
 });
 
+test("a stack's deployer redeploys a service with an operator's grant, and its viewer cannot", async () => {
+  const redeployAs = async (role: 'deployer' | 'viewer') =>
+    api.call('redeployStack', { stack: 'shop' }, { headers: await api.token([{ role, stack: 'shop' }]) });
+  assert.equal((await redeployAs('viewer')).status, 403);
+  assert.partialDeepStrictEqual(await redeployAs('deployer'), { status: 200, body: [{ action: 'created' }] });
+});
+
 test('Apply takes all chosen files', async () => {
   await visit('/deploy');
   const fileOf = (name: string) => {

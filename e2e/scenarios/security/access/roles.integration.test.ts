@@ -296,6 +296,7 @@ test('a token for a stack opens websockets only to that stack, and gets only its
     ['usageHistory', { subject: 'services' }],
     ['listVolumes', {}],
     ['listStacks', {}],
+    ['summarizeApps', {}],
   ] as const) {
     const answer = await answerOf(name, input);
     assert.match(answer, /shop/, name);

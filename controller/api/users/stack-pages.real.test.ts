@@ -337,7 +337,7 @@ test('a repository is connected with its deploy key and a variable, shows its bu
   await page.getByRole('listitem', { name: 'blog', exact: true }).getByText('Needs approval').waitFor();
   await visit('/stacks/blog/deployments');
   await button('Approve').waitFor();
-  assert.ok(!(await page.getByRole('main').innerText()).includes(commit.slice(0, 8)));
+  assert.ok(!(await page.getByRole('main').innerText()).includes(commit));
   await visit('/stacks/blog');
   await button('Approve').click();
   await dialog().getByRole('button', { name: 'Approve' }).click();

@@ -86,7 +86,7 @@ function Cards({ apps, search }: { apps: readonly App[]; search: string }) {
   if (found.length === 0) return <Empty title="No app matches the search" />;
   return (
     <>
-      <ul className="app-cards">
+      <ul className="deployed">
         {found.slice(0, limit).map((app) => (
           <Card key={`${app.kind}/${app.name}`} app={app} />
         ))}

@@ -2,16 +2,18 @@
 import type { ReactNode } from 'react';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { DeploymentStatus } from '#dashboard/pages/apps.tsx';
-import { printable, Time } from '#dashboard/ui/text.tsx';
+import { Paragraph, printable, Time } from '#dashboard/ui/text.tsx';
 import { shortCommit } from './stack.ts';
 
 export type Deployment = ResultOf<'stackHistory'>[number];
+
+const capitalized = (text: string): string => text.replace(/^./, (first) => first.toUpperCase());
 
 /** Returns what a deployment has brought, without the ids that its description has for a terminal. */
 function titleOf({ description, origin: { subject, template = '', type } }: Deployment): string {
   if (type === 'commit') return subject || 'A commit';
   if (type === 'template') return `Template ${template}`;
-  return description.replace(/^./, (first) => first.toUpperCase());
+  return capitalized(description);
 }
 
 function durationText(seconds: number): string {
@@ -35,9 +37,7 @@ export function DeploymentHead({ deployment, children }: { deployment: Deploymen
         {commit && ` · commit ${shortCommit(commit)}`} · <Time at={at} /> by {printable(author)}
         {seconds !== undefined && ` · took ${durationText(seconds)}`}
       </p>
-      {state !== 'succeeded' && summary !== state && (
-        <p>{printable(summary.replace(/^./, (first) => first.toUpperCase()))}</p>
-      )}
+      {state !== 'succeeded' && summary !== state && <Paragraph text={capitalized(summary)} />}
     </div>
   );
 }

@@ -7,7 +7,7 @@ import { basename, dirname, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { readLocal } from '#cli/stacks/compose-bundle.ts';
 import { composeInputOf, packBundle } from '#compose/bundle.ts';
-import { convertCompose } from '#compose/convert.ts';
+import { type Conversion, convertCompose } from '#compose/convert.ts';
 import type { Effect, Finding } from '#compose/file/findings.ts';
 import { condaProgram } from '#testing/real-parts.ts';
 
@@ -23,10 +23,10 @@ function isValid(compose: string, file: string): boolean {
   );
 }
 
-function findingsOf(file: string): Finding[] {
+function convert(file: string): Conversion {
   const request = { names: [basename(file)], directory: dirname(file), env_files: [], profiles: [] };
   const { bundle } = packBundle(request, { home: homedir(), variables, read: readLocal }, stack);
-  return convertCompose({ ...composeInputOf(bundle), stack }).findings;
+  return convertCompose({ ...composeInputOf(bundle), stack });
 }
 
 /** The same for findings that differ only in their paths, numbers and names. */
@@ -68,7 +68,8 @@ if (found.length === 0) {
   process.exit(2);
 }
 const compose = condaProgram('docker-compose');
-const results = new Map(found.filter((file) => isValid(compose, file)).map((file) => [file, findingsOf(file)]));
+const conversions = new Map(found.filter((file) => isValid(compose, file)).map((file) => [file, convert(file)]));
+const results = new Map([...conversions].map(([file, { findings }]) => [file, findings]));
 
 function shareWithout(...effects: Effect[]): string {
   const { length } = [...results.values()].filter(
@@ -81,4 +82,11 @@ console.log(`Docker Compose accepts ${results.size} of ${found.length} files. Of
 console.log(`  accepted with --allow-host-access: ${shareWithout('refused')}`);
 console.log(`  without a refused or ignored key:  ${shareWithout('refused', 'ignored')}`);
 console.log(`  also without a note:               ${shareWithout('refused', 'ignored', 'note')}`);
+
+const labelled = [...conversions.values()].map(({ traefik }) => [...traefik.values()]);
+const withRouters = labelled.filter((services) =>
+  services.some(({ refused, routes }) => refused.length + routes.length > 0),
+);
+const translated = withRouters.filter((services) => services.every(({ refused }) => refused.length === 0));
+console.log(`  all routers of Traefik translate:  ${translated.length} of the ${withRouters.length} that have any`);
 for (const effect of ['refused', 'ignored', 'note'] as const) printCauses(effect, results, values.files);

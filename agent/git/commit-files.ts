@@ -138,7 +138,8 @@ export class CommitFiles {
   async read(path: string): Promise<Buffer | undefined> {
     using blobs = new Blobs(this.#commitAt);
     const entry = await this.#find(path, blobs);
-    if (entry && entry.size > maxReadBytes) throw tooLarge(`${path} has`, maxReadBytes);
+    if (entry && entry.size > maxReadBytes)
+      throw tooLarge(`${path.slice(repositoryRoot.length + 1)} has`, maxReadBytes);
     return entry?.kind === 'file' ? await blobs.whole(entry) : undefined;
   }
 

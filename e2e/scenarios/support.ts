@@ -150,6 +150,7 @@ export interface Instance {
   ip: string;
   port: number;
   mesh_port?: number;
+  listening_ports?: number[];
   state: string;
   desired?: string;
   pinned?: boolean;

@@ -158,12 +158,14 @@ export class Outbound {
 
   /**
    * Detects the protocol of a connection; `opaque` for a service of protocol `tcp`, where the server may speak first.
+   * Caddy speaks HTTP to any port.
    */
   async #detectProtocol(service: string, socket: Socket): Promise<DetectedProtocol> {
-    const { calls, clock, limits } = this.#options;
+    const { calls, clock, limits, service: caller } = this.#options;
     try {
       const { protocol = 'tcp' } = await calls.find(service);
-      return protocol === 'tcp' ? 'opaque' : await detect(clock, socket, limits.localKeepAliveMs);
+      const isOpaque = protocol === 'tcp' && caller !== reservedService;
+      return isOpaque ? 'opaque' : await detect(clock, socket, limits.localKeepAliveMs);
     } catch (thrown) {
       thrownFailure(thrown);
       // HTTP clients get the reason with the answer to their request.

@@ -438,7 +438,8 @@ export class Calls {
   }
 
   #tcpHint(target: string): string {
-    const isTcp = this.#options.discovery.current(target)?.protocol === 'tcp';
+    const { discovery, service } = this.#options;
+    const isTcp = service !== reservedService && discovery.current(target)?.protocol === 'tcp';
     return isTcp ? `. Its protocol is tcp: call it through an upstream of this service, or with CONNECT` : '';
   }
 

@@ -76,6 +76,7 @@ import { addNetworkCommands } from '#cli/network/network.ts';
 import { addPeerCommands } from '#cli/network/peer.ts';
 import { addRebalanceCommand } from '#cli/moves/rebalance.ts';
 import { addDomainCommands } from '#cli/stacks/change-service.ts';
+import { addTraefikCommand } from '#cli/stacks/traefik.ts';
 import { addEnvCommands } from '#cli/stacks/env.ts';
 import { addScaleCommand } from '#cli/apps/scale.ts';
 import { addSecretCommands } from '#cli/secrets/secret.ts';
@@ -329,6 +330,7 @@ function addAppAndDataCommands(program: Command, host: Host): void {
 
   const domain = program.command('domain');
   addDomainCommands(domain);
+  addTraefikCommand(domain);
   addTlsCommands(domain);
   addBaseDomainCommands(domain);
 

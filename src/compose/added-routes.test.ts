@@ -60,3 +60,29 @@ test('--host takes a host name, a service and a port', () => {
   for (const text of ['', `https://${host}`, `${host}:80`, `${host}=web:70000`, `${host}=`, '${X}'])
     assert.throws(() => parseHostFlag(text), { code: 'invalid_argument' }, text);
 });
+
+test('a finding names no file that the cluster has added, and no line of a template as that of the user', () => {
+  assert.match(convert('web: { image: web }', { host, service: 'app' }).refused.join(), /^the route of shop/);
+  assert.match(convert('web: { image: web }', { host }).refused.join(), /^compose.yaml:1: web: its domain is refused/);
+  assert.match(convert('', { host }).refused.join(), /^compose.yaml:1: services is refused/);
+
+  const original =
+    'services:\n  web:\n    image: web\n    runtime: a\n    secrets: [key]\nsecrets: { key: { file: ./key } }';
+  const text = original.replace('runtime: a', 'runtime: b');
+  const path = '/template/code/docker-compose.yml';
+  const bundle = {
+    names: ['docker-compose.yml'],
+    directory: '/template/code',
+    env_files: [],
+    profiles: [],
+    variables: {},
+  };
+  const edited = {
+    ...bundle,
+    files: { [path]: { kind: 'file' as const, text } },
+    template_files: { [path]: original },
+  };
+  const [own = '', ofTemplate = ''] = convertPacked(edited, { stack: 'shop' }).findings.map(describeFinding);
+  assert.match(own, /^docker-compose.yml:4: web: runtime/);
+  assert.match(ofTemplate, /^line \d of the template: .*: \.\/key does not exist$/);
+});

@@ -2,6 +2,7 @@
 // Guarantees: the other files stay as they are, and their route for the same host and path has precedence.
 import { PhotonError } from '#model/core/errors.ts';
 import { normalizePath } from '#model/core/path.ts';
+import { routesFile } from '#model/stacks/added-files.ts';
 import type { ComposeBundle } from './bundle.ts';
 import { routesKey } from './routes.ts';
 
@@ -17,7 +18,6 @@ export interface AddedRoute {
 
 /** A route from a record may have any other key. */
 const routeFields = ['host', 'service', 'port', 'path', 'strip_prefix'];
-const routesFile = 'compose.photoncloud-routes.yaml';
 
 /** Checks whether a text is a host name in lower case, without a wildcard. */
 export function isHostName(text: string): boolean {

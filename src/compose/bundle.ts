@@ -6,8 +6,10 @@ import { isObject } from '#model/core/json.ts';
 import { normalizePath } from '#model/core/path.ts';
 import { unlessThrown } from '#model/core/unless-thrown.ts';
 import { maxSecretBytes } from '#model/secrets/secrets.ts';
+import { isolationFile, routesFile, templatePlace } from '#model/stacks/added-files.ts';
 import { isImageId } from '#plan/images/reference.ts';
 import type { ImageBuild } from './build.ts';
+import type { Finding } from './file/findings.ts';
 import { type ComposeInput, type Conversion, convertCompose } from './convert.ts';
 import type { Variables } from './file/interpolate.ts';
 import type { FoundFile } from './file/load.ts';
@@ -179,7 +181,21 @@ export function convertPacked(
   bundle: ComposeBundle,
   more: Omit<ComposeInput, 'names' | 'from' | 'envFiles' | 'profiles' | 'variables' | 'files'>,
 ): Conversion {
-  return convertCompose({ ...composeInputOf(bundle), ...more });
+  const conversion = convertCompose({ ...composeInputOf(bundle), ...more });
+  return { ...conversion, findings: conversion.findings.map((finding) => inUsersTerms(finding, bundle)) };
+}
+
+/** Returns a finding without the name of its file, unless the user has written that line. */
+function inUsersTerms(finding: Finding, { directory, files, template_files: templateFiles }: ComposeBundle): Finding {
+  const { file, line } = finding;
+  const path = normalizePath(`${directory}/${file}`);
+  const original = templateFiles?.[path];
+  if (original === undefined) return file === routesFile ? { ...finding, file: '' } : finding;
+
+  const text = files[path]?.text?.split('\n', line).at(-1) ?? '';
+  if (!`\n${original}\n`.includes(`\n${text}\n`)) return finding;
+  // The cluster generates all files of a template but its compose file.
+  return { ...finding, file: [routesFile, isolationFile, '.env'].includes(file) ? '' : templatePlace };
 }
 
 const isText = (value: unknown): value is string => typeof value === 'string';

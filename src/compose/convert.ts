@@ -14,6 +14,7 @@ import { type ComposeProject, type Taken, withExisting } from '#plan/stacks/exis
 import type { Attachment, NamedNetwork } from '#plan/stacks/external-networks.ts';
 import type { Place, RelativePath } from '#plan/stacks/paths.ts';
 import type { PullPolicy } from '#plan/stacks/pulls.ts';
+import type { TraefikRoutes } from '#plan/stacks/traefik-routes.ts';
 import { buildsOf, type ImageBuild } from './build.ts';
 import { checkFields, checkModel } from './check.ts';
 import { pullPolicyOf } from './container-keys.ts';
@@ -30,12 +31,12 @@ import { hasSchedule, withRestartPolicy } from './lifecycle.ts';
 import { serviceNamesOf, recordInStack, type ServiceName } from './names.ts';
 import { attachmentFieldsOf, namedNetworksOf } from './external-networks.ts';
 import { networkFieldsOf } from './networks.ts';
-import { withOverrides } from './overrides.ts';
+import { joinRoutes, withOverrides } from './overrides.ts';
 import { takesCalls, withPorts, withUdpPorts } from './ports.ts';
 import { withRoutesAtServices } from './routes.ts';
 import type { GivenSecret, Piece, Project, Scope } from './scope.ts';
 import { piecesOf } from './service-keys.ts';
-import { type TraefikRoutes, traefikRoutesOf } from './traefik.ts';
+import { traefikRoutesOf } from './traefik.ts';
 
 export interface ComposeInput {
   /** Later files override earlier ones. */
@@ -62,6 +63,8 @@ export interface ComposeInput {
   taken?: ReadonlyMap<string, Taken>;
   /** The networks of Docker that services are attached to, by the name of their record. */
   attached?: ReadonlyMap<string, Attachment>;
+  /** The names of the records whose labels for Traefik become routes. */
+  routedLabels?: ReadonlySet<string>;
   /** By image. One without an entry declares none. */
   imageVolumes?: ReadonlyMap<string, ImageVolumes>;
   /** Names of the images that were built. */
@@ -89,7 +92,7 @@ export interface Conversion {
   namedNetworks: ReadonlyMap<string, NamedNetwork[]>;
   /** `run.secrets` names them without a version. Its other names are those of existing secrets. */
   secrets: GivenSecret[];
-  /** For the services with labels for Traefik and no route, by the name of the record. */
+  /** For the services with labels for Traefik and no route in the files, by the name of the record. */
   traefik: ReadonlyMap<string, TraefikRoutes>;
   /** The names of the `clusterVariables` that the files use. */
   usedVariables: string[];
@@ -121,7 +124,10 @@ export function convertCompose(input: ComposeInput): Conversion {
   const { backup, ofServices } = splitBackup(project && backupOfStack(project.model, report), input);
   const drafts = project ? draftsOf(project, input, ofServices, report) : [];
   const builds = buildsOf(drafts.map(({ scope }) => scope));
-  const services = drafts.map((draft) => checkedRecordOf(draft, input.stack, collected));
+  const traefik = traefikRoutesOf(drafts);
+  for (const { record } of drafts.filter(({ origins }) => origins.has('routes'))) traefik.delete(record.name);
+  const routed = drafts.map((draft) => withLabelRoutes(draft, traefik, input));
+  const services = routed.map((draft) => checkedRecordOf(draft, input.stack, collected));
   const findings = sortFindings(collected.findings);
 
   const byRecordName = <T>(valueOf: (scope: Scope) => T): Map<string, T> =>
@@ -144,7 +150,14 @@ export function convertCompose(input: ComposeInput): Conversion {
 
   const isRefused = findings.some(({ effect }) => effect === 'refused');
   if (isRefused) return { ...facts, services: [], secrets: [], traefik: new Map() };
-  return { ...facts, services, secrets: [...(project?.secrets.values() ?? [])], traefik: traefikRoutesOf(drafts) };
+  return { ...facts, services, secrets: [...(project?.secrets.values() ?? [])], traefik };
+}
+
+/** Gives a service the routes of its labels for Traefik, if the input asks for that. */
+function withLabelRoutes(draft: Draft, traefik: Conversion['traefik'], { routedLabels }: ComposeInput): Draft {
+  const { name, routes: ofCluster = [] } = draft.record;
+  const routes = (routedLabels?.has(name) && traefik.get(name)?.routes) || [];
+  return routes.length === 0 ? draft : { ...draft, record: { ...draft.record, routes: joinRoutes(routes, ofCluster) } };
 }
 
 /** Adds its ports to the record of a draft, and validates it, unless one of its keys is refused already. */
@@ -218,6 +231,7 @@ function loadProject(
     ownName,
     stack,
     model,
+    allServices: declared,
     variables: overlay(variables, cluster.defaults),
     ownVariables: variables,
     ownSecrets: input.ownSecrets ?? [],

@@ -4,6 +4,19 @@ import type { Service, ServiceOverrides, Stack } from '#model/core/generated.ts'
 import { ownField } from '#model/core/json.ts';
 import type { Piece, Scope } from './scope.ts';
 
+type Routes = NonNullable<Service['routes']>;
+
+/** Returns the routes of the files, followed by those of the cluster for other hosts. */
+export function joinRoutes(ofFiles: Routes, ofCluster: Routes): Routes {
+  const rootRoutes = ofFiles.filter(({ host, path = '/' }) => host !== undefined && path === '/');
+  // A route without a port follows that of the files, which an update may change.
+  const port = rootRoutes[0]?.port;
+  const added = ofCluster
+    .filter(({ host }) => !rootRoutes.some((route) => route.host === host))
+    .map((route) => ({ ...(port && { port }), ...route }));
+  return [...ofFiles, ...added];
+}
+
 /**
  * Returns the fields of a service with the routes, databases and environment variables that users have set for it in
  * the cluster. These replace variables of the compose files, but not their route for the same host.
@@ -17,13 +30,7 @@ export function withOverrides<P extends Piece>(
   const { databases = [], routes = [] } = (ownField(overrides, name) ?? {}) as ServiceOverrides;
   const variables = project.cluster.ofService(name);
   const result = { ...piece };
-  const rootRoutesOfFiles = piece.routes?.filter(({ host, path = '/' }) => host !== undefined && path === '/') ?? [];
-  // A route without a port follows that of the files, which an update may change.
-  const port = rootRoutesOfFiles[0]?.port;
-  const added = routes
-    .filter(({ host }) => !rootRoutesOfFiles.some((route) => route.host === host))
-    .map((route) => ({ ...(port && { port }), ...route }));
-  if (added.length > 0) result.routes = [...(piece.routes ?? []), ...added];
+  if (routes.length > 0) result.routes = joinRoutes(piece.routes ?? [], routes);
   // Apps come with a default for the URL of their database.
   const overriddenVariables = new Set([...databases.map(({ env }) => env), ...variables.map(([name]) => name)]);
   if (databases.length > 0)

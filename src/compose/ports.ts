@@ -2,6 +2,7 @@
 import { hasEveryPort } from '#model/network/ports.ts';
 import type { ExtraPort, Service } from '#model/core/generated.ts';
 import { isHttpRoute, streamsOf } from '#model/ingress/routes.ts';
+import { routesFile } from '#model/stacks/added-files.ts';
 import { fieldsOf, itemsOf, textOf } from './file/part.ts';
 import { publishedPorts } from './publish.ts';
 import type { Scope } from './scope.ts';
@@ -29,16 +30,18 @@ export function withPorts(record: Service, scope: Scope): Service {
   const tcp = publishedPorts(scope.keys).filter(({ protocol }) => protocol === 'tcp');
   const exposed = itemsOf(scope.keys.get('expose')).map(textOf);
   const routes = (record.routes ?? []).filter(isHttpRoute);
-  const listedPorts = [
+  const portsOfKeys = [
     ...tcp.map(({ target }) => target),
     ...exposed.filter((text) => !text.endsWith('/udp')).flatMap(portsInRange),
-    ...routes.flatMap((route) => route.port ?? []),
   ];
+  const listedPorts = [...portsOfKeys, ...routes.flatMap((route) => route.port ?? [])];
   const all = [...new Set(listedPorts.filter((port) => port > 0))].slice(0, maxPorts);
   const appProtocolOf = (port: number): string =>
     tcp.find(({ app, target }) => target === port && app !== '')?.app ?? '';
+  // A new route to a further port leaves the default of the others as it is.
+  const declared = all.filter((port) => portsOfKeys.includes(port));
   const defaultRoutePort = routes.some((route) => route.port === undefined)
-    ? portForRoutes(record, all, appProtocolOf, scope)
+    ? portForRoutes(record, declared.length > 0 ? declared : all, appProtocolOf, scope)
     : undefined;
   const [port, ...others] = all;
   if (port === undefined) return record;
@@ -100,7 +103,11 @@ function portForRoutes(
 }
 
 function refuseRoutes({ at, keys, report }: Scope, why: string): void {
-  report('refused', fieldsOf(keys.get('x-photoncloud')).get('routes') ?? at, 'x-photoncloud.routes', why);
+  const routes = fieldsOf(keys.get('x-photoncloud')).get('routes');
+  // A route of `--host` or of `domain add` has no key that the user knows.
+  const isWritten = routes !== undefined && routes.source.file !== routesFile;
+  if (isWritten) report('refused', routes, 'x-photoncloud.routes', why);
+  else report('refused', at, 'its domain', `${why}. A domain of --host takes its port as HOST=SERVICE:PORT`);
 }
 
 /**

@@ -11,7 +11,7 @@ export const routesKey = 'x-photoncloud-routes';
 export function withRoutesAtServices(model: Part, report: Report): Part {
   const servicesPart = fieldsOf(model).get('services');
   const added = itemsOf(fieldsOf(model).get(routesKey));
-  if (!servicesPart || added.length === 0) return model;
+  if (!servicesPart || fieldsOf(servicesPart).size === 0 || added.length === 0) return model;
   const services = new Map(fieldsOf(servicesPart));
   const existingAddresses = new Set([...services.values()].flatMap(routesOf).map(addressOf));
   for (const route of added.filter((part) => !existingAddresses.has(addressOf(part)))) {
@@ -30,7 +30,10 @@ export function withRoutesAtServices(model: Part, report: Report): Part {
       continue;
     }
     const fields = fieldsOf(service).get('x-photoncloud') ?? withFields(route, []);
-    const routes = { ...route, value: [...routesOf(service), without(route, 'service')] };
+    const routes = {
+      ...(fieldsOf(fields).get('routes') ?? route),
+      value: [...routesOf(service), without(route, 'service')],
+    };
     // The rule for the key refuses any other value.
     if (fields.value instanceof Map)
       services.set(name, withField(service, 'x-photoncloud', withField(fields, 'routes', routes)));

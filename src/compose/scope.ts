@@ -25,6 +25,8 @@ export interface Project {
   ownName: string;
   /** All compose files as one. */
   model: Part;
+  /** Its services, with those whose profiles are not enabled. */
+  allServices: Fields;
   variables: Variables;
   /** The same without the inherited defaults. */
   ownVariables: Variables;

@@ -49,7 +49,7 @@ test('a secret keeps the mode of its file, and the owner if others cannot read i
 
 test('a secret without a value is refused', () => {
   for (const [source, why] of [
-    ['file: none', /\/app\/none does not exist/],
+    ['file: none', /: none does not exist/],
     ['file: huge', /is not a file of up to 500 KiB/],
     ['environment: NONE', /the variable NONE is not set/],
     ['external: false', /it needs file, environment or external/],

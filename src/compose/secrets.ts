@@ -154,8 +154,10 @@ function secretOf(item: Part, scope: Scope): Run {
   const target = targetText.startsWith('/') ? targetText : `/run/secrets/${targetText || name}`;
   if (path !== undefined) {
     const value = found && bytesOfFile(found);
-    if (!found) return refuse(`${path} does not exist`);
-    if (!value) return refuse(`${path} is not a file of up to ${maxSecretBytes / 1024} KiB that you may read`);
+    // As the user wrote it: pasted files, templates and commits have no real directory.
+    const file = textOf(keys.get('file'));
+    if (!found) return refuse(`${file} does not exist`);
+    if (!value) return refuse(`${file} is not a file of up to ${maxSecretBytes / 1024} KiB that you may read`);
     reportIgnoredKeys(
       item,
       'secrets',

@@ -34,7 +34,14 @@ export {
   shareDefaults,
   unshareDefaults,
 } from './stacks/defaults.ts';
-export { deployDefaults, editStack, readStackFile, rollbackStack, setStackVariables } from './stacks/redeploy.ts';
+export {
+  deployDefaults,
+  editStack,
+  readStackFile,
+  rollbackStack,
+  setStackVariables,
+  setTraefikRoutes,
+} from './stacks/redeploy.ts';
 export { parseVariables, readStackVariables } from './stacks/variables.ts';
 export { stackUrls } from './stacks/urls.ts';
 

@@ -188,20 +188,18 @@ test('services whose names are too long together with that of their stack call e
   assert.match(await ctl('why', far), /1 of 1 ready/);
 });
 
-test('labels for Traefik lead to a route that is accepted, unless a Traefik outside of the cluster is on the network', async () => {
-  const labels = JSON.stringify(['traefik.http.routers.web.rule=Host(`web.example`)']);
-  const file = (more = ''): string =>
-    `services:\n  web:\n    image: ${busyboxImage}\n    expose: [8080]\n    labels: ${labels}\n  ${more}\nnetworks: { default: { name: outer } }`;
+test('routes are offered for labels for Traefik, unless a Traefik outside of the cluster is on the network', async () => {
+  const labels = JSON.stringify(['traefik.enable=true', 'traefik.http.routers.web.rule=Host(`web.example`)']);
+  const file = `services:\n  web:\n    image: ${busyboxImage}\n    expose: [8080]\n    labels: ${labels}\nnetworks: { default: { name: outer } }`;
   const preview = async (text: string): Promise<string> => {
     await cluster.first.write('/srv/labels.yaml', text);
     return ctl('stack', 'deploy', 'labels', '-f', '/srv/labels.yaml', '--dry-run');
   };
-  const [line = assert.fail()] = /^ {2}x-photoncloud: .*$/m.exec(await preview(file())) ?? [];
-  assert.doesNotMatch(await preview(file(line)), /Traefik/);
+  assert.match(await preview(file), /To serve web.example without Traefik/);
   await cluster.first.must(
     `docker network create outer; docker run --detach --name edge-traefik-1 --network outer ${busyboxImage}`,
   );
-  assert.doesNotMatch(await preview(file()), /Traefik/);
+  assert.doesNotMatch(await preview(file), /Traefik/);
 });
 
 test('a published port keeps its address through an update and a stop, and a drain says that it moves', async () => {

@@ -5,7 +5,9 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { expect, run } from '#cli/testing/users.ts';
 import { stackProject } from '#cli/testing/stack-project.ts';
+import { revisionOf } from '#model/apps/revision.ts';
 import { keyOf } from '#model/core/keys.ts';
+import { protocolAt } from '#model/network/ports.ts';
 import { convertedUid } from '#model/stacks/deployments.ts';
 import { changeStackRecord } from '#ops/stacks/record.ts';
 import { readRecord } from '#ops/store/read.ts';
@@ -327,4 +329,69 @@ test('an edit that deploys an undone variable again says so, even if it keeps ot
   await expect(set('shop-web', 'A'), 0, /This replaces what was changed in shop-web since deployment 3: run.env\n/);
   await expect(stack(['env list', 'web']), 0, /MODE=new/);
   assert.equal((await service()).replicas, 5);
+});
+
+/** Records a ready instance of `shop-web` that listens at these ports. */
+function putInstance(context: Parameters<typeof putAs>[0], ports: number[]) {
+  const instance = { instance_id: 'web-1', service: 'shop-web', node_id: 'a', ip: '10.0.0.1', port: 20_000 };
+  const record = { ...instance, state: 'ready', listening_ports: ports };
+  return putAs(context, keyOf('demo', 'instance', 'shop-web', 'web-1'), record);
+}
+
+test('a domain keeps the revision of a service, and its port is declared with the next image', async (t) => {
+  for (const keys of ['', 'expose: [8080]', 'x-photoncloud: { routes: [{ host: a.example.org, port: 9000 }] }']) {
+    const { context, deploy, service } = await stackProject(t);
+    await deploy(files(1, keys));
+    await putInstance(context, [8080, 9000]);
+    const revision = revisionOf(await service());
+
+    await expect(
+      run(context, ['domain', 'add', 'shop-web', 'b.example.org', '--port', '81']),
+      2,
+      /listens at 8080, 9000/,
+    );
+    await expect(run(context, ['domain', 'add', 'shop-web', 'b.example.org', '--port', '8080']), 0);
+    await deploy(files(1, keys));
+    assert.equal(revisionOf(await service()), revision, keys);
+    assert.deepEqual((await service()).routes?.at(-1), { host: 'b.example.org', port: 8080 });
+
+    await deploy(files(2, keys));
+    assert.equal(protocolAt(await service(), 8080), 'http');
+  }
+});
+
+test('a domain without a port gets the only one at which the app listens', async (t) => {
+  const { context, deploy, service } = await stackProject(t);
+  await deploy(files(1, ''));
+  await expect(run(context, ['domain', 'add', 'shop-web', 'a.example.org']), 2, /needs a port.*--port/s);
+  await putInstance(context, [3000]);
+  await expect(run(context, ['domain', 'add', 'shop-web', 'a.example.org']), 0);
+  assert.deepEqual((await service()).routes, [{ host: 'a.example.org', port: 3000 }]);
+});
+
+test('a domain for a further port leaves an earlier one at the declared port', async (t) => {
+  const { context, deploy, service } = await stackProject(t);
+  await deploy(files());
+  await expect(run(context, ['domain', 'add', 'shop-web', 'a.example.org']), 0);
+  await expect(run(context, ['domain', 'add', 'shop-web', 'b.example.org', '--port', '9000']), 0);
+  assert.deepEqual(
+    (await service()).routes?.map(({ port }) => port),
+    [8080, 9000],
+  );
+});
+
+test("an operator's domain renews a grant for its own port, and not for one that a deployer has planted", async (t) => {
+  const { context, deploy, file, stack } = await stackProject(t);
+  const add = (host: string, port: string) => run(context, ['domain', 'add', 'shop-web', host, '--port', port]);
+  await deploy(files(1, 'privileged: true'), '--allow-host-access');
+  await expect(add('a.example.org', '8080'), 0);
+  assert.ok((await readRecord(context, 'grant', ['shop-web']))?.access.includes('port:8080'));
+
+  const routes = [
+    { host: 'a.example.org', port: 8080 },
+    { host: 'b.example.org', port: 9000 },
+  ];
+  await changeStackRecord(context, 'shop', (record) => ({ ...record, overrides: { 'shop-web': { routes } } }));
+  await expect(add('c.example.org', '8081'), 2, /a route to port 9000/);
+  await expect(stack(['deploy', '-f', file]), 2, /needs a grant/);
 });

@@ -18,6 +18,7 @@ import { followCompose, printPublished, printStackEvent, printUnproven, printUrl
 import { followWait } from '#cli/output/wait.ts';
 import type { ComposeFlags } from './compose-bundle.ts';
 import { preview } from './deployment.ts';
+import { offerTraefikRoutes } from './traefik.ts';
 
 /** Longer than a build and a rollout. */
 const defaultWaitMs = 2 * 3_600_000;
@@ -111,7 +112,10 @@ export async function deployFrom(
   terminal.err(
     `The cluster looks for a new commit every ${pollEveryMs / 1000} s. To deploy each push at once: ${commandLine('stackWebhook', { stack })}\n`,
   );
-  return flags.detach ? exitCodes.done : showCommit(context, stack, request, flags.wait);
+  if (flags.detach) return exitCodes.done;
+
+  const code = await showCommit(context, stack, request, flags.wait);
+  return code === exitCodes.done ? offerTraefikRoutes(context, stack, flags.wait ?? defaultWaitMs) : code;
 }
 
 /** Shows the build and the deployment of a commit, and returns the exit code. */

@@ -15,6 +15,7 @@ import { type Cell, renderTable } from '#cli/output/table.ts';
 import { addConvertCommand, composeOptions } from './compose.ts';
 import { finishDeletion } from '#cli/records/delete.ts';
 import { deploy, preview } from './deployment.ts';
+import { offerTraefikRoutes } from './traefik.ts';
 import { addFollowingCommands, deployFrom, gitOptions, printCommitNotes, refuseGitFlags } from './following.ts';
 import { addStackHistory } from './history.ts';
 import { withNeededBuild } from './rebuild.ts';
@@ -108,13 +109,15 @@ function addDeploy(stacks: Command, { env, stdin }: StackHost): void {
           if (dryRun) return preview(context, context.ops.diffStack(input, { directories }));
           const ports = { directories, findImage: docker.find };
           const run = (consent: Consent) => context.ops.deployStack({ ...input, ...consent }, ports);
-          return deploy(context, stack, run, {
+          const timeoutMs = takeOver?.timeoutMs ?? timeoutOf({ ...flags, wait });
+          const code = await deploy(context, stack, run, {
             allowHostAccess,
             laterRevisions,
             isOwn: true,
             isTakeover: takeOver !== undefined,
-            timeoutMs: takeOver?.timeoutMs ?? timeoutOf({ ...flags, wait }),
+            timeoutMs,
           });
+          return code === 0 && timeoutMs !== undefined ? offerTraefikRoutes(context, stack, timeoutMs) : code;
         });
       },
     );

@@ -1,4 +1,5 @@
 // Defines and formats the findings of a conversion: keys that are refused or ignored, and notes for the operator.
+import { placeOf } from '#model/stacks/added-files.ts';
 import type { Part } from './part.ts';
 
 /**
@@ -9,6 +10,7 @@ export type Effect = 'refused' | 'ignored' | 'note';
 
 export interface Finding {
   effect: Effect;
+  /** Empty if the cause is in no file of the user. `placeOf` formats it with the line. */
   file: string;
   line: number;
   /** The key, such as `web.privileged`. */
@@ -60,5 +62,6 @@ export function groupFindings(findings: readonly Finding[]): Finding[] {
 
 /** Formats a finding as one line: `compose.yaml:12: web.privileged is refused: …`. */
 export function describeFinding({ effect, file, line, what, why }: Finding): string {
-  return `${file}:${line}: ${what}${effect === 'note' ? '' : ` is ${effect}`}: ${why}`;
+  const subject = effect === 'note' ? what : `${what} is ${effect}`;
+  return [placeOf({ file, line }) ?? [], subject, why].flat().join(': ');
 }

@@ -1,4 +1,5 @@
 // Merges compose files, and services that extend others, by the rules of the Compose Specification.
+import { isolationFile, routesFile } from '#model/stacks/added-files.ts';
 import { parseMount } from './normalize.ts';
 import { type Fields, fieldsOf, isList, type Part, plainOf, textOf } from './part.ts';
 
@@ -20,7 +21,9 @@ export function merge(base: Part, over: Part, path: readonly string[] = []): Par
     if (part.tag === '!reset') merged.delete(name);
     else merged.set(name, before && !name.startsWith('x-') ? merge(before, part, [...path, name]) : part);
   }
-  return { ...over, value: merged };
+  // Findings name the user's file, and not one that the cluster has added.
+  const { line, source } = [routesFile, isolationFile].includes(over.source.file) ? base : over;
+  return { ...over, line, source, value: merged };
 }
 
 /** Removes duplicate entries. The last one wins, at the position of the first. */

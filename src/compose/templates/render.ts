@@ -1,5 +1,6 @@
 // Turns a template into the bundle of an ordinary stack.
 // Guarantees: generated values are only in `variables`, and in the mounted files that use them.
+import { isolationFile } from '#model/stacks/added-files.ts';
 import { type AddedRoute, withRoutes } from '#compose/added-routes.ts';
 import { type ComposeBundle, composeInputOf, convertPacked, imagesOf, maxFileBytes } from '#compose/bundle.ts';
 import type { Conversion } from '#compose/convert.ts';
@@ -71,7 +72,6 @@ export interface Rendered {
 }
 
 const composeFile = 'docker-compose.yml';
-const isolationFile = 'compose.isolation.yaml';
 
 /**
  * Turns a catalog's template into a compose bundle with routes and generated passwords, and summarizes what the app

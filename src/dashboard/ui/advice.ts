@@ -189,6 +189,7 @@ const targets: { [N in CommandName]?: (input: CommandInput<N>) => Target | undef
   setDefault: defaults,
   unshareDefaults: variables,
   setStackVariable: variables,
+  setTraefikRoutes: stackPage,
   stackHistory: deployments,
   stackLogs: ({ previous, stack }) => page(`open the logs of ${stack}`, `/stacks/${stack}/logs${previous ? '?previous=1' : ''}`),
   stackStatus: stackPage,

@@ -4,6 +4,7 @@ import { type ReactNode, useEffect, useState } from 'react';
 import { call, RequestError } from '#dashboard/api/client.ts';
 import type { InputOf, OperationName, ProgressOf } from '#dashboard/api/types.ts';
 import type { WithActions } from '#model/core/advice.ts';
+import { placeOf } from '#model/stacks/added-files.ts';
 import { Changes, type Preview, splitChanges } from './changes.tsx';
 import { Empty, Failure, Loaded, Notice, Section } from './layout.tsx';
 import { Paragraph, printable, Status, wordsOf } from './text.tsx';
@@ -23,6 +24,7 @@ const dryRuns: Partial<Record<OperationName, OperationName>> = {
   editStack: 'editStack',
   rollbackStack: 'rollbackStack',
   setStackVariables: 'setStackVariables',
+  setTraefikRoutes: 'setTraefikRoutes',
 };
 
 const withoutAccess =
@@ -110,7 +112,7 @@ interface FindingRow {
   kind: keyof typeof tones;
   text: string;
   key?: string;
-  place?: string;
+  place?: string | undefined;
   actions?: WithActions['advice_actions'];
 }
 
@@ -120,7 +122,8 @@ export function Findings({ events }: { events: readonly StackEvent[] }) {
     if (event.type === 'warning' || event.type === 'note')
       return [{ kind: event.type, text: event.message, actions: event.advice_actions }];
     if (event.type !== 'finding') return [];
-    return [{ kind: event.effect, text: event.why, key: event.what, place: `${fileNameOf(event.file)}:${event.line}` }];
+    const place = placeOf({ file: fileNameOf(event.file), line: event.line });
+    return [{ kind: event.effect, text: event.why, key: event.what, place }];
   });
   if (rows.length === 0) return null;
   const order = Object.keys(tones);

@@ -72,6 +72,7 @@ export const operationCommands = {
   restartStack: ['rollout restart', { stack: stackArg }],
   resumeStack: ['stack resume', { stack: arg }],
   rollbackStack: ['rollout undo', { stack: stackArg, to: numberOption('--to'), restoreEnv: repeatedOption('--restore-env'), restoreAllEnv: toggle('--restore-all-env'), prune }],
+  setTraefikRoutes: ['domain import-traefik', { stack: arg, off: toggle('--off') }],
   stackHistory: ['rollout history', { stack: stackArg }],
   stackStatus: ['stack status', { stack: arg }],
   stackVariables: ['env list', { stack: stackArg }],

@@ -86,7 +86,7 @@ export type DamagedSnapshots = {
   repository: RepositoryPath;
 }[];
 /**
- * Access to a machine: `read:PATH`, `write:PATH`, `relabel:PATH`, `volume:NAME`, `docker_network:NAME`, `device:PATH`, `device_rule:RULE`, `gpu:ID`, `capability:NAME`, `user:USER`, `unit:NAME`, `loopback:PORT`, `unconfined:PROFILE`, `privileged`, `network`, `pid`, `ipc`, `metadata`, `process` or `wasi`; or to what a grant reserves: `data:VOLUME`, `name:ALIAS`, `namespaces:SERVICE`.
+ * Access to a machine: `read:PATH`, `write:PATH`, `relabel:PATH`, `volume:NAME`, `docker_network:NAME`, `device:PATH`, `device_rule:RULE`, `gpu:ID`, `capability:NAME`, `user:USER`, `unit:NAME`, `loopback:PORT`, `unconfined:PROFILE`, `privileged`, `network`, `pid`, `ipc`, `metadata`, `process` or `wasi`; or to what a grant reserves: `data:VOLUME`, `name:ALIAS`, `namespaces:SERVICE`. `port:PORT`: a route leads to a port that the service does not declare.
  *
  * @maxItems 512
  *
@@ -6693,7 +6693,7 @@ export interface Service {
      */
     path?: string;
     /**
-     * For `host`: one of `extra_ports`, with protocol http or grpc. For TCP: a port with protocol tcp. Absent: the main port. For UDP: one of `udp_ports`; absent: the same as `listen`.
+     * For `host`: one of `extra_ports`, with protocol http or grpc; in a stack, also any TCP port of the container. For TCP: a port with protocol tcp. Absent: the main port. For UDP: one of `udp_ports`; absent: the same as `listen`.
      */
     port?: Port;
     /**
@@ -7166,6 +7166,10 @@ export interface Stack {
   overrides?: {
     [k: string]: ServiceOverrides;
   };
+  /**
+   * `on`: each deployment turns the labels for Traefik that nothing reads into routes. `offered`: the last one had such labels, and no user has decided. `domain import-traefik` sets it.
+   */
+  traefik_routes?: 'offered' | 'on' | 'off';
   /**
    * The history in format 3, newest first. After `cluster upgrade --finish`, the controller turns it into Deployment records.
    *

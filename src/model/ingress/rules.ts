@@ -1,11 +1,14 @@
 // Rules for the routes of a service, and for the tables of ingress nodes.
-import { calledProtocolOf, extraPortsOf } from '#model/network/ports.ts';
+import { calledProtocolOf, extraPortsOf, isPlainTcp } from '#model/network/ports.ts';
 import { isNumericHost } from '#model/core/address.ts';
 import type { IngressTable, Service } from '#model/core/generated.ts';
 import { type Refuse, refuseDuplicates } from '#model/core/problem.ts';
 import { isHttpRoute, streamName, streamsOf } from './routes.ts';
 
-/** Refuses HTTP routes that lead to a port without HTTP or gRPC, and duplicate routes of any kind. */
+/**
+ * Refuses HTTP routes that lead to a port without HTTP or gRPC, and duplicate routes of any kind. In a stack, a route
+ * may also name a TCP port.
+ */
 export function checkRoutes(service: Service, refuse: Refuse): void {
   const routes = service.routes ?? [];
   if (service.protocol === 'tcp' && routes.some((route) => isHttpRoute(route) && route.port === undefined)) {
@@ -19,6 +22,7 @@ export function checkRoutes(service: Service, refuse: Refuse): void {
   const extraPortProtocols = new Map(extraPortsOf(service).map(({ port, protocol }) => [port, protocol]));
   for (const [at, { host, port }] of routes.entries()) {
     if (host === undefined) continue;
+    if (port !== undefined && service.stack !== undefined && isPlainTcp(service, port)) continue;
     const protocol = port === undefined ? 'http' : extraPortProtocols.get(port);
     if (protocol !== undefined && protocol !== 'tcp') continue;
     const found = protocol === undefined ? `${port}, which is not there` : `protocol ${protocol}`;

@@ -1,5 +1,5 @@
 // Rules for TCP and UDP routes.
-import { extraPortsOf, hasEveryPort } from '#model/network/ports.ts';
+import { isPlainTcp, protocolAt } from '#model/network/ports.ts';
 import type { Service } from '#model/core/generated.ts';
 import { type Stream, streamsOf } from './routes.ts';
 import type { Refuse } from '#model/core/problem.ts';
@@ -44,10 +44,7 @@ function targetProblem(service: Service, { port, protocol }: Stream): string | u
       ? undefined
       : `is missing: a TCP route needs a port with protocol tcp, and the main port has ${mainProtocol}`;
   }
-  const declaredProtocol =
-    port === ports[mainProtocol]
-      ? mainProtocol
-      : extraPortsOf(service).find((candidate) => candidate.port === port)?.protocol;
-  if (declaredProtocol === 'tcp' || (declaredProtocol === undefined && hasEveryPort(service))) return undefined;
+  if (isPlainTcp(service, port)) return undefined;
+  const declaredProtocol = protocolAt(service, port);
   return `must be a port of the service with protocol tcp; found ${declaredProtocol === undefined ? `${port}, which is not there` : `protocol ${declaredProtocol}`}`;
 }

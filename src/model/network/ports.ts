@@ -77,3 +77,18 @@ export function declaredPortsOf({
 }: Pick<t.Service, 'extra_ports' | 'ports' | 'protocol'>): number[] {
   return [ports[protocol], ...extra.map(({ port }) => port)].filter((port) => port !== undefined);
 }
+
+/** Returns the protocol that a service declares for a port of its app; undefined if it does not declare that port. */
+export function protocolAt(
+  service: Pick<t.Service, 'extra_ports' | 'ports' | 'protocol'>,
+  port: number,
+): t.Service['protocol'] | undefined {
+  if (port === service.ports[service.protocol]) return service.protocol;
+  return extraPortsOf(service).find((extra) => extra.port === port)?.protocol;
+}
+
+/** Checks whether sidecars pass the bytes for a port of the app unchanged: it is declared so, or is not declared. */
+export function isPlainTcp(service: t.Service, port: number): boolean {
+  const protocol = protocolAt(service, port);
+  return protocol === undefined ? hasEveryPort(service) : protocol === 'tcp';
+}

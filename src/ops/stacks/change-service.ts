@@ -31,7 +31,9 @@ import {
   chosenJobs,
   firstMissing,
   refusal,
+  withDomainPorts,
 } from '#plan/stacks/service-changes.ts';
+import { listeningPortsOf } from '#plan/stacks/running-ports.ts';
 
 /** The input of `changeService`. */
 export interface ChangeInput extends Changes, Consent, DryRun {
@@ -173,7 +175,9 @@ async function* changeInStack(
     record.variables?.names.flatMap((name) => (name.startsWith(prefix) ? name.slice(prefix.length) : [])) ?? [];
   const missing = firstMissing(before, variableNames, changes);
   if (missing !== undefined) throw refusal(service, `${missing} was not added in the cluster`, whereToChange(record));
-  const serviceOverrides = changedLists(service, before, changes) as ServiceOverrides;
+  const listening = listeningPortsOf(await readRecords(context, 'instance', [name]));
+  const domains = withDomainPorts(service, listening, changes.domains);
+  const serviceOverrides = changedLists(service, before, { ...changes, domains }) as ServiceOverrides;
   const overrides = overridesWith(allOverrides, name, serviceOverrides);
   checkChange('stack', [stack], { ...record, overrides });
   // A database replaces an environment variable with its name.
@@ -196,7 +200,8 @@ async function* changeInStack(
   } as const;
   const jobs = chosenJobs({ ...service, databases: serviceOverrides.databases ?? [] }, changes);
   const input = { ...options, stack, bundle: content.bundle, basedOn: deployment.number, origin, setVariables };
-  return yield* redeploy(context, content, input, { type: 'edit', seen: {}, changed: [], overrides, jobs });
+  const ports = new Map([[name, Object.values(domains).flatMap((domain) => domain?.port ?? [])]]);
+  return yield* redeploy(context, content, input, { type: 'edit', seen: {}, changed: [], overrides, jobs, ports });
 }
 
 /** Says how to change what a service has from the source of its stack. */

@@ -13,6 +13,7 @@ import { inactiveServices, note, type StackFacts, unlistedServices, warning } fr
 import { isFromCommit } from '#plan/stacks/deployments.ts';
 import { withAttachment } from '#plan/stacks/external-networks.ts';
 import { decideOldData, type OldProject } from '#plan/stacks/takeover.ts';
+import type { LabelPlan } from '#plan/stacks/traefik-routes.ts';
 import { beginConversion, finishConversion, type Placement } from './convert.ts';
 import { type Placed, placePaths, readFacts, type StackContext } from './directories.ts';
 import type { StackEvent } from './events.ts';
@@ -29,6 +30,7 @@ import {
   withTakenHostnames,
   withTakenImages,
 } from './take-over.ts';
+import { planLabels } from './traefik.ts';
 
 /** What the store has before a deployment. */
 export interface StoredFacts extends StackFacts {
@@ -42,6 +44,8 @@ export interface ConvertedFacts extends StoredFacts {
   /** The places of the relative paths, and the directories to send. */
   placed: Placed;
   volumeFacts: LeftFacts;
+  /** What becomes of the labels for Traefik. */
+  labels: LabelPlan;
   /** The containers of Docker Compose that the deployment takes over. */
   composeProject: OldProject | undefined;
 }
@@ -80,11 +84,18 @@ export async function* convertForNodes(
     last: lastTakeover,
   });
   const found = { ...stored, volumeFacts, composeProject };
-  const { placed, placement } = yield* findPlaces(context, request, { ...found, conversion: firstPass.conversion });
-  const conversion = yield* finishConversion(firstPass, placement);
+  const { placed, placement } = yield* findPlaces(context, request, {
+    ...found,
+    conversion: firstPass.conversion,
+  });
+  // Whether a Traefik reaches a service depends on its networks of Docker.
+  const attached =
+    firstPass.conversion.traefik.size > 0 ? await firstPass.convertWith(placement) : firstPass.conversion;
+  const labels = await planLabels(context, request, { ...stored, conversion: attached, nodes: volumeFacts.nodes });
+  const conversion = yield* finishConversion(firstPass, { ...placement, routedLabels: labels.routed });
   yield* warnAboutDowntime(conversion.services, alreadyReported);
 
-  const facts = { ...found, conversion, placed };
+  const facts = { ...found, conversion, labels, placed };
   conversion.services = yield* withTakenContainers(context, request, facts, earlierTakeover);
   conversion.services = yield* withAllowedNames(context, request, facts);
   return facts;
@@ -124,7 +135,7 @@ async function readVolumeFacts(
 async function* findPlaces(
   context: StackContext,
   { basis, bundle }: StackRequest,
-  { composeProject, conversion, state, volumeFacts }: Omit<ConvertedFacts, 'placed'>,
+  { composeProject, conversion, state, volumeFacts }: Omit<ConvertedFacts, 'labels' | 'placed'>,
 ): AsyncGenerator<MessageEvent, { placed: Placed; placement: Placement }> {
   const existing = composeProject
     ? { warnings: [], ...decideOldData(volumeFacts, composeProject) }

@@ -31,7 +31,7 @@ type ConversionInput = ConvertInput &
   Pick<ComposeInput, 'clusterVariables' | 'isDeployment' | 'overrides' | 'ownSecrets'> & { known?: readonly Service[] };
 
 /** What the nodes have for the services of a deployment. */
-export type Placement = Pick<ComposeInput, 'attached' | 'built' | 'places' | 'taken'>;
+export type Placement = Pick<ComposeInput, 'attached' | 'built' | 'places' | 'routedLabels' | 'taken'>;
 
 /** A conversion without a placement, and what is needed to repeat it with one. */
 interface Unplaced {

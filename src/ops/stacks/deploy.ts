@@ -134,6 +134,7 @@ async function readFiles(context: StackContext, request: StackRequest, { facts, 
     source: request.source,
     backup: conversion.backup,
     overrides,
+    traefikRoutes: facts.labels.setting,
     variables,
     secrets,
     writeShared,
@@ -168,7 +169,15 @@ async function readContentToKeep(context: StackContext, request: StackRequest, f
 
 function grantOptionsOf(request: StackRequest, { facts, plan }: PlannedStack): GrantOptions {
   const deleted = [...plan.deleted.replaced, ...plan.deleted.dropped].map(({ name }) => name);
-  return { ...request, hasUntrustedInput: facts.trust.hasUntrustedInput, deleted };
+  const chosenPorts = chosenPortsOf(request, facts);
+  return { ...request, hasUntrustedInput: facts.trust.hasUntrustedInput, chosenPorts, deleted };
+}
+
+/** Returns, by service, the ports to which the user asks for routes with an edit. */
+function chosenPortsOf({ basis }: StackRequest, { conversion }: Facts): GrantOptions['chosenPorts'] {
+  if (basis.type !== 'edit') return undefined;
+  if (basis.traefikRoutes !== 'on') return basis.ports;
+  return new Map([...conversion.traefik].map(([name, { routes }]) => [name, routes.flatMap(({ port }) => port ?? [])]));
 }
 
 /** Throws if a change would grant host access to the image of an earlier build, which the user has not seen. */

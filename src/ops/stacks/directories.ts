@@ -108,7 +108,7 @@ export function keptDirectories(hashes: Readonly<Record<string, string>>): Local
   const refuse = (path: string): never => {
     throw new PhotonError(
       'invalid_argument',
-      `${path} has no volume, and its files were not kept; nothing was written`,
+      `the directory ${path.split('/').at(-1)} has no volume, and its files were not kept; nothing was written`,
       {
         next: 'Run stack deploy on the machine that has them',
       },

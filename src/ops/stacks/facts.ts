@@ -27,7 +27,6 @@ import {
   inactiveServices,
   note,
   type Trust,
-  unlistedServices,
   warning,
 } from '#plan/stacks/deployment-request.ts';
 import { backupAfter, type StackState } from '#plan/stacks/deployments.ts';
@@ -44,7 +43,7 @@ import { readContent, readStackState, refuseOtherBase } from './record.ts';
 import { readStack } from './records.ts';
 import { type PlannedSecret, protectValues } from './secrets.ts';
 import type { StackRequest } from './stored-input.ts';
-import { warnOfUnreadLabels } from './traefik.ts';
+import { keepRunningPorts } from './running-ports.ts';
 import { planVariables, refuseLostEnvFile } from './variables.ts';
 
 /** The result of `gatherFacts`. */
@@ -143,10 +142,7 @@ async function* checkInput(
   const inactive = inactiveServices(facts);
   const renames = await refuseRenames(context, [...services, ...otherServices], [...conversion.services, ...inactive]);
   yield* renames.map(warning);
-
-  const staying = request.prune === true ? inactive : unlistedServices(facts);
-  const cluster = { services: [...otherServices, ...staying], nodes: facts.volumeFacts.nodes };
-  yield* warnOfUnreadLabels(context, request.stack, conversion, cluster);
+  yield* facts.labels.messages;
 }
 
 /** Returns a note for each backup setting that the files change. Throws `invalid_argument` for an invalid schedule. */
@@ -208,7 +204,8 @@ async function* compareWithStore(
   const supplied = secrets.map(({ value: _value, ...id }) => id);
   const backup = backupAfter(state.record, state.lineage[0], conversion.backup);
   const record: Stack = backup ? { stack, backup } : { stack };
-  const compare = (subset: readonly Manifest[]) => planChanges(context, subset, { supplied, stack: record });
+  const plan = (subset: readonly Manifest[]) => planChanges(context, subset, { supplied, stack: record });
+  const compare = async (subset: readonly Manifest[]) => keepRunningPorts(context, await plan(subset), plan);
 
   const restoredDigestOf = ({ name, run }: Service): string | undefined => {
     const pin = basis.type === 'rollback' ? basis.images.get(name) : undefined;

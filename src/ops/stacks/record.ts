@@ -98,7 +98,8 @@ export function refuseOtherBase({ lineage: [current], record }: StackState, base
 export function refuseChanged(record: Stack, asRead: Stack): void {
   if (currentNumber(record) !== currentNumber(asRead) || record.cancelled !== asRead.cancelled)
     throw conflictError(record.stack, 'it was deployed, rolled back or deleted meanwhile');
-  if ((['variables', 'inherits', 'overrides'] as const).some((field) => !sameJson(record[field], asRead[field])))
+  const settings = ['variables', 'inherits', 'overrides', 'traefik_routes'] as const;
+  if (settings.some((name) => !sameJson(record[name], asRead[name])))
     throw conflictError(record.stack, 'its variables or domains were changed meanwhile');
 }
 

@@ -227,6 +227,23 @@ async function* deployVariables(
   return [];
 }
 
+/**
+ * Deploys the current deployment with the routes of its labels for Traefik, or with `off` without them. Later
+ * deployments keep that choice. Throws `invalid_argument` if no label becomes a route.
+ * @role deployer for stacks, changes, secret
+ */
+export async function* setTraefikRoutes(
+  context: RedeployContext,
+  { off = false, ...input }: { off?: boolean } & Pick<DeployInput, 'stack' | 'basedOn'> & Consent & DryRun,
+): Redeployed {
+  yield* findStack(context, input.stack);
+  const { content, deployment } = await readContent(context, await recordOrEmpty(context, input.stack));
+  const origin = { type: 'overrides', subject: `${off ? 'removed' : 'new'} routes of Traefik's labels` } as const;
+  const deployInput = { ...input, bundle: content.bundle, basedOn: input.basedOn ?? deployment.number, origin };
+  const basis: Basis = { type: 'edit', seen: {}, changed: [], traefikRoutes: off ? 'off' : 'on' };
+  return yield* redeploy(context, content, deployInput, basis);
+}
+
 /** Stores variables without a deployment. Throws as `planVariables` and `refuseChanged`. */
 export async function storeVariables(
   context: SecretsContext,

@@ -31,14 +31,17 @@ export type Basis =
   | { type: 'template' }
   /**
    * Any deployer, except for the files in `seen`, which a grant may cover, and the databases of `jobs`. `changed`: the
-   * paths whose new content must take effect. `overrides` replace those of the stack.
+   * paths whose new content must take effect. `overrides` replace those of the stack. `ports`: by service, those to
+   * which the user has asked for routes. `traefikRoutes` replaces that setting of the stack.
    */
   | {
       type: 'edit';
       seen: ComposeBundle['files'];
       changed: readonly string[];
       jobs?: readonly string[];
+      ports?: ReadonlyMap<string, readonly number[]>;
       overrides?: Stack['overrides'];
+      traefikRoutes?: 'on' | 'off';
     }
   /** Any deployer. `images`: as `imagesAfter` returns them. */
   | { type: 'rollback'; images: ReadonlyMap<string, string> };

@@ -1,32 +1,47 @@
-// Warns of labels for Traefik that nothing reads, and gives the routes that replace them.
-// Guarantees: no warning if a Traefik may share a network with the service, in the cluster or outside of it.
+// Finds the labels for Traefik that nothing reads, and decides which of them become routes.
+// Guarantees: none does if a Traefik may share a network with the service, in the cluster or outside of it.
 import type { Conversion } from '#compose/convert.ts';
-import type { TraefikRoutes } from '#compose/traefik.ts';
 import type { Node, Service } from '#model/core/generated.ts';
 import { type AgentsContext, askEachNode, withAgents } from '#ops/core/agents.ts';
-import type { MessageEvent } from '#ops/core/stream.ts';
+import { inactiveServices, unlistedServices } from '#plan/stacks/deployment-request.ts';
 import { mayReach, mayReachFromOutside, traefikNetworksOf } from '#plan/stacks/traefik.ts';
+import { type LabelPlan, planLabelRoutes } from '#plan/stacks/traefik-routes.ts';
+import type { StoredFacts } from './convert-for-nodes.ts';
+import type { StackRequest } from './stored-input.ts';
 
 const limits = { limitMs: 10_000, atOnce: 32 };
 
-/** Yields the warnings for the services of a stack. `cluster` has the services that its files do not replace. */
-export async function* warnOfUnreadLabels(
+/** Plans the routes of the labels. The services of `conversion` have their networks of Docker. */
+export async function planLabels(
+  context: AgentsContext,
+  request: StackRequest,
+  facts: StoredFacts & { conversion: Conversion; nodes: readonly Node[] },
+): Promise<LabelPlan> {
+  const { basis, prune, stack } = request;
+  const { conversion, nodes, otherServices } = facts;
+  const staying = prune === true ? inactiveServices(facts) : unlistedServices(facts);
+  const labelled = conversion.services.filter(({ name }) => conversion.traefik.has(name));
+  const all = [...conversion.services, ...otherServices, ...staying];
+
+  const unread = labelled.length === 0 ? [] : await findUnread(context, stack, labelled, { all, nodes });
+  return planLabelRoutes(basis.type === 'edit' ? basis.traefikRoutes : undefined, facts, unread);
+}
+
+/** Returns the names of the services that no Traefik reaches. */
+async function findUnread(
   context: AgentsContext,
   stack: string,
-  { project, services, traefik }: Conversion,
-  cluster: { services: readonly Service[]; nodes: readonly Node[] },
-): AsyncGenerator<MessageEvent> {
-  if (traefik.size === 0) return;
-  const all = [...services, ...cluster.services];
+  services: readonly Service[],
+  { all, nodes }: { all: readonly Service[]; nodes: readonly Node[] },
+): Promise<string[]> {
   const inCluster = [...traefikNetworksOf(all), ...((await context.stackView?.traefikNetworks()) ?? [])];
-  const unread = services.filter((service) => traefik.has(service.name) && !mayReach(inCluster, service, all));
-  if (unread.length === 0) return;
-  const { isPartial, networks } = await askNodes(context, stack, cluster.nodes);
-  for (const service of unread.filter((service) => !mayReachFromOutside(networks, isPartial, service, all))) {
-    const found = traefik.get(service.name);
-    for (const message of found ? describe(project.services.get(service.name) ?? service.name, found) : [])
-      yield { type: 'warning', message };
-  }
+  const candidates = services.filter((service) => !mayReach(inCluster, service, all));
+  if (candidates.length === 0) return [];
+
+  const { isPartial, networks } = await askNodes(context, stack, nodes);
+  return candidates
+    .filter((service) => !mayReachFromOutside(networks, isPartial, service, all))
+    .map(({ name }) => name);
 }
 
 /** Returns the networks of the Traefiks that other programs run on the nodes. */
@@ -44,29 +59,4 @@ async function askNodes(
     askEachNode(context, ids, limits, (id, signal) => agents.traefikNetworks(id, stack, signal)),
   ).catch(() => undefined);
   return { networks: [...(asked?.answers.values() ?? [])].flat(), isPartial: asked?.errors.size !== 0 };
-}
-
-/** Returns the lines that say how to replace a service's unused labels for Traefik with routes. */
-function describe(
-  service: string,
-  { hasFields: hasExtensionBlock, isPortGuessed, middlewares, routers, routes }: TraefikRoutes,
-): string[] {
-  const unread = `${service} has labels for Traefik, but no Traefik shares its network, so nothing reads them`;
-  const items = routes.map((route) =>
-    Object.entries(route).map(([name, value]) => `${name}: ${JSON.stringify(value)}`),
-  );
-  const field = `routes: [${items.map((fields) => `{ ${fields.join(', ')} }`).join(', ')}]`;
-  const add = `${unread}. To publish it without Traefik, add this to ${hasExtensionBlock ? 'its x-photoncloud' : 'the service'}:`;
-  return [
-    ...(routes.length > 0
-      ? [add, `  ${hasExtensionBlock ? field : `x-photoncloud: { ${field} }`}`]
-      : [`${unread}. Run Traefik on that network, or write a route: see docs/guides/routes.md`]),
-    ...(isPortGuessed ? ['  The compose file names no port: check that the app listens at the one in the route'] : []),
-    ...(middlewares.length > 0
-      ? [
-          `  The route would lack these middlewares: ${middlewares.join(', ')}. Its options are in docs/guides/routes.md`,
-        ]
-      : []),
-    ...(routers.length > 0 ? [`  No route is equivalent to these routers: ${routers.join(', ')}`] : []),
-  ];
 }

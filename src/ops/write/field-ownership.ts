@@ -152,6 +152,7 @@ const owners: {
     variables: 'deployment',
     inherits: 'kept',
     overrides: 'deployment',
+    traefik_routes: 'deployment',
     deployment: 'deployment',
     cancelled: 'deployment',
     deployments: 'deployment',

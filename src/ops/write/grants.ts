@@ -67,11 +67,12 @@ export interface GrantPlan {
 }
 
 /**
- * `hasUntrustedInput`: as in `ServiceChange`. `deleted`: the services that the same operation deletes.
+ * `hasUntrustedInput`, and by service `chosenPorts`: as in `ServiceChange`. `deleted`: the services that the same operation deletes.
  * `hasDocuments`: the subjects are the user's own documents, except those with `isUnreviewed`.
  */
 export type GrantOptions = Consent & {
   hasUntrustedInput?: boolean;
+  chosenPorts?: ReadonlyMap<string, readonly number[]> | undefined;
   deleted?: readonly string[];
   hasDocuments?: boolean;
 };
@@ -188,7 +189,7 @@ async function changeOfService(
   records: GrantRecords,
   name: string,
   subjects: readonly Subject[],
-  { hasUntrustedInput = false, laterRevisions = false }: GrantOptions,
+  { chosenPorts, hasUntrustedInput = false, laterRevisions = false }: GrantOptions,
 ): Promise<{ change: ServiceChange; carrier: string } | undefined> {
   const serviceSubject = subjects.find(({ kind }) => kind === 'service');
   const instanceOrNewRun = subjects.find(({ before, kind }) => kind === 'instance' || (kind === 'job-run' && !before));
@@ -209,8 +210,9 @@ async function changeOfService(
   const [grants, revisions] = await Promise.all([records.grants(), records.valid('revision', name)]);
   const grant = grants.find(({ service }) => service === name);
   const othersSecrets = await records.othersSecrets(after, before, serviceSubject?.supplied ?? []);
+  const input = { hasUntrustedInput, chosenPorts: chosenPorts?.get(name) ?? [], laterRevisions, othersSecrets };
   return {
-    change: { grant, before, after, registered, reserved, revisions, hasUntrustedInput, laterRevisions, othersSecrets },
+    change: { grant, before, after, registered, reserved, revisions, ...input },
     carrier: carrier.key,
   };
 }

@@ -22,7 +22,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
     access: `run.driver run.user run.env_file run.volumes.source run.volumes.read_only run.volumes.external
       run.sandbox.cap_add run.devices.source run.gpus run.privileged run.network run.pid run.image stack aliases fixed_addresses
       run.external_networks.name
-      run.join.service run.ipc run.sandbox.unconfined run.publish.address run.publish.host_port routes.listen run.image_volumes
+      run.join.service run.ipc run.sandbox.unconfined run.publish.address run.publish.host_port routes.listen routes.port run.image_volumes
       run.device_cgroup_rules run.volumes.relabel run.post_start.privileged run.cloud_metadata run.unit run.host_port extra_ports.host_port`,
     executes: `kind protocol ports.http ports.grpc ports.tcp extra_ports.port extra_ports.protocol mesh_mode
       placement.roles placement.constraints health.type health.command health.path pre_stop.path
@@ -48,7 +48,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       placement.preferences.constraint placement.preferences.weight
       health.start_interval_s placement.spread placement.max_per_node health.interval_s health.timeout_s health.healthy_after health.unhealthy_after
       health.max_status health.start_period_s health.restart_after_s pre_stop.timeout_s update.order update.max_unavailable update.max_surge
-      update.min_ready_s update.deadline_s update.auto_rollback update.paused update.verify routes.host routes.path routes.port routes.tls routes.tls_secret upstreams.service
+      update.min_ready_s update.deadline_s update.auto_rollback update.paused update.verify routes.host routes.path routes.tls routes.tls_secret upstreams.service
       upstreams.port upstreams.bind traffic.timeout_ms traffic.try_timeout_ms traffic.retries traffic.max_requests traffic.queue_ms
       traffic.prefer_local traffic.peer_id disconnect.replace_after_s disconnect.stop_after_s recover.max_age_s
       job.parallelism job.retries job.deadline_s job.stops
@@ -86,7 +86,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       deployments.version deployments.previous_images deployments.changed_specs source.git.url source.git.ref source.git.path source.git.files
       source.git.env_files source.git.profiles source.git.routes.host source.git.routes.service source.git.routes.port
       source.git.host_key source.git.request source.git.paused.by source.git.paused.at source.git.paused.cause overrides
-      deployment`,
+      deployment traefik_routes`,
     harmless: `cancelled by_deployer stack backup.enabled backup.schedule backup.time_zone backup.target backup.keep.last backup.keep.hourly
       backup.keep.daily backup.keep.weekly backup.keep.monthly backup.verify backup.point_in_time backup.stop backup.dump
       backup.load backup.before backup.after backup.include backup.exclude deployments.number deployments.created_at

@@ -17,7 +17,11 @@ test('access that leads to root is called full control, even if it is read-only'
   ];
   const all = [
     ...[...paths, '/var/lib/photoncloud-store'].flatMap((path) => [`read:${path}`, `write:${path}`]),
-    ...['/usr/local/bin', '/etc/cron.d', '/home/anna'].map((path) => `write:${path}`),
+    ...['/usr/local/bin', '/etc/cron.d', '/home/anna', '/home/anna/.config', '/root/bin'].map(
+      (path) => `write:${path}`,
+    ),
+    ...['/opt', '/opt/photoncloud/current', '/opt/vendor/bin', '/root/shop/.git'].map((path) => `write:${path}`),
+    ...['/root', '/root/.ssh', '/root/shop/app.sock'].map((path) => `read:${path}`),
     'device:/dev/sda',
     'device:/dev/mem',
     'capability:SYS_ADMIN',
@@ -39,6 +43,10 @@ test('limited access says what it permits', () => {
     'read:/srv/films',
     'write:/srv/app',
     'write:/running',
+    'write:/root/data',
+    'read:/root/shop/nginx.conf',
+    'write:/home/anna/shop/data',
+    'write:/opt/shop/data',
     'device:/dev/dri',
     'gpu:all',
     'loopback:5432',

@@ -41,6 +41,14 @@ const trustedByRoot = [
   '/var/lib/dpkg',
 ];
 
+/**
+ * The directories of projects, such as `./data` of a compose file in `/root/shop`. They are below those above, but root
+ * executes and trusts only the hidden files and the programs there.
+ */
+const inProject = /^\/(root|home\/[^/]+|opt\/[^/]+|usr(\/local)?\/src)\/[^/]/;
+const trustedInProject =
+  /\/(\.|s?bin(\/|$)|libexec(\/|$))|^\/opt\/(photoncloud|containerd|cni)\/|^\/opt\/[^/]+\/lib(\/|$)/;
+
 /** Drivers that give no way to the machine's memory or disks. */
 const limitedDevices =
   /^\/dev\/(dri|snd|video\d|tty(USB|ACM)\d|serial|net\/tun$|fuse$|nvidia|kfd$|apex_\d|null$|zero$|u?random$)/;
@@ -67,10 +75,13 @@ function overlaps(path: string, other: string): boolean {
 function describePath(path: string, isWritable: boolean): [string, string] {
   const readOnly = isWritable ? '' : ', even read-only';
   const subject = path.endsWith('/docker.sock') ? `the Docker socket ${path}` : path;
-  if (path.endsWith('.sock') || ownData.test(path) || leadingToRoot.some((directory) => overlaps(path, directory)))
+  const isOfProject = inProject.test(path) && !trustedInProject.test(path);
+  const isIn = (directories: readonly string[]): boolean =>
+    !isOfProject && directories.some((directory) => overlaps(path, directory));
+  if (path.endsWith('.sock') || ownData.test(path) || isIn(leadingToRoot))
     return [`${subject}${readOnly}`, fullControl];
   if (!isWritable) return [`${path}, read-only`, 'reads every file there, and uses every socket there'];
-  if (trustedByRoot.some((directory) => overlaps(path, directory))) return [`${path}, writable`, fullControl];
+  if (isIn(trustedByRoot)) return [`${path}, writable`, fullControl];
   return [`${path}, writable`, 'reads, changes and deletes every file there, and uses every socket there'];
 }
 
@@ -148,6 +159,11 @@ function partsOf(access: string): [string, string] {
       return [
         `port ${value} on the machine's loopback address`,
         "the app gets the machine's calls to it; or pulls of its image, its callers and routes reach the program that listens there",
+      ];
+    case 'port':
+      return [
+        `a route to port ${value}, which the service does not declare`,
+        'clients outside of the cluster call an app with access to the machine at that port',
       ];
     case 'network':
       return [

@@ -14,7 +14,15 @@ import { abilitiesOf } from '#model/core/drivers.ts';
 import type { Assignment, Grant, Node, Run, Service, ServiceInstance, ServiceRevision } from '#model/core/generated.ts';
 import { type Reason, reasonOf } from '#model/explain/reasons.ts';
 import { withVersionsOf } from '#model/secrets/secrets.ts';
-import { accessBeyond, hostAccessOf, loopbackAccessOf, routeAccessOf, unitAccessOf } from './host-access.ts';
+import {
+  accessBeyond,
+  furtherPortsOf,
+  isFurtherPort,
+  hostAccessOf,
+  loopbackAccessOf,
+  routeAccessOf,
+  unitAccessOf,
+} from './host-access.ts';
 import { isReserved, nameAccessOf, nothingReserved, type Reserved, sharedAccessOf } from './reserved.ts';
 
 /** What a grant must cover. */
@@ -80,9 +88,18 @@ function accessOf(service: string, run: Run, reserved: Reserved, extraAccess: re
   return { access: [...directAccess, ...sharedAccess].sort(), ...(unreserved.length > 0 && { unreserved }) };
 }
 
-/** Returns the access that a grant for later revisions must list: such a grant reserves nothing itself. */
+/** Adds the further ports of a service's routes to its access, unless it is confined. */
+function withFurtherPorts(workload: Workload, service: Service): Workload {
+  if (workload.access.length === 0) return workload;
+  return { ...workload, access: [...workload.access, ...furtherPortsOf(service)].sort() };
+}
+
+/**
+ * Returns the access that a grant for later revisions must list: such a grant reserves nothing itself, and lets
+ * deployers declare any port.
+ */
 export function accessForLater({ access, unreserved = [] }: Workload): string[] {
-  return access.filter((access) => !unreserved.includes(access));
+  return access.filter((access) => !unreserved.includes(access) && !isFurtherPort(access));
 }
 
 /**
@@ -98,13 +115,10 @@ export function workloadOfService(
   const protocol = calledProtocolOf(spec);
   const health =
     service.kind === 'job' ? ({ type: 'none' } as const) : (healthOfRevision(service.health, spec.health) ?? {});
+  const extraAccess = [...nameAccessOf(service, reserved), ...routeAccessOf(service), ...unitAccessOf(spec)];
   return workloadOf(
     withVersionsOf(spec.run, service.run),
-    accessOf(service.name, spec.run, reserved, [
-      ...nameAccessOf(service, reserved),
-      ...routeAccessOf(service),
-      ...unitAccessOf(spec),
-    ]),
+    withFurtherPorts(accessOf(service.name, spec.run, reserved, extraAccess), service),
     spec.ports[spec.protocol],
     hasEveryPort({ ...service, run: spec.run }) ? everyPort : meshModeOf(service),
     {

@@ -3,7 +3,7 @@
 // are compared as text: only the agent can resolve links.
 import { isLoopback } from '#model/core/address.ts';
 import { dockerCapabilities } from '#model/apps/run.ts';
-import type { PortsSpec } from '#model/network/ports.ts';
+import { declaredPortsOf, type PortsSpec } from '#model/network/ports.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
 import type { Run, Service } from '#model/core/generated.ts';
 import { normalizePath } from '#model/core/path.ts';
@@ -72,6 +72,22 @@ export function streamAccessOf({ listen }: Pick<Stream, 'listen'>): string[] {
 export function routeAccessOf({ routes = [] }: Pick<Service, 'routes'>): string[] {
   return [...new Set(routes.flatMap(({ listen }) => (listen === undefined ? [] : streamAccessOf({ listen }))))];
 }
+
+/**
+ * Returns `port:PORT` for each TCP port of the app to which a route leads, and which the service does not declare. Only a
+ * service with host access needs it: the operator has seen its declared ports, and no others.
+ */
+export function furtherPortsOf(service: Service): string[] {
+  const declared = declaredPortsOf(service);
+  const routed = (service.routes ?? []).flatMap(({ port, protocol }) => (protocol === 'udp' ? [] : (port ?? [])));
+  return [...new Set(routed)].filter((port) => !declared.includes(port)).map(portAccess);
+}
+
+/** Returns the access for a route to a port that the service does not declare. */
+export const portAccess = (port: number): string => `port:${port}`;
+
+/** Checks whether an access is one of `furtherPortsOf`. */
+export const isFurtherPort = (access: string): boolean => parseAccess(access).kind === 'port';
 
 /**
  * Returns the host access of an instance that is registered at a port of an address. Extra ports count at any address:

@@ -8,7 +8,7 @@ import { defaultIn, inheritedName } from '#model/stacks/defaults.ts';
 import { builtImagesOf } from './built-images.ts';
 import { changedDefaults } from './defaults.ts';
 import { hasDeployerInput, keepsFiles, type StackState } from './deployments.ts';
-import { hasAddedDatabase, type Overrides, overridesOf, overrideWarnings } from './overrides.ts';
+import { hasAddedDatabase, hasAddedPort, type Overrides, overridesOf, overrideWarnings } from './overrides.ts';
 import { type PlannedVariables, setByDeployers } from './variables.ts';
 
 /** What decisions need of the user's input. */
@@ -75,13 +75,16 @@ export interface Trust {
 /** Decides how far the input is the user's own. `mayGrant`: the user is an operator. */
 export function decideTrust(request: DeploymentRequest, facts: FileFacts, mayGrant: boolean): Trust {
   const { basis } = request;
-  const { conversion, overrides, state, variables } = facts;
+  const { conversion, overrides, services, state, variables } = facts;
   const deployerVariables = setByDeployers(variables).filter((name) => conversion.usedVariables.includes(name));
   const usesStoredInput = isKept(basis) || deployerVariables.length > 0 || addsUncheckedDatabase(facts);
   // What is stored or restored can be a deployer's only if one has written to the stack.
   const usesDeployerInput = (usesStoredInput && hasDeployerInput(state)) || keepsDeployerImage(request, facts);
   const hasInputOfOthers =
-    basis.type === 'commit' || deployerVariables.length > 0 || hasAddedDatabase(overrides, conversion.services);
+    basis.type === 'commit' ||
+    deployerVariables.length > 0 ||
+    hasAddedDatabase(overrides, conversion.services) ||
+    hasAddedPort(overrides, conversion.services, services);
 
   return {
     hasUntrustedInput: isKept(basis) || (hasInputOfOthers && mayGrant),

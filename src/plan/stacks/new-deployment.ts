@@ -49,6 +49,7 @@ export interface DraftFiles {
   /** The settings at their top. */
   backup: Stack['backup'];
   overrides: Overrides;
+  traefikRoutes?: Stack['traefik_routes'];
   variables?: Pick<PlannedVariables, 'defaults'>;
   /** The ids of the built images that their services run. */
   builtImages: string[];
@@ -232,6 +233,7 @@ export function stackAfter(
     variables,
     source: isEmpty(source) ? undefined : source,
     overrides: isEmpty(overrides) ? undefined : overrides,
+    traefik_routes: files ? files.traefikRoutes : record.traefik_routes,
     // A deployment copies from the history, which the deployer may delete afterwards.
     by_deployer: hasDeployerInput(state) || record.by_deployer,
   };

@@ -4,6 +4,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { Service, ServiceOverrides, Stack } from '#model/core/generated.ts';
 import { ownField } from '#model/core/json.ts';
 import { requestedDatabasesOf } from '#model/databases/requests.ts';
+import { declaredPortsOf } from '#model/network/ports.ts';
 import { isServiceVariable } from '#model/stacks/rules.ts';
 import { jobNameOf } from '#plan/databases/records.ts';
 import { hostAccessOf } from '#plan/grants/host-access.ts';
@@ -57,6 +58,19 @@ export function hasAddedDatabase(overrides: Overrides, desired: readonly Service
   return desired.some(
     (service) => overridesOf(overrides, service.name).databases && hostAccessOf(service.run ?? {}).length > 0,
   );
+}
+
+/**
+ * Checks whether the overrides give a service with host access a route to a port that is not open in its stored record.
+ * A deployer can choose that port.
+ */
+export function hasAddedPort(overrides: Overrides, desired: readonly Service[], stored: readonly Service[]): boolean {
+  return desired.some(({ name, run = {} }) => {
+    const before = stored.find((service) => service.name === name);
+    const open = before ? [...declaredPortsOf(before), ...(before.routes ?? []).map(({ port }) => port)] : [];
+    const { routes = [] } = overridesOf(overrides, name);
+    return hostAccessOf(run).length > 0 && routes.some(({ port }) => port !== undefined && !open.includes(port));
+  });
 }
 
 /** Returns a warning for each of these hosts that lacks the access rules of another route. */

@@ -5,6 +5,8 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { Service } from '#model/core/generated.ts';
 import { ownField } from '#model/core/json.ts';
 import { requestedDatabasesOf, shortNameOf, urlSecretOf } from '#model/databases/requests.ts';
+import { streamsOf } from '#model/ingress/routes.ts';
+import { declaredPortsOf, protocolAt } from '#model/network/ports.ts';
 import { isServiceVariable, serviceVariable } from '#model/stacks/rules.ts';
 import { isOfDatabase, jobNameOf } from '#plan/databases/records.ts';
 
@@ -13,7 +15,7 @@ type Route = NonNullable<Service['routes']>[number];
 /** What changes. Null removes an entry. */
 export interface Changes {
   variables?: Record<string, string | null> | undefined;
-  /** By host name. Default of `port`: that of the service's other domains, or its main one. */
+  /** By host name. Default of `port`: that of the service's other domains, or its only one. */
   domains?: Record<string, { port?: number | undefined } | null> | undefined;
   /** By the environment variable that gets the URL. */
   databases?: Record<string, { server: string; name?: string | undefined } | null> | undefined;
@@ -69,6 +71,38 @@ export function checkChanges(service: Service, { databases, domains, variables }
     if (domain && routes.some((route) => route.host === host && isRoot(route)))
       throw refusal(service, `it has the domain ${host} already`);
   }
+}
+
+/**
+ * Returns the new domains of a service of compose files, with a port if neither its files nor its other domains have
+ * one. `listening`: the ports at which its instances listen, if any are known. Throws `invalid_argument` if no port or
+ * several come into question, or if the app does not listen at the chosen one.
+ */
+export function withDomainPorts(
+  service: Service,
+  listening: readonly number[],
+  domains: AllChanges['domains'],
+): AllChanges['domains'] {
+  const declared = declaredPortsOf(service);
+  const hasOtherDomain = service.routes?.some((route) => route.host !== undefined && isRoot(route));
+  const hasHttpPort = declared.some((port) => protocolAt(service, port) === 'http');
+  const streamPorts = streamsOf(service).map(({ stream }) => stream.port ?? declared[0]);
+  const candidates = declared.filter((port) => !streamPorts.includes(port));
+  const hasDefault = hasOtherDomain || hasHttpPort || (declared.length > 0 && candidates.length <= 1);
+
+  const entries = Object.entries(domains).map(([host, domain]) => {
+    if (!domain || (domain.port === undefined && hasDefault)) return [host, domain];
+
+    const port = domain.port ?? (declared.length === 0 && listening.length === 1 ? listening[0] : undefined);
+    const next = 'Name the port of the app that speaks HTTP, with --port';
+    const found = listening.length === 0 ? '' : `; it listens at ${listening.join(', ')}`;
+    const choice = declared.length === 0 ? `declares none${found}` : `has the ports ${candidates.join(', ')}`;
+    if (port === undefined) throw refusal(service, `${host} needs a port, and the service ${choice}`, next);
+    if (listening.length > 0 && !listening.includes(port) && !declared.includes(port))
+      throw refusal(service, `the app does not listen at port ${port}${found}`, next);
+    return [host, { port }];
+  });
+  return Object.fromEntries(entries);
 }
 
 /**

@@ -5,11 +5,13 @@ import { parseJsonObject, sameJson } from '#model/core/json.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import { isOfDeployer } from './deployments.ts';
 
-export type Settings = { [Field in 'backup' | 'overrides' | 'source' | 'variables']?: Stack[Field] | undefined };
+export type Settings = {
+  [Field in 'backup' | 'overrides' | 'source' | 'traefik_routes' | 'variables']?: Stack[Field] | undefined;
+};
 
 /** Returns the settings as a deployment keeps them. Following a repository is no part of a deployment. */
-export function settingsText({ backup, overrides, source, variables }: Settings): string {
-  return JSON.stringify({ backup, overrides, variables, source: source?.git ? undefined : source });
+export function settingsText({ backup, overrides, source, traefik_routes, variables }: Settings): string {
+  return JSON.stringify({ backup, overrides, traefik_routes, variables, source: source?.git ? undefined : source });
 }
 
 /** Returns the settings that a deployment has found, and those that it has left. An invalid text has none. */
@@ -35,6 +37,7 @@ export function withoutDeployment(current: Settings, deployment: Deployment): Se
     backup: restored('backup'),
     overrides: restored('overrides'),
     source: restored('source'),
+    traefik_routes: restored('traefik_routes'),
     variables: isSameVersion ? current.variables : restored('variables'),
   };
 }

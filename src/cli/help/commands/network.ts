@@ -25,6 +25,15 @@ export const networkTexts: CommandTexts = {
     args: host,
     examples: { 'Stop serving a domain': 'domain delete shop-web shop.example.org' },
   },
+  'domain import-traefik': {
+    summary: "turn a stack's labels for Traefik into routes",
+    text: 'Show the routes that the labels for Traefik translate to, ask, and deploy them. Later deployments and commits get the routes of their labels without a question.\nA router becomes a route only with all its rules, and only if no Traefik shares a network with its service.',
+    guides: ['docker-networks'],
+    examples: {
+      'Serve a stack without Traefik': 'domain import-traefik shop',
+      'Ignore its labels from now on': 'domain import-traefik shop --off',
+    },
+  },
   'domain check': {
     summary: 'check that the DNS points a domain at the cluster',
     text: 'Check whether a host name resolves to a public address of the ingress nodes. The exit code is 1 if it does not.',

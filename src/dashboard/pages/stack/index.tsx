@@ -9,6 +9,7 @@ import { Empty, Failure, Loaded, Loading, Page, Tabs } from '#dashboard/ui/layou
 import { StackActions } from './actions.tsx';
 import type { OfStack } from './stack.ts';
 import { Summary } from './summary.tsx';
+import { TraefikOffer } from './traefik.tsx';
 
 const UsageHistory = lazy(() => import('#dashboard/pages/usage/history.tsx'));
 const Logs = lazy(async () => ({ default: (await import('#dashboard/pages/logs/index.tsx')).StackLogs }));
@@ -39,6 +40,7 @@ export function Stack() {
   const Content = tabs.find(({ path }) => path === `/${tab}`)?.content ?? Summary;
   const content = exists ? (
     <>
+      <TraefikOffer stack={stack} record={record} />
       <Tabs tabs={tabs.map(({ label, path }) => ({ label, href: `/stacks/${stack}${path}` }))} />
       <Suspense fallback={<Loading />}>
         <Content stack={stack} services={all} record={record} />

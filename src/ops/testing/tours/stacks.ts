@@ -80,6 +80,8 @@ export const tour: Tour = async (ops, cluster) => {
   await collect(
     ops.changeService(context, { service: 'shop-db', domains: { 'db.example.org': { port: 80 } }, dryRun: true }),
   );
+  await assert.rejects(collect(ops.setTraefikRoutes(context, { stack })), /no label becomes a route/);
+  await collect(ops.setTraefikRoutes(context, { stack, off: true }));
   const resolveHost = () => Promise.resolve([]);
   assert.equal((await ops.checkDomain({ ...context, resolveHost }, { host: 'db.example.org' })).state, 'unknown');
   await settle(context, collect(ops.waitDeployed(context, { deployed: rolledBack, timeoutMs: 1000 })));

@@ -21,7 +21,9 @@ export function verifyTargetOf(work: LocalInstance): ProbeTarget | undefined {
   if (!verify || !app) return undefined;
 
   const extra = extraPorts.find(({ port }) => port === verify.port);
-  const endpoint = extra ? extraEndpoint(app, extra) : app;
+  // At the address of any other app, further ports are those of the machine.
+  const port = app.container === 'own' ? (verify.port ?? app.port) : app.port;
+  const endpoint = extra ? extraEndpoint(app, extra) : { ...app, port };
   return { type: 'http', ...endpoint, path: verify.path, headers: verify.headers, maxStatus: 499, timeoutMs };
 }
 

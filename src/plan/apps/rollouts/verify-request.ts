@@ -3,6 +3,7 @@
 import { updateSettingsOf } from '#model/apps/defaults.ts';
 import type { Assignment, Service, ServiceInstance } from '#model/core/generated.ts';
 import { isHttpRoute } from '#model/ingress/routes.ts';
+import { isPlainTcp } from '#model/network/ports.ts';
 import { oldestFormat } from '#model/store/format.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { defaultTls } from '#plan/ingress/cluster/https.ts';
@@ -21,16 +22,23 @@ export function verifiedRouteOf({ meta }: Tables, service: Service): HttpRoute |
   if (!routes || stack === undefined || health?.type !== 'image' || !updateSettingsOf(service).verify) return undefined;
   if ((meta?.record.format ?? oldestFormat) < firstFormatWithVerify) return undefined;
 
-  const served = routes.filter(isHttpRoute).filter((route) => !route.redirect && speaksHttp(service, route));
+  const served = routes
+    .filter(isHttpRoute)
+    .filter((route) => !route.redirect && (leadsToTcp(service, route) || speaksHttp(service, route)));
   return served.find(({ host }) => !host.startsWith('*')) ?? served[0];
 }
 
 /** Returns the request for an instance; undefined if its service has no probe, or its revision has no HTTP there. */
 export function verifyRequestOf(tables: Tables, service: Service, assignment: Assignment): VerifyRequest | undefined {
   const route = verifiedRouteOf(tables, service);
-  if (!route || !speaksHttp(assignment, route)) return undefined;
+  if (!route) return undefined;
+  const isAtTcpPort = leadsToTcp(service, route);
+  if (!isAtTcpPort && !speaksHttp(assignment, route)) return undefined;
 
-  const { path = '/', port, request_headers: own = {} } = route;
+  const { path = '/', request_headers: own = {} } = route;
+  // An instance of a revision without this extra port is asked at its main one.
+  const hasPort = isAtTcpPort || assignment.extra_ports?.some((extra) => extra.port === route.port);
+  const port = hasPort ? route.port : undefined;
   const host = route.host.replace('*', 'www');
   const tls = route.tls ?? defaultTls(route.host, tables.meta?.record.acme);
   const prefix = route.strip_prefix ? path.replace(/\/$/, '') : '';
@@ -49,6 +57,11 @@ export function verifyRequestOf(tables: Tables, service: Service, assignment: As
     // As in a route, an empty value removes a header.
     headers: Object.fromEntries(Object.entries(headers).filter(([, value]) => value !== '')),
   };
+}
+
+/** Checks whether a route leads to a port that its service does not declare for HTTP. */
+function leadsToTcp(service: Service, { port }: HttpRoute): boolean {
+  return port !== undefined && isPlainTcp(service, port);
 }
 
 /** Checks whether the port of a route has the protocol HTTP, and not gRPC. */

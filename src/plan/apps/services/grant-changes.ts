@@ -1,6 +1,6 @@
 // Decides what a change of a service does to its grant. Pure.
 // Guarantees: an instance that the grant covers stays covered by the next grant. Without a confirmation, the next grant
-// covers no access that the service did not have, and nothing that a deployer wrote without a grant.
+// covers no access that the service did not have, except for a port that the operator has given a route, and nothing that a deployer wrote without a grant.
 import { canonicalJson } from '#model/core/digest.ts';
 import type { Assignment, Grant, JobRun, Service, ServiceRevision } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
@@ -21,7 +21,7 @@ import {
   workloadOfAssignment,
   workloadOfService,
 } from '#plan/grants/grants.ts';
-import { accessBeyond, hostAccessOf, routeAccessOf } from '#plan/grants/host-access.ts';
+import { accessBeyond, hostAccessOf, isFurtherPort, portAccess, routeAccessOf } from '#plan/grants/host-access.ts';
 import type { GrantTerms } from '#plan/grants/request.ts';
 import {
   isName,
@@ -120,6 +120,8 @@ export interface ServiceChange extends Requested {
   laterRevisions: boolean;
   /** A deployer may have written part of `after`: it is a recorded revision, or comes from kept files. */
   hasUntrustedInput: boolean;
+  /** The ports to which the user has asked for routes. They are the user's own choice even then. */
+  chosenPorts?: readonly number[];
   /** The versions in `after` whose values another user has chosen. */
   othersSecrets: readonly OthersSecret[];
 }
@@ -134,7 +136,7 @@ export function gapAfter(change: ServiceChange): GrantGap | undefined {
 
 /** Decides whether an operator's change keeps the grant, renews it, or needs a confirmation. */
 export function grantVerdict(change: ServiceChange): GrantVerdict {
-  const { after, before, grant, hasUntrustedInput, laterRevisions, othersSecrets } = change;
+  const { after, before, chosenPorts = [], grant, hasUntrustedInput, laterRevisions, othersSecrets } = change;
   const requested = requestedWorkload(after, change);
   if (laterRevisions && requested.spec !== undefined && !grant?.later_revisions) return 'ask';
   const isCovered = gapAfter(change) === undefined;
@@ -142,9 +144,12 @@ export function grantVerdict(change: ServiceChange): GrantVerdict {
   const previousAccess = workloadOfService(before, change.reserved).access;
   if (!isCovered) {
     const isOperatorsOwnChange = !hasUntrustedInput && !othersSecrets.some((secret) => secret.is_new);
+    const chosen = isOperatorsOwnChange ? requested.access.filter(isFurtherPort) : chosenPorts.map(portAccess);
+    const access = accessBeyond(chosen, requested.access);
     const isTrusted =
-      isOperatorsOwnChange || (runGap(grant, requested) === undefined && isWithinPlacement(grant, after));
-    return isTrusted && accessBeyond(previousAccess, requested.access).length === 0 ? 'renew' : 'ask';
+      isOperatorsOwnChange ||
+      (runGap(grant, { ...requested, access }) === undefined && isWithinPlacement(grant, after));
+    return isTrusted && accessBeyond(previousAccess, access).length === 0 ? 'renew' : 'ask';
   }
   const isNarrower =
     accessBeyond(requested.access, previousAccess).length > 0 || !sameJson(placementOf(before), placementOf(after));

@@ -7,7 +7,7 @@
 import { type CalledPort, calledName, parseCalledName } from '#model/core/address.ts';
 import { compareTexts } from '#model/core/compare.ts';
 import { appAddrOf } from '#model/nodes/defaults.ts';
-import { extraPortsOf } from '#model/network/ports.ts';
+import { hasEveryPort, protocolAt } from '#model/network/ports.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { Assignment, IngressTable, Node, Service, ServiceStatus } from '#model/core/generated.ts';
@@ -29,6 +29,7 @@ import { routeOptionsOf, type TableRoute } from '#model/ingress/route-options.ts
 import { authPortOf, authRefusal } from './forward-auth.ts';
 import { type HostOwner, settleHosts, type Statuses } from './host-owners.ts';
 import { ingressRole, isHttpRoute, wildcardOf } from '#model/ingress/routes.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import type { NodeView } from '#plan/core/cluster/node-view.ts';
 import type { ReportedCondition } from '#plan/core/cluster/status.ts';
 import { planStreams, type StreamsOfNode, withStreams } from './streams.ts';
@@ -118,7 +119,7 @@ export function settleRoutes(
       if (!isHttpRoute(route)) continue;
       const { host, path = '/', port } = route;
       const called = { service: entry.record.name, ...(port !== undefined && { port }) };
-      const { protocol } = extraPortsOf(entry.record).find((candidate) => candidate.port === port) ?? entry.record;
+      const protocol = port === undefined ? entry.record.protocol : protocolAt(entry.record, port);
       const claim = {
         host,
         path,
@@ -189,7 +190,7 @@ function settleClaims(
     report(service, { type: 'route_conflict', ...explained, key: context.key('service', service) });
   }
 
-  const allowed = settled.claims.filter((claim) => !isReserved(claim));
+  const allowed = settled.claims.filter((claim) => !isReserved(claim)).map((claim) => withNamedPort(tables, claim));
   const { claims, refused } = fitIntoTable(tables, allowed);
   for (const [service, explained] of refused)
     report(service, { type: 'route_conflict', ...explained, key: context.key('service', service) });
@@ -206,6 +207,19 @@ function settleClaims(
       report(service, { type: 'auth_refused', ...refusal, key: context.key('service', service) });
   }
   return settled;
+}
+
+/**
+ * Names the main port of a claim while its service still has an instance that was started without one. Such an instance
+ * is reached only at a port that the call names.
+ */
+function withNamedPort({ assignments, services }: ClusterTables, claim: Claim): Claim {
+  const service = services.get(claim.service)?.record;
+  const port = service?.ports[service.protocol];
+  if (!service || port === undefined || claim.port !== undefined || !hasEveryPort(service)) return claim;
+
+  const instances = assignments.get(claim.service)?.values();
+  return instances?.some(({ record }) => record.protocol === undefined) ? { ...claim, port } : claim;
 }
 
 /** Returns the routes that nodes still serve for services whose records are invalid, so that they keep them. */

@@ -181,7 +181,7 @@ test('the overview leads to the cause of a failure and its last output, and a ro
   const lastLine = 'error: column "discount" does not exist; run the migration first';
   const command = ['/busybox', 'sh', '-c', `echo connected to db:5432; echo '${lastLine}'; exit 1`];
   await apply(cluster, await changed('shop-api', {}, { command }));
-  await region('Problems').getByText(/exit/i).first().waitFor();
+  await region('Problems').getByText(lastLine).first().waitFor();
   await region('Apps')
     .getByText(/Update blocked|Not ready/)
     .first()

@@ -178,7 +178,7 @@ test('a failed job has its advice in the status, and a redirect is no address of
   const { key, value } =
     (await context.store.list(prefixOf('demo', 'job-run'))).kvs[0] ?? assert.fail('the job has no run');
   await putAs(context, key, { ...(JSON.parse(value) as object), state: 'failed' });
-  await expect(stack(['status']), 0, /shop-migrate: do: .*logs --run shop-migrate\/.*job run shop-migrate\n/);
+  await expect(stack(['status']), 0, /shop-migrate: do: .*job run shop-migrate.*logs --run shop-migrate\//);
   await expect(run(context, ['job', 'run', 'shop-migrate', '--detach', '--wait']), 0);
 });
 

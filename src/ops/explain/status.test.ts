@@ -93,7 +93,7 @@ test('a server that lacks the member of slot 0 survives no further loss, and get
   assert.deepEqual(await messages(), []);
   await context.store.transact([], [{ type: 'delete', key: keyOf('demo', 'liveness', 'n0') }]);
   assert.deepEqual(await messages(), [
-    'only 2 of its 3 members are ready, so it would not survive the loss of another one',
+    'only 2 of its 3 members are ready, so it would not survive the loss of another one. Cause in node n0: node n0 does not respond, but does not count as lost yet',
     'no backup of main/0 is made while its member on node n0 is down',
   ]);
 });

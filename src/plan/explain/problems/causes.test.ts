@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Event } from '#model/core/generated.ts';
+import type { Event, JobRun } from '#model/core/generated.ts';
+import { reportedKeyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import { explain, type Explained, reasonFields, reasonOf } from '#model/explain/reasons.ts';
 import { askProblems } from '#plan/explain/testing/ask.ts';
-import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
+import { clusterId, ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 
 const crash = explain('crashed', { problem: 'the app exited with code 1', output: 'no postgres://app:s3cret@db/x' });
 const shownOutput = 'last output: no postgres://app:(hidden)@db/x';
@@ -69,4 +70,29 @@ test('a rollback says why the instances of the new revision failed, although the
   ];
   const problem = askProblems(cluster, { events }).find(({ reason }) => reason === 'rollout_rolled_back');
   assert.equal(problem?.message, `late. Cause: web-0-new: the app exited with code 1; ${shownOutput}`);
+});
+
+test('a failed job says the last output of its task, but not one that another node has written', () => {
+  const cluster = new ModelCluster();
+  const at = timestamp(cluster.nowMs);
+  const ids = { service: 'report', run_id: 'r1' };
+  cluster.put('service', serviceOf('report', { kind: 'job', ports: {}, protocol: 'tcp' }));
+  const tasks = [{ index: 0, state: 'failed', attempts: 1, node_id: 'n1' } as const];
+  const run: JobRun = {
+    ...ids,
+    trigger: 'operator',
+    state: 'failed',
+    message: 'it exited',
+    created_at: at,
+    ended_at: at,
+    tasks,
+  };
+  cluster.put('job-run', run, 'report', 'r1');
+  for (const node of ['n0', 'n1']) {
+    const output = { ...ids, task: '0', node_id: node, instance_id: 'i', attempt: 1, written_at: at };
+    const key = reportedKeyOf(clusterId, node, 'job-output', 'report', 'r1', '0');
+    cluster.putText(key, JSON.stringify({ ...output, text: `started\nno disk on ${node}\n` }));
+  }
+  const problem = askProblems(cluster).find(({ reason }) => reason === 'run_failed');
+  assert.equal(problem?.message, 'run r1: it exited; last output: started | no disk on n1');
 });

@@ -353,7 +353,7 @@ function blockRolledBackRevision(why: Why, name: string, revision: string): bool
   if (!service || placedInstanceIds(why.facts, name, revision).length > 0) return false;
   // During a rollout, a node may exceed max_per_node by one.
   const { max_per_node: _max, ...placement } = service.placement ?? {};
-  return blockStart(why, `revision ${revision}`, { ...service, placement });
+  return blockStart(why, 'the new revision', { ...service, placement });
 }
 
 /** Adds to an explanation what happens next to a service, and when. */
@@ -436,8 +436,8 @@ function describeDeadline(
   const from = status?.rollout?.from_revision;
 
   const rollsBack = hasRollback && !followed?.has_data && from !== undefined;
-  const outcome = rollsBack ? `rolls back to revision ${from}` : 'fails';
-  return `the rollout ${outcome} unless revision ${status?.rollout?.revision ?? ''} is ready by then`;
+  const outcome = rollsBack ? 'rolls back' : 'fails';
+  return `the rollout ${outcome} unless the new revision is ready by then`;
 }
 
 /** Adds the next step of a rollout that waits: for an operator to promote its canaries, or for its new instances. */
@@ -449,7 +449,7 @@ function followRollout(why: Why, status: ServiceStatus, instances: readonly Serv
   const updated = instances.filter((record) => record.revision === revision && desiredOf(record) === 'running');
   const isOneUnready = updated.some(({ state }) => state !== 'ready' && state !== 'completed');
   if (updated.length < desired && isOneUnready)
-    why.follow('the rollout continues with the next instance', `when those of revision ${revision} are ready`);
+    why.follow('the rollout continues with the next instance', 'when those of the new revision are ready');
 }
 
 /** Describes the next scheduled run of a job, which may have to wait for the current one. */

@@ -213,10 +213,7 @@ test('ports that foreign processes use block placement until a given time', () =
     answer.next.map(({ action, when }) => [action.split(':')[0], when]),
     [
       ['the controller retries slot 0', blocked?.retry_at],
-      [
-        `the rollout fails unless revision ${cluster.status('web')?.revision} is ready by then`,
-        cluster.status('web')?.rollout?.deadline,
-      ],
+      ['the rollout fails unless the new revision is ready by then', cluster.status('web')?.rollout?.deadline],
     ],
     'the records alone would have it placed now; the controller knows better',
   );

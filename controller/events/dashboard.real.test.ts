@@ -221,11 +221,15 @@ test('a request that fails is not shown as no problems, even after a response wi
   await page.route(path, (route) => route.fulfill({ json: [] }));
   await page.goto(api.url());
   await page.getByText('Nothing needs your attention').waitFor();
-  await page.route(path, (route) => route.abort());
+  // The page also retries by itself. If that succeeded before the click, the button would be gone.
+  await page.evaluate("addEventListener('click', () => (window.hasClicked = true), true)");
+  await page.route(path, async (route) =>
+    (await page.evaluate('window.hasClicked')) ? route.continue() : route.abort(),
+  );
   await api.put(keyOf('demo', 'service-status', 'shop-api'), { ...ready, ready: 0 });
   await page.getByText('A part of this page could not be loaded').waitFor();
   assert.equal(await page.getByText('Nothing needs your attention').count(), 0);
-  await page.unroute(path);
   await page.getByRole('button', { name: 'Try again' }).click();
   await page.getByText('A part of this page could not be loaded').waitFor({ state: 'detached' });
+  await page.unrouteAll({ behavior: 'ignoreErrors' });
 });

@@ -154,7 +154,7 @@ test('undo removes the extra ports that the revision did not have', async () => 
   await assert.rejects(ctl(context, 'rollout', 'undo', 'web'), /revision 1: it has no HTTP port for a\.example/);
 });
 
-test('undo to a revision from before domain add advises to delete the domain, and works after that', async (t) => {
+test('undo to a revision from before domain add keeps the domain at its port', async (t) => {
   const { context, deploy, service } = await stackProject(t);
   await deploy({ 'compose.yaml': 'services: { web: { image: localhost/web, expose: [80] } }' });
   const first = await service();
@@ -164,12 +164,12 @@ test('undo to a revision from before domain add advises to delete the domain, an
   const record = { service: 'shop-web', revision, number: 1, created_at: '2026-12-01T00:00:00Z', spec };
   await putAs(context, keyOf('demo', 'revision', 'shop-web', revision), record);
   await expect(run(context, ['domain', 'add', 'shop-web', 'shop.example']), 0);
+  await deploy({ 'compose.yaml': 'services: { web: { image: localhost/web:2, expose: [80] } }' });
+  assert.deepEqual((await service()).routes, [{ host: 'shop.example' }]);
 
-  const undo = ['rollout', 'undo', 'shop-web', '--to-revision', '1'];
-  const refusal = await expect(run(context, undo), 2, /revision 1: it has no HTTP port for shop\.example/);
-  const [, advised = ''] = /First run: photoncloud-ctl (.*?)\. /.exec(refusal) ?? [];
-  await expect(run(context, advised.split(' ')), 0);
-  await expect(run(context, undo), 0);
+  await expect(run(context, ['rollout', 'undo', 'shop-web', '--to-revision', '1']), 0);
+  assert.equal(revisionOf(await service()), revision);
+  assert.deepEqual((await service()).routes, [{ host: 'shop.example', port: 80 }]);
 });
 
 test('undo accepts a revision by number, id or unique prefix, and restores its resources and restart counter', async () => {

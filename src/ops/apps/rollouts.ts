@@ -3,6 +3,7 @@
 import { advise, commandFor, joinAdvice } from '#model/core/advice.ts';
 import { healthOfRevision, updateSettingsOf } from '#model/apps/defaults.ts';
 import { type ServiceRequest, requestIn } from '#plan/apps/rollouts/replaced-change.ts';
+import { withFittingRoutes } from '#plan/stacks/running-ports.ts';
 import { massLossRefusal } from '#plan/nodes/refusal-in-mass-loss.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Service, ServiceRevision, ServiceStatus } from '#model/core/generated.ts';
@@ -263,12 +264,13 @@ export function withRevision(
   const { extra_ports: _extraPorts, health: _health, subsets: _subsets, ...fieldsOutsideRevision } = withoutRunFields;
   const { health: revisionHealth, ...spec } = target.spec;
   const health = healthOfRevision(service.health, revisionHealth);
-  const next = {
+  const restored = {
     ...fieldsOutsideRevision,
     ...spec,
     run: runOfRevision(service, target.spec),
     ...(health && { health }),
   };
+  const next = withFittingRoutes(restored, service);
   // If the service has followed its tag, the spec alone may select a newer revision, so the target must be named.
   const needsExplicitReturn =
     revisions.some(({ followed }) => followed) && requestedRevision(next, revisions) !== target.revision;

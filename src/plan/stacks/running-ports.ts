@@ -60,14 +60,32 @@ export function listeningPortsOf(instances: readonly ServiceInstance[]): number[
   return [...new Set(ports)].toSorted((a, b) => a - b);
 }
 
-/** Replaces the declared ports of a service. Each HTTP route still leads to the same port of the app. */
-function withPortsOf(converted: Service, { extra_ports: extraPorts, ports, protocol }: Service): Service {
-  const { extra_ports: _declared, routes = [], ...others } = converted;
-  const mainHttpPort = protocol === 'tcp' ? undefined : ports[protocol];
-  const routesWithPorts = routes.map((route) => {
+/** Replaces the declared ports of a service. */
+function withPortsOf(converted: Service, stored: Service): Service {
+  const { extra_ports: _declared, ...others } = converted;
+  const { extra_ports: extraPorts, ports, protocol } = stored;
+  const routes = routesFor(converted, stored);
+  return { ...others, protocol, ports, ...(extraPorts && { extra_ports: extraPorts }), routes };
+}
+
+/** Returns the routes of a service for a revision with other declared ports. Each leads to the same port of the app. */
+function routesFor({ ports, protocol, routes = [] }: Service, revision: Pick<Service, 'ports' | 'protocol'>) {
+  const mainHttpPort = revision.protocol === 'tcp' ? undefined : revision.ports[revision.protocol];
+  return routes.map((route) => {
     if (!isHttpRoute(route)) return route;
-    const { port = converted.ports[converted.protocol], ...fields } = route;
+    const { port = ports[protocol], ...fields } = route;
     return port === undefined || port === mainHttpPort ? fields : { ...fields, port };
   });
-  return { ...others, protocol, ports, ...(extraPorts && { extra_ports: extraPorts }), routes: routesWithPorts };
+}
+
+/**
+ * Returns a service that has got the spec of another revision, with routes that fit its ports. Only one of the two
+ * revisions may declare the port of a route for HTTP.
+ */
+export function withFittingRoutes(restored: Service, current: Service): Service {
+  const isValid = (service: Service): boolean => validateInput('service', service).ok;
+  if (!restored.routes || restored.stack === undefined || isValid(restored)) return restored;
+
+  const fitted = { ...restored, routes: routesFor(current, restored) };
+  return isValid(fitted) ? fitted : restored;
 }

@@ -207,7 +207,7 @@ test('an app counts as saved once all its services are, and its page lists only 
   await look('data');
 });
 
-test("an app's page shows its domain with its certificate, and counts its requests", async () => {
+test("an app's page shows its domain with its certificate, and counts its requests and errors", async () => {
   await visit('/stacks/wordpress');
   await region('Domains').getByRole('listitem', { name: 'blog.example.org' }).getByText('Certificate valid').waitFor();
   await page.getByRole('img', { name: /^Requests\. Total [1-9]/ }).waitFor();

@@ -3749,9 +3749,10 @@ export interface Deployment {
  */
 export interface DeploymentOrigin {
   /**
-   * The files of a machine, `stack edit`, `env set STACK`, a change of `overrides`, `stack pull`, `scale`, `rollout undo STACK`, a commit, or a template.
+   * The files of a machine, `stack edit`, `env set STACK`, a change of `overrides`, `stack pull`, `stack redeploy`, `scale`, `rollout undo STACK`, a commit, or a template.
    */
-  type: 'files' | 'edit' | 'variables' | 'overrides' | 'pull' | 'scale' | 'rollback' | 'commit' | 'template';
+  type:
+    'files' | 'edit' | 'variables' | 'overrides' | 'pull' | 'redeploy' | 'scale' | 'rollback' | 'commit' | 'template';
   /**
    * Host name of the machine with the files.
    */

@@ -23,6 +23,7 @@ export function describeOrigin({
     variables: `change of ${subject ?? 'environment variables'}`,
     overrides: subject ?? 'change of a domain or a database',
     pull: subject ?? 'newer images',
+    redeploy: 'redeployment',
     scale: `scaling${subject ? ` of ${subject}` : ''}`,
     rollback: `rollback to deployment ${to}`,
     commit: `commit ${id}${subject ? `: ${subject}` : ''}`,

@@ -78,8 +78,7 @@ export async function* redeployStack(
     const restart = nextRestart(record, await readRecords(context, 'revision', [name]));
     entries.push({ modRevision, record: { ...record, restart } });
   }
-  const origin = { type: 'pull', subject: 'redeployment' } as const;
-  return yield* deployServices(context, { state, entries, policy: 'never', origin, consent });
+  return yield* deployServices(context, { state, entries, policy: 'never', origin: { type: 'redeploy' }, consent });
 }
 
 /** Reads a stack. Throws `conflict` until its current deployment has written its services, which are outdated then. */

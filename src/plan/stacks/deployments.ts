@@ -57,7 +57,7 @@ export function expiredDeployments(next: Deployment, history: History): KeptDepl
 
 /** Checks whether a deployment has the files of the one before it. */
 export const keepsFiles = ({ type }: DeploymentOrigin): boolean =>
-  ['variables', 'overrides', 'pull', 'scale'].includes(type);
+  ['variables', 'overrides', 'pull', 'redeploy', 'scale'].includes(type);
 
 /** Checks whether the records of a deployment are written, and the controller does not take them back. */
 export function isRolledOut({ is_written: isWritten = false, status }: KeptDeployment): boolean {
@@ -81,7 +81,7 @@ export function lastChange(history: History): KeptDeployment | undefined {
   return history.find(({ changed, origin, previous, previous_images: images, version }) => {
     const before = history.find(({ number }) => number === previous?.deployment);
     const hasOtherInput = origin.type !== 'overrides' && version !== before?.version;
-    if (origin.type === 'scale') return false;
+    if (origin.type === 'scale' || origin.type === 'redeploy') return false;
     return changed !== undefined && (images !== undefined || version === undefined || hasOtherInput);
   });
 }
@@ -101,7 +101,8 @@ export function rollbackTarget(history: History): KeptDeployment | undefined {
 /** Checks whether only variables have changed services since a deployment. */
 export function onlyVariablesSince(history: History, number: number): boolean {
   return history.every(
-    (later) => later.number <= number || !later.changed || ['variables', 'scale'].includes(later.origin.type),
+    (later) =>
+      later.number <= number || !later.changed || ['variables', 'redeploy', 'scale'].includes(later.origin.type),
   );
 }
 

@@ -39,7 +39,9 @@ export function convertHistory({ deployments = [], stack }: Stack, running: read
 
 /** Checks whether no files were converted since format 3, which did not record the replicas that they ask for. */
 export function lacksReplicasOfFiles({ lineage }: StackState): boolean {
-  const last = lineage.find(({ origin, uid }) => uid === convertedUid || !['scale', 'pull'].includes(origin.type));
+  const last = lineage.find(
+    ({ origin, uid }) => uid === convertedUid || !['scale', 'pull', 'redeploy'].includes(origin.type),
+  );
   return last?.uid === convertedUid;
 }
 

@@ -49,7 +49,7 @@ function Row(props: RowProps) {
   const views = {
     Log: true,
     'Build log': isDeployer && origin.type === 'commit' && built,
-    Changes: isDeployer && version !== undefined && origin.type !== 'pull' && origin.type !== 'scale',
+    Changes: isDeployer && version !== undefined && !['pull', 'redeploy', 'scale'].includes(origin.type),
   };
   const period = { since: deployment.created_at, until: later.at(-1)?.created_at };
   return (

@@ -1,19 +1,21 @@
-// Receives the files of a new volume.
+// Receives the files of a new volume, and changed files for one that exists.
 import { on } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Archives } from '#agent/volumes/archives.ts';
-import type { ArchiveAnswer, VolumeArchive } from '#api/agent-protocol.ts';
+import { ChangedFiles } from '#agent/volumes/changed-files.ts';
+import { type ArchiveAnswer, maxConflicts, type VolumeArchive } from '#api/agent-protocol.ts';
 import { refuse } from '#api/clients/gate.ts';
-import { asPhotonError } from '#model/core/errors.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import { functionRefusal } from '#plan/grants/node-policy.ts';
+import type { EngineVolume } from '#platform/ports.ts';
 import { grantChannel } from '#agent/core/channel.ts';
 import type { VolumeSource } from './volumes.ts';
 
 export interface ArchiveSink {
-  archives: Pick<Archives, 'add' | 'find'>;
+  archives: Pick<Archives, 'add' | 'find' | 'remove'>;
 }
 
-/** Asks for the archive unless the node has it, or has its volume already. */
+/** Asks for the archive unless the node has it, or has its volume already and the files are no change. */
 export async function answerArchive(
   { archives, policy, volumes }: ArchiveSink & VolumeSource,
   archive: VolumeArchive,
@@ -22,19 +24,45 @@ export async function answerArchive(
 ): Promise<void> {
   const refusal = functionRefusal('volumes', policy());
   if (refusal !== undefined) return refuse(response, 403, 'policy_refused', refusal);
-  const isNeeded = (await archives.find(archive)) === undefined && !(await volumes.has(archive.volume));
+
+  const volume = await volumes.find(archive.volume);
+  const isNeeded = !volume && archive.version !== 'previous' && (await archives.find(archive)) === undefined;
   await receiveArchive(request, async (chunks) => {
     if (isNeeded) await archives.add(archive, chunks);
+    return volume && archive.version ? receiveChange(archives, volume, archive, chunks) : undefined;
   });
+}
+
+/** Keeps a version of the files beside their volume. For changed ones, it returns those that the app has changed too. */
+async function receiveChange(
+  archives: ArchiveSink['archives'],
+  { isOwn, name, path }: EngineVolume,
+  archive: VolumeArchive,
+  chunks: AsyncIterable<Buffer>,
+): Promise<string[]> {
+  if (!isOwn || path === undefined || process.getuid?.() !== 0)
+    throw new PhotonError(
+      'unsupported',
+      `only the agent that has created ${name} can update it, as root on its machine`,
+    );
+
+  const files = new ChangedFiles(path);
+  const isPrevious = archive.version === 'previous';
+  try {
+    await files.keep(archive.sha256, isPrevious, () => archives.add(archive, chunks));
+  } finally {
+    await archives.remove(archive);
+  }
+  return isPrevious ? [] : files.conflicts(archive.sha256);
 }
 
 /**
  * Accepts the websocket, passes the chunks of the uploaded archive to `use`, and reports its success or failure to the
- * client. The client is asked to send the archive only when `use` starts to read.
+ * client, with the `conflicts` that it returns. The client is asked to send the archive only when `use` starts to read.
  */
 export async function receiveArchive(
   request: IncomingMessage,
-  use: (chunks: AsyncGenerator<Buffer>) => Promise<void>,
+  use: (chunks: AsyncGenerator<Buffer>) => Promise<string[] | void>,
 ): Promise<void> {
   const channel = await grantChannel(request);
   const answer = (message: ArchiveAnswer): void => channel.send(JSON.stringify(message));
@@ -44,8 +72,8 @@ export async function receiveArchive(
     for await (const [chunk] of messages) yield chunk;
   }
   try {
-    await use(chunks());
-    answer({ state: 'done' });
+    const conflicts = await use(chunks());
+    answer({ state: 'done', ...(conflicts && { conflicts: conflicts.slice(0, maxConflicts) }) });
   } catch (thrown) {
     answer({ state: 'failed', message: asPhotonError(thrown).message });
   } finally {

@@ -7,7 +7,7 @@ import type { Driver } from '#agent/core/driver.ts';
 import type { NodeVolumes } from '#agent/explain/usage/volumes.ts';
 
 export interface VolumeSource {
-  volumes: Pick<NodeVolumes, 'has' | 'list' | 'remove'>;
+  volumes: Pick<NodeVolumes, 'find' | 'list' | 'remove'>;
   foreign?: Driver['foreign'];
   externalNetworks?: Driver['externalNetworks'];
   policy: () => NodePolicy;

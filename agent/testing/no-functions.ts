@@ -14,12 +14,12 @@ export const noFunctions = {
     throw new Error('not part of this test');
   },
   images: { keep: refuse, receive: refuse },
-  volumes: { has: refuse, list: refuse, remove: refuse },
+  volumes: { find: refuse, list: refuse, remove: refuse },
   repositories: { admit: refuse, withCommit: refuse },
   askLogin: refuse,
   builds: { build: refuse, forget: refuse, lines: (): never => assert.fail('not part of this test') },
   saved: undefined,
-  archives: { add: refuse, find: refuse },
+  archives: { add: refuse, find: refuse, remove: refuse },
   debug: new DebugSessions({
     log: silentLog,
     policy: () => ({}),

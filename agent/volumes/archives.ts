@@ -33,10 +33,10 @@ export class Archives {
   }
 
   /**
-   * Stores an uploaded archive, after it has deleted old ones to make room. Throws `invalid_argument` if `chunks` do
-   * not have its size and hash, and `conflict` if too many others are arriving.
+   * Stores an uploaded archive, after it has deleted old ones to make room, and returns its file. Throws
+   * `invalid_argument` if `chunks` do not have its size and hash, and `conflict` if too many others are arriving.
    */
-  async add(archive: VolumeArchive, chunks: AsyncIterable<Buffer>): Promise<void> {
+  async add(archive: VolumeArchive, chunks: AsyncIterable<Buffer>): Promise<string> {
     const reserved = [...this.#arriving.values()].reduce((sum, bytes) => sum + bytes, archive.bytes);
     if (reserved > maxBytes / 2)
       throw new PhotonError('conflict', 'other directories are arriving at the moment; try again later');
@@ -48,6 +48,7 @@ export class Archives {
       await this.#makeRoom(maxBytes - reserved);
       await receive(partial, archive, chunks);
       await rename(partial, this.#pathOf(archive));
+      return this.#pathOf(archive);
     } finally {
       this.#arriving.delete(name);
       await rm(partial, { force: true });

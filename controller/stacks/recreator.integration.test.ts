@@ -47,7 +47,7 @@ class Agents extends MemoryAgents {
 
   override async sendArchive(node: string, archive: VolumeArchive, read?: () => AsyncIterable<Uint8Array>) {
     assert.equal(sha256Hex(await buffer(read?.() ?? assert.fail())), archive.sha256);
-    await super.sendArchive(node, archive);
+    return super.sendArchive(node, archive);
   }
 }
 

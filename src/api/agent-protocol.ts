@@ -212,11 +212,13 @@ export function parseVolumesPath(url: string): { name?: string } | undefined {
   );
 }
 
-/** A tar file with the files of a new volume, all below `archiveRoot`. */
+/** A tar file with the files of a volume, all below `archiveRoot`. */
 export interface VolumeArchive {
   volume: string;
   sha256: string;
   bytes: number;
+  /** For a volume that may exist: the files that it has got, or those that it gets next. Absent: only for a new one. */
+  version?: 'previous' | 'changed';
 }
 
 export const archiveRoot = 'data';
@@ -225,19 +227,27 @@ export const archiveRoot = 'data';
 export const singleFile = 'file';
 export const maxArchiveBytes = 2 ** 30;
 
-/** `send`: the agent waits for the archive. `done`: it has the archive, or does not need it. */
-export type ArchiveAnswer = { state: 'send' | 'done' } | { state: 'failed'; message: string };
+/**
+ * `send`: the agent waits for the archive. `done`: it has the archive, or does not need it. `conflicts`: the first paths
+ * that a `changed` archive changes, and that the app has changed too.
+ */
+export type ArchiveAnswer =
+  { state: 'send' } | { state: 'done'; conflicts?: string[] } | { state: 'failed'; message: string };
 
-export function archivePath({ bytes, sha256, volume }: VolumeArchive): string {
-  return `${volumePath(volume)}/${sha256}?bytes=${bytes}`;
+/** In one answer. */
+export const maxConflicts = 10;
+
+export function archivePath({ bytes, sha256, version, volume }: VolumeArchive): string {
+  return `${volumePath(volume)}/${sha256}?bytes=${bytes}${version ? `&version=${version}` : ''}`;
 }
 
 /** Parses a request to send an archive; undefined for any other URL, or if the archive is too large. */
 export function parseArchivePath(url: string): VolumeArchive | undefined {
-  const [, path = '', sha256 = '', bytes] = /^(.*)\/([0-9a-f]{64})\?bytes=(\d{1,10})$/.exec(url) ?? [];
+  const [, path = '', sha256 = '', bytes, version] =
+    /^(.*)\/([0-9a-f]{64})\?bytes=(\d{1,10})(?:&version=(previous|changed))?$/.exec(url) ?? [];
   const volume = parseVolumesPath(path)?.name;
   return volume !== undefined && Number(bytes) <= maxArchiveBytes
-    ? { volume, sha256, bytes: Number(bytes) }
+    ? { volume, sha256, bytes: Number(bytes), ...((version === 'previous' || version === 'changed') && { version }) }
     : undefined;
 }
 

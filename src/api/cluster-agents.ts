@@ -282,7 +282,7 @@ export class ClusterAgents {
     onSent: (bytes: number) => void,
     signal: AbortSignal,
   ): Promise<void> {
-    return sendArchive(await this.#channel(nodeId, pushPath(image), signal), () => image.read(), onSent);
+    await sendArchive(await this.#channel(nodeId, pushPath(image), signal), () => image.read(), onSent);
   }
 
   async sendArchive(
@@ -290,7 +290,7 @@ export class ClusterAgents {
     archive: VolumeArchive,
     openArchive: () => AsyncIterable<Uint8Array>,
     signal: AbortSignal,
-  ): Promise<void> {
+  ): Promise<string[]> {
     return sendArchive(await this.#channel(nodeId, archivePath(archive), signal), openArchive);
   }
 

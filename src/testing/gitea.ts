@@ -15,7 +15,7 @@ import { condaProgram } from './real-parts.ts';
 import { createScratch, type Program, startProgram, waitFor } from './scratch.ts';
 
 /** By path. A buffer is a program, and null deletes a file. */
-export type Changes = Record<string, string | Buffer | { symlink: string } | null>;
+export type Changes = Record<string, string | Buffer | { symlink: string } | { submodule: string } | null>;
 
 export type Gitea = Awaited<ReturnType<typeof startGitea>>;
 
@@ -95,11 +95,15 @@ async function createRepository({ api, dir, host: { ip, netns }, origin }: Serve
     async push(subject: string, changes: Changes = {}): Promise<string> {
       for (const [file, content] of Object.entries(changes)) {
         const target = join(work, file);
-        rmSync(target, { force: true });
+        rmSync(target, { force: true, recursive: true });
         mkdirSync(dirname(target), { recursive: true });
         if (typeof content === 'string') writeFileSync(target, content);
         else if (Buffer.isBuffer(content)) writeFileSync(target, content, { mode: 0o755 });
-        else if (content) symlinkSync(content.symlink, target);
+        else if (content && 'symlink' in content) symlinkSync(content.symlink, target);
+        else if (content) {
+          mkdirSync(target);
+          await git('update-index', '--add', '--cacheinfo', `160000,${content.submodule},${file}`);
+        }
       }
       await git('add', '--all');
       await git('commit', '--allow-empty', '--message', subject);
@@ -110,6 +114,11 @@ async function createRepository({ api, dir, host: { ip, netns }, origin }: Serve
     async addKey(key: string): Promise<() => Promise<void>> {
       const { id } = await api<{ id: number }>('POST', `${path}/keys`, { title: 'cluster', key, read_only: true });
       return () => api('DELETE', `${path}/keys/${id}`);
+    },
+    /** Returns the statuses of a commit, the oldest first. */
+    async statuses(commit: string) {
+      type Status = { id: number; context: string; status: string; target_url: string };
+      return (await api<Status[]>('GET', `${path}/statuses/${commit}`)).sort((a, b) => a.id - b.id);
     },
     async addWebhook(url: string, secret: string): Promise<void> {
       const config = { url, secret, content_type: 'json' };
@@ -203,9 +212,9 @@ export async function startGitea(host: HostNet) {
     /** Of its SSH host key, as ssh-keygen prints it. */
     fingerprint: (await execute('ssh-keygen', ['-lf', join(dir, 'host_key.pub')])).stdout.split(' ')[1] ?? '',
     createRepository: (name: string) => createRepository({ api, dir, host, origin }, name),
-    /** Returns a new token that reads the user's repositories. */
-    createToken: async (name: string): Promise<string> =>
-      (await api<{ sha1: string }>('POST', `/users/${user}/tokens`, { name, scopes: ['read:repository'] })).sha1,
+    /** Returns a new token, which by default reads the user's repositories. */
+    createToken: async (name: string, scope = 'read:repository'): Promise<string> =>
+      (await api<{ sha1: string }>('POST', `/users/${user}/tokens`, { name, scopes: [scope] })).sha1,
     /** Makes fetches wait until the returned function is called. Refs are still listed. */
     holdFetches(): () => void {
       writeFileSync(join(dir, 'hold'), '');

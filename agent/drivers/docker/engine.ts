@@ -32,6 +32,7 @@ import { ExternalNetworks } from './external-networks.ts';
 import { checkPortsFree } from './free-ports.ts';
 import { VolumeFills } from './fill.ts';
 import type { Archives } from '#agent/volumes/archives.ts';
+import { ChangedFiles } from '#agent/volumes/changed-files.ts';
 import { GivenNames } from './given-names.ts';
 import { HeldStarts } from './held-starts.ts';
 import { DockerImages } from './images.ts';
@@ -439,7 +440,8 @@ export class DockerEngine implements ContainerEngine {
 
   /**
    * Creates the container of a unit and returns its id, without starting it. It first fills new volumes from their
-   * archives or from the image, and checks all mounts, while no other container with these volumes starts.
+   * archives or from the image, updates changed files, and checks all mounts, while no other container with these
+   * volumes starts.
    */
   async create(spec: UnitSpec): Promise<string> {
     const { clusterId, nodeId } = this.#options;
@@ -460,6 +462,7 @@ export class DockerEngine implements ContainerEngine {
     const image = await this.images.localName(spec.image);
     const id = await this.#targets.forCreate(fullSpec, async () => {
       await this.#fills.fromArchives({ ...fullSpec, image });
+      await this.#updateFiles(spec);
       return this.volumes.marking(fullSpec.volumes, () =>
         this.#mounts.forCreate(fullSpec, async (checkedSpec) => {
           await this.#fills.fromImage({ ...checkedSpec, image });
@@ -469,6 +472,17 @@ export class DockerEngine implements ContainerEngine {
     });
     if (!hasRecursiveReadOnly(await this.#machineFacts())) await this.#mounts.warnOfHidden(spec);
     return id;
+  }
+
+  /** Gives the volumes of a spec the changed files of their repository or template. */
+  async #updateFiles({ labels: { instance }, volumes }: UnitSpec): Promise<void> {
+    for (const { content, source: volume } of volumes) {
+      if (content === undefined) continue;
+      const directory = await this.volumes.directoryOf(volume);
+      const kept = directory === undefined ? [] : await new ChangedFiles(directory).apply(content);
+      if (kept.length > 0)
+        this.#log.warn({ instance, volume, paths: kept.slice(0, 10) }, 'did not update files that the app has changed');
+    }
   }
 
   /** Creates a container together with its configuration files. Throws if the engine could not read private files. */

@@ -105,8 +105,9 @@ export class NodeVolumes implements Part {
     });
   }
 
-  async has(name: string): Promise<boolean> {
-    return ((await this.#options.named?.list(new Set([name]))) ?? []).some((volume) => volume.name === name);
+  /** Returns a named volume; undefined if this node does not have it. */
+  async find(name: string): Promise<EngineVolume | undefined> {
+    return (await this.#options.named?.list(new Set([name])))?.find((volume) => volume.name === name);
   }
 
   /**

@@ -172,8 +172,8 @@ function withFile(content: string, mounts: string[]): Record<string, string> {
   };
 }
 
-test('a file that the app may have written is replaced only after it is mounted with :ro', async () => {
-  const { context, git } = await cluster();
+test('a file without :ro is updated and edited; one that the app has changed only after it is mounted with :ro', async () => {
+  const { agents, context, git } = await cluster();
   const release = async (content: string): Promise<void> => {
     git.push(url, withFile(content, ['../files/app.conf:/app.conf']));
     await ctl(context, 'app', 'catalog', 'update');
@@ -186,18 +186,20 @@ test('a file that the app may have written is replaced only after it is mounted 
   await putAs(context, keyOf('demo', 'volume', 'notes-web', '0'), { ...volume, created_at: '2026-12-01T00:00:00Z' });
   const change = (basedOn: number) =>
     collect(context.ops.editStack({ stack: 'notes', basedOn, file: '../files/app.conf', text: 'mine' }));
-  await assert.rejects(change(1), { message: /keeps its content.*nothing was written/, next: /add :ro/ });
   await release('second');
-  await assert.rejects(app(context, 'update', 'notes'), {
-    message: /keeps its content.*nothing was written/,
-    next: /--prefer own/,
-  });
-  await app(context, 'update', 'notes', '--prefer', 'own');
   await app(context, 'update', 'notes');
-  assert.match(context.printed.err, /app.conf keeps its content/);
+  assert.deepEqual(agents.received.slice(-2), [`previous ${source} on n1`, `changed ${source} on n1`]);
+
+  Object.assign(agents.nodes['n1'] ?? {}, { conflicts: ['file'] });
+  const conflict = /app.conf can't be updated: the app has changed its copy on n1/;
+  await assert.rejects(change(2), { message: conflict, next: /add :ro/ });
+  await release('third');
+  await assert.rejects(app(context, 'update', 'notes'), { message: conflict, next: /--prefer own/ });
+  await app(context, 'update', 'notes', '--prefer', 'own');
+  assert.match(context.printed.err, conflict);
   await edit(context, (text) => text.replace(':/app.conf', ':/app.conf:ro'));
   const replaced = (await mounted()).source;
-  await change(3);
+  await change(4);
   assert.equal(new Set([source, replaced, (await mounted()).source]).size, 3);
 });
 

@@ -1151,7 +1151,7 @@ export interface Run {
      */
     origin?: string;
     /**
-     * SHA-256 of the archive that `stack deploy` has sent. The agent fills the named volume from it if the volume is new.
+     * SHA-256 of the archive that `stack deploy` has sent. The agent fills the named volume from it if the volume is new. For a repository or a template, it also updates the files that have changed.
      */
     content?: string;
   }[];

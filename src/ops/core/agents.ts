@@ -72,13 +72,13 @@ export interface Agents<Channel = unknown> {
     onSent: (bytes: number) => void,
     signal: AbortSignal,
   ): Promise<void>;
-  /** Sends the files of a new volume. Calls `read` only if the node needs them. */
+  /** Sends the files of a volume, and returns the `conflicts` of the answer. Calls `read` only if the node needs them. */
   sendArchive(
     nodeId: string,
     archive: VolumeArchive,
     read: () => AsyncIterable<Uint8Array>,
     signal: AbortSignal,
-  ): Promise<void>;
+  ): Promise<string[]>;
   /**
    * Asks a builder about the repository of a stack, or else of a catalog. `Repository` checks the answer, and lists the
    * errors.

@@ -1,15 +1,12 @@
 // Deploys one commit of the repository that a stack follows, for the controller and for an operator's approval.
-// Guarantees: a token is sent only to the URL for which a user gave it.
 import { withRoutes } from '#compose/added-routes.ts';
 import type { GitSource, Stack } from '#model/core/generated.ts';
 import { gitSecret, type SecretId } from '#model/secrets/secrets.ts';
-import { type GitRemote, parseGitUrl } from '#model/stacks/git.ts';
+import type { GitRemote } from '#model/stacks/git.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
-import { hasSecret } from '#ops/store/change.ts';
 import { readRecord } from '#ops/store/read.ts';
 import type { Written } from '#ops/store/written.ts';
 import type { Consent } from '#ops/write/grant-requests.ts';
-import type { DeployKey } from '#pki/deploy-key.ts';
 import { plainText } from '#plan/explain/problems/alert-texts.ts';
 import { buildProject } from './build.ts';
 import { currentNumber } from '#plan/stacks/deployments.ts';
@@ -17,13 +14,6 @@ import { deployBundle } from './deploy.ts';
 import type { StackContext } from './directories.ts';
 import type { StackEvent } from './events.ts';
 import { openRepository, type Repository } from './repository.ts';
-
-/** Returns the text of a secret; undefined if it does not exist. */
-export async function readText(context: SecretsContext, id: SecretId): Promise<string | undefined> {
-  return (await hasSecret(context, id))
-    ? String((await withSecrets(context, (secrets) => secrets.read(id))).value)
-    : undefined;
-}
 
 /** Stores a text as a secret, and returns its version. */
 export async function putText(context: SecretsContext, id: SecretId, text: string): Promise<string> {
@@ -49,27 +39,6 @@ export async function commitNotes(context: SecretsContext, { stack }: { stack: s
   return String(
     (await withSecrets(context, (secrets) => secrets.read(gitSecret(stack, 'notes'), version))).value,
   ).split('\n');
-}
-
-export async function readDeployKey(context: SecretsContext, stack: string): Promise<DeployKey | undefined> {
-  const text = await readText(context, gitSecret(stack, 'key'));
-  return text === undefined ? undefined : JSON.parse(text);
-}
-
-/** Returns the repository of a stack with the credentials that are stored for it. */
-export async function remoteOf(
-  context: SecretsContext,
-  stack: string,
-  git: Pick<GitSource, 'host_key' | 'url'>,
-): Promise<GitRemote> {
-  const { host_key: hostKey, url } = git;
-  if (parseGitUrl(url).scheme === 'ssh') {
-    const key = await readDeployKey(context, stack);
-    return { url, ...(key && { private_key: key.private_key }), ...(hostKey !== undefined && { host_key: hostKey }) };
-  }
-  const text = (await readText(context, gitSecret(stack, 'token'))) ?? '';
-  // The secret is `URL\nTOKEN`, so that a token is sent only to the URL for which it was given.
-  return text.startsWith(`${url}\n`) ? { url, token: text.slice(url.length + 1) } : { url };
 }
 
 export interface CommitInput extends Consent {

@@ -3,8 +3,6 @@
 import type { Conversion } from '#compose/convert.ts';
 import type { Service, Takeover } from '#model/core/generated.ts';
 import { ownField } from '#model/core/json.ts';
-import { isWithin } from '#model/core/path.ts';
-import { repositoryRoot } from '#model/stacks/git.ts';
 import { compute } from '#ops/core/context.ts';
 import type { MessageEvent } from '#ops/core/stream.ts';
 import { withAllowedName } from '#plan/stacks/container-names.ts';
@@ -15,7 +13,7 @@ import { withAttachment } from '#plan/stacks/external-networks.ts';
 import { decideOldData, type OldProject } from '#plan/stacks/takeover.ts';
 import type { LabelPlan } from '#plan/stacks/traefik-routes.ts';
 import { beginConversion, finishConversion, type Placement } from './convert.ts';
-import { type Placed, placePaths, readFacts, type StackContext } from './directories.ts';
+import { hasVersionedFiles, type Placed, placePaths, readFacts, type StackContext } from './directories.ts';
 import type { StackEvent } from './events.ts';
 import { checkNamedNodes, findExisting } from './existing.ts';
 import { findAttachments } from './external-networks.ts';
@@ -151,8 +149,7 @@ async function* findPlaces(
   });
   const desired = existing.desired.map((service) => withAttachment(service, attached.get(service.name)));
 
-  const isOfRepository = bundle.machine_id === undefined && isWithin(bundle.directory, repositoryRoot);
-  const isVersioned = !!bundle.template_files || isOfRepository;
+  const isVersioned = hasVersionedFiles(bundle);
   const pathFacts = { ...volumeFacts, desired, basis, isVersioned, wasCommit: isFromCommit(state.lineage) };
   const placed = yield* placePaths(context, conversion.relative, pathFacts, existing.places);
 

@@ -15,6 +15,7 @@ import { builtImagesOf, grantsUnseenImage } from '#plan/stacks/built-images.ts';
 import { servicesOf } from '#plan/stacks/deployment-plan.ts';
 import { isKept, unbuiltImages } from '#plan/stacks/deployment-request.ts';
 import { backupAfter } from '#plan/stacks/deployments.ts';
+import { sendChangedFiles } from './changed-files.ts';
 import { readArchives, refuseUnsent, sendDirectories, type StackContext, withArchives } from './directories.ts';
 import type { StackEvent } from './events.ts';
 import type { Facts } from './facts.ts';
@@ -100,8 +101,10 @@ async function authorize(context: StackContext, request: StackRequest, planned: 
 async function* sendToNodes(
   context: StackContext | (StackContext & ImagesContext),
   { basis, bundle: { built = {} }, stack }: StackRequest,
-  { changes, facts: { placed, services } }: PlannedStack,
+  { changes, facts: { placed, services, state } }: PlannedStack,
 ): AsyncGenerator<StackEvent> {
+  yield* sendChangedFiles(context, state.record, placed.changes, basis);
+
   const findImage = 'findImage' in context && basis.type === 'own' ? context.findImage : undefined;
   const runningImages = builtImagesOf(services);
   const toSend = Object.fromEntries(
@@ -146,7 +149,11 @@ async function readFiles(context: StackContext, request: StackRequest, { facts, 
 async function readContentToKeep(context: StackContext, request: StackRequest, facts: Facts): Promise<Content> {
   const { bundle } = request;
   const { conversion, overrides, placed, state, variables } = facts;
-  const archives = await readArchives(context.directories, placed.transfers, maxPlainContentBytes / 2);
+  const archives = await readArchives(
+    context.directories,
+    [...placed.transfers, ...placed.changes],
+    maxPlainContentBytes / 2,
+  );
   const isNotFromCluster = ([name]: [string, string]): boolean => !conversion.usedVariables.includes(name);
   const content: Content = {
     bundle: {

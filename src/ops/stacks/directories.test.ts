@@ -225,7 +225,7 @@ test('a read-only file is copied from another machine and from then on, if it is
   }
 });
 
-test('the first commit after files or a deletion keeps a written volume, and later commits are compared with it', async () => {
+test('the first commit after files or a deletion keeps a written volume, and later commits change it', async () => {
   const { deploy, placeOn, remove } = await cluster('./data:/data');
   const { volume } = await deploy({});
   await placeOn('a');
@@ -234,9 +234,27 @@ test('the first commit after files or a deletion keeps a written volume, and lat
     assert.deepEqual(first.volume, { ...volume, content: sha256Hex(version) });
     assert.match(first.said, /keeps its content. It may differ/);
     assert.doesNotMatch((await deploy({ isCommit: true, version })).said, /keeps its content/);
-    await assert.rejects(deploy({ isCommit: true, version: 'other' }), /keeps its content.*nothing was written/);
+    assert.equal((await deploy({ isCommit: true, version: 'other' })).volume?.content, sha256Hex('other'));
     await remove();
   }
+});
+
+test("a commit changes a writable volume in place, unless the app has changed its copy, or the copy's node is unreachable", async () => {
+  const { agents, deploy, placeOn } = await cluster('./data:/data');
+  const { volume } = await deploy({ isCommit: true });
+  await placeOn('a');
+  const changed = await deploy({ isCommit: true, version: '2' });
+  assert.deepEqual(changed.volume, { ...volume, content: sha256Hex('2') });
+  assert.equal(agents.received.at(-1), `changed ${volume?.source} on a`);
+
+  agents.nodes['a'] = { conflicts: ['app.ini'] };
+  await assert.rejects(deploy({ isCommit: true, version: '3' }), {
+    code: 'invalid_argument',
+    message: "./data/app.ini can't be updated: the app has changed its copy on a; nothing was written",
+  });
+  delete agents.nodes['a'];
+  await assert.rejects(deploy({ isCommit: true, version: '3' }), { code: 'api_unreachable' });
+  await assert.rejects(deploy({ isCommit: true, version: '3', file: config }), /between a file and a directory/);
 });
 
 test('a directory that becomes read-only keeps its data, also beside another directory', async () => {

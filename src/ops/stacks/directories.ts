@@ -19,9 +19,11 @@ import type { SecretsContext } from '#ops/core/secret-values.ts';
 import { escapeInvisible } from '#plan/grants/describe-access.ts';
 import { listed } from '#model/core/phrases.ts';
 import { isWithin } from '#model/core/path.ts';
+import { repositoryRoot } from '#model/stacks/git.ts';
 import {
   decidePlace,
   type Decision,
+  homesOf,
   newlyGranted,
   nodesFor,
   type Place,
@@ -50,6 +52,11 @@ export interface LocalDirectories {
 /** The context of operations that deploy. */
 export interface StackContext extends AgentsContext, SecretsContext {
   directories: LocalDirectories;
+}
+
+/** Checks whether a bundle is from a template or a repository, whose changes replace the files of volumes. */
+export function hasVersionedFiles({ directory, machine_id: machineId, template_files: files }: ComposeBundle): boolean {
+  return files !== undefined || (machineId === undefined && isWithin(directory, repositoryRoot));
 }
 
 /** Packs a file or directory of texts as `LocalDirectories.read` would. Equal files give equal bytes. */
@@ -157,10 +164,20 @@ interface Transfer extends Pick<RelativePath, 'isWritten' | 'name' | 'path'> {
   nodes: string[];
 }
 
+/** Changed files for a writable volume that has data. */
+export interface FileChange extends Transfer {
+  isFile: boolean;
+  /** The hash of the files that the volume has got. */
+  previous: string;
+  /** The nodes that are known to have the volume. */
+  homes: string[];
+}
+
 export interface Placed {
   /** By absolute path. */
   places: Map<string, Place>;
   transfers: Transfer[];
+  changes: FileChange[];
   /** Read-only paths whose volume does not have the local files: the name of each path, by its volume. */
   unsent: Map<string, string>;
 }
@@ -181,7 +198,7 @@ export async function* placePaths(
   facts: PathFacts,
   found: ReadonlyMap<string, Place>,
 ): AsyncGenerator<MessageEvent, Placed> {
-  const placed: Placed = { places: new Map(found), transfers: [], unsent: new Map() };
+  const placed: Placed = { places: new Map(found), transfers: [], changes: [], unsent: new Map() };
   const copied: RelativePath[] = [];
   for (const relativePath of relative.filter(({ path }) => !found.has(path))) {
     const { isWritten, name, path } = relativePath;
@@ -197,12 +214,14 @@ export async function* placePaths(
     }
 
     const comparison = await compareWithLocal(context.directories, relativePath, decision, facts);
-    const { isCurrent, local, place } = comparison;
+    const { isCurrent, local, place, previous } = comparison;
     placed.places.set(path, place);
     if (decision.state === 'filled' && !isWritten) placed.unsent.set(place.source, name);
     if (local && isCurrent) {
       const archive = { volume: place.source, ...local };
-      placed.transfers.push({ isWritten, name, path, archive, nodes: nodesFor(relativePath, facts) });
+      const transfer = { isWritten, name, path, archive, nodes: nodesFor(relativePath, facts) };
+      if (previous === undefined) placed.transfers.push(transfer);
+      else placed.changes.push({ ...transfer, isFile: place.file === true, previous, homes: homesOf(place, facts) });
     }
 
     const message = describePlace(relativePath, comparison, facts);
@@ -228,6 +247,8 @@ interface Comparison {
   isCurrent: boolean;
   /** Whether the volume has data without a comparable hash. It then gets that of the local files, for later changes. */
   isBaseline: boolean;
+  /** If the local files update those of a volume with data: the hash that the volume had. */
+  previous: string | undefined;
 }
 
 /** Measures the local files of a path that goes to a volume, and gives the volume their hash if it needs one. */
@@ -245,13 +266,18 @@ async function compareWithLocal(
   // upload, as git packs equal files differently.
   const isComparable = decided.content !== undefined && (!isCommit || facts.wasCommit);
   const isBaseline = state === 'filled' && facts.isVersioned === true && !isComparable && !isKept(facts.basis);
-  const place = local && (state === 'new' || isBaseline) ? withContent(decided, path, local.sha256) : decided;
-  return { state, place, local, isCurrent: local?.sha256 === place.content, isBaseline };
+  const isSameKind = (decided.file === true) === (path.kind === 'file');
+  const isUpdatable = state === 'filled' && facts.isVersioned === true && isComparable && isSameKind;
+  const getsLocalFiles = state === 'new' || isBaseline || isUpdatable;
+  const place = local && getsLocalFiles ? withContent(decided, path, local.sha256) : decided;
+
+  const previous = isUpdatable && place.content !== decided.content ? decided.content : undefined;
+  return { state, place, local, isCurrent: local?.sha256 === place.content, isBaseline, previous };
 }
 
 /** Returns what the user should know about the place of a path, if anything. Throws as `warnAboutUnsentChanges`. */
 function describePlace(path: RelativePath, comparison: Comparison, facts: PathFacts): MessageEvent | undefined {
-  const { isBaseline, isCurrent, local, place, state } = comparison;
+  const { isBaseline, isCurrent, local, place, previous, state } = comparison;
   const { isWritten, name } = path;
   const existsLocally = path.kind !== undefined;
   const where =
@@ -260,10 +286,11 @@ function describePlace(path: RelativePath, comparison: Comparison, facts: PathFa
   if (local && isBaseline)
     return { type: 'warning', message: `${name} is ${where}, which keeps its content. It may differ from these files` };
   if (local && !isCurrent && facts.isVersioned) return warnAboutUnsentChanges(path, facts);
+  if (previous !== undefined)
+    return { type: 'note', message: `${name} gets the changed files, unless the app has changed its copy` };
 
   if (facts.basis.type === 'commit') {
-    const missesCommits = state === 'new' ? isWritten : !isCurrent;
-    if (!existsLocally || !missesCommits) return undefined;
+    if (!existsLocally || state === 'new' || isCurrent) return undefined;
     const next = 'For files that commits update, add :ro to its mounts';
     return { type: 'warning', message: `${name} is ${where}, which keeps the files of its first deployment. ${next}` };
   }
@@ -271,7 +298,10 @@ function describePlace(path: RelativePath, comparison: Comparison, facts: PathFa
   if (state === 'new') {
     if (!local) return { type: 'note', message: `${name} is ${where}, which starts empty` };
     const from = facts.isVersioned ? "the stack's files" : 'this machine';
-    const filled = isWritten ? `filled once from ${from}; later local changes are not sent` : `filled from ${from}`;
+    const filled =
+      isWritten && !facts.isVersioned
+        ? `filled once from ${from}; later local changes are not sent`
+        : `filled from ${from}`;
     return { type: 'note', message: `${name} is ${where}, ${filled}` };
   }
 
@@ -281,14 +311,14 @@ function describePlace(path: RelativePath, comparison: Comparison, facts: PathFa
 }
 
 /**
- * Returns the warning for a writable volume that was filled from other files. Throws `invalid_argument` if the
- * deployment changes them.
+ * Returns the warning for a writable volume whose files can't be compared with the local ones. Throws
+ * `invalid_argument` if the deployment changes them.
  */
 function warnAboutUnsentChanges(
   { name, path }: RelativePath,
   { basis, stack }: { basis: Basis; stack: string },
 ): MessageEvent {
-  const problem = `${name} keeps its content: it was mounted without :ro, so the app may have written to it`;
+  const problem = `${name} keeps its content: it has changed between a file and a directory, or its first files are unknown`;
   const next = 'To replace that content, add :ro to its mounts';
   const ofApp = advise`${next}: ${commandFor('editStackFile', { stack })}`;
   const refusal = (advice: string | Advice) =>

@@ -2,27 +2,15 @@
 // Guarantees: sends only archives that have the hash in a service's record. Builds only the commit that is deployed,
 // and replaces only the images that are lost.
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
-import type { Deployment, Stack } from '#model/core/generated.ts';
 import { withAgents } from '#ops/core/agents.ts';
 import { follow } from '#ops/core/stream.ts';
-import { originOfFiles } from '#plan/stacks/deployments.ts';
 import type { LostImages, MissingFiles } from '#plan/stacks/recreation.ts';
 import { buildProject } from './build.ts';
-import { readCommit, remoteOf } from './commit.ts';
+import { readCommit } from './commit.ts';
 import { deployBundle } from './deploy.ts';
-import { keptDirectories, type LocalDirectories, type StackContext, withArchives } from './directories.ts';
-import { type Content, readContent, readHistory, readVariables, recordOrEmpty } from './record.ts';
-import { openRepository } from './repository.ts';
-
-/** Opens the repository with the files of a deployment; undefined unless they are those of a commit. */
-async function openCommit(context: StackContext, record: Stack, deployment: Deployment) {
-  const { commit, type } = originOfFiles(await readHistory(context, record), deployment);
-  const { source: { git } = {}, stack } = record;
-  if (!git || type !== 'commit' || commit === undefined) return undefined;
-
-  const remote = await remoteOf(context, stack, git);
-  return { commit, git, remote, repository: await openRepository(context, { stack, remote }) };
-}
+import { findDeployedArchive, openCommit } from './deployed-files.ts';
+import { keptDirectories, type StackContext } from './directories.ts';
+import { type Content, readContent, readVariables, recordOrEmpty } from './record.ts';
 
 /**
  * Sends files to a node, from the kept content or else from the deployed commit. It tries all of them, and then throws
@@ -30,31 +18,22 @@ async function openCommit(context: StackContext, record: Stack, deployment: Depl
  */
 export async function resendFiles(context: StackContext, { archives, node, stack }: MissingFiles): Promise<void> {
   const record = await recordOrEmpty(context, stack);
-  const { content, deployment } = await readContent(context, record);
-  const kept = withArchives(keptDirectories(content.directories), content.bundle);
+  const deployed = await readContent(context, record);
 
-  /** Returns false if these directories have other files, or none. */
-  async function sendFrom(directories: LocalDirectories, volume: string, path: string): Promise<boolean> {
-    const { bytes, sha256 } = await directories.measure(path);
-    if (bytes === 0 || sha256 !== archives.get(volume)) return false;
-    const read = () => directories.read(path);
-    await withAgents(context, (agents) => agents.sendArchive(node, { volume, sha256, bytes }, read, context.signal));
-    return true;
-  }
-
-  async function send(volume: string): Promise<void> {
-    const path = Object.entries(content.directories).find(([, sha256]) => sha256 === archives.get(volume))?.[0];
-    if (path !== undefined) {
-      if (await sendFrom(kept, volume, path)) return;
-      const source = await openCommit(context, record, deployment);
-      if (source && (await sendFrom(source.repository.directories(source.commit), volume, path))) return;
-    }
-    throw new PhotonError('not_found', `deployment ${deployment.number} has not kept the files of ${volume}`);
+  async function send(volume: string, sha256: string): Promise<void> {
+    const found = await findDeployedArchive(context, record, deployed, sha256);
+    if (!found)
+      throw new PhotonError(
+        'not_found',
+        `deployment ${deployed.deployment.number} has not kept the files of ${volume}`,
+      );
+    const archive = { volume, sha256, bytes: found.bytes };
+    await withAgents(context, (agents) => agents.sendArchive(node, archive, found.read, context.signal));
   }
 
   const errors: PhotonError[] = [];
-  for (const volume of archives.keys())
-    await send(volume).catch((thrown: unknown) => errors.push(asPhotonError(thrown)));
+  for (const [volume, sha256] of archives)
+    await send(volume, sha256).catch((thrown: unknown) => errors.push(asPhotonError(thrown)));
   if (errors[0]) throw errors[0];
 }
 

@@ -35,6 +35,8 @@ export interface MemoryNode {
   load?: NodeLoad;
   calls?: InstanceCalls[];
   volumes?: NodeVolume[];
+  /** The paths of its volumes that an app has changed. */
+  conflicts?: string[];
   foreign?: ForeignData[];
   networks?: ExternalNetwork[];
   containers?: ComposeContainer[];
@@ -166,9 +168,10 @@ export class MemoryAgents implements Agents<never> {
     (this.#node(nodeId).images ??= []).push(id);
   }
 
-  async sendArchive(nodeId: string, { volume }: VolumeArchive): Promise<void> {
-    this.#node(nodeId);
-    this.received.push(`${volume} on ${nodeId}`);
+  async sendArchive(nodeId: string, { version, volume }: VolumeArchive): Promise<string[]> {
+    const { conflicts = [] } = this.#node(nodeId);
+    this.received.push(`${version ? `${version} ` : ''}${volume} on ${nodeId}`);
+    return version === 'changed' ? conflicts : [];
   }
 
   async *git(nodeId: string, stack: string | undefined, request: GitRequest): AsyncGenerator<Uint8Array> {

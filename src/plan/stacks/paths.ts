@@ -125,6 +125,11 @@ export function nodesFor({ path }: RelativePath, facts: PlaceFacts): string[] {
     .map(({ node_id: id }) => id);
 }
 
+/** Returns the nodes that have a volume with data. No record shows where a job has written. */
+export function homesOf({ source }: Place, { volumes }: PlaceFacts): string[] {
+  return volumes.filter(({ sources }) => sources.includes(source)).map(({ node_id: id }) => id);
+}
+
 /**
  * Returns the volumes of `unsent` (path names by volume) that these changes add to a grant. An operator expects that a
  * granted service reads the local files, but a deployer may have written others.

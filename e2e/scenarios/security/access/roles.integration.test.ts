@@ -55,7 +55,7 @@ before(async () => {
     repositories: { ...noFunctions.repositories, admit: async () => undefined },
     archives: { ...noFunctions.archives, find: async () => undefined },
     volumes: {
-      has: async () => true,
+      find: async (name) => ({ name, isOwn: true }),
       list: async () => ['shop_data', 'blog_data'].map((source) => ({ source, is_own: true })),
       remove: async (user, name) => deletions.push(`${user} ${name}`) > 0,
     },

@@ -1,0 +1,159 @@
+// Gives a writable volume the changed files of its repository or template (ADR 63).
+// Guarantees: a file that the app has written stays. An interrupted update can be repeated or undone. A volume that has
+// received no such change is never touched. The archives are beside the volume's directory, where no container sees
+// them, and the engine deletes them with the volume.
+import { createWriteStream } from 'node:fs';
+import { copyFile, mkdir, readdir, readFile, rename, rm, symlink } from 'node:fs/promises';
+import { join } from 'node:path';
+import { pipeline } from 'node:stream/promises';
+import {
+  changedPaths,
+  changesMode,
+  directoryId,
+  type FileVersions,
+  type KeptArchives,
+  planFileUpdate,
+  withArrival,
+  withFirst,
+} from '#plan/stacks/changed-files.ts';
+import { KeyedMutex } from '#platform/keyed-mutex.ts';
+import { diskFiles, syncPath } from '#platform/system/files.ts';
+import { listArchive, readArchive } from './sent-archive.ts';
+import { type FoundEntry, type Staged, VolumeFiles } from './volume-files.ts';
+
+/** The API and the driver each have their own instance for a volume. */
+const turns = new KeyedMutex();
+
+export class ChangedFiles {
+  readonly #beside: string;
+  readonly #files: VolumeFiles;
+
+  /** `directory`: that of a named volume. */
+  constructor(directory: string) {
+    this.#beside = join(directory, '../photoncloud-sent');
+    this.#files = new VolumeFiles(directory, join(this.#beside, 'replaced'));
+  }
+
+  /**
+   * Keeps an archive for the volume. `isPrevious`: the volume got its files from that one. Calls `receive` for its file
+   * only if it is new. Throws as `listArchive`.
+   */
+  async keep(sha256: string, isPrevious: boolean, receive: () => Promise<string>): Promise<void> {
+    // A slow sender must not delay the start of a container.
+    const file = includes(await this.#read(), sha256) ? this.#pathOf(sha256) : await receive();
+    await listArchive(file);
+
+    await turns.take(this.#beside, async () => {
+      await mkdir(join(this.#beside, 'replaced'), { recursive: true, mode: 0o700 });
+      const before = await this.#read();
+      if (!includes(before, sha256)) {
+        const partial = this.#pathOf('partial');
+        await copyFile(file, partial);
+        await syncPath(partial);
+        await rename(partial, this.#pathOf(sha256));
+      }
+      await this.#write(withArrival(before, sha256, isPrevious));
+    });
+  }
+
+  /** Returns the paths that a kept archive changes, and that the app has changed too. */
+  conflicts(sha256: string): Promise<string[]> {
+    return turns.take(this.#beside, async () => (await this.#plan(await this.#read(), sha256)).update.kept);
+  }
+
+  /**
+   * Gives the volume the files of an archive, if that is kept. Returns the paths that stay as they are because the app
+   * has changed them.
+   */
+  apply(sha256: string): Promise<string[]> {
+    return turns.take(this.#beside, async () => {
+      const archives = await this.#read();
+      if (!includes(archives, sha256) || archives.current.join() === sha256) return [];
+
+      const { found, update, versions } = await this.#plan(archives, sha256);
+      const staged = await this.#stage(sha256, versions, update.write, found);
+      await this.#files.deleteReplaced();
+      // Without a previous archive, this would say that the update is complete.
+      if (archives.current.length > 0) await this.#write({ ...archives, current: withFirst(sha256, archives.current) });
+
+      const kept = [...update.kept];
+      for (const path of update.remove) await this.#files.replace(path, found.get(path));
+      for (const [path, entry] of staged)
+        if (!(await this.#files.replace(path, found.get(path), entry))) kept.push(path);
+
+      await rm(join(this.#beside, 'staged'), { recursive: true });
+      await this.#write({ ...archives, current: [sha256] });
+      return kept;
+    });
+  }
+
+  /** Compares the volume with its archives. */
+  async #plan({ current }: KeptArchives, sha256: string) {
+    const previous = await Promise.all(current.map((archive) => listArchive(this.#pathOf(archive))));
+    const desired = await listArchive(this.#pathOf(sha256));
+    const versions = { previous, desired };
+
+    const found = new Map<string, FoundEntry>();
+    for (const path of changedPaths(versions)) {
+      const sizes = [desired, ...previous].map((files) => files.get(path)?.size ?? 0);
+      const entry = await this.#files.find(path, Math.max(...sizes));
+      if (entry) found.set(path, entry);
+    }
+
+    const ids = new Map(found.entries().map(([path, { id }]) => [path, id]));
+    return { versions, found, update: planFileUpdate(versions, ids) };
+  }
+
+  /** Unpacks these entries of an archive beside the volume, and returns them in the same order. */
+  async #stage(
+    sha256: string,
+    versions: FileVersions,
+    paths: readonly string[],
+    found: ReadonlyMap<string, FoundEntry>,
+  ): Promise<Map<string, Staged>> {
+    const directory = join(this.#beside, 'staged');
+    await rm(directory, { recursive: true, force: true });
+    await mkdir(directory);
+
+    const staged = new Map<string, Staged>();
+    for (const [at, path] of paths.entries()) {
+      const { id, mode } = versions.desired.get(path) ?? {};
+      const keepsMode = id !== directoryId && found.get(path)?.stats.isFile() === true && !changesMode(versions, path);
+      const entry = { path: join(directory, String(at)), mode: keepsMode ? undefined : mode };
+      if (id === directoryId) await mkdir(entry.path);
+      staged.set(path, entry);
+    }
+
+    for await (const { content, isDirectory, path, target } of readArchive(this.#pathOf(sha256))) {
+      const place = staged.get(path)?.path;
+      if (place === undefined || isDirectory) continue;
+      // With `wx`, a second entry of this name can't write through a symlink.
+      if (target === undefined) await pipeline(content, createWriteStream(place, { flags: 'wx', flush: true }));
+      else await symlink(target, place);
+    }
+    return staged;
+  }
+
+  #pathOf(sha256: string): string {
+    return join(this.#beside, `${sha256}.tar`);
+  }
+
+  /** An agent that is not root can't read the list, and has kept no archive. */
+  async #read(): Promise<KeptArchives> {
+    const text = await readFile(join(this.#beside, 'archives.json'), 'utf8').catch((error: NodeJS.ErrnoException) =>
+      error.code === 'ENOENT' || error.code === 'EACCES' ? undefined : Promise.reject(error),
+    );
+    return text === undefined ? { current: [], recent: [] } : JSON.parse(text);
+  }
+
+  /** Saves the list of archives, and deletes all others. */
+  async #write(archives: KeptArchives): Promise<void> {
+    await diskFiles.write(join(this.#beside, 'archives.json'), JSON.stringify(archives), 0o600);
+    for (const name of await readdir(this.#beside))
+      if (name.endsWith('.tar') && !includes(archives, name.replace('.tar', ''))) await rm(join(this.#beside, name));
+  }
+}
+
+function includes({ current, recent }: KeptArchives, sha256: string): boolean {
+  return current.includes(sha256) || recent.includes(sha256);
+}

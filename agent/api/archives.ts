@@ -33,7 +33,7 @@ export async function answerArchive(
   });
 }
 
-/** Keeps a version of the files beside their volume. For changed ones, it returns those that the app has changed too. */
+/** Keeps a version of the files beside their volume. Returns the changed ones that the app has changed too. */
 async function receiveChange(
   archives: ArchiveSink['archives'],
   { isOwn, name, path }: EngineVolume,

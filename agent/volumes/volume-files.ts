@@ -1,6 +1,6 @@
 // Reads and replaces single files of a volume, while a hostile app may change them.
-// Guarantees: follows no symlink, opens only regular files, and writes to no file of the volume. It deletes none either:
-// a replaced file moves out of the volume, and so keeps what an app still writes to it.
+// Guarantees: follows no symlink, opens only regular files, and writes to no file of the volume. It deletes none: a
+// replaced file moves out of the volume, and so keeps what an app still writes to it.
 import { randomUUID } from 'node:crypto';
 import { constants, createReadStream, type Stats } from 'node:fs';
 import { chmod, lchown, link, lstat, open, readdir, readlink, rename, rmdir, stat, unlink } from 'node:fs/promises';
@@ -97,7 +97,7 @@ export class VolumeFiles {
   }
 }
 
-/** Gives a staged entry its owner and mode, and returns a function that moves it to a place without replacing a file. */
+/** Gives a staged entry its owner and mode, and returns a function that moves it to a free place. */
 async function prepare({ mode, path }: Staged, previous: Stats | undefined, parent: Stats) {
   // Many entrypoints give the volume to the app's user.
   const { gid, uid } = previous ?? parent;

@@ -228,8 +228,8 @@ export const singleFile = 'file';
 export const maxArchiveBytes = 2 ** 30;
 
 /**
- * `send`: the agent waits for the archive. `done`: it has the archive, or does not need it. `conflicts`: the first paths
- * that a `changed` archive changes, and that the app has changed too.
+ * `send`: the agent waits for the archive. `done`: it has the archive, or does not need it. `conflicts`: the first
+ * paths that a `changed` archive changes, and that the app has changed too.
  */
 export type ArchiveAnswer =
   { state: 'send' } | { state: 'done'; conflicts?: string[] } | { state: 'failed'; message: string };

@@ -7,8 +7,8 @@ import { maxConflicts, plainText } from './agent-protocol.ts';
 
 /**
  * Sends the chunks of `read` over the websocket if the agent asks for them, and then closes it. Returns the
- * `conflicts` of its answer. Throws `api_unreachable` unless the agent reports `done`. `onSent`
- * gets the number of bytes sent so far.
+ * `conflicts` of its answer. Throws `api_unreachable` unless the agent reports `done`. `onSent` gets the number
+ * of bytes sent so far.
  */
 export async function sendArchive(
   channel: WebSocket,

@@ -72,7 +72,7 @@ export interface Agents<Channel = unknown> {
     onSent: (bytes: number) => void,
     signal: AbortSignal,
   ): Promise<void>;
-  /** Sends the files of a volume, and returns the `conflicts` of the answer. Calls `read` only if the node needs them. */
+  /** Sends the files of a volume, and returns the node's `conflicts`. Calls `read` only if the node needs them. */
   sendArchive(
     nodeId: string,
     archive: VolumeArchive,

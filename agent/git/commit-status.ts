@@ -1,6 +1,6 @@
 // Posts the status of a commit to the API of its git server.
-// Guarantees: connects only to checked addresses, verifies the certificate, and follows no redirect. Reads no body, so a
-// URL shows no page of another server.
+// Guarantees: connects only to checked addresses, verifies the certificate, and follows no redirect. Reads no body, so
+// a URL shows no page of another server.
 import { urlToHttpOptions } from 'node:url';
 import { PhotonError } from '#model/core/errors.ts';
 import { type CommitStatus, type GitRemote, parseGitUrl } from '#model/stacks/git.ts';

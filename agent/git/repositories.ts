@@ -87,7 +87,7 @@ export class Repositories {
   }
 
   /**
-   * Calls `use` with the files of a commit. It fetches that commit, and those of the submodules that `use` reads, unless
+   * Calls `use` with the files of a commit. It fetches that one, and those of the submodules that `use` reads, unless
    * they are cached. If `use` fails and a cached repository turns out to be damaged, it drops that and throws
    * `git_unreachable`. Otherwise throws as `Repository` of src/ops/stacks.
    */

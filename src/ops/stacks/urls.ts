@@ -41,7 +41,7 @@ export async function stackUrls(context: OpContext, { stack }: { stack: string }
   return (await readUrls(context, services))(services.flatMap(({ routes = [] }) => routes));
 }
 
-/** Returns the URL of the API and the dashboard: with the dashboard's host name, or else with a controller's address. */
+/** Returns the URL of the API and the dashboard: with `dashboard_host`, or else with a controller's address. */
 export async function readControllerUrl(context: OpContext): Promise<{ url: string; isDashboardHost: boolean }> {
   const host = (await readRecord(context, 'cluster', []))?.dashboard_host;
   if (host !== undefined) return { url: `https://${host}`, isDashboardHost: true };

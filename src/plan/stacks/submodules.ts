@@ -1,7 +1,7 @@
 // Decides from where a builder fetches a submodule, and with which credentials. Pure.
 // Guarantees: a submodule gets only the credentials of the repository that names it, and only at the same scheme, host
-// and port. Its URL passes the checks of a URL that a user gives. Of .gitmodules, only `path`, `url` and `update = none`
-// have an effect.
+// and port. Its URL passes the checks of a URL that a user gives. Of .gitmodules, only `path`, `url` and
+// `update = none` have an effect.
 import { PhotonError } from '#model/core/errors.ts';
 import { type GitRemote, type GitUrl, parseGitUrl } from '#model/stacks/git.ts';
 
@@ -26,7 +26,7 @@ export function parseSubmodules(listing: string): Map<string, string> {
   return urls;
 }
 
-/** Returns the remote of a submodule of `parent`. Throws `invalid_argument`, without the URL: it may have a password. */
+/** Returns the remote of a submodule of `parent`. Throws `invalid_argument`, without the URL: it may have a token. */
 export function submoduleRemote(parent: GitRemote, text: string): GitRemote {
   const own = parseGitUrl(parent.url);
   const named = parseGitUrl(/^\.\.?\//.test(text) ? resolveRelative(own, text) : text);

@@ -407,7 +407,7 @@ test('a broken service that a commit does not change causes no rollback, but fai
   assert.partialDeepStrictEqual(result, { outcome: 'failed', unfinished: ['shop-worker'] });
 });
 
-test('a commit says that a writable directory keeps its files, and is retried if a node could not be asked or get them', async (t) => {
+test('a commit is retried if a node could not be asked for data, or get its files', async (t) => {
   const { agents, attemptOf, api, git, notes, open, until } = await bed(t);
   await open();
   await api.put(keyOf('demo', 'node', 'n1'), {
@@ -425,7 +425,6 @@ test('a commit says that a writable directory keeps its files, and is retried if
   sends.mock.restore();
   const { state } = await attemptOf(commit);
   assert.deepEqual([state, agents.received.length], ['deployed', 1]);
-  assert.match(await notes(), /html is the volume \S+, which keeps the files of its first deployment/);
 });
 
 test('a failed build is a failed commit, and a lost builder is not', async (t) => {
@@ -767,8 +766,8 @@ test('a service that a commit drops runs until that commit is ready, unless anot
   assert.deepEqual([(await history())[0]?.dropped, await names()], [undefined, ['shop-site']]);
 });
 
-test('a commit that changes a writable mount fails, and :ro then deploys its files', async (t) => {
-  const { api, attemptOf, git, open } = await bed(t);
+test('a commit changes a writable mount, unless the app has done so too; :ro then deploys its files', async (t) => {
+  const { agents, api, attemptOf, git, open } = await bed(t);
   await open();
   const mounted = async () => (await readRecord(api, 'service', ['shop-web']))?.run?.volumes?.[0] ?? assert.fail();
   const commit = (page: string, mode = 'rw', image = 'web:1') =>
@@ -777,8 +776,12 @@ test('a commit that changes a writable mount fails, and :ro then deploys its fil
   const { origin = '', source } = await mounted();
   const volume = { service: 'shop-web', slot: '0', node_id: 'n1', sources: [source], origins: { [origin]: source } };
   await api.put(keyOf('demo', 'volume', 'shop-web', '0'), { ...volume, created_at: '2026-12-01T00:00:00Z' });
-  assert.deepEqual([(await commit('two')).state, (await commit('one', 'rw', 'web:2')).state], ['failed', 'deployed']);
-  assert.equal((await commit('two', 'ro')).state, 'deployed');
+  assert.equal((await commit('two')).state, 'deployed');
+  assert.deepEqual(agents.received.slice(-2), [`previous ${source} on n1`, `changed ${source} on n1`]);
+
+  Object.assign(agents.nodes['n1'] ?? {}, { conflicts: ['index.html'] });
+  assert.deepEqual([(await commit('three')).state, (await commit('two', 'rw', 'web:2')).state], ['failed', 'deployed']);
+  assert.equal((await commit('three', 'ro')).state, 'deployed');
   assert.notEqual((await mounted()).source, source);
 });
 

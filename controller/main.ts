@@ -42,6 +42,7 @@ import { EventCopier } from './events/event-copier.ts';
 import { EventLog } from './events/event-log.ts';
 import { clusterTargetOf, dataPlaces } from '#plan/install/recovery/cluster-backups.ts';
 import { backupStepsOf, basisIn, startBackups } from '#controller/install/cluster-backups.ts';
+import { DnsCertificates } from './ingress/dns-certificates.ts';
 import { createControllerMetrics } from './metrics.ts';
 import { Deployments } from './stacks/deployments.ts';
 import { Follower } from './stacks/follower.ts';
@@ -93,6 +94,8 @@ async function run(signal: AbortSignal): Promise<void> {
   const inspect = () => shared.inspector.state();
   const alerts = new Alerts({ ...leaderPorts, inspect, send: sendAlert });
   const stacks = startStackWork(leaderPorts, api, controller);
+  const dnsCertificates =
+    api && new DnsCertificates({ ...leaderPorts, vault: api.vault, tables: () => knownTables(controller) });
   const { eventLog } = shared;
   const eventCopier = eventLog && new EventCopier({ ...leaderPorts, inspect, eventLog, mirror: controller.mirror });
 
@@ -108,6 +111,7 @@ async function run(signal: AbortSignal): Promise<void> {
   await shared.kills.close();
   backups?.close();
   await stacks.close();
+  await dnsCertificates?.close();
   await alerts.close();
   await api?.close();
   await controller.close();

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs the real parts that tests and the demo need: etcd, etcdctl, Docker, iptables, nftables, Caddy, a static
-# busybox, openssl, tools for network namespaces, an image registry, an ACME server and client, shells, Prometheus, and
+# busybox, openssl, tools for network namespaces, an image registry, an ACME server and client, BIND, shells, Prometheus, and
 # clients and databases for tests of the mesh, with gRPC for Go and Python, Chromium, and programs that need the
 # capabilities of a container.
 # debootstrap builds the root file system of booted machines.
@@ -19,6 +19,7 @@ declare -A package_of=(
   [perl]=perl [nsenter]=util-linux [debootstrap]=debootstrap
   [wrk]=wrk [h2load]=nghttp2-client [redis-server]=redis-server [redis-cli]=redis-tools [pg_ctlcluster]=postgresql [psql]=postgresql-client
   [mariadb]=mariadb-client-core [mariadbd]=mariadb-server-core [go]=golang-go [musl-gcc]=musl-tools [pebble]=pebble [lego]=lego
+  [named]=bind9
   [zsh]=zsh [fish]=fish [promtool]=prometheus [shellcheck]=shellcheck
   [tini]=tini [setcap]=libcap2-bin [sshd]=openssh-server [ssh]=openssh-client [age]=age [gosu]=gosu [chromium]=chromium
 )

@@ -83,6 +83,7 @@ import { addSecretCommands } from '#cli/secrets/secret.ts';
 import { addStackCommands } from '#cli/stacks/stack.ts';
 import { addStatusCommand } from '#cli/explain/status.ts';
 import { addBaseDomainCommands } from '#cli/ingress/base-domain.ts';
+import { addDnsCertificateCommands } from '#cli/ingress/dns-certificates.ts';
 import { addTlsCommands } from '#cli/ingress/tls.ts';
 import { addTopCommand } from '#cli/explain/top/index.ts';
 import { addUpgradeCommand } from '#cli/install/upgrade.ts';
@@ -333,6 +334,7 @@ function addAppAndDataCommands(program: Command, host: Host): void {
   addTraefikCommand(domain);
   addTlsCommands(domain);
   addBaseDomainCommands(domain);
+  addDnsCertificateCommands(domain, host.stdin);
 
   const job = program.command('job');
   addJobCommands(job);

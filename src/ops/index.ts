@@ -125,6 +125,12 @@ export { waitEnforced } from '#ops/access/enforcement.ts';
 export { addDevice, deleteDevice } from '#ops/network/devices.ts';
 export { setBaseDomain, showBaseDomain, suggestDomain, unsetBaseDomain } from '#ops/ingress/base-domain.ts';
 export { checkDomain } from '#ops/ingress/dns.ts';
+export {
+  addDnsCertificate,
+  deleteDnsCertificate,
+  listDnsCertificates,
+  waitDnsCertificate,
+} from '#ops/ingress/dns-certificates.ts';
 export { listHostCertificates, readInternalRoot } from '#ops/ingress/tls.ts';
 export { listCalls } from '#ops/network/calls.ts';
 export { explainPolicy } from '#ops/network/explain.ts';

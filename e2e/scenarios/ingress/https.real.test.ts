@@ -5,22 +5,21 @@ import { after, before, test } from 'node:test';
 import type { Explanation } from '#plan/explain/why/parts.ts';
 import { revokeLease } from '#testing/records.ts';
 import { first } from '#e2e/scenarios/killing.ts';
-import { apply, call, eventually } from '#e2e/scenarios/support.ts';
+import { call, eventually } from '#e2e/scenarios/support.ts';
 import { worded } from '#e2e/scenarios/wording.ts';
 import { type Front, servedSerial, startFront } from './https.ts';
 import { createPrivateKey, X509Certificate } from 'node:crypto';
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { parse } from 'yaml';
-import type { Run } from '#model/core/generated.ts';
 import type { HostCertificate } from '#plan/explain/findings/https.ts';
 import { run } from '#testing/cluster.ts';
 import { OpensslWorkshop } from '#testing/openssl.ts';
-import { commandOf } from '#testing/programs.ts';
 import { processesNaming } from '#testing/scratch.ts';
 import { writePrivateKey } from '#pki/x509/keys.ts';
 
 let front: Front;
+/** The CA of the certificates in the secret `wildcard`. */
+let ownRoot: string;
 
 before(async () => {
   front = await startFront({ name: 'https', firstHost: 191 });
@@ -147,48 +146,24 @@ test('after the theft of the master key, each node gets a certificate of a new i
   assert.match(await ctl(['user', 'audit', 'list', '--action', 'certificate_issued']), /host\/wiki\.internal/);
 });
 
-/** The example, with the test's ACME server, a script as its DNS provider, and a deployer's token. */
-async function applyLegoJob(): Promise<void> {
-  const { acme, cluster } = front;
-  const bin = join(cluster.dir, 'bin');
-  mkdirSync(bin, { mode: 0o755 });
-  const script = (name: string, text: string): void =>
-    writeFileSync(join(bin, name), `#!/bin/sh\n${text}\n`, { mode: 0o755 });
-  script('photoncloud-ctl', `exec ${commandOf('ctl').join(' ')} "$@"`);
-  script(
-    'dns',
-    `[ "$1" != present ] || curl -fsS -d "{\\"host\\":\\"$2\\",\\"value\\":\\"$3\\"}" ${acme.dns.api}/set-txt`,
-  );
-  writeFileSync(join(bin, 'roots.pem'), acme.ownRoot, { mode: 0o644 });
-  const example = readFileSync(join(import.meta.dirname, '../../../examples/wildcard-certificate.yaml'), 'utf8');
-  const job = parse(example) as { run: Run; schedule?: object };
-  await setSecret('api-token', await ctl(['user', 'token', 'create', '--role', 'deployer']));
-  await setSecret('ca.crt', await ctl(['cluster', 'cert', 'root']));
-  await setSecret('dns-token', 'unused');
-  delete job.schedule;
-  job.run.env = {
-    DOMAIN: 'wild.example',
-    CONTROLLER: cluster.controllers[0]?.apiUrl ?? '',
-    LEGO_FLAGS: `--email a@wild.example --server ${acme.directory} --dns exec --dns.resolvers ${acme.dns.address} --dns.disable-cp`,
-    LEGO_CA_CERTIFICATES: join(bin, 'roots.pem'),
-    EXEC_PATH: join(bin, 'dns'),
-    PATH: `${bin}:/usr/bin:/bin`,
-  };
-  await apply(cluster, job);
-}
-
-test('the example job keeps a wildcard certificate in a secret, and each version takes effect without a restart', async () => {
-  const { acme, cluster } = front;
+test('each version of a secret with a wildcard certificate takes effect without a restart', async (t) => {
+  const { cluster } = front;
+  const openssl = new OpensslWorkshop();
+  t.after(() => openssl.close());
+  const ca = openssl.certificate(undefined, {
+    subject: '/CN=own',
+    extensions: ['basicConstraints = critical, CA:true'],
+  });
+  ownRoot = ca.certPem;
   const routes = [{ host: '*.wild.example', tls: 'secret', tls_secret: 'wildcard' }];
   assert.equal((await front.deploy('lost', { routes })).code, 2, 'a missing secret is refused');
-  await applyLegoJob();
   const renew = async (): Promise<string> => {
-    const { code } = await cluster.ctl(['job', 'run', 'wildcard-certificate']);
-    assert.equal(code, 0, code === 0 ? '' : await ctl(['logs', '--run', 'wildcard-certificate']));
-    return ctl(['secret', 'show', 'wildcard']);
+    const { certPem, keyPem } = openssl.certificate(ca, { extensions: ['subjectAltName = DNS:*.wild.example'] });
+    await setSecret('wildcard', certPem + keyPem);
+    return certPem + keyPem;
   };
   const served = (pem: string) =>
-    serialsOf('a.wild.example', acme.root, (serial) => serial === new X509Certificate(pem).serialNumber);
+    serialsOf('a.wild.example', ownRoot, (serial) => serial === new X509Certificate(pem).serialNumber);
   const caddies = () => cluster.agents.map(({ dataDir }) => processesNaming(join(dataDir, 'caddy')));
   const before = caddies();
   const firstPem = await renew();
@@ -216,7 +191,7 @@ test('a certificate that Caddy cannot load, or that names another host, changes 
   };
   await setCertificate('secp256k1', 'DNS:*.wild.example');
   await problemOf('*.wild.example', /Caddy cannot load it/);
-  await serialsOf('a.wild.example', acme.root);
+  await serialsOf('a.wild.example', ownRoot);
   await setCertificate('prime256v1', 'DNS:*.wild.example, DNS:shop.example');
   await problemOf('*.wild.example', /also names shop\.example/);
   await serialsOf('shop.example', acme.root);

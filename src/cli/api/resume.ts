@@ -193,6 +193,7 @@ export const resumptions: { [N in OperationName as [ProgressOf<N>] extends [neve
   waitCommit: wait,
   waitConnected: wait,
   waitDeployed: wait,
+  waitDnsCertificate: wait,
   waitEnforced: wait,
   waitGone: wait,
   waitRun: wait,

@@ -4,10 +4,9 @@
 import { type AddedRoute, isHostName } from '#compose/added-routes.ts';
 import { isNumericHost } from '#model/core/address.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import type { ClusterMeta } from '#model/core/generated.ts';
 import { wildcardOf } from '#model/ingress/routes.ts';
 import { labelOf, withoutDns } from '#model/stacks/catalogs.ts';
-import { defaultTls } from '#plan/ingress/cluster/https.ts';
+import { defaultTls, type TlsDefaults } from '#plan/ingress/cluster/https.ts';
 import type { Domain, Template } from './template.ts';
 
 /** The host names of one installation. */
@@ -21,7 +20,12 @@ export class Hosts {
   readonly schemeOf: (host: string) => string;
 
   /** `addedRoutes`: one without a service is the host name of the app. The others are those of single ports. */
-  constructor(template: Template, addedRoutes: readonly AddedRoute[], acme: ClusterMeta['acme'], baseDomain?: string) {
+  constructor(
+    template: Template,
+    addedRoutes: readonly AddedRoute[],
+    cluster: TlsDefaults | undefined,
+    baseDomain?: string,
+  ) {
     if (
       addedRoutes.filter(({ service }) => service === undefined).length > 1 ||
       !addedRoutes.every(({ host }) => isHostName(host))
@@ -32,7 +36,7 @@ export class Hosts {
     this.#template = template;
     this.#userRoutes = addedRoutes;
     this.#baseDomain = baseDomain;
-    this.schemeOf = (host) => (defaultTls(host, acme) === 'off' ? 'http' : 'https');
+    this.schemeOf = (host) => (defaultTls(host, cluster) === 'off' ? 'http' : 'https');
     const names = [...template.variables].flatMap(([name, text]) => (text === '${domain}' ? name : []));
     const routed = template.domains.flatMap(({ host }) => names.filter((name) => host.includes(`\${${name}}`)));
     this.#mainVariable = routed.find((name) => /^(main|app|front|dashboard|web)/i.test(name)) ?? routed[0] ?? names[0];

@@ -13,7 +13,7 @@ function render(toml: string, compose = web, more: Partial<RenderInput> = {}): R
   const input = {
     stack: 'notes',
     hosts: [{ host }],
-    acme: undefined,
+    cluster: undefined,
     seed: 'a'.repeat(32),
     nowMs: 1_800_000_000_000,
     known: {},

@@ -10,10 +10,10 @@ import { interpolate, overlay } from '#compose/file/interpolate.ts';
 import { Loader } from '#compose/file/load.ts';
 import { parseCompose } from '#compose/file/parse.ts';
 import type { Part } from '#compose/file/part.ts';
-import type { ClusterMeta } from '#model/core/generated.ts';
 import { isWithin } from '#model/core/path.ts';
 import { defaultHostOf } from '#model/ingress/base-domain.ts';
 import { hostAccessOf, parseAccess } from '#plan/grants/host-access.ts';
+import type { TlsDefaults } from '#plan/ingress/cluster/https.ts';
 import { describePublished } from '#plan/stacks/published.ts';
 import { isolationOf, refuseUnconfined, withoutRandomPorts } from './confine.ts';
 import { Hosts } from './hosts.ts';
@@ -26,7 +26,7 @@ export interface RenderInput extends Sources {
   template: TemplateTexts;
   stack: string;
   hosts: readonly AddedRoute[];
-  acme: ClusterMeta['acme'];
+  cluster: TlsDefaults | undefined;
   /** Without `hosts`, an app with routes gets its host name below it. */
   baseDomain?: string | undefined;
   /**
@@ -84,7 +84,7 @@ export function renderTemplate(input: RenderInput): Rendered {
   const installedTemplateText = Object.values(input.previous?.bundle.template_files ?? {}).join('\n');
   const { compose: plain, fixed, template } = replacePasswords(input.template, known, installedTemplateText);
   const chosenHosts = chooseHosts(template, input);
-  const hosts = new Hosts(template, chosenHosts, input.acme, input.baseDomain);
+  const hosts = new Hosts(template, chosenHosts, input.cluster, input.baseDomain);
   const { diverging, taken } = sharedValuesOf(template, input, new Expander(template.variables, input, hosts));
   const expander = new Expander(template.variables, { ...input, known: { ...taken, ...known } }, hosts);
   const compose = template.domains.length > 0 ? withoutRandomPorts(plain, parseTemplate(plain)) : plain;

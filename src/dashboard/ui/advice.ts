@@ -292,6 +292,7 @@ const targets: { [N in CommandName]?: (input: CommandInput<N>) => Target | undef
   // Certificates
   caRotationStatus: () => show('see the state of the rotation', 'caRotationStatus', {}),
   listCertificates: () => show('see the certificates', 'listCertificates', {}, 'holder', 'node_id', 'state', 'expires_at'),
+  listDnsCertificates: domains,
   listHostCertificates: () => show('see the certificates of host names', 'listHostCertificates', {}, 'host', 'node_id', 'state', 'expires_at'),
   readInternalRoot: () => show('see the root certificate', 'readInternalRoot', {}),
   renewCertificates: (input) => run(`renew the certificates of ${input.holder}`, 'renewCertificates', input, 'it gets new certificates'),

@@ -154,10 +154,12 @@ export const operationCommands = {
   startDatabaseUpgrade: ['db upgrade', { server: arg, image: arg }],
 
   // Routes and networks
+  addDnsCertificate: ['domain cert add', { domains: args, provider: requiredOption('--dns'), file: cliOnly(requiredOption('--credentials')) }],
   addDevice: ['network peer add', { name: arg }],
   deleteDevice: ['network peer delete', { name: arg }],
   enableNetwork: ['network enable'],
   explainPolicy: ['network policy explain', { source: arg, target: arg }],
+  listDnsCertificates: ['domain cert list'],
   listHostCertificates: ['domain list'],
   readInternalRoot: ['domain root-ca'],
   setBaseDomain: ['domain base set', { domain: arg }],

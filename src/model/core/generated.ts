@@ -170,6 +170,10 @@ export type Environment = 'dev' | 'stg' | 'prod' | 'test';
  */
 export type AddressRanges = string[];
 /**
+ * A host name, lower case.
+ */
+export type Hostname = string;
+/**
  * An IPv4 address without a prefix length, or a host name in lower case.
  */
 export type FloatingAddress = string;
@@ -181,10 +185,6 @@ export type MasterKeyId = string;
  * A revision of the store.
  */
 export type ModRevision = number;
-/**
- * A host name, lower case.
- */
-export type Hostname = string;
 /**
  * The stack of a secret; `_` for services without a stack, `_cluster` for the cluster's own keys.
  */
@@ -2650,6 +2650,67 @@ export interface ClusterMeta {
   mesh_access?: 'allow' | 'deny';
   ingress?: IngressProxies;
   acme?: Acme;
+  /**
+   * The results of the jobs that order certificates with a DNS challenge. The controller writes it; `domain cert add` creates such a job.
+   *
+   * @maxItems 64
+   *
+   * Items: The result of one job.
+   */
+  dns_certificates?: {
+    /**
+     * Name of the job.
+     */
+    job: DnsLabel;
+    /**
+     * The job's revision with the last order that has ended.
+     */
+    revision: RevisionId;
+    /**
+     * The last run that the controller has evaluated.
+     */
+    run_id: RunId;
+    /**
+     * The current certificate. Routes without `tls` use it for the hosts that it covers.
+     */
+    issued?: {
+      /**
+       * Its names.
+       *
+       * @maxItems 100
+       */
+      domains: Hostname[];
+      /**
+       * When the controller orders the next one.
+       */
+      renew_at: Timestamp;
+      /**
+       * When it expires.
+       */
+      expires_at: Timestamp;
+    };
+    /**
+     * Set if the last order has failed.
+     */
+    failure?: {
+      /**
+       * Why.
+       */
+      problem: string;
+      /**
+       * Number of orders that have failed in a row.
+       */
+      count: number;
+      /**
+       * When the first of them failed.
+       */
+      since: Timestamp;
+      /**
+       * When the controller orders again.
+       */
+      retry_at: Timestamp;
+    };
+  }[];
   /**
    * A new web app gets the host name `NAME.BASE` below this domain, unless it is given another. `domain base set` sets it. A change affects no existing route.
    */

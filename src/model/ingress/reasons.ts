@@ -212,6 +212,22 @@ export const ingressReasons = {
       advise`check that the host name leads to the node, and that ports 80 and 443 are open; or store a new certificate if it is your own. Caddy's log has each attempt: ${nodeLogsCommand(about)}`,
     'critical',
   ),
+  dns_order_failed: row(
+    { domain: 'text', problem: 'text', expires_at: 'text?' },
+    ({ domain, expires_at, problem }) =>
+      expires_at === undefined
+        ? `could not get the certificate for ${domain}: ${problem}`
+        : `could not renew the certificate for ${domain}, which is valid until ${expires_at}: ${problem}`,
+    ({ service }) =>
+      advise`fix that; the cluster retries by itself. To change the credentials, add the certificate again. To retry now: ${commandFor('runJob', { job: service })}`,
+  ),
+  dns_renewal_late: row(
+    { domain: 'text', expires_at: 'text' },
+    ({ domain, expires_at }) =>
+      `the certificate for ${domain} is valid until ${expires_at}, and its renewal has not begun or not ended`,
+    (about) =>
+      advise`check that the leading controller has the master key, and that the job can run: ${commandFor('explainSubject', { subject: `service/${about.service}` })}`,
+  ),
   host_elsewhere: row(
     { host: 'text', addresses: 'texts' },
     ({ host, addresses }) =>

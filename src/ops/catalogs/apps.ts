@@ -70,8 +70,8 @@ async function render(
   { seed = context.random.hex(32), ...choices }: Choices,
 ) {
   if (seed.length < 32) throw new PhotonError('invalid_argument', 'the seed has fewer than 32 characters');
-  const { acme } = (await readRecord(context, 'cluster', [])) ?? {};
-  return parse(context, 'template', { ...choices, template: texts, seed, acme, nowMs: context.clock.now() });
+  const cluster = await readRecord(context, 'cluster', []);
+  return parse(context, 'template', { ...choices, template: texts, seed, cluster, nowMs: context.clock.now() });
 }
 
 /**

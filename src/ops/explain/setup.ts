@@ -6,6 +6,7 @@ import { type Changed, changeRecord } from '#ops/store/change.ts';
 import { checkExists, readRecord, readRecords } from '#ops/store/read.ts';
 import { isOfDatabase } from '#plan/databases/records.ts';
 import { recipientsOf, type Setup, setupOf } from '#plan/explain/setup.ts';
+import { isInternalJob } from '#plan/jobs/one-off.ts';
 
 /**
  * Returns whether the cluster has a base domain, a backup target, a checked recovery key, alerts and an app.
@@ -21,7 +22,7 @@ export async function showSetup(context: OpContext): Promise<Setup> {
     readRecords(context, 'alert-state'),
     readRecords(context, 'service'),
   ]);
-  const hasService = services.some((service) => !isOfDatabase(service));
+  const hasService = services.some((service) => !isOfDatabase(service) && !isInternalJob(service));
   return setupOf({ meta, targets, controllers, channels, alertStates, hasService });
 }
 

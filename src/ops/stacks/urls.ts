@@ -14,7 +14,7 @@ export async function readUrls(
   context: OpContext,
   services: readonly Service[],
 ): Promise<(routes?: Service['routes']) => string[]> {
-  const { acme } = (await readRecord(context, 'cluster', [])) ?? {};
+  const meta = await readRecord(context, 'cluster', []);
   const ingress = (await readRecords(context, 'node')).find(({ caddy }) => caddy !== undefined);
   const { plain: httpPort = installPorts.routes, secure: httpsPort } = ingress
     ? ingressPortsOf(ingress)
@@ -23,7 +23,7 @@ export async function readUrls(
     services.flatMap(({ routes = [] }) => routes.flatMap(({ host, tls }) => (tls ? [[host, tls] as const] : []))),
   );
   const urlOf = (host: string): string =>
-    (tlsByHost.get(host) ?? defaultTls(host, acme)) !== 'off' && httpsPort !== undefined
+    (tlsByHost.get(host) ?? defaultTls(host, meta)) !== 'off' && httpsPort !== undefined
       ? `https://${host}`
       : `http://${host}${httpPort === 80 ? '' : `:${httpPort}`}`;
   return (routes = []) =>

@@ -37,6 +37,7 @@ const owners: {
     mesh_access: 'kept',
     acme: 'kept',
     ingress: 'kept',
+    dns_certificates: 'controller',
     base_domain: 'kept',
     dashboard_host: 'operator',
     floating_address: 'kept',

@@ -9,6 +9,7 @@ import { leaderKey, parseKey, reportsPrefix, clusterPrefix, deployerPrefix, secr
 import type { Service, Stack } from '#model/core/generated.ts';
 import { withAuthor } from '#plan/grants/authors.ts';
 import type { AnyRecord } from '#model/core/kinds.ts';
+import { certificateStack, isInCertificateStack } from '#model/ingress/dns-certificates.ts';
 import { type SecretId, stackOfScope } from '#model/secrets/secrets.ts';
 import { isInstanceIdOf } from '#plan/apps/instances/instance-views.ts';
 import { secretRefusal } from './secrets.ts';
@@ -238,6 +239,11 @@ function writeRefusal(
   const parsed = parseKey(clusterId, key);
   const rule = parsed && (recordRules[parsed.kind] as RecordRule<AnyRecord>);
   if (!parsed || !rule || rule.toWrite === 'none') return 'only the controller writes it';
+
+  // A service there could print the credentials of a DNS provider, and each run counts towards the limits of a CA.
+  const [firstId = ''] = Object.values(parsed.ids);
+  if (isInCertificateStack(firstId) && !hasRole(principal, 'operator'))
+    return `only an operator changes the stack ${certificateStack}, which orders certificates`;
 
   const refusal = contentRefusal(principal, request, rule, clusterId);
   if (refusal !== undefined) return refusal;

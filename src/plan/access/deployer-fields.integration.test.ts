@@ -82,7 +82,8 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
   stack: {
     // Only through a deployment, which checks the grant of each service. The record refuses the commands of `backup`.
     executes: `source.template.catalog source.template.name source.template.commit source.template.hosts.host
-      source.template.hosts.service source.template.hosts.port variables.version variables.names variables.of_operators inherits
+      source.template.hosts.service source.template.hosts.port source.template.base_domain
+      variables.version variables.names variables.of_operators inherits
       deployments.version deployments.previous_images deployments.changed_specs source.git.url source.git.ref source.git.path source.git.files
       source.git.env_files source.git.profiles source.git.routes.host source.git.routes.service source.git.routes.port
       source.git.host_key source.git.request source.git.paused.by source.git.paused.at source.git.paused.cause overrides

@@ -1,6 +1,7 @@
 // Decides what a user may do with a secret. Pure.
 import { commandName } from '#model/core/advice.ts';
 import { isTargetSecret, repositoryPathIn } from '#model/backups/backups.ts';
+import { certificateStack } from '#model/ingress/dns-certificates.ts';
 import {
   clusterScope,
   isAlertSecret,
@@ -37,6 +38,8 @@ export function secretRefusal(role: UserRole, { name, scope }: SecretId, isChang
       ? `a default of the cluster needs the role operator, and you have ${role}`
       : undefined;
   if (scope === clusterScope) return "the cluster's own keys are only for controllers";
+  if (scope === certificateStack && (role === 'viewer' || role === 'deployer'))
+    return `the secrets of the stack ${certificateStack} need the role operator, and you have ${role}`;
   const login = loginIn({ name, scope });
   if (login && !isChange) return 'a registry login is only for controllers and nodes';
   if (login && login.stack === undefined && (role === 'viewer' || role === 'deployer'))

@@ -2,6 +2,7 @@
 // Guarantees: the job has a name of its own, so the grant of the service does not cover it. It gets no calls and no
 // port of the machine.
 import type { MTLSPolicy, Run, SecretUse, Service } from '#model/core/generated.ts';
+import { orderedDomainsOf } from '#model/ingress/dns-certificates.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
 import { marker } from '#model/databases/marker.ts';
 import { serviceOnly } from '#model/jobs/rules.ts';
@@ -39,11 +40,12 @@ export function isOneOff({ kind, metadata }: Service): boolean {
 }
 
 /**
- * Checks whether a service is a job that the cluster has created for its own work: for `run`, or for a managed
- * database.
+ * Checks whether a service is a job that the cluster has created for its own work: for `run`, for a managed
+ * database, or for a certificate.
  */
 export function isInternalJob(service: Service): boolean {
-  return isOneOff(service) || (service.kind === 'job' && service.metadata?.[marker] !== undefined);
+  const isOfDatabase = service.kind === 'job' && service.metadata?.[marker] !== undefined;
+  return isOneOff(service) || isOfDatabase || orderedDomainsOf(service).length > 0;
 }
 
 /** Leaves room in a DNS label for the rest of the name, and for the number of a policy. */

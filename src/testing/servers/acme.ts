@@ -20,12 +20,16 @@ export interface AcmeServer {
   ordered(): string[];
 }
 
-/** The server validates names on port 80 of `address`, again for each order. Its directory is at `listen`. */
+/**
+ * The server validates names on port 80 of `address`, again for each order. Its directory is at `listen`. `nameServer`:
+ * `ADDRESS:PORT` of a DNS server that it asks instead of its own.
+ */
 export async function startAcme(
   scratch: Scratch,
   address: string,
   lifetimeS = 90 * 86_400,
   listen = '127.0.0.1',
+  nameServer?: string,
 ): Promise<AcmeServer> {
   const openssl = new OpensslWorkshop();
   scratch.onClose(() => openssl.close());
@@ -67,7 +71,7 @@ export async function startAcme(
     'pebble-challtestsrv',
     Object.entries(names).flatMap(([name, value]) => [`-${name}`, value]),
   );
-  const server = start('pebble', ['-config', config, '-dnsserver', `127.0.0.1:${dns}`]);
+  const server = start('pebble', ['-config', config, '-dnsserver', nameServer ?? names.dns01]);
   const root = await waitFor('pebble to answer', () => {
     if (!server.running()) throw new Error(`pebble ended: ${server.log().slice(-2_000)}`);
     return fetchText(`https://${listen}:${management}/roots/0`, own.certPem).catch(() => undefined);

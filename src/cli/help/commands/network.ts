@@ -60,6 +60,26 @@ export const networkTexts: CommandTexts = {
     summary: 'remove the base domain; existing apps keep their domains',
     examples: { 'Choose each host name yourself again': 'domain base unset' },
   },
+  'domain cert': { summary: 'get wildcard certificates, and those for private networks', guides: ['https'] },
+  'domain cert add': {
+    summary: 'order a certificate with a DNS challenge, and keep it renewed',
+    text: 'Order a certificate with a DNS challenge (DNS-01), and wait until the ingress nodes serve it. The cluster renews it, and each route without `tls` whose host it covers uses it. lego orders it in a job; https://go-acme.github.io/lego/dns/ lists the providers and their environment variables.\nTo change its credentials or its further domains, run the command again with the same first domain.',
+    args: { domain: 'the names of the certificate; quote a wildcard' },
+    examples: {
+      'Get a wildcard certificate':
+        "domain cert add '*.apps.example.org' --dns cloudflare --credentials cloudflare.env",
+    },
+  },
+  'domain cert list': {
+    summary: 'list these certificates, and why an order has failed',
+    examples: { 'See when they are renewed': 'domain cert list' },
+  },
+  'domain cert delete': {
+    summary: 'delete a certificate and the credentials of its provider',
+    text: 'Delete a certificate, its job, and the credentials of its provider. Its public names get certificates of their own again. Wildcards and private names return to plain HTTP.',
+    args: { domain: 'the first domain of the certificate' },
+    examples: { 'Stop using one': "domain cert delete '*.apps.example.org'" },
+  },
   'domain root-ca': {
     summary: 'print the root certificate for routes with `tls: internal`',
     examples: { 'Save it, so that clients can trust it': 'domain root-ca > root.pem' },

@@ -154,7 +154,14 @@ function Add({ services }: Pick<DomainListProps, 'services'>) {
   const name = values.service || (suggested?.name ?? '');
   const stack = services[0]?.stack;
   const choices = [...(suggested ? [] : [{ value: '', label: 'Choose…' }]), ...services.map((service) => service.name)];
-  const host = hostOf(values.host);
+  const hasBase = useOperation('showBaseDomain', {}, { watch: ['cluster'] }).data?.domain !== undefined;
+  const suggestion = useOperation(
+    'suggestDomain',
+    { service: name },
+    { watch: ['cluster', 'service'], enabled: hasBase && name !== '' },
+  );
+  const defaultHost = hasBase ? suggestion.data?.host : undefined;
+  const host = hostOf(values.host) || (defaultHost ?? '');
   const port = Number(values.port) || undefined;
   const debouncedHost = useSettled(host);
   return (
@@ -169,7 +176,13 @@ function Add({ services }: Pick<DomainListProps, 'services'>) {
       onOpen={reset}
     >
       <div className="fields">
-        <TextField label="Host name" placeholder="shop.example.org" required {...bind('host')} />
+        <TextField
+          label="Host name"
+          placeholder={defaultHost ?? 'shop.example.org'}
+          hint={defaultHost && `Leave it empty for ${defaultHost}`}
+          required={defaultHost === undefined}
+          {...bind('host')}
+        />
         {services.length > 1 && (
           <SelectField label="Service" options={choices} required {...bind('service')} value={name} />
         )}

@@ -1,16 +1,19 @@
-// The domain below which apps get their host names.
+// The domain below which apps get their host names, and the certificates for whole domains.
 import { commandLine } from '#model/core/advice.ts';
+import { useMay } from '#dashboard/api/current-user.ts';
 import { useOperation } from '#dashboard/api/queries.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import { TextField, useFields } from '#dashboard/ui/fields.tsx';
-import { Empty, Facts, Loaded, Section } from '#dashboard/ui/layout.tsx';
+import { Empty, Loaded, Section } from '#dashboard/ui/layout.tsx';
 import { hostOf } from '#dashboard/ui/values.ts';
+import { DnsCertificates } from './dns-certificates.tsx';
 
 const routesStay = 'existing apps keep their domains';
 
 export function Domains() {
   const base = useOperation('showBaseDomain', {}, { watch: ['cluster'] });
   const current = base.data?.domain;
+  const seesCertificates = useMay('listDnsCertificates');
   const actions = base.data && (
     <>
       {current !== undefined && <UnsetBase current={current} />}
@@ -18,25 +21,34 @@ export function Domains() {
     </>
   );
   return (
-    <Section title="Base domain" actions={actions}>
-      <Loaded query={base}>
-        {({ domain }) =>
-          domain === undefined ? (
-            <Empty title="No base domain yet">With one, each new web app gets a host name below it.</Empty>
-          ) : (
-            <Base domain={domain} />
-          )
-        }
-      </Loaded>
-    </Section>
+    <>
+      <Section title="Base domain" actions={actions}>
+        <Loaded query={base}>
+          {({ domain }) =>
+            domain === undefined ? (
+              <Empty title="No base domain yet">With one, each new web app gets a host name below it.</Empty>
+            ) : (
+              <Base domain={domain} />
+            )
+          }
+        </Loaded>
+      </Section>
+      {seesCertificates && <DnsCertificates baseDomain={current} />}
+    </>
   );
 }
 
 /** Shows the base domain, and whether its wildcard record leads to the cluster. */
 function Base({ domain }: { domain: string }) {
   const check = useOperation('checkDomain', { host: `*.${domain}` }, { watch: [] });
-  const dns = <Loaded query={check}>{({ message }) => message}</Loaded>;
-  return <Facts facts={{ 'New web apps get': `NAME.${domain}`, DNS: dns }} />;
+  return (
+    <div className="card padded column">
+      <p>
+        New web apps get <strong>{`NAME.${domain}`}</strong>
+      </p>
+      <Loaded query={check}>{({ message }) => <p className="muted">{message}</p>}</Loaded>
+    </div>
+  );
 }
 
 function SetBase({ current }: { current: string | undefined }) {

@@ -32,6 +32,14 @@ export const tour: Tour = async (ops, cluster) => {
     'http://notes.local',
     'http://admin-notes.local',
   ]);
+  await ops.setBaseDomain(context, { domain: 'apps.example.org' });
+  await collect(ops.deployApp(context, { stack: 'wiki', template: 'notes' }));
+  await ops.setBaseDomain(context, { domain: 'example.net' });
+  await collect(ops.deployApp(context, { stack: 'wiki' }));
+  assert.deepEqual(await ops.stackUrls(context, { stack: 'wiki' }), [
+    'https://wiki.apps.example.org',
+    'https://admin-wiki.apps.example.org',
+  ]);
   await ops.removeCatalog(context, { name });
   assert.deepEqual(await ops.listCatalogs(context), []);
 };

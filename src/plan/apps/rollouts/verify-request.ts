@@ -40,7 +40,7 @@ export function verifyRequestOf(tables: Tables, service: Service, assignment: As
   const hasPort = isAtTcpPort || assignment.extra_ports?.some((extra) => extra.port === route.port);
   const port = hasPort ? route.port : undefined;
   const host = route.host.replace('*', 'www');
-  const tls = route.tls ?? defaultTls(route.host, tables.meta?.record.acme);
+  const tls = route.tls ?? defaultTls(route.host, tables.meta?.record);
   const prefix = route.strip_prefix ? path.replace(/\/$/, '') : '';
   const headers = {
     host,

@@ -10,6 +10,7 @@ import { certificateFindings } from './certificates.ts';
 import { controllerFindings } from './controllers.ts';
 import { databaseFindings } from './databases.ts';
 import { callFindings } from './denied-calls.ts';
+import { dnsCertificateFindings } from './dns-certificates.ts';
 import { earliest, type IndexedFacts, withoutUnknown } from './facts.ts';
 import { type ClusterFinding, findingOf, recordOfSubject } from './finding.ts';
 import { ingressFindings } from './ingress.ts';
@@ -37,6 +38,7 @@ const finders: readonly ((facts: IndexedFacts) => ClusterFinding[])[] = [
   dataFindings,
   callFindings,
   ingressFindings,
+  dnsCertificateFindings,
   channelFindings,
 ];
 

@@ -4,9 +4,13 @@ import type { ParsedEntry } from '#model/store/entry.ts';
 import type { IngressTable, TlsReport } from '#model/core/generated.ts';
 import { explain, type Explained } from '#model/explain/reasons.ts';
 import { parseTimestamp } from '#model/core/time.ts';
+import { isCertificateSecret } from '#model/ingress/dns-certificates.ts';
 import { byId, validRecordsOf } from '#plan/core/entries.ts';
 
-export interface HostCertificate extends Pick<NonNullable<IngressTable['https']>['hosts'][number], 'host' | 'tls'> {
+export interface HostCertificate {
+  host: string;
+  /** As in a route, or `dns` for a certificate that the cluster has ordered with a DNS challenge. */
+  tls: NonNullable<IngressTable['https']>['hosts'][number]['tls'] | 'dns';
   node_id: string;
   /** `unknown`: the node has no agent now. `http_only`: its Caddy does not listen on port 443. */
   state: 'valid' | 'expired' | 'pending' | 'failed' | 'http_only' | 'unknown';
@@ -31,7 +35,8 @@ export function hostCertificates(all: readonly ParsedEntry[], nowMs: number): Ho
   const rows = [...ingressTables].flatMap(([node, table]) => {
     const report = reports.get(node);
     const reportByHost = new Map(report?.hosts.map((host) => [host.host, host]));
-    return (table?.https?.hosts ?? []).map(({ host, tls }): HostCertificate => {
+    return (table?.https?.hosts ?? []).map(({ host, secret, tls: source }): HostCertificate => {
+      const tls: HostCertificate['tls'] = isCertificateSecret(secret) ? 'dns' : source;
       const entry = reportByHost.get(host) ?? { host };
       const row = {
         host,

@@ -3,6 +3,7 @@ import { type Advice, advise, commandFor } from '#model/core/advice.ts';
 import { abilitiesOf, moduleFailure } from '#model/core/drivers.ts';
 import type { JobOutput, JobRun, Service } from '#model/core/generated.ts';
 import { explain } from '#model/explain/reasons.ts';
+import { orderedDomainsOf } from '#model/ingress/dns-certificates.ts';
 import { lastFailedRuns } from '#model/jobs/failed-runs.ts';
 import { lastOutputLine } from '#plan/apps/health/last-output.ts';
 import { entriesOf } from '#plan/core/cluster/snapshot.ts';
@@ -14,7 +15,7 @@ import { type ClusterFinding, findingOf, quiet, serviceSubject } from './finding
 /**
  * Returns a finding for each failed run of a job. It is quiet, so that `problems` does not list it, unless it is the
  * job's latest failure and no later run has completed. That of a one-off run is always quiet: its operator sees the
- * result.
+ * result. So is that of a certificate's job, whose finding has the cause.
  */
 export function jobFindings({ all, nowMs, tables }: IndexedFacts): ClusterFinding[] {
   const runs = entriesOf(tables.jobRuns).map(({ record }) => record);
@@ -32,7 +33,8 @@ export function jobFindings({ all, nowMs, tables }: IndexedFacts): ClusterFindin
       const advice = moduleAdvice(job, run);
       const output = failedOutput(run, outputs.get(id) ?? []);
       const finding = findingOf(serviceSubject(service), failure, { service, run: id, since, advice, output });
-      const isCurrent = job?.kind === 'job' && !isOneOff(job) && lastFailed.get(service) === run;
+      const isListed = job?.kind === 'job' && !isOneOff(job) && orderedDomainsOf(job).length === 0;
+      const isCurrent = isListed && lastFailed.get(service) === run;
       return isCurrent ? finding : quiet(finding);
     });
 }

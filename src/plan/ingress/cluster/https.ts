@@ -6,6 +6,8 @@ import { sha256Hex } from '#model/core/digest.ts';
 import type { ClusterMeta, IngressTable, Service } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { explain } from '#model/explain/reasons.ts';
+import { certificateFor, certificateSecret } from '#model/ingress/dns-certificates.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { signingCa } from '#plan/certificates/ca-record.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import type { ReportedCondition } from '#plan/core/cluster/status.ts';
@@ -14,6 +16,7 @@ import type { Claim } from './claim.ts';
 import { currentVersion } from './route-secrets.ts';
 
 type Https = NonNullable<IngressTable['https']>;
+type Source = Https['hosts'][number];
 type Route = NonNullable<Service['routes']>[number];
 
 /** Top-level domains that no public CA issues certificates for. */
@@ -21,15 +24,40 @@ const privateDomains: ReadonlySet<string> = new Set(
   'arpa corp example home internal invalid lan local onion test'.split(' '),
 );
 
+/** The fields of the cluster's record that decide the default of `tls`. */
+export type TlsDefaults = Pick<ClusterMeta, 'acme' | 'dns_certificates'>;
+
 /**
- * Returns the default of `tls` for a host. A CA issues wildcard certificates only after a DNS challenge, and none for
- * an address.
+ * Returns the default of `tls` for a host: `secret` if a certificate of the cluster covers it. A CA issues wildcard
+ * certificates only after a DNS challenge, and none for an address.
  */
-export function defaultTls(host: string, acme: ClusterMeta['acme']): NonNullable<Route['tls']> {
+export function defaultTls(host: string, cluster: TlsDefaults | undefined): NonNullable<Route['tls']> {
+  if (certificateFor(host, cluster)) return 'secret';
   const labels = host.split('.');
   const last = labels.at(-1) ?? '';
   if (host.startsWith('*') || isNumericHost(host) || last === 'localhost') return 'off';
-  return acme?.directory !== undefined || (labels.length > 1 && !privateDomains.has(last)) ? 'acme' : 'off';
+  const isPublic = labels.length > 1 && !privateDomains.has(last);
+  return cluster?.acme?.directory !== undefined || isPublic ? 'acme' : 'off';
+}
+
+/** Returns the source of a host's certificate by the fields of its route; undefined without HTTPS. */
+function sourceOf(host: string, route: Route, stack: string | undefined, meta: ClusterMeta | undefined) {
+  const certificate = route.tls === undefined ? certificateFor(host, meta) : undefined;
+  if (certificate) return { host, tls: 'secret', secret: certificateSecret(certificate.job) } as const;
+
+  const tls = route.tls ?? defaultTls(host, meta);
+  const secret = route.tls_secret && { secret: { scope: secretScopeOf(stack), name: route.tls_secret } };
+  return tls === 'off' ? undefined : { host, tls, ...secret };
+}
+
+function publishedSourceOf({ ingress }: ClusterTables, host: string): Source | undefined {
+  return [...ingress.values()].flatMap(({ record }) => record.https?.hosts ?? []).find((entry) => entry.host === host);
+}
+
+/** Returns the source of the dashboard's certificate: one of the cluster that covers its host, or else ACME. */
+export function dashboardSourceOf(tables: ClusterTables, host: string): Source {
+  const source = tables.meta ? sourceOf(host, {}, undefined, tables.meta.record) : publishedSourceOf(tables, host);
+  return source ?? { host, tls: 'acme' };
 }
 
 /**
@@ -42,21 +70,18 @@ export function settleHttps(
   claims: readonly Claim[],
   conflicts: Map<string, ReportedCondition[]>,
 ): Https['hosts'] {
-  const { ingress, meta, services } = context.snapshot.tables;
-  const publishedSourceOf = (host: string) =>
-    [...ingress.values()].flatMap(({ record }) => record.https?.hosts ?? []).find((entry) => entry.host === host);
-  const decided = new Map<string, { holder: string; source: Https['hosts'][number] | undefined }>();
+  const { tables } = context.snapshot;
+  const { meta, services } = tables;
+  const decided = new Map<string, { holder: string; source: Source | undefined }>();
   for (const { host, isKept, path, service } of claims.toSorted((a, b) => a.createdRevision - b.createdRevision)) {
     const entry = isKept ? undefined : services.get(service);
     const routeIndex =
       entry?.record.routes?.findIndex((route) => route.host === host && (route.path ?? '/') === path) ?? -1;
     const route = entry?.record.routes?.[routeIndex];
-    const tls = route?.tls ?? defaultTls(host, meta?.record.acme);
     const isSourceKnown = route !== undefined && (meta !== undefined || route.tls !== undefined);
-    const secret = route?.tls_secret && {
-      secret: { scope: secretScopeOf(entry?.record.stack), name: route.tls_secret },
-    };
-    const source = isSourceKnown ? (tls === 'off' ? undefined : { host, tls, ...secret }) : publishedSourceOf(host);
+    const source = isSourceKnown
+      ? sourceOf(host, route, entry?.record.stack, meta?.record)
+      : publishedSourceOf(tables, host);
     const decision = decided.get(host);
     if (!decision) decided.set(host, { holder: service, source });
     else if (entry && route?.tls !== undefined && !sameJson(decision.source, source)) {

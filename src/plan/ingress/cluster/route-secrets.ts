@@ -2,7 +2,8 @@
 // Guarantees: an invalid record of a secret keeps the published version, and a kept route keeps its secrets.
 import type { IngressTable } from '#model/core/generated.ts';
 import { explainReason } from '#model/explain/reasons.ts';
-import { proxyKey, type SecretId, secretKey, type SecretVersionId } from '#model/secrets/secrets.ts';
+import { isCertificateSecret } from '#model/ingress/dns-certificates.ts';
+import { clusterScope, proxyKey, type SecretId, secretKey, type SecretVersionId } from '#model/secrets/secrets.ts';
 import { publishedSecretsOf, routeSecretsOf } from '#plan/secrets/consumers.ts';
 import { secretMissing } from '#plan/secrets/versions.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
@@ -21,15 +22,15 @@ export function currentVersion(context: PlanContext, id: SecretId, published: st
 }
 
 /**
- * Returns the current versions of the secrets that the claimed routes need; undefined if they need none. A route that
- * is only kept from a published table keeps its secrets. Adds a condition to `problems` for each missing secret.
+ * Returns the current versions of the secrets that the claimed routes need, without the cluster's certificates. A route
+ * that is only kept from a published table keeps its secrets. Adds a condition to `problems` for each missing secret.
  */
 export function settleSecrets(
   context: PlanContext,
   claims: readonly Claim[],
   hosts: NonNullable<IngressTable['https']>['hosts'],
   problems: Map<string, ReportedCondition[]>,
-): IngressTable['secrets'] {
+): SecretVersionId[] {
   const { ingress, services } = context.snapshot.tables;
   const published = new Map(
     [...ingress.values()].flatMap(({ record }) => record.secrets ?? []).map((secret) => [secretKey(secret), secret]),
@@ -41,6 +42,7 @@ export function settleSecrets(
     for (const id of service
       ? routeSecretsOf(service)
       : serviceClaims.flatMap((claim) => secretsOfKeptRoute({ ...claim, ...claim.options }))) {
+      if (isCertificateSecret(id)) continue;
       const version = currentVersion(context, id, published.get(secretKey(id))?.version);
       const missing = version === undefined && service && secretMissing({ ...id, version }, [], service);
       if (version !== undefined) settled.set(secretKey(id), { ...id, version });
@@ -51,7 +53,22 @@ export function settleSecrets(
         ]);
     }
   }
-  return settled.size === 0 ? undefined : [...settled.values()].sort((a, b) => (secretKey(a) < secretKey(b) ? -1 : 1));
+  return [...settled.values()].sort((a, b) => (secretKey(a) < secretKey(b) ? -1 : 1));
+}
+
+/** Returns the current versions of the cluster's certificates that the hosts of a node use. */
+export function certificateVersions(
+  context: PlanContext,
+  nodeId: string,
+  hosts: NonNullable<IngressTable['https']>['hosts'],
+): SecretVersionId[] {
+  const published = context.snapshot.tables.ingress.get(nodeId)?.record.secrets ?? [];
+  const names = new Set(hosts.flatMap(({ secret }) => (secret && isCertificateSecret(secret) ? secret.name : [])));
+  return [...names].sort().flatMap((name) => {
+    const id = { scope: clusterScope, name };
+    const version = currentVersion(context, id, published.find((old) => secretKey(old) === secretKey(id))?.version);
+    return version === undefined ? [] : { ...id, version };
+  });
 }
 
 /**

@@ -20,9 +20,9 @@ import type { PlanContext } from '#plan/placement/context.ts';
 import { type Claim, keptClaimOf } from './claim.ts';
 import { dashboardHostOf, settleDashboard } from './dashboard.ts';
 import { settleFloatingAddress } from './floating-address.ts';
-import { proxyKeyVersion, settleSecrets } from './route-secrets.ts';
+import { certificateVersions, proxyKeyVersion, settleSecrets } from './route-secrets.ts';
 import { fitIntoTable } from './size-limits.ts';
-import { httpsOf, settleHttps } from './https.ts';
+import { dashboardSourceOf, httpsOf, settleHttps } from './https.ts';
 import { settleLocalNames } from './local-names.ts';
 import { sameJson, withoutUndefined } from '#model/core/json.ts';
 import { routeOptionsOf, type TableRoute } from '#model/ingress/route-options.ts';
@@ -77,20 +77,20 @@ export function planIngress(context: PlanContext): IngressPlan {
   for (const node of nodes) {
     if (!node.entry || node.health !== 'alive') continue;
     const dashboard = dashboards.get(node.id);
-    const https = httpsOf(
-      context,
-      node.id,
-      dashboard ? [...httpsHosts, { host: dashboard.host, tls: 'acme' }] : httpsHosts,
-      ingressIds,
-    );
-    const secrets = dashboard ? [...(routeSecrets ?? []), proxyKeyVersion(context, node.id)] : routeSecrets;
+    const hosts = dashboard ? [...httpsHosts, dashboardSourceOf(context.snapshot.tables, dashboard.host)] : httpsHosts;
+    const https = httpsOf(context, node.id, hosts, ingressIds);
+    const secrets = [
+      ...routeSecrets,
+      ...certificateVersions(context, node.id, hosts),
+      ...(dashboard ? [proxyKeyVersion(context, node.id)] : []),
+    ];
     const served = {
       announces: localNames.get(node.id),
       claims,
       dashboard,
       floating: floating.get(node.id),
       https,
-      secrets,
+      secrets: secrets.length > 0 ? secrets : undefined,
       streamsOf,
     };
     for (const called of publish(context, node, node.entry.record, served, invalidWithoutRoutes))

@@ -2,9 +2,10 @@
 // Guarantees: the routes that remain fit into the store, and no stack takes the routes that another one already has. A
 // service gets all its routes or keeps the published ones: without a protected route, its requests would take a shorter
 // one. A kept route is never more open than the record of its service.
-import type { Service } from '#model/core/generated.ts';
+import type { ClusterMeta, Service } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { type Explained, explain } from '#model/explain/reasons.ts';
+import { certificateFor } from '#model/ingress/dns-certificates.ts';
 import { accessRules } from '#model/ingress/route-options.ts';
 import { wildcardOf } from '#model/ingress/routes.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
@@ -33,6 +34,11 @@ function secretBytes({ routes = [], stack = '' }: Partial<Service> = {}): number
   return names.reduce((sum, name) => sum + 2 * (name.length + stack.length + 48), 0);
 }
 
+/** Estimates the bytes with which the hosts of these routes name a certificate of the cluster. */
+function certificateBytes(routes: readonly Claim[], meta: ClusterMeta | undefined): number {
+  return 64 * routes.filter(({ host }) => certificateFor(host, meta)).length;
+}
+
 const totalBytes = (routes: readonly Claim[]): number => routes.reduce((sum, route) => sum + routeBytes(route), 0);
 
 const placeOf = ({ host, path }: Claim): string => `${host} ${path}`;
@@ -59,14 +65,15 @@ function closeOutdated(kept: readonly Claim[], desired: readonly Claim[]): Claim
  * grown routes are refused first, beginning with the largest stack. A refused service keeps its published routes.
  */
 export function fitIntoTable(
-  { ingress, services }: ClusterTables,
+  { ingress, meta, services }: ClusterTables,
   claims: Claim[],
 ): { claims: Claim[]; refused: Map<string, Explained> } {
   const sizes = [...Map.groupBy(claims, ({ service }) => service)].map(([service, requested]) => ({
     service,
     own: requested,
     owner: requested[0]?.stack === undefined ? `service ${service}` : `stack ${requested[0].stack}`,
-    bytes: totalBytes(requested) + secretBytes(services.get(service)?.record),
+    bytes:
+      totalBytes(requested) + secretBytes(services.get(service)?.record) + certificateBytes(requested, meta?.record),
   }));
   const refused = new Map<string, Explained>();
   if (sizes.reduce((sum, { bytes }) => sum + bytes, 0) <= largeStackLimitBytes) return { claims, refused };

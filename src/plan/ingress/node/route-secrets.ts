@@ -1,7 +1,8 @@
 // The secrets and certificates that the routes of this node need from a controller (ADR 19). Pure.
-// Guarantees: the previous version stays in use until its successor has arrived and has passed its check. A certificate
-// that clients do not trust never replaces the one of a host with `tls: acme`.
+// Guarantees: the previous version stays in use until its successor has arrived and has passed its check. A deployer's
+// certificate that clients do not trust never replaces the one of a host with `tls: acme`.
 import type { IngressTable } from '#model/core/generated.ts';
+import { isCertificateSecret } from '#model/ingress/dns-certificates.ts';
 import { clusterScope, type SecretId, secretKey, secretTitle, type SecretVersionId } from '#model/secrets/secrets.ts';
 import { backdateMs, leafLifetimeMs } from '#plan/certificates/lifetime.ts';
 import type { CaddySnapshot, NodeAction, NodeSnapshot } from '#plan/core/node/snapshot.ts';
@@ -122,10 +123,15 @@ export function planRouteSecrets(snapshot: NodeSnapshot): NodeAction[] {
 
 /**
  * Returns a host with `tls: acme` that this untrusted certificate names too. Caddy would serve it there, as it chooses
- * by name.
+ * by name. A certificate that the cluster has ordered displaces none: a deployer's route would withdraw it from all.
  */
-function displacedBy({ isTrusted, names }: RouteCertificate, { https }: IngressTable): string | undefined {
-  return isTrusted ? undefined : https?.hosts.find(({ host, tls }) => tls === 'acme' && names.includes(host))?.host;
+function displacedBy(
+  { isTrusted, names }: RouteCertificate,
+  { secret }: SecuredHost,
+  { https }: IngressTable,
+): string | undefined {
+  if (isTrusted || isCertificateSecret(secret)) return undefined;
+  return https?.hosts.find(({ host, tls }) => tls === 'acme' && names.includes(host))?.host;
 }
 
 function cachedCertificate(
@@ -156,7 +162,7 @@ export function loadedPems(
     const tag = secretKey(certificateId(host));
     const cached = cachedCertificate(caddy, host);
     const found = cached ?? running.find(({ tags }) => tags.includes(tag));
-    if (!found || (cached && displacedBy(cached, table))) continue;
+    if (!found || (cached && displacedBy(cached, host, table))) continue;
     const { certificate, key } = found;
     pems.set(certificate, { certificate, key, tags: [...new Set(pems.get(certificate)?.tags).add(tag)] });
   }
@@ -176,7 +182,7 @@ export function certificateProblem({ caddy, waits }: NodeSnapshot, host: Secured
   const title = secretTitle(host.secret);
   if (failed) return `${title}: ${failed.message}`;
   if (!cached || !caddy.table) return undefined;
-  const displaced = displacedBy(cached, caddy.table);
+  const displaced = displacedBy(cached, host, caddy.table);
   if (displaced) return `${title} is not from a trusted CA, and also names ${displaced}, which has tls acme`;
   return isFor(cached, host) ? undefined : `${title} is for other names`;
 }

@@ -1,0 +1,166 @@
+// A wildcard certificate on two ingress nodes: lego updates BIND by RFC 2136, and pebble checks the record there. No
+// host name has an address, so no HTTP challenge can succeed.
+import assert from 'node:assert/strict';
+import { X509Certificate } from 'node:crypto';
+import { after, afterEach, before, test } from 'node:test';
+import { serviceOf } from '#e2e/scenarios/support.ts';
+import { type ApiUser, type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
+import { addProgramsImage, busyboxImage, machineProgramsImage } from '#e2e/machines/images.ts';
+import { onAll } from '#e2e/machines/machine.ts';
+import { copyTo } from '#e2e/machines/packages.ts';
+import { certificateJobName, certificateSecret, certificateStack } from '#model/ingress/dns-certificates.ts';
+import { readRecord } from '#testing/records.ts';
+import { createScratch, patienceMs, type Scratch, waitFor } from '#testing/scratch.ts';
+import { startAcme } from '#testing/servers/acme.ts';
+import { type NameServer, startNameServer } from '#testing/servers/name-server.ts';
+
+const zone = 'office.test';
+const wildcard = `*.${zone}`;
+const job = certificateJobName(wildcard);
+/** The cluster renews after two thirds of it. */
+const lifetimeS = 120;
+const wait = `--wait=${patienceMs / 1000}s`;
+
+let scratch: Scratch;
+let cluster: InstalledCluster;
+let names: NameServer;
+let nameServerIp: string;
+
+async function must(user: ApiUser, args: string[], input?: string): Promise<string> {
+  const { code, stdout, stderr } = await user.ctl(args, input);
+  assert.equal(code, 0, `${stdout}${stderr}`);
+  return stdout;
+}
+
+function addCertificate(user: ApiUser, secret: string) {
+  const variables = [
+    `RFC2136_NAMESERVER=${nameServerIp}`,
+    `RFC2136_TSIG_KEY=${names.key.name}`,
+    `RFC2136_TSIG_SECRET=${secret}`,
+    'RFC2136_TSIG_ALGORITHM=hmac-sha256.',
+    'RFC2136_SEQUENCE_INTERVAL=1',
+  ];
+  const flags = ['--dns', 'rfc2136', '--credentials', '-', '--image', machineProgramsImage, wait];
+  return user.ctl(['domain', 'cert', 'add', wildcard, zone, ...flags], variables.join('\n'));
+}
+
+/** Calls a host on each node with a client that trusts only pebble, and returns the public keys that it has seen. */
+function keysOf(host: string): Promise<string[]> {
+  const call = async ({ ip }: { ip: string }): Promise<string> => {
+    const flags = `--cacert /tmp/root.pem --resolve ${host}:443:${ip} --output /dev/null --write-out '%{certs}'`;
+    const chain = await cluster.first.must(`curl -fsS ${flags} https://${host}/healthz`);
+    return new X509Certificate(chain).publicKey.export({ type: 'spki', format: 'der' }).toString('base64');
+  };
+  return Promise.all(cluster.machines.map(call));
+}
+
+const problems = async (): Promise<string> => (await cluster.admin.ctl(['problems'])).stdout;
+
+before(async () => {
+  scratch = await createScratch('dns-certificates');
+  cluster = await installCluster({ name: 'dns-certificates', machines: [{ roles: 'ingress' }, { roles: 'ingress' }] });
+  const host = await cluster.net.addHost('names', 2);
+  nameServerIp = host.ip;
+  names = await startNameServer(scratch, host, zone);
+  const acme = await startAcme(scratch, cluster.first.ip, lifetimeS, cluster.net.gateway, `${host.ip}:53`);
+
+  await onAll(cluster.machines, async (machine) => {
+    await machine.write('/etc/resolv.conf', `nameserver ${host.ip}\n`);
+    await machine.write('/tmp/root.pem', acme.root);
+    // Where lego's own image has it.
+    await copyTo(machine, '/usr/bin/lego', '/lego');
+    await machine.must('chmod +x /lego');
+    await addProgramsImage(machine, ['/lego']);
+  });
+  const server = { directory: acme.directory, email: `ops@${zone}`, roots_pem: acme.ownRoot };
+  const meta = { ...(await readRecord(cluster, 'meta')), acme: server };
+  await must(cluster.admin, ['apply', 'cluster', '-f', '-'], JSON.stringify(meta));
+  await cluster.admin.apply([serviceOf('shop', {}, { image: busyboxImage })], wait);
+});
+afterEach((t) => cluster?.explainFailure(t));
+after(async () => {
+  await scratch?.close();
+  await cluster?.stop();
+});
+
+test('a base domain publishes nothing, until a service asks for its name', async () => {
+  await must(cluster.admin, ['domain', 'base', 'set', zone]);
+  assert.doesNotMatch(await must(cluster.admin, ['get', 'service', 'shop', '-o', 'json']), /office/);
+
+  await must(cluster.admin, ['domain', 'add', 'shop', wait]);
+  const page = await cluster.first.must(`curl -sS -H 'Host: shop.${zone}' 127.0.0.1`);
+  assert.match(page, /waiting for its HTTPS certificate/);
+});
+
+test("with a wrong key, the command fails with the name server's reason", async () => {
+  const { code, stdout, stderr } = await addCertificate(cluster.admin, 'd3Jvbmcta2V5');
+  assert.equal(code, 1, `${stdout}${stderr}`);
+  assert.match(stdout, /rfc2136: .*(NOTAUTH|bad authentication)/);
+  assert.match(await problems(), /could not get the certificate for \*\.office\.test: .*rfc2136/);
+});
+
+test('one command gets the certificate, and both nodes serve it for the routes that it covers', async () => {
+  const { code, stdout, stderr } = await addCertificate(cluster.admin, names.key.secret);
+  assert.equal(code, 0, `${stdout}${stderr}`);
+  assert.match(stdout, /served by node-1, node-2/);
+  const [first, second] = await keysOf(`shop.${zone}`);
+  assert.equal(first, second);
+  assert.match(await must(cluster.admin, ['domain', 'list']), /^shop\.office\.test +node-2 +dns +valid /m);
+  assert.doesNotMatch(await problems(), /certificate|photoncloud-tls/);
+});
+
+test('a deployer gets HTTPS for a new route, but neither the credentials nor the key', async () => {
+  const deployer = await cluster.addUser('deployer');
+  await deployer.apply([serviceOf('blog', { routes: [{ host: zone }] }, { image: busyboxImage })], wait);
+  await waitFor('the new route', () => keysOf(zone));
+
+  const thief = {
+    kind: 'Job',
+    name: `${certificateStack}-thief`,
+    stack: certificateStack,
+    run: { image: busyboxImage },
+  };
+  const attempts = [
+    await deployer.ctl(['secret', 'show', job, '--stack', certificateStack]),
+    await deployer.ctl(['job', 'run', job]),
+    await deployer.ctl(['delete', 'job', job]),
+    await deployer.tryApply([thief]),
+    await addCertificate(deployer, names.key.secret),
+  ];
+  for (const { stdout, stderr } of attempts) assert.match(stdout + stderr, /operator/);
+  assert.deepEqual(
+    attempts.filter(({ code }) => code === 0),
+    [],
+  );
+  assert.notEqual((await deployer.ctl(['secret', 'show', `_cluster/${certificateSecret(job).name}`])).code, 0);
+
+  const readable = [
+    await must(deployer, ['logs', '--run', job]),
+    await must(deployer, ['get', 'job', job, '-o', 'json']),
+    await must(deployer, ['get', 'cluster', '-o', 'json']),
+  ].join('');
+  assert.ok(!readable.includes(names.key.secret) && !readable.includes('PRIVATE KEY'));
+});
+
+test('the cluster renews it by itself, with a new key, on both nodes', async () => {
+  const previous = await waitFor('the certificate', () => keysOf(`shop.${zone}`));
+  await waitFor('the next certificate', async () =>
+    (await keysOf(`shop.${zone}`)).every((key) => !previous.includes(key)),
+  );
+});
+
+test('a renewal that fails is a problem with its cause', async () => {
+  await names.program.stop();
+  const cause = /could not renew the certificate for \*\.office\.test, which is valid until .*: .*rfc2136/;
+  await waitFor('the problem', async () => cause.test(await problems()));
+  assert.match(
+    await must(cluster.admin, ['domain', 'cert', 'list']),
+    /^\*\.office\.test,office\.test +rfc2136 .*rfc2136/m,
+  );
+});
+
+test('its deletion leaves no secret, and returns the routes to their default', async () => {
+  await must(cluster.admin, ['domain', 'cert', 'delete', wildcard]);
+  await waitFor('the routes', async () => !/ dns /.test(await must(cluster.admin, ['domain', 'list'])));
+  await waitFor('the secrets', async () => !/dns_|photoncloud-tls/.test(await must(cluster.admin, ['get', 'secret'])));
+});

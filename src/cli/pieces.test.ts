@@ -108,6 +108,14 @@ test('differences name each change, and are empty exactly if two values are equa
   );
 });
 
+test('a changed password in a command is listed, and hidden', () => {
+  const lines = (...args: string[]) =>
+    differences({ args: ['--requirepass', 'old', 'a'] }, { args }).map(describeDifference);
+  const shown = '["--requirepass","(hidden)","a"]';
+  assert.deepEqual(lines('--requirepass', 'new', 'a'), [`$.args: ${shown} → ${shown}`]);
+  assert.deepEqual(lines('--requirepass', 'old', 'b'), ['$.args[2]: "a" → "b"']);
+});
+
 test('segments of JSON paths', () => {
   assert.deepEqual(segmentsOf('$.routes[0].host'), ['routes', 0, 'host']);
   assert.deepEqual(segmentsOf('$.labels["a.b/c"]'), ['labels', 'a.b/c']);

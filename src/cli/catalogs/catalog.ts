@@ -7,6 +7,7 @@ import { count } from '#model/core/count.ts';
 import { asPhotonError, exitCodes } from '#model/core/errors.ts';
 import type { Catalog } from '#model/core/generated.ts';
 import { describeTerms } from '#model/stacks/catalogs.ts';
+import { shortCommit } from '#model/stacks/origin.ts';
 import { visible } from '#platform/terminal.ts';
 
 export function addCatalogCommands(app: Command): void {
@@ -23,7 +24,7 @@ export function addCatalogCommands(app: Command): void {
     const rowOf = (catalog: Catalog): string[] => [
       catalog.name,
       `${catalog.templates}`,
-      catalog.commit.slice(0, 12),
+      shortCommit(catalog.commit),
       catalog.url,
       describeTerms(catalog),
     ];

@@ -45,6 +45,22 @@ test('db list shows the servers of compose files with their consumers, and none 
   await assert.rejects(ctl(context, 'db', 'shell', 'db'), { next: /photoncloud-ctl exec db/ });
 });
 
+test("a compose file's server has the backup that was made last, and says if that has failed", async () => {
+  const context = await cluster();
+  const record = { name: 'db', ports: {}, protocol: 'tcp', run: { image: 'postgres:17' } };
+  await putAs(context, keyOf('demo', 'service', 'db'), record);
+  const at = '2025-12-01T08:00:00.000Z';
+  const snapshots = [
+    { id: '4bba301e', target: 'far', at, failed_at: at },
+    { id: '14fc713d', target: 'far', at: '2099-01-01T00:00:00.000Z' },
+  ];
+  const slot = { service: 'db', slot: '0', node_id: 'n1', sources: ['data'] };
+  const backup = { ...slot, repository: 'demo/_/db/0', created_at: at, snapshots };
+  await putAs(context, keyOf('demo', 'backup', 'db', '0'), backup);
+  const [server] = await listDatabases(context);
+  assert.deepEqual(server?.unmanaged, { consumers: [], backup_at: at, has_backup_failed: true });
+});
+
 test('db shell refuses to choose between two primaries', async () => {
   const context = await cluster();
   for (const at of [1, 2, 3])

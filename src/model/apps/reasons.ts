@@ -5,7 +5,7 @@ import { deleteCommand, editCommand } from '#model/core/commands.ts';
 import { failure } from '#model/core/failures.ts';
 import { because, cpuKeys, memoryKeys, nodeLogsCommand } from '#model/core/phrases.ts';
 import { fact, row } from '#model/core/reason-row.ts';
-import { withoutCredentials } from '#model/secrets/passwords.ts';
+import { withOutput } from '#model/secrets/app-output.ts';
 
 const rollout = fact({ service: 'text', revision: 'text', previous: 'text?' }, ({ revision, previous }) =>
   previous === undefined ? `revision ${revision}` : `from revision ${previous} to ${revision}`,
@@ -31,11 +31,6 @@ const signalTexts: Readonly<Record<number, string>> = {
   11: ' (SIGSEGV)',
   15: ' (SIGTERM)',
 };
-
-/** Adds the last output of an app to a sentence. */
-export function withOutput(sentence: string, output: string | undefined): string {
-  return output === undefined ? sentence : `${sentence}; last output: ${withoutCredentials(output)}`;
-}
 
 export const appReasons = {
   // The start of an instance.

@@ -11,12 +11,14 @@ export const isPasswordName = (name: string): boolean =>
 
 /** How the name of a password ends in a text. Stricter than `isPasswordName`: a text has other words too. */
 const ending = '(?:PASS(?:WORD|WD|PHRASE)?|PWD|SECRET|TOKEN|(?:API|ACCESS|ACCOUNT|SECRET|PRIVATE)[_-]?KEY)';
+/** In upper case, these too are names of environment variables. */
+const variableEnding = `(?:${ending}|_KEY(?:_BASE)?|SALT|CREDENTIALS?)`;
 const quoted = String.raw`"[^"\n]{1,500}"|'[^'\n]{1,500}'`;
 
 /** Each matches what precedes a password, and the password. */
 const places = [
-  // A variable in a shell or a compose file: `DB_PASSWORD=x`, `DB_PASSWORD: x`.
-  new RegExp(String.raw`((?<=^|[\s"'])[A-Z\d_]{0,64}${ending}(?:=|: ))(${quoted}|[^\s"']{1,500})`, 'g'),
+  // A variable in a shell, a compose file or a patch: `DB_PASSWORD=x`, `DB_PASSWORD: x`.
+  new RegExp(String.raw`((?<=^[+-]?|[\s"'])[A-Z\d_]{0,64}${variableEnding}(?:=|: ))(${quoted}|[^\s"']{1,500})`, 'gm'),
   // ADO.NET and ODBC: `Server=db;Password=x y;`.
   new RegExp(String.raw`(; ?\w{0,32}${ending} ?= ?)(${quoted}|\{[^}\n]{1,500}\}|[^;"'\n]{1,500})`, 'gi'),
   // A query, libpq, JDBC or an option: `?password=x&`, `host=db password=x`, `--password=x`.
@@ -54,7 +56,7 @@ function withoutUserInfo(scheme: string, rest: string): string {
 
 /** Hides the passwords in a text: in URLs, connection strings, options and assignments. */
 export function withoutCredentials(text: string): string {
-  const url = /([a-z]{0,16}):\/\/((?:(?!\w{1,16}:\/\/)[^\s"']){1,1000})/gi;
+  const url = /([a-z]{0,16}):\/\/((?:(?!\w{1,16}:\/\/)[^\s"]){1,1000})/gi;
   let shown = text.replaceAll(url, (_, scheme: string, rest: string) => `${scheme}://${withoutUserInfo(scheme, rest)}`);
   for (const place of places)
     shown = shown.replaceAll(place, (_, before: string, password: string) => before + replacementOf(password));
@@ -66,14 +68,19 @@ export function shownValueOf(name: string, value: string): string {
   return isPasswordName(name) ? hidden : withoutCredentials(value);
 }
 
+/** Checks whether an entry of a list is a password, because the option before it says so. */
+export function isPasswordArgument(list: readonly unknown[], at: number): boolean {
+  const [option, argument] = [list[at - 1], list[at]];
+  if (typeof option !== 'string' || typeof argument !== 'string') return false;
+  return passwordOption.test(option) && !argument.startsWith('-');
+}
+
 /** Hides the passwords in a record or a part of one, at any depth. `path`: the JSON path of that part. */
 export function withoutPasswords<T>(value: T, path = '$'): T {
   const [, variable] = /(?:^|[.\]])env[.[]"?([^"]*)/.exec(path) ?? [];
   if (typeof value === 'string') return shownValueOf(variable ?? '', value) as T;
   if (Array.isArray(value))
-    return value.map((item: unknown, at) =>
-      passwordOption.test(String(value[at - 1])) && !String(item).startsWith('-') ? hidden : withoutPasswords(item),
-    ) as T;
+    return value.map((item: unknown, at) => (isPasswordArgument(value, at) ? hidden : withoutPasswords(item))) as T;
   if (!isObject(value)) return value;
   const fields = Object.entries(value).map(([name, field]) => [name, withoutPasswords(field, `${path}.${name}`)]);
   return Object.fromEntries(fields) as T;

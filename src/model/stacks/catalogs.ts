@@ -1,5 +1,6 @@
 // What users see of a catalog.
 import type { Catalog } from '#model/core/generated.ts';
+import { shortCommit } from './origin.ts';
 
 /** The catalog that a cluster without any is offered. Nothing fetches it before an operator adds it. */
 export const publicCatalog = 'https://github.com/Dokploy/templates';
@@ -56,5 +57,5 @@ export function describeTerms(
   withSource = false,
 ): string {
   const terms = copyright === undefined ? license : `${license}, ${copyright}`;
-  return withSource ? `${url} at ${commit.slice(0, 12)} (${terms})` : terms;
+  return withSource ? `${url} at ${shortCommit(commit)} (${terms})` : terms;
 }

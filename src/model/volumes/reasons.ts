@@ -1,4 +1,5 @@
 // Reasons that are about volumes, their copies and their disks.
+import { withOutput } from '#model/secrets/app-output.ts';
 import { advise, commandFor, joinAdvice } from '#model/core/advice.ts';
 import { failure } from '#model/core/failures.ts';
 import { shortageText, tieText } from '#model/core/phrases.ts';
@@ -168,8 +169,7 @@ export const volumeReasons = {
     { slot: 'text', problem: 'text', output: 'text?', missing: 'text?' },
     ({ missing, output, problem }) => {
       const cause = missing === undefined ? 'it was changed' : `its database is no longer in ${missing}`;
-      const printed = output === undefined ? '' : `; last output: ${output}`;
-      return `${cause}, so it could open a new database, and get calls past the firewall. It was not started, because its trial without a network showed no database: ${problem}${printed}`;
+      return `${cause}, so it could open a new database, and get calls past the firewall. It was not started, because its trial without a network showed no database: ${withOutput(problem, output)}`;
     },
     (_, { missing, slot }) =>
       missing === undefined

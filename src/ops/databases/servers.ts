@@ -36,6 +36,7 @@ import {
   withAllowedStack,
 } from '#plan/databases/records.ts';
 import { archiveFindings, type RestoreWindow, windowsOf } from '#plan/backups/archives.ts';
+import { agesOf } from '#plan/backups/findings.ts';
 import { missingFindings } from '#plan/backups/missing-databases.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import { changeFailure, describeChange, explainChange } from '#plan/databases/change.ts';
@@ -275,6 +276,8 @@ export interface ListedServer {
     consumers: string[];
     /** When its newest backup was made. */
     backup_at?: string;
+    /** That backup lacks a database, or its verification or its restore has failed. */
+    has_backup_failed?: true;
   };
   /** It is a single PostgreSQL server to which `createDatabaseServer` can add replicas, if there are enough nodes. */
   can_add_replicas?: true;
@@ -397,17 +400,19 @@ function describeServer(server: Server, instances: ServiceInstance[], facts: Ser
 function describeUnmanaged(service: Service, instances: ServiceInstance[], facts: ServerFacts): ListedServer {
   const { name, stack } = service;
   const consumers = facts.services.filter((other) => dependenciesOf(other).includes(name));
-  const backupTimes = facts.backups
-    .filter((backup) => backup.service === name && backup.stack === stack)
-    .flatMap(({ snapshots = [] }) => snapshots.map(({ at }) => at));
-  const newest = backupTimes.sort().at(-1);
+  const backups = facts.backups.filter((backup) => backup.service === name && backup.stack === stack);
+  const { backup_at: backupAt, has_backup_failed: hasFailed } = agesOf(backups);
 
   return withoutUndefined<ListedServer>({
     server: name,
     stack,
     image: imageNameOf(service) ?? '',
     state: stateOfServer(service, instances, undefined, facts),
-    unmanaged: { consumers: consumers.map((consumer) => consumer.name), ...(newest && { backup_at: newest }) },
+    unmanaged: {
+      consumers: consumers.map((consumer) => consumer.name),
+      ...(backupAt && { backup_at: backupAt }),
+      ...(hasFailed && { has_backup_failed: true }),
+    },
     windows: [],
     archive_problems: [],
     allowed_stacks: [],

@@ -1,7 +1,7 @@
 // Compares two JSON values field by field.
 import { isObject, ownField, sameJson } from '#model/core/json.ts';
 import { childPath, show } from '#model/core/problem.ts';
-import { withoutPasswords } from '#model/secrets/passwords.ts';
+import { isPasswordArgument, withoutPasswords } from '#model/secrets/passwords.ts';
 
 /** One field that differs. */
 export interface Difference {
@@ -15,12 +15,16 @@ export interface Difference {
 
 /**
  * Returns the differences in the order of the fields. Lists of equal length are compared entry by entry, others as a
- * whole.
+ * whole, as is a command whose password differs.
  */
 export function differences(before: unknown, after: unknown, path = '$'): Difference[] {
   if (sameJson(before, after)) return [];
   // `run.secrets` is always compared entry by entry, so that the changed variables in its first entry show.
   if (Array.isArray(before) && Array.isArray(after) && (before.length === after.length || path === '$.run.secrets')) {
+    // Without the option before it, a password could not be recognized.
+    const isPassword = (at: number): boolean => isPasswordArgument(before, at) || isPasswordArgument(after, at);
+    if (before.some((entry, at) => entry !== after[at] && isPassword(at))) return [{ path, before, after }];
+
     const longer = before.length < after.length ? after : before;
     return longer.flatMap((_, at) => differences(before[at], after[at], childPath(path, at)));
   }

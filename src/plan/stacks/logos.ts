@@ -16,7 +16,7 @@ const signatures: Readonly<Record<string, (text: string) => boolean>> = {
 /** Each `use` can multiply the shapes of the others. */
 const maxUses = 16;
 
-/** Checks whether a text is an SVG image that does not grow while a browser reads it. */
+/** Checks whether a text is an SVG image without entities and with few `use` elements. It may still be slow to draw. */
 function isPlainSvg(text: string): boolean {
   const uses = text.match(/[<:]use\b/g)?.length ?? 0;
   return /<svg\s/.test(text) && !/<html|<!ENTITY|\0/i.test(text) && uses <= maxUses;

@@ -9,7 +9,7 @@ import { changeOf } from '#dashboard/ui/changes.tsx';
 import { nameRule, SelectField, TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Empty, Loaded, Page, Section } from '#dashboard/ui/layout.tsx';
 import { type Column, Table } from '#dashboard/ui/table.tsx';
-import { Time } from '#dashboard/ui/text.tsx';
+import { Status, Time } from '#dashboard/ui/text.tsx';
 import { withoutDigests } from '#dashboard/ui/differences.ts';
 import { CreateDatabase } from './consumers.tsx';
 import { ServerPage } from './server.tsx';
@@ -86,6 +86,11 @@ function ManagedServers({ servers }: { servers: readonly Server[] }) {
   );
 }
 
+function LastBackup({ unmanaged }: Server) {
+  if (unmanaged?.has_backup_failed) return <Status tone="bad">Failed</Status>;
+  return unmanaged?.backup_at ? <Time at={unmanaged.backup_at} /> : <span className="muted">None</span>;
+}
+
 function OtherServers({ servers }: { servers: readonly Server[] }) {
   return (
     <Section title="Servers of apps" note="The compose file of an app sets their version and passwords">
@@ -102,11 +107,7 @@ function OtherServers({ servers }: { servers: readonly Server[] }) {
             kind: 'detail',
             cell: ({ stack }) => stack && <Link href={`/stacks/${stack}`}>{stack}</Link>,
           },
-          {
-            title: 'Last backup',
-            cell: ({ unmanaged }) =>
-              unmanaged?.backup_at ? <Time at={unmanaged.backup_at} /> : <span className="muted">None</span>,
-          },
+          { title: 'Last backup', cell: (server) => <LastBackup {...server} /> },
         ]}
       />
     </Section>

@@ -3,7 +3,7 @@ import type { ReactNode } from 'react';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { DeploymentStatus } from '#dashboard/pages/apps.tsx';
 import { Paragraph, printable, Time } from '#dashboard/ui/text.tsx';
-import { shortCommit } from './stack.ts';
+import { shortCommit } from '#model/stacks/origin.ts';
 
 export type Deployment = ResultOf<'stackHistory'>[number];
 

@@ -2,6 +2,7 @@
 import { useState } from 'react';
 import { Link } from 'wouter';
 import { commandLine } from '#model/core/advice.ts';
+import { shortCommit } from '#model/stacks/origin.ts';
 import { useMay } from '#dashboard/api/current-user.ts';
 import { useOperation, useRecords } from '#dashboard/api/queries.ts';
 import type { RecordOf } from '#dashboard/api/types.ts';
@@ -11,7 +12,6 @@ import { Facts, Loaded, Notice, Section } from '#dashboard/ui/layout.tsx';
 import { Output, Paragraph, Status, Time, wordsOf } from '#dashboard/ui/text.tsx';
 import { hostOf, newSeed } from '#dashboard/ui/values.ts';
 import { BuildLog } from './build-log.tsx';
-import { shortCommit } from './stack.ts';
 
 type Sources = Required<NonNullable<RecordOf<'stack'>['source']>>;
 type Attempt = NonNullable<RecordOf<'stack-status'>['attempt']>;

@@ -20,6 +20,3 @@ export function useHistory({ stack, record }: Omit<OfStack, 'services'>) {
   const enabled = (record?.deployment ?? record?.deployments) !== undefined;
   return useOperation('stackHistory', { stack }, { watch: [`stack/${stack}`, 'deployment-status'], enabled });
 }
-
-/** Returns the beginning of a commit's id, as git and its hosts show it. */
-export const shortCommit = (commit: string): string => commit.slice(0, 7);

@@ -1,7 +1,8 @@
 // Decides when a channel gets an alert, and about which problems.
 // Guarantees: pure. A problem gets one alert, another if it becomes critical, and one when it is over. Alerts are at
 // least the channel's delay apart. The size of the state is bounded. One node takes only a few of its places, and
-// services never all.
+// services never all. An alert lacks the last output of apps and jobs: it leaves the cluster, and they print secrets.
+import { withoutOutput } from '#model/secrets/app-output.ts';
 import { commandLine } from '#model/core/advice.ts';
 import type { AlertChannel, AlertState } from '#model/core/generated.ts';
 import type { ReasonCode } from '#model/explain/reasons.ts';
@@ -86,7 +87,10 @@ function incidentsOf({ channel, nowMs, problems }: AlertInput): Map<string, Firi
     if (severity === 'notice' || found.has(key) || subject === `alert-channel/${channel.name}`) continue;
     if (subject.startsWith('node/') && count >= alertLimits.ofNode) continue;
     counts.set(subject, count + 1);
-    const texts = { message: plainText(message, alertLimits.text), advice: plainText(advice, alertLimits.text) };
+    const texts = {
+      message: plainText(withoutOutput(message), alertLimits.text),
+      advice: plainText(advice, alertLimits.text),
+    };
     found.set(key, {
       key,
       subject: plainText(subject, 100),

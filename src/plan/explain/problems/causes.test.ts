@@ -1,11 +1,16 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Event, JobRun } from '#model/core/generated.ts';
+import type { Condition, Event, JobRun } from '#model/core/generated.ts';
 import { reportedKeyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
 import { explain, type Explained, reasonFields, reasonOf } from '#model/explain/reasons.ts';
-import { askProblems } from '#plan/explain/testing/ask.ts';
+import { indexFacts } from '#plan/explain/findings/facts.ts';
+import { type ClusterFinding, findingOf } from '#plan/explain/findings/finding.ts';
+import { conditionFinding } from '#plan/explain/findings/nodes.ts';
+import { askProblems, factsOf } from '#plan/explain/testing/ask.ts';
 import { clusterId, ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
+import { planAlert } from './alerts.ts';
+import { createCauseFinder } from './causes.ts';
 
 const crash = explain('crashed', { problem: 'the app exited with code 1', output: 'no postgres://app:s3cret@db/x' });
 const shownOutput = 'last output: no postgres://app:(hidden)@db/x';
@@ -45,6 +50,21 @@ test('a crash says its last output, and a service that waits for it says that ca
   assert.ok(db.message.endsWith(shownOutput), db.message);
   assert.ok(web.message.endsWith(`. Cause in service shop-db: ${db.message}`), web.message);
   assert.equal(web.advice, db.advice);
+});
+
+test('an alert has the cause, but not the output', () => {
+  const { db, web } = problemsOfChain('shop');
+  const { state } = planAlert({
+    channel: { name: 'ops', format: 'json', host: 'hooks.example', delay_s: 0, url_version: '0'.repeat(16) },
+    state: { name: 'ops', open: [] },
+    memory: { startMs: 0, seen: new Map() },
+    problems: [db, web],
+    nowMs: 0,
+    monotonicMs: 0,
+    id: 'a',
+  });
+  assert.equal(state.pending?.firing.filter(({ message }) => message.includes('exited with code 1')).length, 2);
+  assert.doesNotMatch(JSON.stringify(state), /postgres:/);
 });
 
 test('a problem has no output of another stack', () => {
@@ -95,4 +115,42 @@ test('a failed job says the last output of its task, but not one that another no
   }
   const problem = askProblems(cluster).find(({ reason }) => reason === 'run_failed');
   assert.equal(problem?.message, 'run r1: it exited; last output: started | no disk on n1');
+});
+
+function ofNode(type: Condition['type'], more: Partial<Condition> = {}): ClusterFinding {
+  return conditionFinding('n1', { type, reason: type, message: type, since: timestamp(0), ...more });
+}
+
+function causeAmong(findings: readonly ClusterFinding[], reason: string, details = {}): ClusterFinding | undefined {
+  const symptom = findingOf('service/web', { reason, message: '', details }, { service: 'web', node: 'n1' });
+  return createCauseFinder(indexFacts(factsOf(new ModelCluster())), findings)(symptom);
+}
+
+test('if no node fits, the cause is the fault that closes the node, and not another critical one', () => {
+  const others = [ofNode('caddy_unreachable'), ofNode('sidecar_problem', { reason: 'port_taken' })];
+  const closing = ofNode('disk_read_only');
+  assert.equal(causeAmong([...others, closing], 'no_node', { faulty: 'n1' }), closing);
+});
+
+test("a node's fault that concerns another service is no cause", () => {
+  const cases = [
+    ['sidecar_pending', 'sidecar_problem'],
+    ['certificate_pending', 'certificate_revoked'],
+  ] as const;
+  for (const [symptom, type] of cases) {
+    const own = ofNode(type, { details: { service: 'web' } });
+    const others = [ofNode(type, { details: { service: 'api' } }), ofNode('sidecar_problem', { reason: 'port_taken' })];
+    assert.equal(causeAmong([...others, own], symptom), own);
+  }
+});
+
+test('a fault of a node is the cause only of the symptoms that follow from it', () => {
+  const causes = {
+    certificate_pending: ofNode('identity_lost'),
+    sidecar_pending: ofNode('sidecar_down'),
+    network_pending: ofNode('engine_unreachable'),
+    reboot_routes: ofNode('caddy_unreachable'),
+  };
+  for (const [symptom, cause] of Object.entries(causes))
+    assert.equal(causeAmong(Object.values(causes), symptom), cause);
 });

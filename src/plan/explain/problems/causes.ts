@@ -7,6 +7,7 @@ import { type IndexedFacts, recordsOf } from '#plan/explain/findings/facts.ts';
 import { type ClusterFinding, findingOf, recordOfSubject, serviceSubject } from '#plan/explain/findings/finding.ts';
 import { lastCrashOf } from '#plan/explain/findings/instances.ts';
 import { absences, caddyFaults } from '#plan/explain/findings/nodes.ts';
+import { faultsOf } from '#plan/nodes/unfit.ts';
 
 /** The findings that may be the cause, and the records. */
 interface Evidence {
@@ -61,10 +62,22 @@ const inAbandonedUpdate: Search = (symptom, { facts }) => {
   return crashOf(abandoned?.revision, symptom, facts);
 };
 
+/** Checks whether a finding of a node is only about another service, or about a port of the routes. */
+function isAboutOthers({ condition, details }: ClusterFinding, service: string | undefined): boolean {
+  return condition?.reason === 'port_taken' || (details?.['service'] ?? service) !== service;
+}
+
 const inNode =
   (...reasons: readonly string[]): Search =>
-  ({ node }, { findingsOf }) =>
-    findingsOf(`node/${node}`).filter(({ reason }) => absences.has(reason) || reasons.includes(reason));
+  ({ node, service }, { findingsOf }) =>
+    findingsOf(`node/${node}`)
+      .filter(({ reason }) => absences.has(reason) || reasons.includes(reason))
+      .filter((finding) => !isAboutOthers(finding, service));
+
+/** Checks whether a finding of a node keeps new instances off it. */
+function keepsInstancesOff({ condition, reason }: ClusterFinding): boolean {
+  return absences.has(reason) || (condition !== undefined && faultsOf({ conditions: [condition] }).length > 0);
+}
 
 /** Where to search, by the reason of the symptom. */
 const searches: Partial<Record<string, Search>> = {
@@ -81,7 +94,7 @@ const searches: Partial<Record<string, Search>> = {
   no_node: (symptom, { findingsOf }) =>
     namesIn(symptom, 'faulty')
       .flatMap((node) => findingsOf(`node/${node}`))
-      .filter(({ severity }) => severity === 'critical'),
+      .filter(keepsInstancesOff),
   certificate_pending: inNode('certificate_failed', 'certificate_revoked', 'identity_lost'),
   sidecar_pending: inNode('sidecar_down', 'sidecar_problem'),
   network_pending: inNode('no_network', 'engine_unreachable', 'engine_failed'),
@@ -105,7 +118,7 @@ export function createCauseFinder(facts: IndexedFacts, findings: readonly Cluste
     const chain = [symptom];
     const isNew = ({ reason, subject }: ClusterFinding): boolean =>
       !chain.some((known) => known.reason === reason && recordOfSubject(known.subject) === recordOfSubject(subject));
-    // An alert channel of one stack must not learn the output of another's apps.
+    // The users of a stack read its past problems, and must not learn the output of another's apps.
     const isOwn = ({ service, stack }: ClusterFinding): boolean => service === undefined || stack === symptom.stack;
 
     for (let last = symptom; chain.length <= maxSteps;) {

@@ -2,7 +2,7 @@
 // Guarantees: pure; linear in the number of records; each problem once, the most severe first. A normal rollout is no
 // problem. A symptom names its cause, if that is known, and no message has a recognizable password.
 import { type Advice, adviceFields } from '#model/core/advice.ts';
-import { withOutput } from '#model/apps/reasons.ts';
+import { withOutput } from '#model/secrets/app-output.ts';
 import { withoutCredentials } from '#model/secrets/passwords.ts';
 import { createAdviser } from '#plan/explain/findings/advice.ts';
 import { earliest, type IndexedFacts, indexFacts, type ProblemFacts } from '#plan/explain/findings/facts.ts';

@@ -31,6 +31,7 @@ const exceptions: Readonly<Record<string, string>> = {
   'src/ops/store/known.ts': 'names a file unless the error of Node.js does',
   'src/model/core/errors.ts': 'removes the full stop of foreign text',
   'src/model/explain/reasons.ts': 'removes the code before a text',
+  'src/model/secrets/app-output.ts': 'removes the output that it has added; stored failures quote it without details',
   'src/api/client.ts': 'adds the code of Node.js unless its error has it',
   'src/plan/access/audit/chain.ts': 'the field holds a number and a digest there',
   'src/plan/ingress/dns-certificates/steps.ts': 'removes control characters from an error of lego',

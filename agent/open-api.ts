@@ -12,6 +12,7 @@ import { type DebugParts, openDebug } from '#agent/apps/debug/index.ts';
 import { Repositories } from './git/repositories.ts';
 import type { BuildQueue } from './images/build-queue.ts';
 import { findBuildLogin, StackBuilds } from './images/stack-builds.ts';
+import { findUpload } from './images/uploaded-files.ts';
 import { readPlatform } from './nodes/platform.ts';
 import { stackBuildLimits } from '#plan/images/stack-builds.ts';
 import { PushedImages } from './images/pushed-images.ts';
@@ -78,7 +79,8 @@ export async function openApi(config: AgentConfig, parts: ApiParts): Promise<Ope
     policy: policy.rules,
     makeRoom: (): Promise<void> => builds.removeIdleCaches(),
   });
-  const { builds, saved } = await openBuilds(config, parts, images.pushed, repositories);
+  const archives = new Archives(paths.archives);
+  const { builds, saved } = await openBuilds(config, parts, images.pushed, { archives, repositories });
   const history = new HistoryFile(paths.history, log);
 
   const options: AgentApiOptions = {
@@ -93,7 +95,7 @@ export async function openApi(config: AgentConfig, parts: ApiParts): Promise<Ope
     askLogin: (request) => askLogin(asking, request),
     builds,
     saved,
-    archives: new Archives(paths.archives),
+    archives,
     logs,
     usage,
     history,
@@ -174,7 +176,12 @@ function openImages(config: AgentConfig, { asking, drivers, log, policy, store }
 }
 
 /** Creates the builder of stacks' images, and the part from which callers read a built image. */
-async function openBuilds(config: AgentConfig, parts: ApiParts, pushed: PushedImages, repositories: Repositories) {
+async function openBuilds(
+  config: AgentConfig,
+  parts: ApiParts,
+  pushed: PushedImages,
+  { archives, repositories }: { archives: Archives; repositories: Repositories },
+) {
   const { asking, drivers, facts, log, queue } = parts;
   const paths = pathsOf(config.data_dir);
   const engine = featureOf(drivers, 'pushes');
@@ -190,7 +197,10 @@ async function openBuilds(config: AgentConfig, parts: ApiParts, pushed: PushedIm
     builder: process.getuid?.() === 0 ? featureOf(drivers, 'builder') : undefined,
     queue,
     pushed,
-    withCommit: (...args) => repositories.withCommit(...args),
+    withCommit: async ({ commit, remote, stack }, signal, use) =>
+      remote
+        ? repositories.withCommit({ commit, remote, stack }, signal, use)
+        : use(await findUpload(archives, stack, commit)),
     loginOf: async (stack, registry, signal) =>
       findBuildLogin(registry, await askLogin(asking, { stack, registry }), signal),
   });

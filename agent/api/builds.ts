@@ -4,13 +4,14 @@ import type { IncomingMessage } from 'node:http';
 import { answerChannel } from '#agent/core/channel.ts';
 import type { SavedImages } from '#agent/images/saved-images.ts';
 import type { StackBuilds } from '#agent/images/stack-builds.ts';
-import { parseBuildQuestion } from '#api/build-protocol.ts';
+import { parseBuildQuestion, uploadVolume } from '#api/build-protocol.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { functionRefusal } from '#plan/grants/node-policy.ts';
-import type { GitSource } from './git.ts';
+import type { ArchiveSink } from './archives.ts';
+import { type GitSource, readImage } from './git.ts';
 import type { ImageSource } from './images.ts';
 
-export interface BuildSource extends GitSource, ImageSource {
+export interface BuildSource extends ArchiveSink, GitSource, ImageSource {
   builds: Pick<StackBuilds, 'build' | 'forget' | 'lines'>;
   /** Undefined if no driver has images. */
   saved: Pick<SavedImages, 'open'> | undefined;
@@ -21,21 +22,26 @@ const sendMs = 900_000;
 
 /**
  * Serves one request about a stack's builds on a websocket: it builds an image, sends a build log, sends an image after
- * the sizes of its parts, or forgets the stack's builds. The node's policy can refuse all but the last.
+ * the sizes of its parts, asks a registry about an image, or forgets the stack's builds. The node's policy can refuse
+ * all but the last.
  */
-export function answerBuilds(
-  { builds, images, policy, repositories, saved }: BuildSource,
-  stack: string,
-  upgrade: IncomingMessage,
-) {
+export function answerBuilds(source: BuildSource, stack: string, upgrade: IncomingMessage) {
+  const { archives, builds, images, policy, repositories, saved } = source;
   return answerChannel(upgrade, async (text, send, signal) => {
     const asked = parseBuildQuestion(text);
     if (asked.type === 'forget') return builds.forget(stack);
+    if (asked.type === 'inspect') {
+      await repositories.admit();
+      return send([Buffer.from(JSON.stringify(await readImage(source, stack, asked.image)))]);
+    }
     const refusal = functionRefusal(asked.type === 'log' ? 'logs' : 'push', policy());
     if (refusal !== undefined) throw new PhotonError('policy_refused', refusal);
     if (asked.type === 'build') {
       await repositories.admit();
-      await send([Buffer.from(JSON.stringify(await builds.build(stack, asked, signal)))]);
+      const built = await builds.build(stack, asked, signal).finally(async () => {
+        if (!asked.remote) await archives.remove({ volume: uploadVolume(stack), sha256: asked.commit });
+      });
+      await send([Buffer.from(JSON.stringify(built))]);
     } else if (asked.type === 'log') {
       for await (const lines of builds.lines(stack, asked, signal))
         await send([Buffer.from(lines.map((line) => `${line}\n`).join(''))]);

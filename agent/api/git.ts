@@ -8,14 +8,16 @@ import { postStatus } from '#agent/git/commit-status.ts';
 import type { Repositories } from '#agent/git/repositories.ts';
 import { resolveRef, scanHostKey } from '#agent/git/server.ts';
 import { archiveRoot } from '#api/agent-protocol.ts';
+import type { ImageFacts } from '#api/build-protocol.ts';
 import { parseGitRequest } from '#api/git-protocol.ts';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { NodePolicy } from '#model/core/generated.ts';
 import { registryHostOf } from '#plan/images/reference.ts';
 import { isLoopbackRegistry } from '#plan/images/registry-addresses.ts';
 import { KeyedMutex } from '#platform/keyed-mutex.ts';
 import type { ClusterLogin } from '#platform/ports.ts';
 import { RegistryClient } from '#registry/client.ts';
-import { volumesIn } from '#registry/protocol.ts';
+import { portsIn, volumesIn } from '#registry/protocol.ts';
 
 export interface GitSource {
   repositories: Pick<Repositories, 'admit' | 'withCommit'>;
@@ -59,20 +61,34 @@ export async function answerGit(source: GitSource, stack: string | undefined, up
 }
 
 /**
- * Asks the registry which volumes an image declares, and returns the one entry `[image, paths]`. Returns no entry if
- * the registry is not allowed or fails, or if the paths are too long: the repository chooses the registry, so it may be
- * hostile.
+ * Asks the registry what an image declares. Throws `policy_refused` if that registry is not allowed, `image_missing` if
+ * it fails, and `too_large` for too long paths: a deployer chooses the registry, so it may be hostile.
  */
+export async function readImage(source: GitSource, stack: string | undefined, image: string): Promise<ImageFacts> {
+  const registry = registryHostOf(image);
+  if (isLoopbackRegistry(registry) || source.policy().registries?.includes(registry) === false)
+    throw new PhotonError('policy_refused', `the builder may not ask ${registry} about ${image}`, {
+      next: 'Deploy the image with a compose file',
+    });
+
+  const login = stack === undefined ? {} : await source.askLogin({ stack, registry });
+  const configuration = await registries.configurationOf(image, login).catch((thrown: unknown) => {
+    const { message, next = 'Check its name and its tag' } = asPhotonError(thrown);
+    throw new PhotonError('image_missing', `could not read the image ${image}: ${message}`, { next });
+  });
+  const volumes = volumesIn(configuration);
+  if (volumes.join().length > maxVolumesLength)
+    throw new PhotonError('too_large', `${image} declares too many volumes`);
+  return { volumes, ports: portsIn(configuration) };
+}
+
+/** Returns the one entry `[image, paths]` with the volumes of an image; no entry if `readImage` fails. */
 export async function volumesOf(
   source: GitSource,
   stack: string | undefined,
   image: string,
   signal: AbortSignal,
 ): Promise<[string, string[]][]> {
-  const registry = registryHostOf(image);
-  if (signal.aborted || isLoopbackRegistry(registry) || source.policy().registries?.includes(registry) === false)
-    return [];
-  const login = stack === undefined ? {} : await source.askLogin({ stack, registry });
-  const paths = await registries.configurationOf(image, login).then(volumesIn, () => undefined);
-  return paths && paths.join().length <= maxVolumesLength ? [[image, paths]] : [];
+  const facts = signal.aborted ? undefined : await readImage(source, stack, image).catch(() => undefined);
+  return facts ? [[image, facts.volumes]] : [];
 }

@@ -275,7 +275,7 @@ export class CommitFiles {
  * Returns only the header of an entry: the library's stream can end early without an error, and buffers entries without
  * content.
  */
-async function headerOf(header: Partial<Header> & Pick<Header, 'name'>): Promise<Buffer> {
+export async function headerOf(header: Partial<Header> & Pick<Header, 'name'>): Promise<Buffer> {
   const archive = tar.pack();
   archive.entry(header);
   await new Promise<void>((resolve, reject) => archive.once('readable', resolve).once('error', reject));

@@ -1,4 +1,4 @@
-// Builds the images of a stack's commit. Each becomes a pushed image of this node that is private to the stack.
+// Builds the images of a stack's commit or directory. Each becomes a pushed image of this node that is private to the stack.
 // Guarantees: a build continues for five minutes without a caller. The same request joins it, or gets its result while
 // the node has the images. Another request of the stack cancels it. Its log has a size limit, and neither a long
 // variable nor a control character.
@@ -30,7 +30,7 @@ import type { Clock, ClusterLogin, Log, Timer } from '#platform/ports.ts';
 import { RegistryClient } from '#registry/client.ts';
 import type { RegistryLogin } from '#registry/login-for-image.ts';
 import { dockerConfigDirectory, findLogin } from '#registry/logins.ts';
-import { volumesIn } from '#registry/protocol.ts';
+import { portsIn, volumesIn } from '#registry/protocol.ts';
 import { builderUid, type BuilderTask, type ImageBuilder } from '#agent/core/driver.ts';
 import type { CommitFiles } from '#agent/git/commit-files.ts';
 import type { OrderTools } from '#agent/volumes/orders/handler.ts';
@@ -88,7 +88,7 @@ export async function findBuildLogin(
 }
 
 const keyOf = ({ builds, commit, remote, variables }: BuildRequest): string =>
-  sha256Hex(JSON.stringify([remote.url, commit, builds, variables]));
+  sha256Hex(JSON.stringify([remote?.url, commit, builds, variables]));
 
 /** The build of one request, with its log. */
 class Job {
@@ -245,7 +245,7 @@ export class StackBuilds {
     const key = keyOf(job.request);
     // This job is not registered yet.
     await this.#cancel(stack);
-    await this.#files.claim(stack, request.remote.url);
+    await this.#files.claim(stack, request.remote?.url ?? '');
     const lastRecord = await this.#files.read(stack, request.commit);
     if (lastRecord?.key === key && lastRecord.built) {
       const present = await Promise.all(
@@ -280,7 +280,8 @@ export class StackBuilds {
   async #buildAll(job: Job): Promise<BuiltImages> {
     const { builder, limits, queue, withCommit } = this.#options;
     const { request, stack, stop } = job;
-    const builds = request.builds.map((build) => withCommitArgument(checkBuild(build), request.commit));
+    const checked = request.builds.map(checkBuild);
+    const builds = request.remote ? checked.map((build) => withCommitArgument(build, request.commit)) : checked;
     const tools = this.#tools;
     if (!builder)
       throw new PhotonError('unsupported', 'could not build: a builder needs Docker, and an agent that runs as root', {
@@ -292,7 +293,7 @@ export class StackBuilds {
     try {
       for (const [at, build] of builds.entries()) {
         const { image } = build;
-        job.print(`building ${image} from commit ${request.commit}`);
+        job.print(`building ${image} from ${request.remote ? `commit ${request.commit}` : 'the directory'}`);
         for (const flag of new Set(build.ignored)) job.print(`ignoring ${flag}: the builder has its own cache`);
         const inDocker =
           (network: string) => async (places: Pick<BuilderTask, 'cache' | 'work'>, signal: AbortSignal) => {
@@ -382,6 +383,6 @@ export class StackBuilds {
       await pushed.receive(`stack ${stack}`, { id, name, sizes, stack }, (load) =>
         load(image.read()[Symbol.asyncIterator]() as AsyncIterator<Buffer>),
       );
-    return { id, volumes };
+    return { id, volumes, ports: portsIn(config) };
   }
 }

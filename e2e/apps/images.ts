@@ -76,6 +76,16 @@ const nodeRed: Settings = {
   Entrypoint: ['./entrypoint.sh'],
 };
 
+const node: Settings = { Env: [path], ExposedPorts: {}, Cmd: ['node'] };
+const python: Settings = { Env: [path, 'LANG=C.UTF-8'], ExposedPorts: {}, Cmd: ['python3'] };
+
+const caddy: Settings = {
+  Env: [path, 'XDG_CONFIG_HOME=/config', 'XDG_DATA_HOME=/data'],
+  ExposedPorts: { '80/tcp': {}, '443/tcp': {}, '443/udp': {}, '2019/tcp': {} },
+  WorkingDir: '/srv',
+  Cmd: ['caddy', 'run', '--config', '/etc/caddy/Caddyfile', '--adapter', 'caddyfile'],
+};
+
 const images: Record<string, Image> = {
   'postgres:17': { recipe: ['postgres'], settings: postgres },
   'mariadb:11': { recipe: ['mariadb'], settings: mariadb },
@@ -87,6 +97,12 @@ const images: Record<string, Image> = {
   'gitea/gitea:1.25.5': { recipe: ['gitea', '1.25.5'], settings: gitea },
   'nodered/node-red:4.1.18': { recipe: ['node-red', '4.1.18'], settings: nodeRed },
   'nodered/node-red:5.0.7': { recipe: ['node-red', '5.0.7'], settings: nodeRed },
+  // The large images lack the compilers of the official ones.
+  'node:26': { recipe: ['node', '11.21.3'], settings: node },
+  'node:26-slim': { recipe: ['node', '11.21.3'], settings: node },
+  'python:3.14': { recipe: ['python', '3.14'], settings: python },
+  'python:3.14-slim': { recipe: ['python', '3.14'], settings: python },
+  'caddy:2-alpine': { recipe: ['caddy'], settings: caddy },
 };
 
 const manifestType = 'application/vnd.oci.image.manifest.v1+json';
@@ -112,14 +128,21 @@ export async function buildImages(names: readonly string[]): Promise<void> {
   for (const name of names) await findFiles(name);
 }
 
-/** Pushes images to the registry at `HOST:PORT`. Returns the digests of their manifests, by name. */
-export async function pushImages(registry: string, names: readonly string[]): Promise<Map<string, string>> {
+/**
+ * Pushes images to the registry at `HOST:PORT`, with these further environment variables. Returns the digests of their
+ * manifests, by name.
+ */
+export async function pushImages(
+  registry: string,
+  names: readonly string[],
+  env: readonly string[] = [],
+): Promise<Map<string, string>> {
   const digests = new Map<string, string>();
-  for (const name of names) digests.set(name, await pushImage(registry, name));
+  for (const name of names) digests.set(name, await pushImage(registry, name, env));
   return digests;
 }
 
-async function pushImage(registry: string, name: string): Promise<string> {
+async function pushImage(registry: string, name: string, env: readonly string[]): Promise<string> {
   const [repository = '', tag] = name.split(':');
   const url = `http://${registry}/v2/${repository.includes('/') ? repository : `library/${repository}`}`;
 
@@ -128,10 +151,11 @@ async function pushImage(registry: string, name: string): Promise<string> {
   const layerDigest = `sha256:${readFileSync(join(dir, 'digest'), 'utf8').trim()}`;
   const layer = await pushBlob(url, await openAsBlob(join(dir, 'layer.tar')), layerDigest);
 
+  const { settings } = findImage(name);
   const configText = JSON.stringify({
     os: 'linux',
     architecture: process.arch === 'arm64' ? 'arm64' : 'amd64',
-    config: findImage(name).settings,
+    config: { ...settings, Env: [...settings.Env, ...env] },
     rootfs: { type: 'layers', diff_ids: [layerDigest] },
   });
   const config = await pushBlob(url, new Blob([configText]), digestOf(configText));

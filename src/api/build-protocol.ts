@@ -1,6 +1,7 @@
 // How operations build the images of a stack on a builder, and copy them to other nodes. Both sides import this.
 //   GET /v1/builds/{stack} → a websocket as in git-protocol.ts. The client sends one BuildQuestion.
 import type { ImageBuild } from '#compose/build.ts';
+import { imageReference } from '#model/apps/startable.ts';
 import { type ErrorCode, PhotonError } from '#model/core/errors.ts';
 import { isObject, ownField, parseJsonObject } from '#model/core/json.ts';
 import { type GitRemote, isCommitId } from '#model/stacks/git.ts';
@@ -8,7 +9,9 @@ import { isImageId } from '#plan/images/reference.ts';
 import { isGitRemote } from './git-protocol.ts';
 
 export interface BuildRequest {
-  remote: GitRemote;
+  /** Absent for a directory that the caller has sent as the archive of `uploadVolume`. */
+  remote?: GitRemote | undefined;
+  /** For a directory, the SHA-256 of its archive. */
   commit: string;
   /** In this order. */
   builds: readonly ImageBuild[];
@@ -16,8 +19,14 @@ export interface BuildRequest {
   variables: Record<string, string>;
 }
 
-/** By name. `volumes`: the paths that the image declares. */
-export type BuiltImages = Record<string, { id: string; volumes: string[] }>;
+/** The paths that an image declares as volumes, and the TCP ports that it exposes. */
+export interface ImageFacts {
+  volumes: string[];
+  ports: number[];
+}
+
+/** By name. */
+export type BuiltImages = Record<string, ImageFacts & { id: string }>;
 
 /** Each comment names the answer. */
 export type BuildQuestion =
@@ -30,6 +39,8 @@ export type BuildQuestion =
    * it.
    */
   | { type: 'image'; id: string }
+  /** `ImageFacts` as JSON, from the registry of the image. */
+  | { type: 'inspect'; image: string }
   /** Nothing, when the stack's cache and logs are deleted. */
   | { type: 'forget' };
 
@@ -43,6 +54,11 @@ export const buildCodes: readonly ErrorCode[] = [
 ];
 
 export const maxBuilds = 32;
+
+/** Returns the name under which a builder keeps a stack's directory until it is built. No such volume is created. */
+export function uploadVolume(stack: string): string {
+  return `${stack}_photoncloud.build-context`;
+}
 
 export function buildsPath(stack: string): string {
   return `/v1/builds/${stack}`;
@@ -63,17 +79,18 @@ function isBuild(value: unknown): boolean {
 /** Parses the client's message. Throws `invalid_argument`. */
 export function parseBuildQuestion(text: string): BuildQuestion {
   const fields = parseJsonObject(text) ?? {};
-  const { builds, commit = '', id, remote, type, variables } = fields;
+  const { builds, commit = '', id, image, remote, type, variables } = fields;
   const areBuilds = Array.isArray(builds) && builds.length <= maxBuilds && builds.every(isBuild);
   const isValid: Record<BuildQuestion['type'], boolean> = {
     build:
       areBuilds &&
-      isGitRemote(remote) &&
+      (remote === undefined || isGitRemote(remote)) &&
       isCommitId(commit) &&
       isObject(variables) &&
       Object.values(variables).every(isText),
     log: isText(commit) && /^[0-9a-f]{0,64}$/.test(commit),
     image: isText(id) && isImageId(id),
+    inspect: isText(image) && imageReference.test(image),
     forget: true,
   };
   if (isText(type) && ownField(isValid, type)) return fields as unknown as BuildQuestion;

@@ -7,6 +7,7 @@ import { normalizePath } from '#model/core/path.ts';
 import { unlessThrown } from '#model/core/unless-thrown.ts';
 import { maxSecretBytes } from '#model/secrets/secrets.ts';
 import { isolationFile, routesFile, templatePlace } from '#model/stacks/added-files.ts';
+import { composeFileNames } from '#model/stacks/app-files.ts';
 import { isImageId } from '#plan/images/reference.ts';
 import type { ImageBuild } from './build.ts';
 import type { Finding } from './file/findings.ts';
@@ -45,6 +46,8 @@ export interface ComposeBundle {
    * mounts are packed from `files`.
    */
   template_files?: Record<string, string>;
+  /** The app has no compose file of its own, so the first of `names` was generated. */
+  is_generated?: boolean;
 }
 
 /** The machine that has the compose files. */
@@ -70,7 +73,7 @@ export function contentOf(bytes: Buffer): Pick<FoundFile, 'base64' | 'text'> {
 
 /** Returns the compose files that Docker Compose finds in a directory; undefined if there is none. */
 export function usualFiles(exists: (name: string) => boolean): string[] | undefined {
-  const name = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml'].find(exists);
+  const name = composeFileNames.find(exists);
   if (name === undefined) return undefined;
   const overrides = ['yaml', 'yml'].map((ending) => name.replace(/ya?ml$/, `override.${ending}`));
   return [name, ...overrides.filter(exists).slice(0, 1)];
@@ -186,8 +189,11 @@ export function convertPacked(
 }
 
 /** Returns a finding without the name of its file, unless the user has written that line. */
-function inUsersTerms(finding: Finding, { directory, files, template_files: templateFiles }: ComposeBundle): Finding {
+function inUsersTerms(finding: Finding, bundle: ComposeBundle): Finding {
+  const { directory, files, is_generated: isGenerated, names, template_files: templateFiles } = bundle;
   const { file, line } = finding;
+  if (isGenerated && file === names[0]) return { ...finding, file: '' };
+
   const path = normalizePath(`${directory}/${file}`);
   const original = templateFiles?.[path];
   if (original === undefined) return file === routesFile ? { ...finding, file: '' } : finding;
@@ -229,6 +235,7 @@ const fields: Record<keyof ComposeBundle, [isValid: (value: unknown) => boolean,
   machine_id: [(value) => value === undefined || isText(value), 'a text'],
   built: [(value = {}) => isMapOf((id) => isText(id) && isImageId(id))(value), 'ids of images by name'],
   template_files: [(value = {}) => isMapOf(isText)(value), 'texts by path'],
+  is_generated: [(value = false) => typeof value === 'boolean', 'true or false'],
   archives: [(value = {}) => isMapOf(isText)(value), 'archives in base64 by path'],
   image_volumes: [(value = {}) => isMapOf(isTexts)(value), 'a list of paths by image'],
 };

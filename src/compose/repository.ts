@@ -38,6 +38,6 @@ export function packRepository(
   if (packed) return packed;
   const where = request.directory.slice(repositoryRoot.length + 1) || 'the top directory';
   throw new PhotonError('invalid_argument', `there is no compose file in ${where} of the repository`, {
-    next: 'Name its directory with --path, or the file with -f',
+    next: 'Restore it, or name its directory with --path, or the file with -f. To deploy without one, connect the repository again',
   });
 }

@@ -9,6 +9,7 @@ export { restartStack, selectServices, stackVariables, startStack, stopStack } f
 export { convertBundle } from './stacks/convert.ts';
 export { deleteStack } from './stacks/delete.ts';
 export { deployStack, diffStack } from './stacks/deploy.ts';
+export { deployGenerated, diffGenerated } from './stacks/generated.ts';
 export { pullStack, redeployStack } from './stacks/pull.ts';
 export { summarizeApps } from './stacks/summaries.ts';
 export { waitDeployed } from './stacks/wait.ts';

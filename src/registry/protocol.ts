@@ -144,3 +144,10 @@ export function volumesIn(configuration: string): string[] {
   const { Config, config = Config } = parsedObject(configuration) ?? {};
   return Object.keys((config as { Volumes?: object | null } | null | undefined)?.Volumes ?? {}).sort();
 }
+
+/** Returns the TCP ports that an image declares with EXPOSE in its configuration; at most 100. */
+export function portsIn(configuration: string): number[] {
+  const { config } = parsedObject(configuration) ?? {};
+  const exposed = Object.keys((config as { ExposedPorts?: object | null } | null | undefined)?.ExposedPorts ?? {});
+  return exposed.flatMap((port) => (/^\d{1,5}(\/tcp)?$/.test(port) ? Number.parseInt(port) : [])).slice(0, 100);
+}

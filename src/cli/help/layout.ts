@@ -11,7 +11,7 @@ export const layouts: Readonly<Record<string, Readonly<Record<string, string>>>>
   },
   stack: {
     'Deploy and run': 'deploy list status pull redeploy stop start delete',
-    'Work with its files': 'diff edit export convert hand-back',
+    'Work with its files': 'diff edit export generate convert hand-back',
     'With `stack deploy --from`': 'webhook pause resume approve disconnect',
   },
   cluster: {

@@ -4,14 +4,17 @@ import { describeFinding } from '#compose/file/findings.ts';
 import { bytesText } from '#model/core/bytes.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { follow, type MessageEvent } from '#ops/core/stream.ts';
+import type { BuildOutput } from '#ops/stacks/build.ts';
 import type { ChangeEvent } from '#ops/stacks/events.ts';
 import type { ServiceState } from '#ops/stacks/state.ts';
 import { type Terminal, visible } from '#platform/terminal.ts';
 import { printChanges, printDeleteWarnings, printDone, printWriteErrors } from './written.ts';
 
 /** Prints findings, warnings and errors to stderr, and other progress to stdout. */
-export function printStackEvent(terminal: Terminal, event: ChangeEvent): void {
+export function printStackEvent(terminal: Terminal, event: ChangeEvent | BuildOutput): void {
   switch (event.type) {
+    case 'build_output':
+      return terminal.out(`${visible(event.text)}\n`);
     case 'finding':
       return terminal.err(`${visible(describeFinding(event))}\n`);
     case 'warning':
@@ -77,7 +80,7 @@ export function printUrls(
  */
 export async function followCompose<R>(
   terminal: Terminal,
-  operation: AsyncGenerator<ChangeEvent, R>,
+  operation: AsyncGenerator<ChangeEvent | BuildOutput, R>,
   isRepeated = false,
 ): Promise<R | undefined> {
   let isRefused = false;

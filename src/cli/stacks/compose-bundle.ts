@@ -57,19 +57,26 @@ function statOf(path: string): Stats | 'unreadable' | undefined {
 
 const ignore = (): void => undefined;
 
-/** Returns the compose files to use by default: those in COMPOSE_FILE, or the usual ones of this directory. */
-function composeFiles(variables: Variables, envFiles: readonly string[]): string[] {
+const variablesOf = (env: Environment): Variables => ({
+  get: (name) => (Object.hasOwn(env, name) ? env[name] : undefined),
+});
+
+/**
+ * Returns the compose files: those of the flags or of COMPOSE_FILE, or else the usual ones of this directory; undefined
+ * if there are none.
+ */
+export function findComposeFiles(
+  { envFile: envFiles = [], file }: ComposeFlags,
+  env: Environment,
+): readonly string[] | undefined {
+  if (file) return file;
+  const variables = variablesOf(env);
   const texts = (envFiles.length > 0 ? envFiles : ['.env']).map((name) => readLocal(name)?.text ?? '');
   const fileVariables = new Map(
     texts.flatMap((text) => [...parseEnvFile(text, { variables, refuse: ignore, missing: ignore })]),
   );
   const named = variables.get('COMPOSE_FILE') ?? fileVariables.get('COMPOSE_FILE');
-  const names = named ? named.split(':') : usualFiles((name) => readLocal(name) !== undefined);
-  if (!names)
-    throw new PhotonError('invalid_argument', 'there is no compose file in this directory', {
-      next: 'Name one with -f',
-    });
-  return names;
+  return named ? named.split(':') : usualFiles((name) => readLocal(name) !== undefined);
 }
 
 /** Packs the files of this machine, as `packBundle` does. Throws `invalid_argument` if there is no compose file. */
@@ -79,14 +86,23 @@ export function packLocal(
   stack: string | undefined,
   clusterVariables?: Record<string, string>,
 ): ReturnType<typeof packBundle> {
-  const variables = { get: (name: string) => (Object.hasOwn(env, name) ? env[name] : undefined) };
+  const names = findComposeFiles({ envFile, ...(file && { file }) }, env);
+  if (!names)
+    throw new PhotonError('invalid_argument', 'there is no compose file in this directory', {
+      next: 'Name one with -f',
+    });
   const request = {
-    names: file ?? composeFiles(variables, envFile),
+    names,
     directory: resolve('.'),
     env_files: envFile,
     profiles: profile,
   };
-  return packBundle(request, { home: homedir(), variables, read: readLocal }, stack, clusterVariables);
+  return packBundle(
+    request,
+    { home: homedir(), variables: variablesOf(env), read: readLocal },
+    stack,
+    clusterVariables,
+  );
 }
 
 /**

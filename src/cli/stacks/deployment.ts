@@ -1,6 +1,7 @@
 // Shows a deployment of a stack: its plan, the question for a grant, and the wait for its services.
 import { exitCodes } from '#model/core/errors.ts';
 import { follow } from '#ops/core/stream.ts';
+import type { BuildOutput } from '#ops/stacks/build.ts';
 import type { ChangeEvent } from '#ops/stacks/events.ts';
 import type { Written } from '#ops/store/written.ts';
 import type { Consent } from '#ops/write/grant-requests.ts';
@@ -31,7 +32,7 @@ export async function preview(context: Context, diff: ReturnType<Operations['dif
 export async function deploy(
   context: Context,
   stack: string | undefined,
-  run: (consent: Consent) => AsyncGenerator<ChangeEvent, Written[]>,
+  run: (consent: Consent) => AsyncGenerator<ChangeEvent | BuildOutput, Written[]>,
   { isTakeover, timeoutMs, ...flags }: ConsentFlags & { isTakeover?: boolean; timeoutMs: number | undefined },
 ): Promise<number> {
   const progress = progressContext(context);

@@ -39,10 +39,10 @@ export function gitOptions<Arguments extends unknown[], Options extends Record<s
     .option('--path <dir>', 'with --from: the directory of the compose files in the repository')
     .option(
       '--host <host[=service[:port]]>',
-      'with --from: route this host name, instead of earlier ones; may be given more than once',
+      'with --from, or without a compose file: route this host name, instead of earlier ones; may be given more than once',
       collect,
     )
-    .option('--no-host', 'with --from: remove the routes of an earlier --host')
+    .option('--no-host', 'remove the routes of an earlier --host, and give a new app none')
     .option('--no-env-file', 'with --from: stop using the files of an earlier --env-file')
     .option('--token-file <file>', 'with --from: file with a token for HTTPS, or - for stdin')
     .option('--host-key <fingerprint>', 'with --from: the key that the SSH server must have, such as SHA256:…')
@@ -65,10 +65,10 @@ interface GitFlags extends Omit<ComposeFlags, 'envFile'> {
 
 /** Throws `invalid_argument` if a flag needs `--from`. */
 export function refuseGitFlags<F extends Partial<GitFlags>>(flags: F): asserts flags is F & ComposeFlags {
-  const { envFile, host, hostKey, newKey, path, ref, tokenFile } = flags;
+  const { envFile, hostKey, newKey, path, ref, tokenFile } = flags;
   if (envFile === false) throw new PhotonError('invalid_argument', '--no-env-file needs --from URL');
   const [flag] =
-    Object.entries({ host, 'host-key': hostKey, 'new-key': newKey, path, ref, 'token-file': tokenFile }).find(
+    Object.entries({ 'host-key': hostKey, 'new-key': newKey, path, ref, 'token-file': tokenFile }).find(
       ([, value]) => value !== undefined,
     ) ?? [];
   if (flag !== undefined) throw new PhotonError('invalid_argument', `--${flag} needs --from URL`);

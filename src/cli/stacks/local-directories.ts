@@ -20,7 +20,12 @@ import type { Environment } from '#cli/core/options.ts';
 
 /** Returns the directories of this machine, and the containers of the Docker that the environment names. */
 export function localDirectories(env: Environment): LocalDirectories {
-  return { measure, read, isMissing, writers: (path) => writersOf(path, env) };
+  return {
+    measure: (path) => measureArchive(path, read(path)),
+    read,
+    isMissing,
+    writers: (path) => writersOf(path, env),
+  };
 }
 
 /**
@@ -37,10 +42,12 @@ export async function askLocalDocker<T>(
   );
 }
 
-function unsendable(path: string, why: string): PhotonError {
-  return new PhotonError('invalid_argument', `could not send ${path}: ${why}`, {
-    next: 'Fix this, or copy it to a node and deploy there as an operator',
-  });
+function unsendable(
+  path: string,
+  why: string,
+  next = 'Fix this, or copy it to a node and deploy there as an operator',
+): PhotonError {
+  return new PhotonError('invalid_argument', `could not send ${path}: ${why}`, { next });
 }
 
 /**
@@ -101,13 +108,17 @@ function isAbsent(path: string): Promise<boolean> {
 }
 
 /** Returns the SHA-256 and the size of a path's tar archive. Throws if that is larger than `maxArchiveBytes`. */
-async function measure(path: string): ReturnType<LocalDirectories['measure']> {
+export async function measureArchive(
+  path: string,
+  archive: AsyncIterable<Uint8Array>,
+  advice?: string,
+): ReturnType<LocalDirectories['measure']> {
   const hash = createHash('sha256');
   let bytes = 0;
-  for await (const chunk of read(path)) {
+  for await (const chunk of archive) {
     hash.update(chunk);
     if ((bytes += chunk.length) > maxArchiveBytes)
-      throw unsendable(path, `it has more than ${bytesText(maxArchiveBytes)}`);
+      throw unsendable(path, `it has more than ${bytesText(maxArchiveBytes)}`, advice);
   }
   return { sha256: hash.digest('hex'), bytes };
 }

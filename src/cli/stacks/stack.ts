@@ -2,7 +2,9 @@
 import { hostname } from 'node:os';
 import { dirname, resolve } from 'node:path';
 import { type Command, Option } from '@commander-js/extra-typings';
+import { advise, commandFor } from '#model/core/advice.ts';
 import { parseDuration } from '#model/core/duration.ts';
+import { exitCodes, PhotonError } from '#model/core/errors.ts';
 import { follow } from '#ops/core/stream.ts';
 import type { Consent } from '#ops/write/grant-requests.ts';
 import { collect, defaultWait, deploymentFlags, timeoutOf, waitFlag, yesFlag } from '#cli/core/command.ts';
@@ -35,6 +37,10 @@ export function addStackCommands(program: Command, host: StackHost & { terminal:
   addStackHistory(stacks, env);
   addStackEdit(stacks, env);
   addConvertCommand(stacks, host);
+  stacks.command('generate').runAlone(async () => {
+    host.terminal.out((await import('./generated.ts')).generateCompose());
+    return exitCodes.done;
+  });
   addFollowingCommands(stacks);
   addStackControl(stacks);
   stacks
@@ -63,6 +69,14 @@ export function addStackCommands(program: Command, host: StackHost & { terminal:
 /** Adds `stack deploy` with its flags. */
 function addDeploy(stacks: Command, { env, stdin }: StackHost): void {
   deploymentFlags(gitOptions(composeOptions(stacks.command('deploy <stack>'))))
+    .addOption(
+      new Option('--image <image>', 'deploy this image, without a compose file').conflicts([
+        'from',
+        'file',
+        'build',
+        'takeOver',
+      ]),
+    )
     .option('--build', "build images with this machine's Docker, and send them to the nodes", false)
     .option('--dry-run', 'show the changes without writing them', false)
     .option('--keep-images', 'keep the image that each service has, even if its tag has moved', false)
@@ -90,8 +104,17 @@ function addDeploy(stacks: Command, { env, stdin }: StackHost): void {
         const { from, keepImages } = flags;
         if (from !== undefined) return deployFrom(context, stack, from, { ...flags, dryRun, prune, wait }, stdin);
         refuseGitFlags(flags);
+        const { collectBundle, confirmedVariables, findComposeFiles } = await import('./compose-bundle.ts');
+        if (flags.image !== undefined || (!flags.takeOver && !findComposeFiles(flags, env))) {
+          const { deployWithoutCompose } = await import('./generated.ts');
+          return deployWithoutCompose(context, stack, { ...flags, dataOn, dryRun, ignoreDataOn, prune, wait });
+        }
+        if (flags.host !== undefined)
+          throw new PhotonError('invalid_argument', '--host needs --from URL, or an app without a compose file', {
+            next: advise`Deploy without it, and then run: ${commandFor('addDomain', { service: 'SERVICE', host: 'HOST' })}`,
+          });
+
         const takeOver = flags.takeOver ? { timeoutMs: wait ?? parseDuration(defaultWait, '--wait') } : undefined;
-        const { collectBundle, confirmedVariables } = await import('./compose-bundle.ts');
         const { localDirectories } = await import('./local-directories.ts');
         const directories = localDirectories(env);
         return withNeededBuild(context, env, build, async (docker, withBuild) => {

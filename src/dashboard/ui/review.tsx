@@ -17,6 +17,7 @@ const dryRuns: Partial<Record<OperationName, OperationName>> = {
   applyDocuments: 'diffDocuments',
   deployStack: 'diffStack',
   deployApp: 'diffApp',
+  deployGenerated: 'diffGenerated',
   connectStack: 'diffRepository',
   undoRollout: 'diffUndo',
   changeService: 'changeService',

@@ -62,6 +62,7 @@ export const operationCommands = {
   compareDeployments: ['stack diff', { stack: arg, from: { type: 'number' } }],
   connectStack: ['stack deploy', { stack: arg, url: requiredOption('--from'), ref: option('--ref'), path: option('--path'), files: repeatedOption('--file'), routes: repeatedOption('--host'), tokenFile: cliOnly(option('--token-file')), fingerprint: option('--host-key'), prune }],
   deleteStack: ['stack delete', { stack: arg, confirm, purge: toggle('--purge'), wait }],
+  deployGenerated: ['stack deploy', { stack: arg, image: option('--image'), hosts: repeatedOption('--host'), prune }],
   disconnectStack: ['stack disconnect', { stack: arg }],
   exportStack: ['stack export', { stack: arg }],
   handBackStack: ['stack hand-back', { stack: arg, force }],

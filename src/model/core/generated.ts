@@ -7268,6 +7268,10 @@ export interface GitSource {
    */
   env_files?: string[];
   /**
+   * The repository had no compose file when it was connected, so a commit without one gets a generated one. Otherwise such a commit fails.
+   */
+  generates?: boolean;
+  /**
    * As `--profile`.
    *
    * @maxItems 32

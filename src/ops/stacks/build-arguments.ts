@@ -7,6 +7,8 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { Stack } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { listed } from '#model/core/phrases.ts';
+import { isBuildVariable } from '#model/stacks/app-files.ts';
+import { defaultIn } from '#model/stacks/defaults.ts';
 import type { SecretsContext } from '#ops/core/secret-values.ts';
 import type { MessageEvent } from '#ops/core/stream.ts';
 import { parse } from '#ops/write/parsers.ts';
@@ -129,6 +131,11 @@ async function findOutdated(
   isFollowing: boolean,
 ): Promise<string[]> {
   const { bundle } = content;
+  // A generated compose file names only the variables that existed then.
+  const isNewArgument = (name: string): boolean =>
+    isBuildVariable(defaultIn(name) ?? name) && !Object.hasOwn(content.variables, name);
+  if (bundle.is_generated && Object.keys(variables).some(isNewArgument)) return Object.keys(bundle.built ?? {});
+
   const after = await buildsOf(context, stackRecord.stack, { bundle, variables });
   const outdated = imagesWithOtherArguments(await buildsOf(context, stackRecord.stack, content), after);
   if (outdated.length > 0 || !isFollowing) return outdated;

@@ -42,9 +42,15 @@ async function clusterOf(nodes: Record<string, Partial<Node>>) {
       commit,
       ...packBundle(request, { home: '/', variables: new Map(Object.entries(variables)), read }, 'shop'),
     };
+    const building = buildProject(context, {
+      stack: 'shop',
+      source: { url: 'https://git.example/a' },
+      project,
+      variables,
+    });
     return settle(
       context,
-      buildProject(context, { stack: 'shop', remote: { url: 'https://git.example/a' }, project, variables }),
+      building.then(({ bundle }) => bundle),
     );
   };
   const deploy = (bundle: Awaited<ReturnType<typeof build>>) =>

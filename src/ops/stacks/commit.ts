@@ -1,9 +1,12 @@
 // Deploys one commit of the repository that a stack follows, for the controller and for an operator's approval.
 import { withRoutes } from '#compose/added-routes.ts';
+import { type GeneratedApp, isWebApp } from '#compose/generate/app.ts';
 import type { GitSource, Stack } from '#model/core/generated.ts';
 import { gitSecret, type SecretId } from '#model/secrets/secrets.ts';
 import type { GitRemote } from '#model/stacks/git.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
+import type { OpContext } from '#ops/core/context.ts';
+import type { MessageEvent } from '#ops/core/stream.ts';
 import { readRecord } from '#ops/store/read.ts';
 import type { Written } from '#ops/store/written.ts';
 import type { Consent } from '#ops/write/grant-requests.ts';
@@ -13,7 +16,9 @@ import { currentNumber } from '#plan/stacks/deployments.ts';
 import { deployBundle } from './deploy.ts';
 import type { StackContext } from './directories.ts';
 import type { StackEvent } from './events.ts';
+import { describeApp, overridesForApp } from './generated-app.ts';
 import { openRepository, type Repository } from './repository.ts';
+import type { Basis } from './stored-input.ts';
 
 /** Stores a text as a secret, and returns its version. */
 export async function putText(context: SecretsContext, id: SecretId, text: string): Promise<string> {
@@ -55,8 +60,22 @@ export interface CommitInput extends Consent {
 
 /** Reads the compose files of a commit with the settings of a source. Throws as `readProject`. */
 export function readCommit(repository: Repository, git: GitSource, commit: string, variables: Record<string, string>) {
-  const { env_files, files: names, path, profiles } = git;
-  return repository.readProject({ commit, path, names, env_files, profiles, variables });
+  const { env_files, files: names, generates, path, profiles } = git;
+  return repository.readProject({ commit, path, names, env_files, profiles, generates, variables });
+}
+
+/** Returns the basis of a commit. If it is a new web app without `--host`, that gives it a name below the base domain. */
+export async function* basisOfCommit(
+  context: OpContext,
+  record: Stack,
+  git: GitSource,
+  app: GeneratedApp | undefined,
+): AsyncGenerator<MessageEvent, Basis> {
+  if (!app) return { type: 'commit' };
+
+  yield* describeApp(app);
+  if (git.routes) return { type: 'commit' };
+  return { type: 'commit', overrides: yield* overridesForApp(context, record, isWebApp(app), undefined) };
 }
 
 /** Reads a commit, builds its images, and deploys it. Throws as `readProject`, `buildProject` and `deployStack`. */
@@ -68,8 +87,10 @@ export async function* deployCommit(
   const repository = await openRepository(context, { stack, remote });
   const project = await readCommit(repository, git, commit, variables);
   if (project.builds.length > 0) await onBuild?.();
-  const bundle = withRoutes(await buildProject(context, { stack, remote, project, variables }), git.routes ?? []);
+  const built = await buildProject(context, { stack, source: remote, project, variables });
+  const bundle = withRoutes(built.bundle, git.routes ?? []);
+  const basis = yield* basisOfCommit(context, record, git, built.app);
   const origin = { type: 'commit', commit, author: project.author, subject: plainText(project.subject, 200) } as const;
   const input = { ...consent, stack, bundle, origin, basedOn: currentNumber(record), prune: true };
-  return yield* deployBundle({ ...context, directories: repository.directories(commit) }, input, { type: 'commit' });
+  return yield* deployBundle({ ...context, directories: repository.directories(commit) }, input, basis);
 }

@@ -248,7 +248,7 @@ export async function* diffBundle(
   yield* plan.effects.openHosts;
 
   const warnings = plan.effects.leftovers.map(({ message }) => message);
-  if (basis.type === 'own' && Object.keys(input.bundle.built ?? {}).length > 0)
+  if (basis.type === 'own' && !basis.isUnbuilt && Object.keys(input.bundle.built ?? {}).length > 0)
     warnings.push('The built images were not sent, so nodes may lack them in this preview');
   if (takeover) warnings.push('The containers were not stopped, and their node may lack their images in this preview');
 

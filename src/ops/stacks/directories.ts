@@ -81,7 +81,7 @@ async function archiveOf(files: ComposeBundle['files'], root: string): Promise<B
  */
 export function withArchives(
   local: LocalDirectories,
-  { archives = {}, files, template_files: templateFiles }: ComposeBundle,
+  { archives = {}, files, template_files: templateFiles }: Pick<ComposeBundle, 'archives' | 'files' | 'template_files'>,
 ): LocalDirectories {
   // A template's directory is packed from its files, so that edits count. The limit on depth bounds how many nested
   // archives can repeat one file.

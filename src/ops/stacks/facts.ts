@@ -98,7 +98,7 @@ async function* readStored(context: StackContext, request: StackRequest): AsyncG
   const state = await readStackState(context, stack);
   refuseOtherBase(state, basedOn);
   const { otherServices, policies, services } = yield* readStack(context, stack);
-  const newOverrides = basis.type === 'edit' ? basis.overrides : undefined;
+  const newOverrides = 'overrides' in basis ? basis.overrides : undefined;
 
   return {
     state: basis.type === 'edit' ? await withEarlierScaling(context, state) : state,

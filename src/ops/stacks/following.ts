@@ -27,11 +27,12 @@ import { recordIn } from '#plan/core/entries.ts';
 import { type CommitRequest, commitProgress, describeDeployed, followingObstacles } from '#plan/stacks/following.ts';
 import { lineageOf } from '#plan/stacks/deployments.ts';
 import { diffBundle } from './deploy.ts';
-import { deployCommit, putText, readCommit } from './commit.ts';
+import { basisOfCommit, deployCommit, putText, readCommit } from './commit.ts';
 import { readDeployKey, readText, remoteOf } from './git-logins.ts';
 import { stackRows } from './wait.ts';
 import type { StackContext } from './directories.ts';
 import type { DryRun, StackEvent, StackPreview } from './events.ts';
+import { unbuiltImagesOf } from './generated-app.ts';
 import { changeStackRecord, readHistory, readStackRecord, readVariables, recordOrEmpty } from './record.ts';
 import { readStack } from './records.ts';
 import { storeVariables } from './redeploy.ts';
@@ -109,19 +110,17 @@ export async function* diffRepository(
   const { stack, variables: setVariables = {} } = input;
   const { commit, git, repository } = yield* openSource(context, input, true);
   const variables = { ...(await readVariables(context, await readStackRecord(context, stack))), ...setVariables };
-  const { builds, bundle, subject } = await readCommit(repository, git, commit, variables);
+  const { app, builds, bundle, subject } = await readCommit(repository, git, commit, variables);
   yield { type: 'note', message: `The latest commit is ${shortCommit(commit)}: ${subject}`, is_quote: true };
-  const built = Object.fromEntries(builds.map(({ image }) => [image, unbuiltImage]));
+  const basis = yield* basisOfCommit(context, await recordOrEmpty(context, stack), git, app);
   const deployment = {
     stack,
-    bundle: withRoutes({ ...bundle, built }, git.routes ?? []),
+    bundle: withRoutes({ ...bundle, built: unbuiltImagesOf(builds) }, git.routes ?? []),
     setVariables,
     showValues,
     prune: true,
   };
-  const preview = yield* diffBundle({ ...context, directories: repository.directories(commit) }, deployment, {
-    type: 'commit',
-  });
+  const preview = yield* diffBundle({ ...context, directories: repository.directories(commit) }, deployment, basis);
   // A commit gets host access only by `approveCommit`, so its requests become warnings here.
   const { host_access: requests, refusal, warnings, ...rest } = preview;
   return {
@@ -140,9 +139,6 @@ export async function* diffRepository(
     ],
   };
 }
-
-/** The placeholder for the id of an image that is not built yet. */
-const unbuiltImage = `sha256:${'0'.repeat(64)}`;
 
 /**
  * Merges the input with the stack's previous git settings, and checks that a builder can read the repository and its
@@ -164,7 +160,7 @@ async function* openSource(context: StackContext, input: ConnectInput, isDryRun:
     throw new PhotonError('invalid_argument', `the stack ${stack} has services from other files; nothing was written`, {
       next: advise`To replace them with those of the repository, add --prune. Set the values of your local .env first: ${commandFor('setStackVariable', { stack, name: 'NAME' })}`,
     });
-  const { host_key: _pinned, paused: _paused, ...previousSettings } = before ?? {};
+  const { host_key: _pinned, paused: _paused, generates: _generates, ...previousSettings } = before ?? {};
   const givenSettings = Object.fromEntries(Object.entries(settings).filter(([, value]) => value !== undefined));
   const git: GitSource = { ref: 'HEAD', ...previousSettings, ...givenSettings, url, request: context.random.hex(8) };
   validated('stack', { stack, source: { git } });
@@ -190,7 +186,13 @@ async function* openSource(context: StackContext, input: ConnectInput, isDryRun:
   });
   if (settings.path !== undefined) await repository.checkDirectory(commit, settings.path);
   await repository.checkFiles(commit, git);
-  return { before, commit, git: { ...git, ref }, repository };
+
+  const app = await repository.readApp({ commit, path: git.path, names: git.files, env_files: git.env_files });
+  if (app && before && !before.generates && prune !== true && (yield* readStack(context, stack)).services.length > 0)
+    throw new PhotonError('invalid_argument', 'the repository has no compose file there; nothing was written', {
+      next: `Check --ref and --path. To replace the services of ${stack} with ${app.app.description}, add --prune`,
+    });
+  return { before, commit, git: { ...git, ref, ...(app && { generates: true }) }, repository };
 }
 
 /**

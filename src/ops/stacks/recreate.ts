@@ -68,7 +68,7 @@ export async function rebuildImages(
   const variables = await readVariables(context, record);
   const project = await readCommit(repository, git, commit, variables);
   // One image may be the base of another, so the builder builds all.
-  const { built = {} } = await buildProject(context, { stack, remote, project, variables });
+  const { built = {} } = (await buildProject(context, { stack, source: remote, project, variables })).bundle;
 
   const rebuilt = Object.entries(built).filter(([name]) => names.includes(name));
   if (rebuilt.length < names.length) throw new PhotonError('invalid_argument', 'the commit builds other images now');

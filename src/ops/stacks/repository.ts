@@ -6,11 +6,13 @@ import { maxArchiveBytes, plainText } from '#api/agent-protocol.ts';
 import { type GitQuestion, maxContent } from '#api/git-protocol.ts';
 import type { ImageBuild } from '#compose/build.ts';
 import type { ComposeBundle } from '#compose/bundle.ts';
+import type { GeneratedApp } from '#compose/generate/app.ts';
 import { advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { GitSource } from '#model/core/generated.ts';
 import { isObject, ownField } from '#model/core/json.ts';
 import { isWithin, normalizePath } from '#model/core/path.ts';
+import { composeFileNames, decidingFiles } from '#model/stacks/app-files.ts';
 import {
   checkRef,
   type CommitStatus,
@@ -35,6 +37,8 @@ export interface GitProject {
   subject: string;
   bundle: ComposeBundle;
   builds: ImageBuild[];
+  /** Set if its compose file was generated. */
+  app?: GeneratedApp;
 }
 
 export interface ProjectQuery {
@@ -44,6 +48,8 @@ export interface ProjectQuery {
   names?: readonly string[] | undefined;
   env_files?: readonly string[] | undefined;
   profiles?: readonly string[] | undefined;
+  /** Whether a commit without a compose file gets a generated one. */
+  generates?: boolean | undefined;
   /** The bundle keeps those that the files use. */
   variables?: Record<string, string> | undefined;
 }
@@ -135,19 +141,41 @@ export class Repository {
     }
   }
 
+  /**
+   * Returns the app of a commit that has no compose file, with a generated one; undefined if it has its own. Throws
+   * `invalid_argument` if it needs a Dockerfile.
+   */
+  async readApp({ commit, env_files = [], names = [], path = '.', variables = {} }: ProjectQuery) {
+    const directory = directoryOf(path);
+    const read = async (relativePaths: readonly string[]): Promise<[string, RepositoryFile][]> => {
+      const pathOf = (name: string): string => normalizePath(name.startsWith('/') ? name : `${directory}/${name}`);
+      const files = await this.#ask({ type: 'files', commit, paths: relativePaths.map(pathOf) });
+      return relativePaths.flatMap((name) => {
+        const file = ownField(files, pathOf(name));
+        return isFile(file) && file.kind === 'file' ? [[name, file] as const] : [];
+      });
+    };
+    if (names.length > 0 || (await read(composeFileNames)).length > 0) return undefined;
+
+    const files = Object.fromEntries(await read(decidingFiles));
+    if (env_files.length > 0) {
+      const texts = (await read(env_files)).map(([, { base64 = '' }]) => Buffer.from(base64, 'base64').toString());
+      files['.env'] = { kind: 'file', base64: Buffer.from(texts.join('\n')).toString('base64') };
+    }
+    return parse(this.#context, 'app', { stack: this.#source.stack, directory, files, variables });
+  }
+
   /** Collects the bundle of a commit. As with local files, its conversion reports the problems of the compose files. */
-  async readProject({
-    commit,
-    env_files = [],
-    names,
-    path = '.',
-    profiles = [],
-    variables = {},
-  }: ProjectQuery): Promise<GitProject> {
+  async readProject(query: ProjectQuery): Promise<GitProject> {
+    const { commit, env_files = [], generates, names, path = '.', profiles = [], variables = {} } = query;
     const directory = directoryOf(path);
     const { author, subject } = await this.#ask({ type: 'describe', commit });
     const sanitize = (text: unknown): string =>
       plainText(typeof text === 'string' ? text.slice(0, 200) : '').toWellFormed();
+    const described = { commit, author: sanitize(author), subject: sanitize(subject) };
+    const generated = generates ? await this.readApp(query) : undefined;
+    if (generated) return { ...described, ...generated };
+
     const project = {
       commit,
       directory,
@@ -166,13 +194,7 @@ export class Repository {
         const volumes = await this.imageVolumes(
           images.filter((image) => !builds.some((build) => build.image === image)),
         );
-        return {
-          commit,
-          author: sanitize(author),
-          subject: sanitize(subject),
-          bundle: { ...bundle, image_volumes: volumes },
-          builds,
-        };
+        return { ...described, bundle: { ...bundle, image_volumes: volumes }, builds };
       }
       const files = await this.#ask({ type: 'files', commit, paths: packed.missing });
       for (const missingPath of packed.missing) {

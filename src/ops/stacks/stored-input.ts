@@ -21,17 +21,17 @@ import type { DataChoice } from '#plan/stacks/existing-data.ts';
 import type { DryRun } from './events.ts';
 import type { PlannedSecret } from './secrets.ts';
 
-/** Who has written a bundle. Unlike the origin of a deployment, no user can choose it. */
+/** Who has written a bundle. Unlike the origin of a deployment, no user can choose it. `overrides` replace those of the stack. */
 export type Basis =
-  /** The user who deploys it. */
-  | { type: 'own' }
+  /** The user who deploys it. `isUnbuilt`: the images of this preview are placeholders. */
+  | { type: 'own'; overrides?: Stack['overrides']; isUnbuilt?: boolean }
   /** A committer, even if an operator approves it. */
-  | { type: 'commit' }
+  | { type: 'commit'; overrides?: Stack['overrides'] }
   /** The owner of a catalog, even if an admin installs the app. */
   | { type: 'template' }
   /**
    * Any deployer, except for the files in `seen`, which a grant may cover, and the databases of `jobs`. `changed`: the
-   * paths whose new content must take effect. `overrides` replace those of the stack. `ports`: by service, those to
+   * paths whose new content must take effect. `ports`: by service, those to
    * which the user has asked for routes. `traefikRoutes` replaces that setting of the stack.
    */
   | {

@@ -50,6 +50,8 @@ export interface MemoryNode {
   images?: string[];
   /** The log of its last build. */
   buildLog?: string[];
+  /** Those that each image exposes. */
+  imagePorts?: number[];
   /** Why its builds fail. */
   buildFailure?: PhotonError | undefined;
   /** Such as a `MemoryGit`. */
@@ -191,8 +193,14 @@ export class MemoryAgents implements Agents<never> {
         ({ image }) => [image, `sha256:${sha256Hex(`${stack} ${image} ${question.commit}`)}`] as const,
       );
       node.images = [...new Set([...(node.images ?? []), ...ids.map(([, id]) => id)])];
-      yield Buffer.from(JSON.stringify(Object.fromEntries(ids.map(([image, id]) => [image, { id, volumes: [] }]))));
-    } else if (question.type === 'log' && node.buildLog) yield Buffer.from(`${node.buildLog.join('\n')}\n`);
+      yield Buffer.from(
+        JSON.stringify(
+          Object.fromEntries(ids.map(([image, id]) => [image, { id, volumes: [], ports: node.imagePorts ?? [] }])),
+        ),
+      );
+    } else if (question.type === 'inspect')
+      yield Buffer.from(JSON.stringify({ volumes: [], ports: node.imagePorts ?? [] }));
+    else if (question.type === 'log' && node.buildLog) yield Buffer.from(`${node.buildLog.join('\n')}\n`);
     else if (question.type === 'image' && node.images?.includes(question.id))
       yield* ['2', '{}'].map((text) => Buffer.from(text));
     else throw new PhotonError('not_found', 'the node does not have it');

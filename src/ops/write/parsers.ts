@@ -12,6 +12,7 @@ export const parsers = {
   export: async () => (await import('#compose/export.ts')).exportBundle,
   repository: async () => (await import('#compose/repository.ts')).packRepository,
   variables: async () => (await import('#compose/file/env-file.ts')).importEnvFile,
+  app: async () => (await import('#compose/generate/pack.ts')).packApp,
   template: async () => (await import('#compose/templates/render.ts')).renderTemplate,
 };
 

@@ -14,11 +14,12 @@ export const stackTexts: CommandTexts = {
     guides: ['compose'],
   },
   'stack deploy': {
-    summary: 'create or update a stack from compose files or from git',
-    text: 'Create or update the services of a stack, like `docker compose up -d --wait`. It reads compose.yaml or docker-compose.yml in this directory, their override file, and .env. Run it again after each change: changed services get a rolling update. If that fails, the stack rolls back, unless the new version may have changed data. The cluster continues if you interrupt the command.\nWith --from, the cluster looks for a new commit every minute. -f and --env-file then name files in the repository: store passwords with `env set STACK`. Options that you leave out stay as they are.\nMigrations, health checks, resource limits, volumes and backup schedules are set in the compose file: `explain` shows how.',
+    summary: 'create or update a stack from a directory, an image or git',
+    text: 'Create or update the services of a stack, like `docker compose up -d --wait`. It reads compose.yaml or docker-compose.yml in this directory, their override file, and .env. Run it again after each change: changed services get a rolling update. If that fails, the stack rolls back, unless the new version may have changed data. The cluster continues if you interrupt the command.\nWithout a compose file, it deploys a Dockerfile, a static site, or a project in Node.js or Python, and the cluster builds it.\nWith --from, the cluster looks for a new commit every minute. -f and --env-file then name files in the repository: store passwords with `env set STACK`. Options that you leave out stay as they are.\nMigrations, health checks, resource limits, volumes and backup schedules are set in the compose file: `explain` shows how.',
     examples: {
       'Deploy, and wait until all services are ready': 'stack deploy shop',
       'Show what would change': 'stack deploy shop -f compose.yaml -f compose.prod.yaml --dry-run',
+      'Deploy an image at a domain': 'stack deploy blog --image ghost:6 --host blog.example.org',
       'Build the images on this machine first': 'stack deploy shop --build',
       'Deploy each new commit of a git repository':
         'stack deploy shop --from https://git.example.org/shop.git --host shop.example.org',
@@ -125,6 +126,12 @@ export const stackTexts: CommandTexts = {
     text: 'Delete a stack, and start the containers of Docker Compose that it has replaced. The data stays.',
     examples: { 'Run the project with Docker Compose again': 'stack hand-back shop' },
     guides: ['take-over'],
+  },
+  'stack generate': {
+    summary: 'print the compose file for a directory that has none',
+    text: 'Print the compose file that `stack deploy` generates for this directory, with its Dockerfile. This needs no cluster. Save it to change it: a compose file of your own has precedence.',
+    examples: { 'See how this directory is built and started': 'stack generate' },
+    guides: ['builds'],
   },
   'stack convert': {
     summary: 'print the manifests for a compose file',

@@ -15,10 +15,10 @@ import { FoldedField, usePastedVariables } from '#dashboard/ui/pasted-variables.
 import { Findings, type StackEvent } from '#dashboard/ui/review.tsx';
 import { QuietButton, Sentence } from '#dashboard/ui/text.tsx';
 import { hostOf } from '#dashboard/ui/values.ts';
+import { HostField, stackNameOf, VariableFields, type Variables } from './fields.tsx';
 import { DeployPage } from './page.tsx';
 
 type Git = NonNullable<RecordOf<'stack'>['source']>['git'];
-type Variables = readonly (readonly [name: string, value: string])[];
 
 export default function FromRepository() {
   const own = useOwnStack();
@@ -69,7 +69,7 @@ function Form({ name, isDefault, stacks }: { name: string; isDefault: boolean; s
   const files = values.files.split(' ').filter(Boolean);
   // An absent setting stays as it is.
   const input = {
-    stack: values.stack.trim(),
+    stack: values.stack.trim() || stackNameOf(url.replace(/\.git$/, '')),
     url,
     ref: valueOf('ref'),
     path: valueOf('path') ?? (git?.path && '.'),
@@ -81,12 +81,18 @@ function Form({ name, isDefault, stacks }: { name: string; isDefault: boolean; s
   };
   return (
     <div className="column form">
-      <TextField label="Stack" placeholder="shop" disabled={git !== undefined && !isDefault} {...bind('stack')} />
       <TextField
         label="Repository"
         placeholder="https://git.example.org/ada/shop.git"
         hint="For HTTPS or SSH"
         {...bind('url')}
+      />
+      <TextField
+        label="Stack"
+        placeholder={input.stack || 'shop'}
+        hint="Its name in the cluster; by default that of the repository"
+        disabled={git !== undefined && !isDefault}
+        {...bind('stack')}
       />
       {isSsh ? (
         <TextField
@@ -105,11 +111,11 @@ function Form({ name, isDefault, stacks }: { name: string; isDefault: boolean; s
       <div className="fields">
         <TextField label="Branch or tag" placeholder={git?.ref ?? 'The default branch'} {...bind('ref')} />
         <TextField label="Directory" placeholder="The top" {...bind('path')} />
-        <TextField label="Compose files" placeholder="compose.yaml" {...bind('files')} />
+        <TextField label="Compose files" placeholder="compose.yaml, if it has one" {...bind('files')} />
       </div>
       <div className="fields">
-        <TextField label="Host name" placeholder="shop.example.org" hint="Optional" {...bind('host')} />
-        <TextField label="Service" hint="If the file has several" disabled={!host} {...bind('service')} />
+        <HostField stack={input.stack} {...bind('host')} />
+        <TextField label="Service" hint="If a compose file has several" disabled={!host} {...bind('service')} />
         <TextField
           label="Port"
           type="number"
@@ -131,33 +137,6 @@ function Form({ name, isDefault, stacks }: { name: string; isDefault: boolean; s
         <Connect input={input} git={gitOf(input.stack)} isIncomplete={pasted.isIncomplete} />
       </div>
     </div>
-  );
-}
-
-function VariableFields({ variables, onChange }: { variables: Variables; onChange: (variables: Variables) => void }) {
-  return (
-    <>
-      {variables.map(([name, value], at) => (
-        <div key={at} className="fields">
-          <TextField
-            label={`Variable ${at + 1}`}
-            value={name}
-            onChange={({ target }) => onChange(variables.with(at, [target.value.trim(), value]))}
-          />
-          <SecretField
-            label={`Value ${at + 1}`}
-            value={value}
-            onChange={({ target }) => onChange(variables.with(at, [name, target.value]))}
-          />
-        </div>
-      ))}
-      <div className="row">
-        <button type="button" onClick={() => onChange([...variables, ['', '']])}>
-          Add a variable
-        </button>
-        <small className="muted">In place of .env. The values are encrypted.</small>
-      </div>
-    </>
   );
 }
 

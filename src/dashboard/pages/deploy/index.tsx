@@ -4,6 +4,7 @@ import { useSearchParams } from 'wouter';
 import { FromFile } from './from-file.tsx';
 
 const FromRepository = lazy(() => import('./from-repository.tsx'));
+const FromApp = lazy(() => import('./from-app.tsx'));
 const FromCatalog = lazy(() => import('./from-catalog.tsx'));
 const Install = lazy(() => import('./install.tsx'));
 
@@ -12,6 +13,7 @@ export function Deploy() {
   const from = search.get('from');
   const app = search.get('app');
   if (from === 'repository') return <FromRepository />;
+  if (from === 'image' || from === 'directory') return <FromApp key={from} from={from} />;
   if (from === 'catalog') return app ? <Install key={app} template={app} /> : <FromCatalog />;
   return <FromFile />;
 }

@@ -39,4 +39,7 @@ export const tour: Tour = async (ops, cluster) => {
   assert.deepEqual((await collect(ops.approveCommit(context, { stack, commit }))).result, { request, commit });
   assert.equal(await wait(), 'timed_out');
   assert.equal(await ops.disconnectStack(context, { stack }), true);
+  const app = { stack: 'blog', image: 'ghost:6' };
+  assert.equal((await collect(ops.diffGenerated(context, app))).result.changes[0]?.action, 'create');
+  await collect(ops.deployGenerated(context, app));
 };

@@ -1,0 +1,80 @@
+// stack deploy for an image, or for a directory without a compose file; and stack generate.
+import { hostname } from 'node:os';
+import { resolve } from 'node:path';
+import { parseHostFlag } from '#compose/added-routes.ts';
+import { composeTextOf, generatedService } from '#compose/generate/app.ts';
+import { packApp } from '#compose/generate/pack.ts';
+import { PhotonError } from '#model/core/errors.ts';
+import { decidingFiles } from '#model/stacks/app-files.ts';
+import { repositoryRoot } from '#model/stacks/git.ts';
+import type { GeneratedInput } from '#ops/stacks/generated.ts';
+import type { AppHost } from '#ops/stacks/generated-app.ts';
+import type { Consent } from '#ops/write/grant-requests.ts';
+import type { DataChoice } from '#plan/stacks/existing-data.ts';
+import { type DeploymentFlags, timeoutOf } from '#cli/core/command.ts';
+import type { Context } from '#cli/core/context.ts';
+import { buildContexts } from './build-context.ts';
+import { readLocal } from './compose-bundle.ts';
+import { deploy, preview } from './deployment.ts';
+
+interface GeneratedFlags extends DeploymentFlags, DataChoice {
+  image?: string | undefined;
+  host?: string[] | false | undefined;
+  envFile?: readonly string[] | undefined;
+  dryRun: boolean;
+  keepImages: boolean;
+  prune: boolean;
+}
+
+type Files = NonNullable<GeneratedInput['files']>;
+
+/** Returns those of these files that this directory has. A large or binary one gets no content. */
+function readFiles(names: readonly string[]): Files {
+  const found = names.flatMap((name) => {
+    const { kind, text = '' } = readLocal(name) ?? {};
+    return kind === 'file' ? [[name, { base64: Buffer.from(text).toString('base64') }] as const] : [];
+  });
+  return Object.fromEntries(found);
+}
+
+/** Returns the files of `--env-file` as one `.env`; nothing without any. Throws `invalid_argument` if one is missing. */
+function readEnvFiles(names: readonly string[]): Files {
+  const texts = names.map((name) => {
+    const text = readLocal(name)?.text;
+    if (text !== undefined) return text;
+    throw new PhotonError('invalid_argument', `${name} is not a text file of up to 256 KiB that you may read`);
+  });
+  return texts.length === 0 ? {} : { '.env': { base64: Buffer.from(texts.join('\n')).toString('base64') } };
+}
+
+function appHostOf(flag: string): AppHost {
+  const { service = generatedService, ...host } = parseHostFlag(flag);
+  if (service === generatedService) return host;
+  throw new PhotonError('invalid_argument', `--host ${flag} names no service of the stack`, {
+    expected: `HOST, or HOST=${generatedService}:PORT`,
+  });
+}
+
+/** Deploys the image of `--image`, or else this directory, and returns the exit code. */
+export function deployWithoutCompose(context: Context, stack: string, flags: GeneratedFlags): Promise<number> {
+  const { dataOn, dryRun, envFile = [], host, ignoreDataOn, image, keepImages, prune } = flags;
+  const directory = image === undefined ? resolve('.') : undefined;
+  const files = { ...readFiles(directory === undefined ? [] : decidingFiles), ...readEnvFiles(envFile) };
+  const origin = { type: 'files', machine: hostname(), ...(directory && { directory }) } as const;
+  const hosts = host === false ? [] : host?.map(appHostOf);
+  const input = { stack, origin, image, directory, files, hosts, prune, keepImages, dataOn, ignoreDataOn };
+  if (dryRun) return preview(context, context.ops.diffGenerated(input));
+
+  const directories = buildContexts({
+    hasDockerfile: 'Dockerfile' in files || 'dockerfile' in files,
+    envFiles: envFile,
+  });
+  const run = (consent: Consent) => context.ops.deployGenerated({ ...input, ...consent }, { directories });
+  return deploy(context, stack, run, { allowHostAccess: false, isOwn: true, timeoutMs: timeoutOf(flags) });
+}
+
+/** Returns the compose file that a deployment generates for this directory. Throws as `detectApp`. */
+export function generateCompose(): string {
+  const files = readFiles(decidingFiles);
+  return composeTextOf(packApp({ stack: undefined, directory: repositoryRoot, files, variables: {} }).app);
+}

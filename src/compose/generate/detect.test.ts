@@ -1,0 +1,109 @@
+// e2e/apps/frameworks.heavy.real.test.ts builds and runs generated Dockerfiles.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { convertPacked } from '#compose/bundle.ts';
+import { describeFinding } from '#compose/file/findings.ts';
+import { isWebApp, type Texts, withImagePorts } from './app.ts';
+import { detectApp } from './detect.ts';
+import { packApp } from './pack.ts';
+
+const node = (fields: object, more: Texts = {}): Texts => ({ 'package.json': JSON.stringify(fields), ...more });
+const start = { scripts: { start: 'node .' } };
+const python = (more: Texts): Texts => ({ 'requirements.txt': 'httpx\n', ...more });
+const manage = { 'manage.py': "os.environ.setdefault('DJANGO_SETTINGS_MODULE', 'shop.settings.prod')" };
+const builtSite = /FROM caddy.*COPY --from=build \/site/s;
+
+const dockerfiles: Record<string, [Texts, RegExp]> = {
+  'a site in public': [{ 'public/index.html': '' }, /^COPY public \/srv$/m],
+  'a site with scripts for the browser': [
+    node({ main: 'app.js' }, { 'index.html': '', 'app.js': '' }),
+    /^COPY \. \/srv/m,
+  ],
+  'a start script for development': [node({ scripts: { start: 'react-scripts start', build: 'x' } }), builtSite],
+  'a bundler, whose sources are no site': [
+    node({ scripts: { build: 'vite build' } }, { 'index.html': '' }),
+    / public; do/,
+  ],
+  'an export of Next.js': [
+    node({ scripts: { start: 'next start', build: 'next build' } }, { 'next.config.js': "  output: 'export'," }),
+    builtSite,
+  ],
+  Nuxt: [node({ scripts: { build: 'nuxt build' }, dependencies: { nuxt: '4' } }), /node \.output\/server\/index\.mjs/],
+  'a server without a script': [node({}, { 'server.js': '' }), /exec node server\.js/],
+  'a compiled server': [node({ main: 'dist/main.js', scripts: { build: 'tsc' } }), /exec node dist\/main\.js/],
+  pnpm: [node(start, { 'pnpm-lock.yaml': '' }), /corepack enable\nCOPY \. \.\nRUN pnpm install/],
+  'an install script': [node({ scripts: { start: 'x', postinstall: 'x' } }), /COPY \. \.\nRUN npm install/],
+  '.nvmrc': [node({ ...start, engines: { node: '>=18' } }, { '.nvmrc': 'v22.1.0\n' }), /node:22-slim/],
+  'an open range of Node.js': [node({ ...start, engines: { node: '^20.19 || >=22.12' } }), /node:26-slim/],
+  'a closed range of Node.js': [node({ ...start, engines: { node: '>=20 <25' } }), /node:24-slim/],
+  'a major version of Node.js': [node({ ...start, engines: { node: '22.x' } }), /node:22-slim/],
+  'a Procfile': [node(start, { Procfile: 'release: x\nweb: node "a b.js"\n' }), /"node \\"a b\.js\\""\]/],
+  Flask: [python({ 'app.py': 'web = Flask(__name__)' }), /gunicorn .* app:web"/],
+  FastAPI: [python({ 'app/main.py': 'app = FastAPI()' }), /uvicorn .* app\.main:app"/],
+  'Django with styles': [python({ ...manage, ...node({ scripts: { build: 'x' } }) }), /shop\.wsgi/],
+  WhiteNoise: [{ ...manage, 'requirements.txt': 'whitenoise' }, /collectstatic/],
+  'a client of PostgreSQL': [{ ...manage, 'requirements.txt': 'psycopg2' }, /^FROM python:3\.14$/m],
+  'included requirements': [{ ...manage, 'requirements.txt': '-r base.txt' }, /COPY \. \.\nRUN pip install -r/],
+  'a range of Python': [{ 'main.py': '', 'pyproject.toml': 'requires-python = ">=3.10,<3.13"' }, /3\.12 .*uv sync/s],
+};
+
+for (const [name, [texts, expected]] of Object.entries(dockerfiles))
+  test(`the Dockerfile fits ${name}`, () => assert.match(detectApp(texts, []).dockerfile ?? '', expected));
+
+test('what needs a Dockerfile is refused with its cause, and is never served as a site', () => {
+  const refusals: [Texts, RegExp][] = [
+    [
+      { 'composer.json': '', 'public/index.html': '', ...node({ scripts: { build: 'vite build' } }) },
+      /PHP.*Dockerfile/,
+    ],
+    [{ 'package.json': '{', 'index.html': '' }, /not valid JSON/],
+    [{ ...manage, 'index.html': '' }, /no file lists its packages/],
+    [node({}), /neither the script/],
+    [python({}), /how this Python project starts/],
+    [{}, /no compose file, Dockerfile/],
+  ];
+  for (const [texts, message] of refusals)
+    assert.throws(() => detectApp(texts, []), { code: 'invalid_argument', message });
+});
+
+function pack(texts: Texts, variables: Record<string, string> = {}) {
+  const files = Object.fromEntries(Object.entries(texts).map(([name, text]) => [name, { base64: btoa(text) }]));
+  return packApp({ stack: 'shop', directory: '/repository', files, variables });
+}
+
+test('a build gets only the variables for the browser, and its Dockerfile has none expanded', () => {
+  const texts = node({ scripts: { build: 'x' } }, { Procfile: 'web: echo $SECRET', '.env': 'VITE_B=b\nKEY=key' });
+  const [{ args, dockerfile } = assert.fail()] = pack(texts, { VITE_A: 'a', SECRET: 'secret' }).builds;
+  assert.deepEqual(
+    args.filter((arg) => arg.startsWith('--build-arg')),
+    ['--build-arg=VITE_A=a', '--build-arg=VITE_B=b'],
+  );
+  assert.match(dockerfile ?? '', /echo \$SECRET/);
+});
+
+test("the port is that of PORT, else of the Dockerfile's last stage, else of its base image, else 3000", () => {
+  const portOf = (Dockerfile: string, imagePorts: number[], clusterVariables = {}) => {
+    const { app, bundle } = pack({ Dockerfile });
+    const built = withImagePorts(app, bundle, imagePorts).bundle;
+    const [service] = convertPacked(built, { stack: 'shop', clusterVariables }).services;
+    return [service?.ports.tcp, service?.run?.env?.['PORT']];
+  };
+  const stages = 'FROM a\nEXPOSE 80\nFROM nginx\nEXPOSE 53/udp 9000/tcp\r\n';
+  assert.deepEqual(portOf(stages, [80, 9000], { PORT: '81' }), [81, '81']);
+  assert.deepEqual(portOf(stages, [80, 9000]), [9000, '9000']);
+  assert.deepEqual(portOf('FROM gitea', [22, 3001]), [3001, '3001']);
+  assert.deepEqual(portOf('FROM scratch', []), [3000, '3000']);
+});
+
+test('a refusal names no generated file', () => {
+  const { bundle } = pack(node(start));
+  const overrides = { 'shop-app': { routes: [{ host: 'shop.example.org' }] } };
+  const { findings } = convertPacked(bundle, { stack: 'shop', clusterVariables: { PORT: 'none' }, overrides });
+  assert.match(findings.map(describeFinding).join('\n'), /^app: .* is refused/);
+});
+
+test('a database, a broker with a web page, and an image without a port are no web apps', () => {
+  const isWeb = (...ports: number[]): boolean => isWebApp({ description: 'an image', image: 'app', ports });
+  assert.deepEqual([isWeb(80, 443), isWeb(22, 3000), isWeb(2368)], [true, true, true]);
+  assert.deepEqual([isWeb(5432), isWeb(9200, 9300), isWeb(5672, 15_672), isWeb(22), isWeb()], Array(5).fill(false));
+});

@@ -1,0 +1,62 @@
+// Decides what a directory without a compose file is. Pure: it reads a few texts, and executes nothing.
+import { PhotonError } from '#model/core/errors.ts';
+import { isBuildVariable, otherLanguages } from '#model/stacks/app-files.ts';
+import type { GeneratedApp, Texts } from './app.ts';
+import { nodeAppOf } from './node.ts';
+import { pythonAppOf } from './python.ts';
+import { staticSiteOf } from './site.ts';
+
+/**
+ * Returns the app that these files are. `variables`: the names of the stack's variables. Throws `invalid_argument` if
+ * it needs a Dockerfile.
+ */
+export function detectApp(texts: Texts, variables: readonly string[]): GeneratedApp {
+  const dockerfile = texts['Dockerfile'] ?? texts['dockerfile'];
+  if (dockerfile !== undefined) return appWithDockerfile(dockerfile);
+
+  // First, because such a project may have a package.json for its styles, and its source must not be served as a site.
+  const [file, language] = Object.entries(otherLanguages).find(([name]) => name in texts) ?? [];
+  if (language !== undefined)
+    throw new PhotonError(
+      'invalid_argument',
+      `this is a ${language} project (it has ${file}), which needs a Dockerfile`,
+      {
+        next: 'Add one, with EXPOSE for its port. Only Node.js, Python and static sites need none',
+      },
+    );
+
+  const inEnvFile = [...(texts['.env'] ?? '').matchAll(/^(?:export )?(\w+)=/gm)].map(([, name = '']) => name);
+  const buildVariables = [...new Set([...variables, ...inEnvFile])].filter(isBuildVariable).sort();
+  const app = pythonAppOf(texts) ?? nodeAppOf(texts, buildVariables) ?? staticSiteOf(texts);
+  if (app) return app;
+  throw nothingToStart(texts);
+}
+
+function appWithDockerfile(text: string): GeneratedApp {
+  const lastStage = text.split(/^FROM /im).at(-1) ?? '';
+  const exposed = [...lastStage.matchAll(/^EXPOSE (.*)/gim)].flatMap(([, ports = '']) => ports.split(/\s/));
+  const declared = [...text.matchAll(/^ARG ([A-Za-z_]\w*)/gim)].map(([, name = '']) => name);
+  return {
+    description: 'an app with a Dockerfile',
+    buildArguments: [...new Set(declared)],
+    ports: exposed.filter((port) => /^\d{1,5}(\/tcp)?$/.test(port)).map((port) => Number.parseInt(port)),
+  };
+}
+
+function nothingToStart(texts: Texts): PhotonError {
+  if ('package.json' in texts)
+    return new PhotonError('invalid_argument', 'package.json has neither the script "start" nor "build"', {
+      next: 'Add "start" for a server, or "build" for a site. Or add a Dockerfile',
+    });
+  if (['requirements.txt', 'pyproject.toml', 'Pipfile', 'manage.py'].some((name) => name in texts))
+    return new PhotonError('invalid_argument', 'could not find out how this Python project starts', {
+      next: 'Add a file named Procfile with the line "web: COMMAND", where the command listens at $PORT. Or add a Dockerfile',
+    });
+  return new PhotonError(
+    'invalid_argument',
+    'there is no compose file, Dockerfile, package.json, Python project or index.html',
+    {
+      next: 'Choose the directory that has the app, or name its compose file with -f. An app in another language needs a Dockerfile',
+    },
+  );
+}

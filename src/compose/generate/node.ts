@@ -1,0 +1,180 @@
+// Writes the Dockerfile of a Node.js project: a server, or a site with a build step. Pure.
+import { PhotonError } from '#model/core/errors.ts';
+import { isObject, parseJsonObject } from '#model/core/json.ts';
+import { nextConfigs, nodeEntries } from '#model/stacks/app-files.ts';
+import { defaultPort, dockerfileOf, type GeneratedApp, procfileCommand, startInstruction, type Texts } from './app.ts';
+import { siteStages } from './site.ts';
+
+/** The fields of package.json that matter. */
+interface Package {
+  scripts: Record<string, string>;
+  /** Also those for development. */
+  dependencies: Record<string, string>;
+  nodeRange: string;
+  manager: string;
+  main: string;
+  hasWorkspaces: boolean;
+}
+
+interface Manager {
+  name: string;
+  lockFiles: string[];
+  /** Installs the manager itself. */
+  setup?: string;
+  install: string;
+}
+
+const latestLts = 26;
+const corepack = 'npm install --global --force corepack && corepack enable';
+const npm: Manager = { name: 'npm', lockFiles: ['package-lock.json'], install: 'npm install' };
+const managers: Manager[] = [
+  { name: 'pnpm', lockFiles: ['pnpm-lock.yaml'], setup: corepack, install: 'pnpm install' },
+  // Without node_modules, only Yarn itself could start the app.
+  { name: 'yarn', lockFiles: ['yarn.lock'], setup: corepack, install: 'YARN_NODE_LINKER=node-modules yarn install' },
+  { name: 'bun', lockFiles: ['bun.lock', 'bun.lockb'], setup: 'npm install --global bun', install: 'bun install' },
+  npm,
+];
+
+/** The servers that frameworks build, by the package that causes it. Their projects have no script for that. */
+const builtServers: Readonly<Record<string, string>> = {
+  nuxt: '.output/server/index.mjs',
+  '@sveltejs/adapter-node': 'build/index.js',
+  '@astrojs/node': 'dist/server/entry.mjs',
+};
+
+/** A script `start` with one of these is for development. */
+const developmentServer =
+  /\b(vite|parcel|webpack|eleventy|react-scripts start|ng serve|astro dev|docusaurus start|gatsby develop|vue-cli-service serve)\b/;
+const siteDirectories = 'dist dist/*/browser build out _site .vitepress/dist docs/.vitepress/dist public';
+
+function parsePackage(text: string): Package {
+  const fields = parseJsonObject(text);
+  if (!fields) throw new PhotonError('invalid_argument', 'package.json is not valid JSON, or has more than 256 KiB');
+
+  const textOf = (value: unknown): string => (typeof value === 'string' ? value : '');
+  const textsOf = (value: unknown): Record<string, string> =>
+    Object.fromEntries(Object.entries(isObject(value) ? value : {}).map(([name, item]) => [name, textOf(item)]));
+  return {
+    scripts: textsOf(fields['scripts']),
+    dependencies: { ...textsOf(fields['devDependencies']), ...textsOf(fields['dependencies']) },
+    nodeRange: textsOf(fields['engines'])['node'] ?? '',
+    manager: textOf(fields['packageManager']).split('@')[0] ?? '',
+    main: textOf(fields['main']),
+    hasWorkspaces: fields['workspaces'] !== undefined,
+  };
+}
+
+/** Returns the major version of Node.js that the project pins, or else the newest one that its range allows. */
+function versionOf(texts: Texts, { nodeRange }: Package): number {
+  const pinned = /^v?(\d{1,2})\b/.exec(texts['.nvmrc'] ?? texts['.node-version'] ?? '')?.[1];
+  if (pinned !== undefined) return Number(pinned);
+
+  const newestIn = (range: string): number => {
+    const [, orEqual, limit] = /<(=?) ?(\d{1,2})/.exec(range) ?? [];
+    if (limit !== undefined) return Math.min(latestLts, Number(limit) - (orEqual ? 0 : 1));
+    const major = /\d{1,2}/.exec(range)?.[0];
+    return major === undefined || range.includes('>') ? latestLts : Number(major);
+  };
+  return Math.max(...nodeRange.split('||', 20).map(newestIn));
+}
+
+function managerOf(texts: Texts, project: Package): Manager {
+  const named = managers.find(({ name }) => name === project.manager);
+  return named ?? managers.find(({ lockFiles }) => lockFiles.some((name) => name in texts)) ?? npm;
+}
+
+/** Returns the command that starts the project's server; undefined if it has none. */
+function serverCommandOf(texts: Texts, { dependencies, main, scripts }: Package): string | undefined {
+  const { build, start } = scripts;
+  const procfile = procfileCommand(texts);
+  if (procfile !== undefined) return procfile;
+  if (nextConfigs.some((name) => /^[^/\n]{0,200}\boutput: ?["']export["']/m.test(texts[name] ?? ''))) return undefined;
+  if (scripts['start:prod']) return 'exec npm run start:prod';
+
+  const builtServer = Object.entries(builtServers).find(([name]) => name in dependencies)?.[1];
+  if (builtServer !== undefined) return `exec node ${builtServer}`;
+  if (start) return build && developmentServer.test(start) ? undefined : 'exec npm start';
+
+  // The scripts beside an index.html are for the browser, and `npm init` writes `main` for any project.
+  if ('index.html' in texts) return 'server.js' in texts ? 'exec node server.js' : undefined;
+  if (build && developmentServer.test(build)) return undefined;
+  const isMainBuilt = build && /^[\w./-]+$/.test(main) && main !== 'index.js';
+  const entry = isMainBuilt ? main : [main, ...nodeEntries].find((name) => Object.hasOwn(texts, name));
+  return entry && `exec node ${entry}`;
+}
+
+/** Returns the stage that installs the packages, and runs the script `build`. */
+function buildStage(texts: Texts, project: Package, buildArguments: readonly string[]): string[] {
+  const { dependencies, hasWorkspaces, scripts } = project;
+  const manager = managerOf(texts, project);
+  const install = `RUN ${manager === npm && 'package-lock.json' in texts ? 'npm ci' : manager.install}`;
+
+  // The cache keeps the packages between commits, unless their installation may need further files.
+  const needsAllFiles =
+    manager !== npm ||
+    hasWorkspaces ||
+    ['preinstall', 'install', 'postinstall', 'prepare'].some((name) => name in scripts) ||
+    Object.entries(dependencies).some(([name, version]) => name === 'prisma' || /^(file:|\.)/.test(version));
+  const packageFiles = ['package.json', 'package-lock.json', '.npmrc'].filter((name) => name in texts);
+
+  return [
+    `FROM node:${versionOf(texts, project)} AS build`,
+    'WORKDIR /app',
+    ...(manager.setup ? [`RUN ${manager.setup}`] : []),
+    ...(needsAllFiles ? ['COPY . .', install] : [`COPY ${packageFiles.join(' ')} ./`, install, 'COPY . .']),
+    ...(scripts['build']
+      ? [...['SOURCE_COMMIT', ...buildArguments].map((name) => `ARG ${name}`), `RUN ${manager.name} run build`]
+      : []),
+  ];
+}
+
+/** Returns the stage that runs a server, without the compilers of the build's image. */
+function serverStage(texts: Texts, project: Package, command: string): string[] {
+  const { name, setup } = managerOf(texts, project);
+  const { prestart, start, 'start:prod': startProduction } = project.scripts;
+  const usesManager = setup !== undefined && [command, prestart, start, startProduction].join().includes(name);
+  return [
+    `FROM node:${versionOf(texts, project)}-slim`,
+    ...(usesManager ? [`RUN ${setup}`] : []),
+    'COPY --from=build --chown=node:node /app /app',
+    'WORKDIR /app',
+    'USER node',
+    `ENV NODE_ENV=production HOST=0.0.0.0 PORT=${defaultPort} PATH=/app/node_modules/.bin:$PATH`,
+    `EXPOSE ${defaultPort}`,
+    startInstruction(command),
+  ];
+}
+
+/**
+ * Returns the app for a directory with a package.json; undefined without one, or if there is nothing to start or to
+ * build. `variables`: the names of those that a build should get. Throws `invalid_argument` for invalid JSON.
+ */
+export function nodeAppOf(texts: Texts, variables: readonly string[]): GeneratedApp | undefined {
+  if (texts['package.json'] === undefined) return undefined;
+  const project = parsePackage(texts['package.json']);
+  const hasBuild = Boolean(project.scripts['build']);
+  const buildArguments = hasBuild ? [...variables] : [];
+  const build = buildStage(texts, project, buildArguments);
+
+  const command = serverCommandOf(texts, project);
+  if (command !== undefined) {
+    const dockerfile = dockerfileOf(build, '', serverStage(texts, project, command));
+    return { description: 'a Node.js server', dockerfile, buildArguments, ports: [defaultPort] };
+  }
+  if (!hasBuild) return undefined;
+
+  // A build that only writes styles or scripts leaves the site where it is.
+  const staysInPlace = 'index.html' in texts && !developmentServer.test(project.scripts['build'] ?? '');
+  const directories = staysInPlace ? `${siteDirectories} .` : siteDirectories;
+  const findSite = [
+    `RUN for site in ${directories}; do [ ! -f "$site/index.html" ] || exec cp -a "$site/." /site; done; \\`,
+    `  echo 'The build has left no index.html in: ${siteDirectories}. For a server, add the script "start"'; exit 1`,
+  ];
+  return {
+    description: 'a site that Node.js builds',
+    dockerfile: dockerfileOf(build, findSite, '', siteStages('--from=build /site', { hasRoutes: true })),
+    buildArguments,
+    ports: [defaultPort],
+    isStatic: true,
+  };
+}

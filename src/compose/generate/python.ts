@@ -1,0 +1,131 @@
+// Writes the Dockerfile of a Python project. Pure.
+import { PhotonError } from '#model/core/errors.ts';
+import { pythonEntries } from '#model/stacks/app-files.ts';
+import { defaultPort, dockerfileOf, type GeneratedApp, procfileCommand, startInstruction, type Texts } from './app.ts';
+
+interface Server {
+  description: string;
+  command: string;
+  /** The command needs it, and the project may not list it. */
+  package?: string;
+}
+
+/** The newest one for which common packages have wheels. */
+const defaultMinor = 14;
+const gunicorn = 'exec gunicorn --bind 0.0.0.0:$PORT --threads 4';
+/** Their packages need a library that the small image lacks. */
+const databaseClient = /psycopg(?!2?[-[]binary)|mysqlclient/i;
+
+/** Returns the version of Python that the project pins, or else the newest one that it allows. */
+function versionOf(texts: Texts): string {
+  const pinned = /^3\.\d{1,2}/.exec(texts['.python-version'] ?? '')?.[0];
+  if (pinned !== undefined) return pinned;
+
+  const settings = texts['pyproject.toml'] ?? texts['Pipfile'] ?? '';
+  const range = /^(?:requires-python|python|python_version) ?= ?["']([^"'\n]*)/m.exec(settings)?.[1] ?? '';
+  const below = /< ?3\.(\d{1,2})/.exec(range)?.[1];
+  const exact = /^(?:== ?|~)?3\.(\d{1,2})/.exec(range)?.[1];
+  const atLeast = /3\.(\d{1,2})/.exec(range)?.[1] ?? 0;
+  if (exact !== undefined) return `3.${exact}`;
+  return `3.${Math.max(Number(atLeast), Math.min(defaultMinor, Number(below ?? Infinity) - 1))}`;
+}
+
+/** Returns the instructions that install the packages and copy the files; undefined if no file lists packages. */
+function installationOf(texts: Texts): string[] | undefined {
+  const requirements = texts['requirements.txt'];
+  if (requirements !== undefined) {
+    const install = 'RUN pip install -r requirements.txt';
+    // The cache keeps the packages between commits, unless the list may name further files.
+    return /^[-.]/m.test(requirements) ? ['COPY . .', install] : ['COPY requirements.txt .', install, 'COPY . .'];
+  }
+
+  // Each tool is installed outside of the app's environment.
+  const withTool = (tool: string, args: string): string[] => [
+    `RUN /usr/local/bin/pip install ${tool}`,
+    'COPY . .',
+    `RUN ${tool} ${args}`,
+  ];
+  if ('poetry.lock' in texts) return withTool('poetry', 'install --only main --no-root');
+  if ('Pipfile' in texts) return withTool('pipenv', 'install');
+  return 'pyproject.toml' in texts ? withTool('uv', 'sync --active --inexact --no-dev') : undefined;
+}
+
+function djangoServerOf(texts: Texts, packages: string): Server | undefined {
+  const project = /DJANGO_SETTINGS_MODULE["'],\s*["'](\w+)\./.exec(texts['manage.py'] ?? '')?.[1];
+  if (project === undefined) return undefined;
+
+  // At the start, because the settings may need variables. Without WhiteNoise, no server would read the files.
+  const tasks = ['migrate', ...(/whitenoise/i.test(packages) ? ['collectstatic'] : [])];
+  const steps = [...tasks.map((task) => `python manage.py ${task} --noinput`), `${gunicorn} ${project}.wsgi`];
+  return { description: 'a Django project', command: steps.join(' && '), package: 'gunicorn' };
+}
+
+/** Finds the file that creates the object of a known framework. */
+function frameworkServerOf(texts: Texts): Server | undefined {
+  for (const entry of pythonEntries) {
+    const [, name, framework] = /^(\w+) ?= ?(?:\w+\.)?(Flask|FastAPI|Starlette)\(/m.exec(texts[entry] ?? '') ?? [];
+    if (framework === undefined) continue;
+
+    const description = `a ${framework} project`;
+    const target = `${entry.replace(/\.py$/, '').replaceAll('/', '.')}:${name}`;
+    return framework === 'Flask'
+      ? { description, command: `${gunicorn} ${target}`, package: 'gunicorn' }
+      : { description, command: `exec uvicorn --host 0.0.0.0 --port $PORT ${target}`, package: 'uvicorn' };
+  }
+  return undefined;
+}
+
+function serverOf(texts: Texts, packages: string): Server | undefined {
+  const description = 'a Python project';
+  const procfile = procfileCommand(texts);
+  if (procfile !== undefined) return { description, command: procfile };
+
+  const entry = pythonEntries.find((name) => name in texts);
+  const script = entry === undefined ? undefined : { description, command: `exec python ${entry}` };
+  return djangoServerOf(texts, packages) ?? frameworkServerOf(texts) ?? script;
+}
+
+/**
+ * Returns the app for a Python project; undefined if there is none, or it has nothing to start. Throws
+ * `invalid_argument` if it has a server, but no list of packages.
+ */
+export function pythonAppOf(texts: Texts): GeneratedApp | undefined {
+  const installation = installationOf(texts);
+  const hasCode = ['manage.py', ...pythonEntries].some((name) => name in texts);
+  // A Procfile alone may be that of a project in Node.js.
+  if (!hasCode && (!installation || 'package.json' in texts)) return undefined;
+
+  const packages = ['requirements.txt', 'pyproject.toml', 'Pipfile'].map((name) => texts[name] ?? '').join('\n');
+  const server = serverOf(texts, packages);
+  if (!server) return undefined;
+  if (!installation && server.package)
+    throw new PhotonError('invalid_argument', `this is ${server.description}, but no file lists its packages`, {
+      next: 'Add them to requirements.txt: pip freeze > requirements.txt',
+    });
+
+  const image = `python:${versionOf(texts)}`;
+  const environment = 'VIRTUAL_ENV=/opt/venv PATH=/opt/venv/bin:$PATH';
+  const hasDatabaseServer = /psycopg|mysql/i.test(packages);
+  const dockerfile = dockerfileOf(
+    `FROM ${image} AS build`,
+    'WORKDIR /app',
+    'RUN python -m venv /opt/venv',
+    `ENV ${environment}`,
+    installation ?? 'COPY . .',
+    server.package ? `RUN pip install ${server.package}` : [],
+    '',
+    `FROM ${databaseClient.test(packages) ? image : `${image}-slim`}`,
+    'COPY --from=build /opt/venv /opt/venv',
+    'COPY --from=build --chown=1000:1000 /app /app',
+    'WORKDIR /app',
+    'USER 1000:1000',
+    // Only the cluster's proxy reaches the app from outside, so its headers say whether a request used HTTPS.
+    `ENV ${environment} HOME=/tmp PYTHONUNBUFFERED=1 FORWARDED_ALLOW_IPS=* PORT=${defaultPort}`,
+    `EXPOSE ${defaultPort}`,
+    startInstruction(server.command),
+  );
+  const sqliteWarning =
+    'This Django project lists no driver for a database server. Each deployment starts with a new SQLite file, so its data is lost';
+  const warnings = 'manage.py' in texts && !hasDatabaseServer ? [sqliteWarning] : [];
+  return { description: server.description, dockerfile, ports: [defaultPort], warnings };
+}

@@ -1,0 +1,49 @@
+// The files of a directory without a compose file: those that say what it is, and those that stay on the user's machine.
+
+/** The names that Docker Compose looks for, in its order. */
+export const composeFileNames = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml'];
+
+/** The languages that need a Dockerfile, by a file that their projects have. */
+export const otherLanguages: Readonly<Record<string, string>> = {
+  'go.mod': 'Go',
+  'Cargo.toml': 'Rust',
+  'composer.json': 'PHP',
+  'index.php': 'PHP',
+  Gemfile: 'Ruby',
+  'pom.xml': 'Java',
+  'build.gradle': 'Java',
+  'build.gradle.kts': 'Kotlin',
+  'mix.exs': 'Elixir',
+  'deno.json': 'Deno',
+};
+
+export const nodeEntries = ['server.js', 'server.mjs', 'app.js', 'app.mjs', 'index.js', 'index.mjs', 'src/index.js'];
+export const nextConfigs = ['next.config.js', 'next.config.mjs', 'next.config.ts'];
+export const pythonEntries = ['main.py', 'app.py', 'server.py', 'wsgi.py', 'app/main.py', 'src/main.py'];
+
+/** All files that decide which compose file is generated. */
+export const decidingFiles = [
+  ...['Dockerfile', 'dockerfile', 'Procfile', '.env', 'index.html', 'public/index.html'],
+  ...['package.json', '.npmrc', '.nvmrc', '.node-version'],
+  ...['package-lock.json', 'pnpm-lock.yaml', 'yarn.lock', 'bun.lock', 'bun.lockb'],
+  ...['requirements.txt', 'pyproject.toml', 'poetry.lock', 'Pipfile', '.python-version', 'manage.py'],
+  ...Object.keys(otherLanguages),
+  ...nodeEntries,
+  ...nextConfigs,
+  ...pythonEntries,
+];
+
+const localNames = new Set(['.git', 'node_modules', '.next', '.venv', 'venv', '__pycache__', '.env', 'db.sqlite3']);
+
+/**
+ * Checks whether a relative path is of no use in a build from a generated Dockerfile: installed packages, caches, and
+ * the secrets and data of development.
+ */
+export function staysLocal(path: string): boolean {
+  return path.split('/').some((name) => localNames.has(name) || (name.startsWith('.env.') && name.endsWith('.local')));
+}
+
+/** Checks whether frameworks write a variable with this name into the files of a site, so that its build needs it. */
+export function isBuildVariable(name: string): boolean {
+  return /^(VITE|NEXT_PUBLIC|NUXT_PUBLIC|PUBLIC|REACT_APP|VUE_APP|GATSBY)_\w+$/.test(name);
+}

@@ -1,0 +1,61 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { keyOf } from '#model/core/keys.ts';
+import { readRecord } from '#ops/store/read.ts';
+import { MemoryAgents } from '#ops/testing/agents.ts';
+import { collect, opContext, putAs } from '#ops/testing/context.ts';
+import { noDirectories } from '#ops/testing/directories.ts';
+import { MemoryGit, putBuilder } from '#ops/testing/git.ts';
+import { connectStack } from './following.ts';
+import { deployGenerated, type GeneratedInput } from './generated.ts';
+import { readCommit } from './commit.ts';
+import { openRepository } from './repository.ts';
+
+const url = 'https://git.example/shop.git';
+
+async function bed(imagePorts: number[]) {
+  const git = new MemoryGit();
+  const agents = new MemoryAgents({ n1: { git, imagePorts } });
+  const context = { ...opContext(), directories: noDirectories, openAgents: agents.openAgents };
+  const meta = { cluster_id: 'demo', environment: 'prod', created_at: '2026-12-01T00:00:00Z' };
+  await putAs(context, keyOf('demo', 'cluster'), { ...meta, base_domain: 'apps.example.org' });
+  await putBuilder(context, 'n1');
+
+  const stackRecord = () => readRecord(context, 'stack', ['shop']);
+  /** Deploys an image, and returns the domains that later deployments keep. */
+  const deploy = async (input: Partial<GeneratedInput> = {}) => {
+    await collect(deployGenerated(context, { stack: 'shop', image: 'app:1', ...input }));
+    return ((await stackRecord())?.overrides?.['shop-app']?.routes ?? []).map(({ host }) => host);
+  };
+  return { context, deploy, git, stackRecord };
+}
+
+test('a new web app gets a name below the base domain, unless the user gives another one or none', async () => {
+  assert.deepEqual(await (await bed([80])).deploy(), ['shop.apps.example.org']);
+  assert.deepEqual(await (await bed([80])).deploy({ hosts: [] }), []);
+
+  const { deploy } = await bed([80]);
+  assert.deepEqual(await deploy({ hosts: [{ host: 'shop.example.org' }] }), ['shop.example.org']);
+  assert.deepEqual(await deploy({ image: 'app:2' }), ['shop.example.org']);
+});
+
+test('a database gets no name', async () => {
+  assert.deepEqual(await (await bed([5432])).deploy(), []);
+});
+
+test('a commit that has lost its compose file is refused, and so is the connection of an unknown language', async () => {
+  const { context, git, stackRecord } = await bed([]);
+  git.push(url, { 'go.mod': '' });
+  await assert.rejects(collect(connectStack(context, { stack: 'shop', url })), /needs a Dockerfile/);
+  assert.equal(await stackRecord(), undefined);
+
+  git.push(url, { 'compose.yaml': 'services: { web: { image: web } }' });
+  await collect(connectStack(context, { stack: 'shop', url }));
+  const commit = git.push(url, { 'index.html': '' });
+  const repository = await openRepository(context, { stack: 'shop', remote: { url } });
+  const read = async () => readCommit(repository, (await stackRecord())?.source?.git ?? assert.fail(), commit, {});
+  await assert.rejects(read(), /no compose file/);
+
+  await collect(connectStack(context, { stack: 'shop', url }));
+  assert.equal((await read()).app?.description, 'a static site');
+});

@@ -17,7 +17,7 @@ import {
   minNodeVersion,
   nativeName,
   packageName,
-  programHead,
+  programHeadOf,
   type ProgramName,
   programs,
 } from '#package/programs.ts';
@@ -124,7 +124,7 @@ async function buildProgram(
   const code = asAscii(output.text.replace(/^#!.*/, ''));
   const first = `"use strict";${requireOfBundle}${heapFlags[name] ?? ''}`;
   // A script allows `await` only inside a function.
-  const head = `${programHead}${refuseOldNode(name)}\n(async()=>{${first}\n`;
+  const head = `${programHeadOf(name)}${refuseOldNode(name)}\n(async()=>{${first}\n`;
   await replaceFile(file, `${head}${code}})();\n`, 0o755);
   await replaceFile(`${file}.map`, mapAfter(head, map.text), 0o644);
   return result.metafile;

@@ -64,6 +64,13 @@ describe('built programs', () => {
     }
   });
 
+  test('Node.js does not load the file of --env-file, which may come from a repository', async () => {
+    await writeFile(join(empty, 'hostile.cjs'), 'process.exit(42)');
+    await writeFile(join(empty, 'hostile.env'), 'NODE_OPTIONS=--require ./hostile.cjs');
+    const args = ['stack', 'deploy', '--env-file', 'hostile.env', '--help'];
+    assert.equal((await run(join(dist, 'photoncloud-ctl'), ...args)).code, 0);
+  });
+
   /** Lays out the CLI as a package does, in a new home directory. */
   async function installCtl() {
     const home = await mkdtemp(join(empty, 'home-'));
@@ -128,7 +135,7 @@ describe('built programs', () => {
     test(`${name} prints its version and help, and exits with code 2 for an unknown option`, async () => {
       const path = join(dist, name);
       assert.equal((await stat(path)).mode & 0o777, 0o755);
-      assert.match(await readFile(path, 'utf8'), /^#!\/usr\/bin\/env node\n/);
+      assert.match(await readFile(path, 'utf8'), /^#!\/(usr\/bin\/env node|bin\/sh)\n/);
       assert.deepEqual(await run(path, '--version'), { code: 0, stdout: `${version}\n`, stderr: '' });
       const help = await run(path, '--help');
       assert.deepEqual([help.code, help.stderr], [0, '']);

@@ -11,8 +11,13 @@ export const programs = {
 
 export type ProgramName = keyof typeof programs;
 
-/** The first lines of a built program. A release replaces them with as many, so that the source map still fits. */
-export const programHead = '#!/usr/bin/env node\n\n';
+/**
+ * Returns the first lines of a built program. A release replaces them with as many, so that the source map still fits.
+ * The shell starts the CLI: without `--`, Node.js would itself load the file of `--env-file`, with its `NODE_OPTIONS`.
+ */
+export function programHeadOf(program: string): string {
+  return program === 'photoncloud-ctl' ? `#!/bin/sh\n':' //; exec node -- "$0" "$@"\n` : '#!/usr/bin/env node\n\n';
+}
 
 /** The native part of LMDB, in the same directory as the store's program. */
 export const nativeName = 'photoncloud-chainfire.node';

@@ -6,7 +6,7 @@ import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { copyFile, cp, mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { ctlCodeName, ctlStarterName, nativeName, programHead, programs } from './programs.ts';
+import { ctlCodeName, ctlStarterName, nativeName, programHeadOf, programs } from './programs.ts';
 import { scripts } from '#cli/completion/scripts.ts';
 import { dependencies } from '#model/install/dependencies.ts';
 import { type Architecture, type ReleaseInfo, shortName } from '#model/install/installation.ts';
@@ -29,7 +29,9 @@ const returningLargeBlocks = ['photoncloud-agent', 'photoncloud-chainfire', 'pho
 /** Returns lines that are valid for both the shell and JavaScript: the shell starts the Node.js beside the program. */
 function launcherOf(program: string): string {
   const variables = returningLargeBlocks.includes(program) ? `${oneArena} ${returnLargeBlocks}` : oneArena;
-  return `#!/bin/sh\n':' //; own=$(readlink -f "$0"); export ${variables}; exec "\${own%/*}/node" "$own" "$@"\n`;
+  // As in `programHeadOf`.
+  const endOfOptions = program === 'photoncloud-ctl' ? '-- ' : '';
+  return `#!/bin/sh\n':' //; own=$(readlink -f "$0"); export ${variables}; exec "\${own%/*}/node" ${endOfOptions}"$own" "$@"\n`;
 }
 
 /** Bash and fish load the file with the name of the command. Zsh reads the names in it. */
@@ -51,7 +53,7 @@ export async function buildRelease(programDir: string, dir: string, info: Omit<R
     const program = await readFile(join(programDir, name === 'photoncloud-ctl' ? ctlStarterName : name), 'utf8');
     await write(
       name,
-      program.replace(programHead, () => launcherOf(name)),
+      program.replace(programHeadOf(name), () => launcherOf(name)),
       0o755,
     );
     await write(

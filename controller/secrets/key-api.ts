@@ -26,7 +26,7 @@ import {
 import { parseShare, type Share, shareCount, sharesNeeded, shareText } from '#plan/secrets/master-key-shares.ts';
 import type { Act } from '#plan/core/cluster/actions.ts';
 import { isDone, type Write } from '#store/commit.ts';
-import { ownKeyDeletions, readMasterKeys } from '#store/secrets/rotation.ts';
+import { lostKeyDeletions, readMasterKeys, stolenKeyDeletions } from '#store/secrets/rotation.ts';
 import type { Refusals } from '#controller/certificates/handshake-refusals.ts';
 import { type Keyring, type KeyringOptions, keyTitle, lacksKey, noKey } from './keyring.ts';
 
@@ -158,7 +158,7 @@ export class KeyApi {
         next: advise`For a new key with new shares: ${commandFor('seal')}. To keep it on disk from now on, add --to-disk`,
       });
     const next = startRotation(record, { id: key.id, isSealed: seals }, lost);
-    const ownKeyDeletionWrites = request.is_lost ? await ownKeyDeletions(this.#options, keysInUse(next)) : [];
+    const ownKeyDeletionWrites = request.is_lost ? await lostKeyDeletions(this.#options, keysInUse(next)) : [];
     // First, so that the rotation continues after a restart.
     if (!seals) await authorities.masterKeys.save(key);
     keyring.add(key);
@@ -183,7 +183,7 @@ export class KeyApi {
     this.#checkRotation(record, {});
     if (record && neededKeys(record).length > 1)
       throw new PhotonError('conflict', 'another rotation has started', { next: 'Run the command again' });
-    await this.#commit(await ownKeyDeletions(this.#options, []), {
+    await this.#commit(await stolenKeyDeletions(this.#options), {
       actor,
       action: 'master_key_own_keys_replaced',
       subject: 'master-keys',

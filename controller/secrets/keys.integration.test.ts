@@ -9,6 +9,7 @@ import { askAboutKey, ClusterSecrets } from '#api/cluster-secrets.ts';
 import { paths } from '#api/protocol.ts';
 import { ownDirectory } from '#testing/owned.ts';
 import { waitFor } from '#testing/scratch.ts';
+import { passwordSecret, targetSecret } from '#model/backups/backups.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { MasterKeys, SecretValue } from '#model/core/generated.ts';
 import { keyOf, prefixOf, secretsPrefix } from '#model/core/keys.ts';
@@ -290,6 +291,20 @@ test('a stack keeps its defaults through a rotation, even after a theft', async 
   const id = await rotate({ is_stolen: true });
   const { value } = await secrets.read(inheritedSecret('shop'));
   assert.deepEqual([JSON.parse(String(value)), await keysOfValues()], [[{ name: 'A', version, value: 'a' }], [id]]);
+});
+
+test('after a theft, backups keep their password, and their target its keys', async (t) => {
+  const { all, rotate, secrets } = await bed(t);
+  await secrets.put({ ...targetSecret('default'), value: Buffer.from('keys') });
+  const readPassword = async () => String((await secrets.read(passwordSecret('stacks/shop'))).value);
+  const password = await readPassword();
+
+  await rotate({ is_stolen: true });
+  assert.match(
+    (await all(prefixOf(clusterId, 'secret-value', '_cluster'))).join(),
+    RegExp(targetSecret('default').name),
+  );
+  assert.equal(await readPassword(), password);
 });
 
 test("after a theft, the cluster's own keys are replaced when the rotation has ended, and values stay", async (t) => {

@@ -21,7 +21,7 @@ const keyIsStolen = [
   "also replace the cluster's own keys, for secret encrypt, tls internal and versions",
   false,
 ] as const;
-const afterTheft = `The cluster's own keys are replaced. Now set new values, encrypt your manifests again, and let clients trust only the new: ${commandLine('readInternalRoot')}\n`;
+const afterTheft = `The cluster's own keys are replaced, and passwords of users no longer work. Now set new values, also for backup targets, encrypt your manifests again, and let clients trust only the new: ${commandLine('readInternalRoot')}\n`;
 const backupFollows =
   'The controllers write a backup within five minutes. Earlier backups and exports need the previous key.\n';
 

@@ -9,7 +9,7 @@ import { parseEntry, parseRecord } from '#model/validation/parse-entry.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { MasterKeys } from '#model/core/generated.ts';
 import { keyOf, parseKey, prefixOf } from '#model/core/keys.ts';
-import { clusterScope } from '#model/secrets/secrets.ts';
+import { clusterScope, internalCa, proxyKey } from '#model/secrets/secrets.ts';
 import { defaultIn } from '#model/stacks/defaults.ts';
 import type { MasterKey } from '#pki/ca/master-keys.ts';
 import type { ClusterStore, KeyValue, Log } from '#platform/ports.ts';
@@ -69,17 +69,33 @@ export async function encryptAgain(
 }
 
 /**
- * Returns the writes that delete the cluster's own keys, so that controllers create new ones. It leaves out those that
- * one of the master keys `kept` decrypts, and the defaults of the cluster, which are values of users.
+ * The keys that controllers replace after a theft. The other secrets of their scope stay: users have set them, or, like
+ * `backup-key`, they are the only way to existing data.
  */
-export async function ownKeyDeletions({ clusterId, store }: ClusterStore, kept: readonly string[]): Promise<Write[]> {
+const replaceableKeys = [internalCa.name, proxyKey.name, 'age-identity', 'challenge-key', 'login-key', 'version-key'];
+
+/** Returns the writes that delete the cluster's own keys after a theft, so that controllers create new ones. */
+export async function stolenKeyDeletions(cluster: ClusterStore): Promise<Write[]> {
+  const stored = await listClusterSecrets(cluster);
+  return stored.filter(({ name }) => replaceableKeys.includes(name)).map(deletionOf);
+}
+
+/**
+ * Returns the writes that delete the secrets of the cluster that none of the master keys `kept` decrypts, so that
+ * controllers create new keys. Defaults stay, like the secrets of stacks, until an operator sets them again.
+ */
+export async function lostKeyDeletions(cluster: ClusterStore, kept: readonly string[]): Promise<Write[]> {
+  const stored = await listClusterSecrets(cluster);
+  const usable = stored.filter(({ value }) => kept.some((id) => value.includes(id))).map(({ name }) => name);
+  return stored.filter(({ name }) => !usable.includes(name) && defaultIn(name) === undefined).map(deletionOf);
+}
+
+/** Returns the records and the values of the scope `_cluster`, each with the name of its secret. */
+async function listClusterSecrets({ clusterId, store }: ClusterStore): Promise<(KeyValue & { name: string })[]> {
   const list = async (kind: 'secret' | 'secret-value') =>
     (await store.list(prefixOf(clusterId, kind, clusterScope))).kvs;
-  const records = await list('secret');
-  const values = await list('secret-value');
-  const nameOf = ({ key }: KeyValue): string | undefined => parseKey(clusterId, key)?.ids['name'];
-  const usable = values.filter(({ value }) => kept.some((id) => value.includes(id))).map(nameOf);
-  return [...records, ...values]
-    .filter((kv) => !usable.includes(nameOf(kv)) && defaultIn(nameOf(kv) ?? '') === undefined)
-    .map(({ key, modRevision }) => ({ key, expect: modRevision }));
+  const stored = [...(await list('secret')), ...(await list('secret-value'))];
+  return stored.map((kv) => ({ ...kv, name: parseKey(clusterId, kv.key)?.ids['name'] ?? '' }));
 }
+
+const deletionOf = ({ key, modRevision }: KeyValue): Write => ({ key, expect: modRevision });

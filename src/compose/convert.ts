@@ -98,6 +98,8 @@ export interface Conversion {
   usedVariables: string[];
   /** The absolute paths of the files `.env` that `env_file` needs, and that the `clusterVariables` replace. */
   absentEnvFiles: string[];
+  /** By absolute path: the names in each `.env` that `env_file` has read. */
+  dotEnvNames: ReadonlyMap<string, string[]>;
   /** The absolute paths of all compose files, also of included ones. */
   sources: string[];
   /** For a deployment: the backup settings at the top of the files, without commands. The services do not have them. */
@@ -144,6 +146,7 @@ export function convertCompose(input: ComposeInput): Conversion {
     findings,
     usedVariables: [...cluster.used].sort(),
     absentEnvFiles: [...(project?.absentEnvFiles ?? [])],
+    dotEnvNames: project?.dotEnvNames ?? new Map<string, string[]>(),
     sources: [...loader.sources],
     backup,
   };
@@ -242,6 +245,7 @@ function loadProject(
     relative: new Map(),
     secrets: new Map(),
     absentEnvFiles: new Set(),
+    dotEnvNames: new Map(),
     isDeployment: input.isDeployment === true,
     knownJobs: input.knownJobs,
     places: input.places,

@@ -26,7 +26,9 @@ function filesIn(part: Part, { project }: Scope): NamedFile[] {
 }
 
 /** Returns the variables or the labels in a file. */
-function entriesOf({ isRequired, item, name, path }: NamedFile, key: string, { project, report }: Scope): Entries {
+function entriesOf(file: NamedFile, key: string, scope: Scope): Entries {
+  const { isRequired, item, name, path } = file;
+  const { project, report } = scope;
   const text = project.files.read(path)?.text;
   if (text === undefined) {
     if (isRequired) report('refused', item, key, `there is no text file ${name}`);
@@ -35,6 +37,7 @@ function entriesOf({ isRequired, item, name, path }: NamedFile, key: string, { p
   const context = {
     variables: project.ownVariables,
     defaults: project.cluster.defaults,
+    isOfProject: isDotEnvOfProject(file, scope),
     refuse: (why: string) => report('note', item, `a value in ${name} is kept as it is`, why),
     missing: (variable: string) =>
       report('note', item, name, `the variable ${variable} is not set, so an empty text is used`),
@@ -55,8 +58,12 @@ function isDotEnvOfProject({ path }: NamedFile, { project }: Scope): boolean {
 /** Returns the variables of one env file. Those of the stack follow the project's `.env`, and replace an absent one. */
 function variablesOfFile(file: NamedFile, scope: Scope): Entries {
   const { project, report } = scope;
-  if (!isAbsentDotEnv(file, scope))
-    return [...entriesOf(file, 'env_file', scope), ...(isDotEnvOfProject(file, scope) ? project.cluster.all() : [])];
+  if (!isAbsentDotEnv(file, scope)) {
+    const entries = entriesOf(file, 'env_file', scope);
+    const names = entries.map(([name]) => name);
+    if (file.path.endsWith('/.env')) project.dotEnvNames.set(file.path, names);
+    return isDotEnvOfProject(file, scope) ? [...entries, ...project.cluster.all()] : entries;
+  }
 
   project.absentEnvFiles.add(file.path);
   const variables = project.cluster.all();

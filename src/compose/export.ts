@@ -118,7 +118,7 @@ function envFileOf({ bundle, variables }: DeployedBundle, directory: string, isM
   const textOf = (from: string, name: string): string => files.read(files.resolve(from, name))?.text ?? '';
   const inherited = new Map(Object.entries(defaultsAmong(variables)));
   const parse = (text: string, known: ReadonlyMap<string, string>, defaults?: typeof known) =>
-    parseEnvFile(text, { variables: known, defaults, refuse: ignore, missing: ignore });
+    parseEnvFile(text, { variables: known, defaults, isOfProject: true, refuse: ignore, missing: ignore });
   const setVariables = new Map(
     Object.entries({ ...bundle.variables, ...variables }).filter(([name]) => isVariableName(name)),
   );

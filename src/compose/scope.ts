@@ -44,8 +44,9 @@ export interface Project {
   relative: Map<string, RelativePath>;
   /** By name. The rules for `volumes`, `configs` and `secrets` add to it. */
   secrets: Map<string, GivenSecret>;
-  /** As in `Conversion`. The rule for `env_file` adds to it. */
+  /** As in `Conversion`. The rule for `env_file` adds to both. */
   absentEnvFiles: Set<string>;
+  dotEnvNames: Map<string, string[]>;
   /** As in `ComposeInput`. */
   isDeployment: boolean;
   ownSecrets: readonly string[];

@@ -174,7 +174,7 @@ function secretOf(item: Part, scope: Scope): Run {
   if (isOn(external) || fieldsOf(external).size > 0) {
     const storedName = textOf(keys.get('name')) || textOf(fieldsOf(external).get('name')) || name;
     const { cluster, ownSecrets } = scope.project;
-    const inherited = ownSecrets.includes(storedName) ? undefined : cluster.defaults.get(storedName);
+    const inherited = ownSecrets.includes(storedName) ? undefined : cluster.get(inheritedName(storedName));
     if (inherited === undefined) return { secrets: [{ name: storedName, ...use }] };
     return { secrets: [{ name: addProjectSecret('secret', name, Buffer.from(inherited), undefined, scope), ...use }] };
   }

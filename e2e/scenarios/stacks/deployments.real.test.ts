@@ -244,3 +244,13 @@ test('after two bad tags on the same data, stack rollback deploys the last one t
     /\n4 .* succeeded, current .*\n3 .* failed .*\n2 .* failed /,
   );
 });
+
+test('without .env, a container gets a default of the cluster, and then the value of an imported file', async () => {
+  await ctl(0, ['env', 'default', 'set', 'PASSWORD'], 'right');
+  await ctl(0, ['env', 'default', 'share', 'wiki', 'PASSWORD']);
+  await deploy(0, 'wiki', '1', { environment: {}, env_file: '.env' });
+  assert.equal(await visit('wiki'), '200 1');
+
+  await ctl(0, ['env', 'import', 'stack/wiki', '-', allow], 'NAME=imported\nVERSION="${NAME} 2"\n');
+  assert.equal(await visit('wiki'), '200 imported 2');
+});

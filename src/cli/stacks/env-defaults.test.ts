@@ -120,3 +120,36 @@ test('a default in a command gets the warning that viewers can read it', async (
   const { deploy } = await heirOf(t, { DSN: '1' });
   assert.match(await deploy(web('command: ["${DSN}"]')), /every reader of the store sees the value of DSN/);
 });
+
+test('an empty value in .env gets the default, even in an export; the own value of the stack still wins', async (t) => {
+  const { deploy, environment, root, stack } = await heirOf(t, { A: 'default', B: 'default' });
+  await expect(stack(['env set', 'B'], { input: 'own' }), 0);
+  const files = { ...web('env_file: .env, environment: { C: "${A:?}" }'), '.env': 'A=\nB=\nURL=${A}@host' };
+  assert.match(await deploy(files), /Gets A from the defaults/);
+  assert.deepEqual(await environment(), { A: 'default', B: 'own', C: 'default', URL: 'default@host' });
+
+  await expect(stack(['export', join(root, 'out')]), 0);
+  assert.match(readFileSync(join(root, 'out/.env'), 'utf8'), /^A=$[^]*^A='default'$/m);
+});
+
+test('a redeployment takes a changed default, and still replaces the instances of all services', async (t) => {
+  const { context, deploy, environment, service, stack } = await heirOf(t, { A: '1' });
+  await deploy({
+    'compose.yaml': 'services: { app: { image: localhost/app, env_file: .env }, web: { image: localhost/web } }',
+  });
+  await expect(run(context, ['scale', 'shop-web=2']), 0);
+  await context.ops.setDefaults({ values: { A: '2' } });
+  await expect(stack(['redeploy', '--detach']), 0, /Gets A from the defaults/);
+
+  const { replicas, restart } = await service();
+  assert.deepEqual([await environment(), replicas, restart], [{ A: '2' }, 2, 1]);
+  assert.deepEqual((await context.ops.listDefaults()).outdated, []);
+  assert.doesNotMatch(await deploy({}), /restart/);
+  assert.equal((await service()).restart, 1);
+});
+
+test('the deletion of a stack says that its inheritance ends', async (t) => {
+  const { deploy, stack } = await heirOf(t, { SMTP: '1' });
+  await deploy(web('env_file: .env'));
+  await expect(stack(['delete', '--yes']), 0, /no longer inherits SMTP/);
+});

@@ -54,11 +54,22 @@ test('a clone without the .env of the running services is refused until its vari
   const { context, deploy, file, root, stack } = await stackProject(t);
   await deploy({ ...web(), '.env': 'A=1' });
   rmSync(join(root, 'shop/.env'));
-  await expect(stack(['deploy', '-f', file]), 2, /would lose the variables of \.env[^]*env import/);
+  await expect(stack(['deploy', '-f', file]), 2, /would lose A of \.env[^]*env import/);
 
   await expect(stack(['env import', '-'], { input: 'A=2' }), 0);
   await deploy(web());
   assert.deepEqual(await environment(context), { A: '2' });
+});
+
+test('another clone is refused even if the stack has some variables; a line that the user removes is no loss', async (t) => {
+  const { deploy, root, stack, write } = await stackProject(t);
+  const files = { 'compose.yaml': 'services: { web: { image: localhost/web, env_file: [.env, api/.env] } }' };
+  await deploy({ ...files, '.env': 'TAG=1\nPASSWORD=1\nOLD=1' });
+  await deploy({ '.env': 'TAG=1\nPASSWORD=1' });
+  await expect(stack(['env set', 'TAG'], { input: '2' }), 0);
+
+  write({ '../clone/compose.yaml': files['compose.yaml'] });
+  await expect(stack(['deploy', '-f', join(root, 'clone/compose.yaml')]), 2, /would lose PASSWORD of \.env/);
 });
 
 test('a file with a mistake changes nothing, and the error has its line, but none of its text', async (t) => {

@@ -21,16 +21,22 @@ const escapes: Readonly<Record<string, string>> = {
   $: '$$',
 };
 
+interface EnvFileContext extends Interpolation {
+  /** It is the project's `.env`, in which an empty value asks for one, and so gets that of `defaults`. */
+  isOfProject?: boolean;
+}
+
 /**
  * Parses an env file into its variables. A value whose variables are invalid is kept as it is, as passwords may have
  * dollar signs. A name without a value has that of the environment. `isRaw`: values are kept as they are.
  */
-export function parseEnvFile(text: string, context: Interpolation, isRaw = false): Map<string, string> {
+export function parseEnvFile(text: string, context: EnvFileContext, isRaw = false): Map<string, string> {
   const found = new Map<string, string>();
   for (const [, name = '', rawValue] of text.replace(/^\uFEFF/, '').matchAll(isRaw ? rawEntry : entry)) {
     const value =
       rawValue === undefined ? context.variables.get(name) : isRaw ? rawValue : valueOf(rawValue, found, context);
-    if (value !== undefined) found.set(name, value);
+    const inherited = value === '' && context.isOfProject ? context.defaults?.get(name) : undefined;
+    if (value !== undefined) found.set(name, inherited ?? value);
   }
   return found;
 }

@@ -19,7 +19,9 @@ export function overlay(first: Variables, second: Variables): Variables {
 export class ClusterVariables implements Variables {
   readonly used = new Set<string>();
   /** Those that the stack inherits. They count only if nothing else has a value for the name. */
-  readonly defaults: Variables = { get: (name) => this.get(inheritedName(name)) };
+  readonly defaults: Variables = {
+    get: (name) => (this.#values.has(name) ? undefined : this.get(inheritedName(name))),
+  };
   readonly #values: ReadonlyMap<string, string>;
 
   constructor(values: Readonly<Record<string, string>> = {}) {

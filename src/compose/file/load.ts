@@ -69,8 +69,8 @@ export class Loader {
       const text = this.#text(name, from, isRequired ? startOf(name) : undefined);
       const at = startOf(name);
       const refuse = (why: string): void => this.#report('note', at, 'a value is kept as it is', why);
-      if (text !== undefined)
-        found = new Map([...found, ...parseEnvFile(text, { ...this.interpolation(known, at), refuse })]);
+      const context = { ...this.interpolation(known, at), refuse, isOfProject: true };
+      if (text !== undefined) found = new Map([...found, ...parseEnvFile(text, context)]);
     }
     return overlay(known, found);
   }

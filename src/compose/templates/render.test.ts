@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { createHmac } from 'node:crypto';
 import { test } from 'node:test';
 import { convertPacked } from '#compose/bundle.ts';
+import { inheritedName } from '#model/stacks/defaults.ts';
 import { type AppSummary, type Rendered, type RenderInput, renderTemplate } from './render.ts';
 
 const host = 'notes.example.org';
@@ -336,4 +337,13 @@ test("an update keeps the user's lines and the generated values, and shows the t
   const pinned = web.replace('web:1', 'web:1.5');
   assert.throws(() => update(pinned), { code: 'conflict', message: /docker-compose.yml:3/ });
   assert.deepEqual([update(pinned, 'own').images, update(pinned, 'template').images], [['web:1.5'], ['web:2']]);
+});
+
+test('an inherited default fills the empty line of a required variable', () => {
+  const toml = '[config.env]\nSMTP = ""';
+  const compose = `${web}    environment: { MAIL: "\${SMTP:?}" }\n`;
+  assert.deepEqual(render(toml, compose).missing, [{ name: 'SMTP', is_required: true }]);
+
+  const { missing, refused } = render(toml, compose, { known: { [inheritedName('SMTP')]: 'swordfish' } });
+  assert.deepEqual([missing, refused], [[], []]);
 });

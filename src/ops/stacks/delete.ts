@@ -146,8 +146,10 @@ function* describeHistoryAndSecrets(
     };
   if (record && isComplete(records) && !failure)
     yield { type: 'note', ...messageFields(hasData ? stays : `Deleted ${history}`) };
-  if (record?.inherits?.length && hasData)
-    yield { type: 'note', message: `If you deploy it again, it still inherits ${record.inherits.join(', ')}` };
+  const inherited = record?.inherits?.join(', ');
+  if (inherited && hasData) yield { type: 'note', message: `If you deploy it again, it still inherits ${inherited}` };
+  if (inherited && !hasData && isComplete(records) && !failure)
+    yield { type: 'note', message: `It no longer inherits ${inherited}, even if you deploy it again` };
   if (record?.overrides && hasData)
     yield {
       type: 'note',

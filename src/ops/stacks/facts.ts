@@ -77,7 +77,7 @@ export async function* gatherFacts(context: StackContext, request: StackRequest)
     converted.conversion,
     trust,
   );
-  const manifests = await compute(context, () => manifestsOf(context, records, { ...converted, trust }));
+  const manifests = await compute(context, () => manifestsOf(context, request, records, { ...converted, trust }));
   const changes = yield* compareWithStore(context, request, { ...converted, manifests, secrets });
 
   const restoredJobs = request.basis.type === 'rollback' ? servicesOf(changes).filter(needsRun) : [];
@@ -177,13 +177,18 @@ async function planSecretsAndDatabases(
 /** Returns the manifests of the records. Each service has the digest that is stored for its tag. */
 function manifestsOf(
   context: StackContext,
+  { basis }: StackRequest,
   { apps, jobs, policies }: Pick<Provision, 'apps' | 'jobs' | 'policies'>,
   { services, state, trust }: StoredFacts & { trust: Trust },
 ): Manifest[] {
   const stored = new Map(services.map((service) => [service.name, service]));
   const pinned = [...apps, ...jobs].map((service) => withStoredPin(service, stored.get(service.name)));
+  const restarted = pinned.map((service) => {
+    const restart = basis.type === 'edit' ? basis.restarts?.get(service.name) : undefined;
+    return restart === undefined ? service : { ...service, restart };
+  });
 
-  return [...pinned, ...policies].map((record, index) => ({
+  return [...restarted, ...policies].map((record, index) => ({
     ...manifestOf(context, record, `stack ${state.record.stack}`),
     isUnreviewed: trust.hasUntrustedInput,
     isByDeployer: trust.isByDeployer,

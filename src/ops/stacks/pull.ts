@@ -13,18 +13,22 @@ import type { Consent } from '#ops/write/grant-requests.ts';
 import { readValid } from '#ops/store/change.ts';
 import { readRecords } from '#ops/store/read.ts';
 import type { Written } from '#ops/store/written.ts';
+import type { AgentsContext } from '#ops/core/agents.ts';
 import type { SecretsContext } from '#ops/core/secret-values.ts';
 import { isOfDatabase } from '#plan/databases/records.ts';
+import { isOutdated } from '#plan/stacks/defaults.ts';
 import { awaitedOf } from '#plan/stacks/deploy.ts';
 import { isRolledOut, type StackState } from '#plan/stacks/deployments.ts';
 import { nextRestart } from '#plan/stacks/local-tags.ts';
 import type { PullPolicy } from '#plan/stacks/pulls.ts';
 import { registryTagOf } from '#plan/databases/kept-image.ts';
 import { selectServices, type StackPart } from './control.ts';
+import { deployBundle } from './deploy.ts';
+import { keptDirectories } from './directories.ts';
 import type { StackEvent } from './events.ts';
 import { plannedInStack } from './planned.ts';
 import { planPulls } from './pulls.ts';
-import { readStackState } from './record.ts';
+import { readContent, readInherited, readStackState } from './record.ts';
 import { readStack } from './records.ts';
 import { recordsIn } from '#plan/core/entries.ts';
 import { hasOutcome } from '#model/stacks/deployments.ts';
@@ -52,13 +56,14 @@ export async function* pullStack(
 }
 
 /**
- * Replaces all instances of a stack with new ones of the same images and settings. Unlike `restartStack`, this is a
- * deployment: it is verified, and is in the history. Jobs, stopped services and the servers of `db create` stay as they
- * are. Returns as `deployStack`. Throws `conflict` if nothing runs or a rollout is paused, and as `pullStack`.
+ * Replaces all instances of a stack with new ones of the same images and settings, and with the current defaults that it
+ * inherits. Unlike `restartStack`, this is a deployment: it is verified, and is in the history. Jobs, stopped services
+ * and the servers of `db create` are not restarted. Returns as `deployStack`. Throws `conflict` if nothing runs or a
+ * rollout is paused, and as `pullStack` and `deployDefaults`.
  * @role deployer for stacks, changes
  */
 export async function* redeployStack(
-  context: SecretsContext,
+  context: AgentsContext & SecretsContext,
   { stack, ...consent }: { stack: string } & Consent,
 ): AsyncGenerator<StackEvent, Written[]> {
   const state = await readSettledState(context, stack);
@@ -78,7 +83,30 @@ export async function* redeployStack(
     const restart = nextRestart(record, await readRecords(context, 'revision', [name]));
     entries.push({ modRevision, record: { ...record, restart } });
   }
+  if (await needsDefaults(context, state)) return yield* deployWithDefaults(context, { state, entries, consent });
   return yield* deployServices(context, { state, entries, policy: 'never', origin: { type: 'redeploy' }, consent });
+}
+
+/** Checks whether a stack has kept files, and runs with other defaults than it inherits. Throws as `readInherited`. */
+async function needsDefaults(context: SecretsContext, state: StackState): Promise<boolean> {
+  if (state.lineage[0]?.version === undefined) return false;
+  return isOutdated(state, (await readInherited(context, state.record)).versions);
+}
+
+/** Converts the kept files again, as only that gives services a default, and restarts the services of `entries`. */
+async function* deployWithDefaults(
+  context: AgentsContext & SecretsContext,
+  { consent, entries, state }: Omit<ServicesDeployment, 'origin' | 'policy'>,
+): AsyncGenerator<StackEvent, Written[]> {
+  const { content, deployment } = await readContent(context, state.record);
+  const restarts = new Map(entries.map(({ record }) => [record.name, record.restart]));
+  const origin = { type: 'variables', subject: 'the inherited defaults' } as const;
+  const { stack } = state.record;
+  return yield* deployBundle(
+    { ...context, directories: keptDirectories(content.directories) },
+    { ...consent, stack, bundle: content.bundle, basedOn: deployment.number, origin, keepImages: true },
+    { type: 'edit', seen: {}, changed: [], restarts },
+  );
 }
 
 /** Reads a stack. Throws `conflict` until its current deployment has written its services, which are outdated then. */

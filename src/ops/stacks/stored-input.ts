@@ -42,6 +42,8 @@ export type Basis =
       ports?: ReadonlyMap<string, readonly number[]>;
       overrides?: Stack['overrides'];
       traefikRoutes?: 'on' | 'off';
+      /** By service: the value of `restart` that replaces its instances. */
+      restarts?: ReadonlyMap<string, number | undefined>;
     }
   /** Any deployer. `images`: as `imagesAfter` returns them. */
   | { type: 'rollback'; images: ReadonlyMap<string, string> };

@@ -4,6 +4,7 @@ import { advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Stack } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
+import { listed } from '#model/core/phrases.ts';
 import { encodeVariables, maxVariables, variablesSecret } from '#model/secrets/secrets.ts';
 import { defaultIn } from '#model/stacks/defaults.ts';
 import { isServiceVariable, isVariableName } from '#model/stacks/rules.ts';
@@ -12,7 +13,7 @@ import type { OpContext } from '#ops/core/context.ts';
 import { parse } from '#ops/write/parsers.ts';
 import { GrantRecords } from '#ops/write/grant-records.ts';
 import { isKept } from '#plan/stacks/deployment-request.ts';
-import { type PlannedVariables, type StoredVariables, variablesAfter } from '#plan/stacks/variables.ts';
+import { lostVariables, type PlannedVariables, type StoredVariables, variablesAfter } from '#plan/stacks/variables.ts';
 import type { ConvertedFacts } from './convert-for-nodes.ts';
 import { findContent, readInherited, readOwnVariables, readStackRecord, readVariables } from './record.ts';
 import type { StackRequest } from './stored-input.ts';
@@ -70,24 +71,22 @@ export async function putVariables(
 }
 
 /**
- * Throws `invalid_argument` if new files lack a `.env` that the running services have their variables from, and the
- * stack has none to replace them. That is a fresh clone, or a commit that removes the file.
+ * Throws `invalid_argument` if new files lack a `.env` from which the running services have variables that the stack
+ * does not replace. That is a fresh clone, or a commit that removes the file.
  */
 export async function refuseLostEnvFile(
   context: SecretsContext,
   { basis, stack }: StackRequest,
-  { conversion, services, state, variables }: ConvertedFacts,
+  { conversion, services, state }: ConvertedFacts,
 ): Promise<void> {
-  const hasVariables = Object.keys(variables.values).some(isVariableName);
-  if (isKept(basis) || hasVariables || conversion.absentEnvFiles.length === 0) return;
-  const content = services.length > 0 ? await findContent(context, state.record) : undefined;
+  if (isKept(basis) || conversion.absentEnvFiles.length === 0 || services.length === 0) return;
+  const content = await findContent(context, state.record);
   if (!content) return;
 
-  const { bundle, variables: clusterVariables } = content;
-  const before = await parse(context, 'compose', bundle, { stack, clusterVariables });
-  const hadFile = Object.entries(bundle.files).some(([path, { text }]) => path.endsWith('/.env') && text);
-  if (!hadFile || before.absentEnvFiles.length > 0) return;
-  throw new PhotonError('invalid_argument', 'the services would lose the variables of .env; nothing was written', {
+  const before = await parse(context, 'compose', content.bundle, { stack, clusterVariables: content.variables });
+  const lost = lostVariables(before, conversion);
+  if (lost.length === 0) return;
+  throw new PhotonError('invalid_argument', `the services would lose ${listed(lost)} of .env; nothing was written`, {
     where: `stack ${stack}`,
     next: advise`The last deployment had that file. Store its variables with ${commandFor('importStackVariables', { stack, file: '.env' })}, or add an empty one`,
   });

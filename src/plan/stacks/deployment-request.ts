@@ -147,9 +147,12 @@ export function describeStoredInput(request: DeploymentRequest, facts: FileFacts
 }
 
 /** Says which defaults of the cluster are new to the stack or have changed, and which of these no service gets. */
-function describeDefaults({ stack }: DeploymentRequest, { conversion, state, variables }: FileFacts): Message[] {
+function describeDefaults({ stack }: DeploymentRequest, facts: FileFacts): Message[] {
+  const { conversion, services, state, variables } = facts;
   const { defaults = {} } = variables;
-  const changed = changedDefaults(state.lineage[0]?.defaults, defaults).filter((name) => Object.hasOwn(defaults, name));
+  // After a deletion, another app may get this name, and with it the defaults.
+  const previous = services.length > 0 ? state.lineage[0]?.defaults : undefined;
+  const changed = changedDefaults(previous, defaults).filter((name) => Object.hasOwn(defaults, name));
   const { used, unused } = Object.groupBy(changed, (name) =>
     conversion.usedVariables.includes(inheritedName(name)) ? 'used' : 'unused',
   );

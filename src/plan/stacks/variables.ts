@@ -1,5 +1,8 @@
-// Decides which variables of a stack count as an operator's. Pure.
-// Guarantees: only a value that an operator has chosen does, and only until a deployer changes any variable.
+// Decides which variables of a stack count as an operator's, and which its services would lose. Pure.
+// Guarantees: only a value that an operator has chosen counts so, and only until a deployer changes any variable.
+import type { Service } from '#model/core/generated.ts';
+import { ownField } from '#model/core/json.ts';
+import { relativePath } from '#model/core/path.ts';
 import { defaultIn } from '#model/stacks/defaults.ts';
 import type { DefaultVersions } from './defaults.ts';
 
@@ -45,4 +48,29 @@ export function variablesAfter(
 /** Returns the names of the variables that a deployer may have set. */
 export function setByDeployers({ of_operators: trusted, values }: StoredVariables): string[] {
   return Object.keys(values).filter((name) => !trusted.includes(name) && defaultIn(name) === undefined);
+}
+
+/** What compose files describe, and which files `.env` they use. */
+interface Converted {
+  project: { directory: string };
+  /** Their environment variables are not encrypted yet. */
+  services: readonly Service[];
+  dotEnvNames: ReadonlyMap<string, readonly string[]>;
+  absentEnvFiles: readonly string[];
+}
+
+/** Returns the variables that services had from a `.env`, and that they lack because that file is missing now. */
+export function lostVariables(before: Converted, after: Converted): string[] {
+  // Another clone has another directory.
+  const absent = after.absentEnvFiles.map((path) => relativePath(after.project.directory, path));
+  const ofLostFiles = [...before.dotEnvNames].flatMap(([path, names]) =>
+    absent.includes(relativePath(before.project.directory, path)) ? names : [],
+  );
+
+  const previous = new Map(before.services.map(({ name, run }) => [name, run?.env]));
+  const lost = after.services.flatMap(({ name, run }) => {
+    const withValue = ofLostFiles.filter((variable) => Boolean(ownField(previous.get(name) ?? {}, variable)));
+    return withValue.filter((variable) => !Object.hasOwn(run?.env ?? {}, variable));
+  });
+  return [...new Set(lost)];
 }

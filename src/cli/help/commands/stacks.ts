@@ -47,7 +47,7 @@ export const stackTexts: CommandTexts = {
   },
   'stack redeploy': {
     summary: 'replace all instances of a stack, in a deployment',
-    text: 'Deploy the services again, with the images and settings that they have. Unlike `rollout restart`, this is verified, and is listed in the history. Jobs, stopped services and the servers of `db create` stay as they are. For newer images, use `stack pull`.',
+    text: 'Deploy the services again, with the images and settings that they have, and the current defaults of the cluster. Unlike `rollout restart`, this is verified, and is listed in the history. Jobs, stopped services and the servers of `db create` stay as they are. For newer images, use `stack pull`.',
     examples: { 'Give each service new containers': 'stack redeploy shop' },
     guides: ['stack-history'],
   },

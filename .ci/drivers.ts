@@ -31,6 +31,8 @@ const otherMeanings = [
   "access.join() === 'process'",
   "program: 'process' |",
   "'host_container' : 'process'",
+  // A tag of templates.
+  "'open-source', 'docker'",
   // Sections of the agent's configuration.
   "section('docker'",
   "(agentConfig))['docker']",

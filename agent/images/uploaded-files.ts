@@ -65,7 +65,7 @@ class UploadedFiles {
   async *#entries(): AsyncGenerator<{ header: Header; content: AsyncIterable<Buffer> }> {
     const entries = tar.extract();
     const source = createReadStream(this.#file).on('error', (error) => entries.destroy(error));
-    source.pipe(entries as unknown as NodeJS.WritableStream);
+    source.pipe(entries);
 
     const types = new Map<string, Header['type']>();
     try {

@@ -36,7 +36,7 @@ export async function* readArchive(file: string): AsyncGenerator<ArchiveEntry> {
   input.on('error', (error) => entries.destroy(error)).pipe(entries);
 
   for await (const entry of entries) {
-    const { linkname, mode = 0, name, size = 0, type } = entry.header;
+    const { linkname, mode, name, size, type } = entry.header;
     const [top, ...names] = name.replace(/\/$/, '').split('/');
     const isBelowTop = top === archiveRoot && names.every((part) => !['', '.', '..'].includes(part));
     if (!isBelowTop || (type !== 'file' && type !== 'directory' && type !== 'symlink'))

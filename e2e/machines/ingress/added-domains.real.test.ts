@@ -190,8 +190,16 @@ async function getAll(urls: readonly string[], port?: number): Promise<Record<st
 
 test('after one confirmation, labels give the responses of Traefik, or none if a rule would be lost', async () => {
   const same = [
-    ...['a.example/', 'b.example/x', 'c.example/', 'a.example/api/v1/cart', 'a.example/api/v2', 'b.example/api/v1/x'],
-    ...['lan.example/', 'docs.example/', 'docs.example/admin/users', 'docs.example/admin.php'],
+    'a.example/',
+    'b.example/x',
+    'c.example/',
+    'a.example/api/v1/cart',
+    'a.example/api/v2',
+    'b.example/api/v1/x',
+    'lan.example/',
+    'docs.example/',
+    'docs.example/admin/users',
+    'docs.example/admin.php',
   ];
   const lost = ['wiki.example/admin', 'blog.example/admin.php'];
   const expected = await askTraefik(same.concat(lost));

@@ -54,7 +54,7 @@ test('a default replaces an external secret until the stack has its own', async 
   const { context, deploy, service } = await heirOf(t, { 'tls.key': 'one\ntwo\n' });
   const files = web('secrets: [key]', 'secrets: { key: { external: true, name: tls.key } }');
   await deploy(files);
-  const [{ name = '', target = '' } = {}] = (await service()).run?.secrets ?? [];
+  const { name, target = '' } = (await service()).run?.secrets?.[0] ?? assert.fail('no secret');
   const { value } = await vaultOf(context).read({ scope: 'shop', name }, undefined, 'anna');
   assert.deepEqual([target, String(value)], ['/run/secrets/key', 'one\ntwo\n']);
 

@@ -58,7 +58,7 @@ test('a file that Compose refuses, or warns about, is refused', () => {
 });
 
 test('each random file is refused, or has the values of Compose', async () => {
-  const pieces = [...'"\'\\ \t#=:$}an0é\n', '\r\n', ' #', '${A}', '$A', '${C:-', '\nB=', '\nexport C='];
+  const pieces = [...'"\'\\ \t#=:$}an0é\n'.split(''), '\r\n', ' #', '${A}', '$A', '${C:-', '\nB=', '\nexport C='];
   const value = fc.array(fc.constantFrom(...pieces), { maxLength: 8 }).map((parts) => parts.join(''));
   const file = fc
     .tuple(fc.constantFrom('', '"', "'"), value)

@@ -3,10 +3,9 @@
 import type { Conversion } from '#compose/convert.ts';
 import type { Node, Service } from '#model/core/generated.ts';
 import { type AgentsContext, askEachNode, withAgents } from '#ops/core/agents.ts';
-import { inactiveServices, unlistedServices } from '#plan/stacks/deployment-request.ts';
+import { inactiveServices, type StackFacts, unlistedServices } from '#plan/stacks/deployment-request.ts';
 import { mayReach, mayReachFromOutside, traefikNetworksOf } from '#plan/stacks/traefik.ts';
 import { type LabelPlan, planLabelRoutes } from '#plan/stacks/traefik-routes.ts';
-import type { StoredFacts } from './convert-for-nodes.ts';
 import type { StackRequest } from './stored-input.ts';
 
 const limits = { limitMs: 10_000, atOnce: 32 };
@@ -15,7 +14,7 @@ const limits = { limitMs: 10_000, atOnce: 32 };
 export async function planLabels(
   context: AgentsContext,
   request: StackRequest,
-  facts: StoredFacts & { conversion: Conversion; nodes: readonly Node[] },
+  facts: StackFacts & { conversion: Conversion; nodes: readonly Node[]; otherServices: readonly Service[] },
 ): Promise<LabelPlan> {
   const { basis, prune, stack } = request;
   const { conversion, nodes, otherServices } = facts;

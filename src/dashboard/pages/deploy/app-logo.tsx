@@ -79,7 +79,7 @@ export function AppLogo({ app: { catalog, logo, title }, commit }: { app: App; c
     refetchInterval: false,
     structuralSharing: false,
   });
-  if (!pixels) return <span className="app-logo" aria-hidden data-letter={[...title][0]} />;
+  if (!pixels) return <span className="app-logo" aria-hidden data-letter={Array.from(title)[0]} />;
   return (
     <canvas
       className={isLight(pixels) ? 'app-logo light' : 'app-logo'}

@@ -109,7 +109,9 @@ export function runProblem(run: JobRun, output: string): string {
   const lastLine = output.trim().split('\n').at(-1) ?? '';
   if (run.exit_code === undefined || lastLine === '') return run.message ?? `its run has ${run.state}`;
   // lego 5 writes fields, and lego 4 a sentence after the time.
-  const [, field] = /\berror="(.*)"$/.exec(lastLine.slice(0, 4096)) ?? [];
+  const fieldStart = /\berror="/.exec(lastLine);
+  const field =
+    fieldStart && lastLine.endsWith('"') ? lastLine.slice(fieldStart.index + fieldStart[0].length, -1) : undefined;
   return field?.replaceAll('\\"', '"').replaceAll('\\n', ' ') ?? lastLine.replace(/^[\d/]{10} [\d:]{8} /, '');
 }
 

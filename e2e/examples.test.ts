@@ -84,7 +84,10 @@ async function deploy(
     env_files: [],
     profiles: [],
   };
-  const variables = new Map([['PASSWORD', 'a password']]);
+  const variables = new Map([
+    ['PASSWORD', 'a password'],
+    ['SOURCE_COMMIT', 'a'.repeat(40)],
+  ]);
   const readFile: typeof readLocal = (path) => {
     const text = texts[paths.indexOf(path)];
     return text === undefined ? readLocal(path) : { kind: 'file', text };

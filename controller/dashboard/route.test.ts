@@ -16,7 +16,8 @@ test('each address of a view gets the page, with a policy that allows nothing in
     assert.equal(response.headers['cache-control'], 'no-store');
     const policy = String(response.headers['content-security-policy']);
     assert.match(policy, /^default-src 'none';.*frame-ancestors 'none'/);
-    assert.doesNotMatch(policy, /unsafe|\*|:/);
+    // The logos of a catalog arrive through the API, and are drawn from data URLs.
+    assert.doesNotMatch(policy.replace("img-src 'self' data:;", ''), /unsafe|\*|:/);
   }
 });
 

@@ -139,7 +139,8 @@ test('one address gets a part of a route, a route a part of all, and Caddy keeps
   assert.equal(await opened(ports.first, [2, 2, 3, 3, 4, 4, 5]), 6);
   assert.equal(await opened(ports.second, [1, 1, 2, 2, 3, 3, 4, 4]), 8);
   assert.equal(await opened(ports.third, [6]), 0);
-  assert.ok(await echoes(client(ports.upstream)));
+  // The sidecar would wait for the rest of a text, as Caddy speaks HTTP.
+  assert.ok(await echoes(client(ports.upstream), Buffer.alloc(32)));
 });
 
 test('an address that opens and closes connections without a pause is refused for a while', async () => {

@@ -5,9 +5,8 @@ import type { Archives } from '#agent/volumes/archives.ts';
 import { ChangedFiles } from '#agent/volumes/changed-files.ts';
 import { type ArchiveAnswer, maxConflicts, type VolumeArchive } from '#api/agent-protocol.ts';
 import { refuse } from '#api/clients/gate.ts';
-import { asPhotonError, PhotonError } from '#model/core/errors.ts';
+import { asPhotonError } from '#model/core/errors.ts';
 import { functionRefusal } from '#plan/grants/node-policy.ts';
-import type { EngineVolume } from '#platform/ports.ts';
 import { grantChannel } from '#agent/core/channel.ts';
 import type { VolumeSource } from './volumes.ts';
 
@@ -26,27 +25,28 @@ export async function answerArchive(
   if (refusal !== undefined) return refuse(response, 403, 'policy_refused', refusal);
 
   const volume = await volumes.find(archive.volume);
+  const directory = volume?.isOwn && process.getuid?.() === 0 ? volume.path : undefined;
+  // The client would retry after a failure on the websocket.
+  if (volume && archive.version && directory === undefined) {
+    const problem = `only the agent that has created ${volume.name} can update it, as root on its machine`;
+    return refuse(response, 403, 'unsupported', problem);
+  }
+
   const isNeeded = !volume && archive.version !== 'previous' && (await archives.find(archive)) === undefined;
   await receiveArchive(request, async (chunks) => {
     if (isNeeded) await archives.add(archive, chunks);
-    return volume && archive.version ? receiveChange(archives, volume, archive, chunks) : undefined;
+    return directory && archive.version ? receiveChange(archives, directory, archive, chunks) : undefined;
   });
 }
 
 /** Keeps a version of the files beside their volume. Returns the changed ones that the app has changed too. */
 async function receiveChange(
   archives: ArchiveSink['archives'],
-  { isOwn, name, path }: EngineVolume,
+  directory: string,
   archive: VolumeArchive,
   chunks: AsyncIterable<Buffer>,
 ): Promise<string[]> {
-  if (!isOwn || path === undefined || process.getuid?.() !== 0)
-    throw new PhotonError(
-      'unsupported',
-      `only the agent that has created ${name} can update it, as root on its machine`,
-    );
-
-  const files = new ChangedFiles(path);
+  const files = new ChangedFiles(directory);
   const isPrevious = archive.version === 'previous';
   try {
     await files.keep(archive.sha256, isPrevious, () => archives.add(archive, chunks));

@@ -98,6 +98,17 @@ test('a file that both have changed is a conflict and stays, unless both have th
   assert.deepEqual([await changes.apply(next), read()], [['both', 'created', 'late'], { ...own, late: 'x' }]);
 });
 
+test('a SQLite database counts as changed by the app if only its write-ahead log has the changes', async (t) => {
+  const first = { used: '1', dropped: '1', read: '1', sent: '1', 'sent-wal': '1' };
+  const { at, changes, read, send } = await volumeWith(t, first);
+  const logs = { 'used-wal': 'rows', 'dropped-wal': 'rows', 'read-wal': '' };
+  for (const [path, text] of Object.entries(logs)) fs.writeFileSync(at(path), text);
+  await send(first, true);
+  const second = { used: '2', read: '2', sent: '2', 'sent-wal': '2' };
+  assert.deepEqual(await changes.apply(await send(second)), ['used']);
+  assert.deepEqual(read(), { ...second, ...logs, used: '1', dropped: '1' });
+});
+
 test('without the previous files, each file that differs counts as changed by the app', async (t) => {
   const { changes, read, send } = await volumeWith(t, { a: '1', b: '1' });
   assert.deepEqual(await changes.apply(sha256Hex('not kept')), []);

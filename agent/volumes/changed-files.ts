@@ -19,7 +19,7 @@ import {
 import { KeyedMutex } from '#platform/keyed-mutex.ts';
 import { diskFiles, syncPath } from '#platform/system/files.ts';
 import { listArchive, readArchive } from './sent-archive.ts';
-import { type FoundEntry, type Staged, VolumeFiles } from './volume-files.ts';
+import { type FoundEntry, otherId, type Staged, VolumeFiles } from './volume-files.ts';
 
 /** The API and the driver each have their own instance for a volume. */
 const turns = new KeyedMutex();
@@ -97,11 +97,20 @@ export class ChangedFiles {
     for (const path of changedPaths(versions)) {
       const sizes = [desired, ...previous].map((files) => files.get(path)?.size ?? 0);
       const entry = await this.#files.find(path, Math.max(...sizes));
-      if (entry) found.set(path, entry);
+      if (!entry) continue;
+      const isChanged = entry.id !== desired.get(path)?.id && (await this.#hasLoggedChanges(path, previous));
+      found.set(path, isChanged ? { ...entry, id: otherId } : entry);
     }
 
     const ids = new Map(found.entries().map(([path, { id }]) => [path, id]));
     return { versions, found, update: planFileUpdate(versions, ids) };
+  }
+
+  /** Checks whether an app has written to the write-ahead log of a SQLite database, whose own file may be unchanged. */
+  async #hasLoggedChanges(path: string, previous: FileVersions['previous']): Promise<boolean> {
+    const sentLogs = previous.flatMap((files) => files.get(`${path}-wal`) ?? []);
+    const log = await this.#files.find(`${path}-wal`, Math.max(0, ...sentLogs.map(({ size }) => size)));
+    return log?.stats.isFile() === true && log.stats.size > 0 && !sentLogs.some(({ id }) => id === log.id);
   }
 
   /** Unpacks these entries of an archive beside the volume, and returns them in the same order. */

@@ -23,8 +23,11 @@ export interface Staged {
   mode: number | undefined;
 }
 
-/** The errors that mean that the app has something else at a path. */
-const occupied = ['EEXIST', 'EINVAL', 'ELOOP', 'ENOENT', 'ENOTDIR', 'ENOTEMPTY'];
+/** The id of what differs from each sent entry. */
+export const otherId = 'other';
+
+/** The errors that mean that the app has something else at a path, or that no file can have it. */
+const occupied = ['EEXIST', 'EINVAL', 'ELOOP', 'ENAMETOOLONG', 'ENOENT', 'ENOTDIR', 'ENOTEMPTY'];
 
 function unlessOccupied<T>(work: Promise<T>): Promise<T | undefined> {
   return work.catch((error: NodeJS.ErrnoException) =>
@@ -39,7 +42,7 @@ async function identify(path: string, maxBytes: number): Promise<FoundEntry> {
   if (stats.isSymbolicLink()) return { id: symlinkId(await readlink(path)), stats };
 
   const read = () => withRegularFile(path, ({ held }) => fileId(createReadStream(held, { end: maxBytes })));
-  return { id: (stats.size <= maxBytes ? await read() : undefined) ?? 'other', stats };
+  return { id: (stats.size <= maxBytes ? await read() : undefined) ?? otherId, stats };
 }
 
 export class VolumeFiles {

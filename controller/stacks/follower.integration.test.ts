@@ -832,7 +832,7 @@ test("a commit is not deployed to Podman before the node's policy allows its sta
 });
 
 test('with a token, the outcome of each commit is posted once, and no failure of a post affects a deployment', async (t) => {
-  const { admin, attemptOf, connect, git, lead, push, status, until } = await bed(t);
+  const { admin, api, attemptOf, connect, git, lead, push, status, until } = await bed(t);
   const posts = () => git.requests.flatMap((request) => (request.type === 'status' ? request : []));
   const posted = (state: string, { commit }: CommitAttempt) =>
     until(async () => {
@@ -853,7 +853,12 @@ test('with a token, the outcome of each commit is posted once, and no failure of
   await posted('failure', await push('bad'));
   const successes = posts().filter(({ commit, status }) => commit === deployed.commit && status.state === 'success');
   assert.equal(successes.length, 1);
-  assert.match(posts().at(-1)?.status.target_url ?? '', /\/stacks\/shop$/);
+  assert.equal(posts().at(-1)?.status.target_url, undefined);
+
+  const cluster = await readRecord(api, 'cluster', []);
+  await api.put(keyOf('demo', 'cluster'), { ...cluster, dashboard_host: 'cloud.example.org' });
+  await posted('failure', await push('bad:2'));
+  assert.equal(posts().at(-1)?.status.target_url, 'https://cloud.example.org/stacks/shop');
 
   git.statusFailure = new PhotonError('git_unreachable', 'the server responds with 502');
   const delayed = await push('web:4');

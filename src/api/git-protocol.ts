@@ -62,7 +62,7 @@ export function isGitRemote(value: unknown): value is GitRemote {
 }
 
 function isCommitStatus(value: unknown): boolean {
-  const { context, description, state, target_url: link } = isObject(value) ? value : {};
+  const { context, description, state, target_url: link = '' } = isObject(value) ? value : {};
   return [context, description, state, link].every((field) => isText(field) && field.length <= 2000);
 }
 

@@ -69,6 +69,9 @@ function callOf(path: string, isFiltered: boolean): AgentCall | undefined {
   const stack = parseProjectPath(path) ?? parseTraefikPath(path);
   if (stack !== undefined) return { function: 'project', stack };
   const archive = parseArchivePath(path);
+  // With a forged version, the agent would replace or remove files of a volume, even of a granted service. An operation
+  // sends only those of a deployment that it has authorized.
+  if (archive?.version && !isFiltered) return { function: 'volumes' };
   if (archive) return { function: 'archives', volume: archive.volume };
   const volumes = parseVolumesPath(path);
   if (volumes)

@@ -131,7 +131,7 @@ test('a new commit restarts only the service that uses its id, keeps the cache, 
     [pending?.status, success?.status, success?.context],
     ['pending', 'success', 'photoncloud/prod/shop'],
   );
-  assert.match(pending?.target_url ?? '', /^https:\/\/.+\/stacks\/shop$/);
+  assert.equal(pending?.target_url, '');
   assert.match(success?.target_url ?? '', /^https?:\/\/shop\.test/);
   assert.ok(!(await cluster.first.journal()).includes(token));
 });

@@ -110,5 +110,5 @@ export interface CommitStatus {
   context: string;
   state: PostedStatus['state'];
   description: string;
-  target_url: string;
+  target_url?: string | undefined;
 }

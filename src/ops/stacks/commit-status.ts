@@ -16,7 +16,10 @@ export async function postCommitStatus(
   { commit, description, state }: DueStatus,
 ): Promise<string | undefined> {
   const appUrls = state === 'success' ? await stackUrls(context, { stack }) : [];
-  const link = appUrls.find((url) => !url.includes('*')) ?? `${(await readControllerUrl(context)).url}/stacks/${stack}`;
+  const { isDashboardHost, url: dashboard } = await readControllerUrl(context);
+  // Every reader of the repository sees the link, so it never has the address of a controller.
+  const page = isDashboardHost ? `${dashboard}/stacks/${stack}` : undefined;
+  const link = appUrls.find((url) => !url.includes('*')) ?? page;
   // Several stacks and clusters may deploy one commit, and each name has a status of its own.
   const name = `photoncloud/${context.clusterId}/${stack}`;
 

@@ -15,6 +15,7 @@ import { runWithin } from '#platform/time/time-limit.ts';
 import { deleteStack } from './delete.ts';
 import { deployBundle, deployStack, diffStack } from './deploy.ts';
 import { keptDirectories } from './directories.ts';
+import type { Basis } from './stored-input.ts';
 
 interface From {
   machine?: string;
@@ -29,6 +30,8 @@ interface From {
   missing?: string;
   /** The files are those of a commit. */
   isCommit?: boolean;
+  /** With `isCommit`: the files are kept ones, which a user deploys again with an edit of something else. */
+  isEdit?: boolean;
 }
 
 const at = '2026-12-01T00:00:00Z';
@@ -72,9 +75,10 @@ async function cluster(usual: string, keys = '') {
       bundle,
       origin: { type: 'commit' as const, commit: sha256Hex(version).slice(0, 40) },
     };
+    const basis: Basis = from.isEdit ? { type: 'edit', seen: {}, changed: [] } : { type: 'commit' };
     const run = (confirmed: string[]) =>
       collect(
-        from.isCommit ? deployBundle(all, commit, { type: 'commit' }) : deployStack(all, { ...input, confirmed }),
+        from.isCommit ? deployBundle(all, { ...commit, confirmed }, basis) : deployStack(all, { ...input, confirmed }),
       );
     const { events } = await run([]).catch((error: Error) =>
       error instanceof GrantNeeded ? run(error.requests.map(({ id }) => id)) : Promise.reject(error),
@@ -255,6 +259,18 @@ test("a commit changes a writable volume in place, unless the app has changed it
   delete agents.nodes['a'];
   await assert.rejects(deploy({ isCommit: true, version: '3' }), { code: 'api_unreachable' });
   await assert.rejects(deploy({ isCommit: true, version: '3', file: config }), /between a file and a directory/);
+});
+
+test("kept files that a deployer has changed do not reach a granted service's volume by an operator's edit", async () => {
+  const { agents, deploy, placeOn } = await cluster('./data:/data', 'privileged: true, ');
+  await deploy({ isCommit: true });
+  await placeOn('a');
+  await deploy({ isCommit: true, isEdit: true, mount: './data:/other' });
+  agents.received.length = 0;
+
+  await assert.rejects(deploy({ isCommit: true, isEdit: true, version: 'forged' }), /would cover the kept files/);
+  assert.deepEqual(agents.received, []);
+  assert.equal((await deploy({ isCommit: true, version: '2' })).volume?.content, sha256Hex('2'));
 });
 
 test('a directory that becomes read-only keeps its data, also beside another directory', async () => {

@@ -390,15 +390,16 @@ export async function refuseUnsent(
   placed: Placed,
   basis: Basis,
 ): Promise<void> {
-  const unsent = new Map(placed.unsent);
-  const isEdit = basis.type === 'edit';
-  if (basis.type === 'edit')
-    for (const { archive, name, path } of placed.transfers.filter(({ isWritten }) => !isWritten))
-      if (!Object.hasOwn(basis.seen, path) || sha256Hex(await archiveOf(basis.seen, path)) !== archive.sha256)
-        unsent.set(archive.volume, name);
-  const [found] = newlyGranted(unsent, grants);
+  const readOnly = placed.transfers.filter(({ isWritten }) => !isWritten);
+  const unsent = new Map([...placed.unsent, ...(await findUnseen(readOnly, basis))]);
+  // A changed volume keeps its name, so the previous grant has that name too.
+  const renewed = grants.map(({ after, service }) => ({ after, service }));
+  const changed = await findUnseen(placed.changes, basis);
+  const [found] = [...newlyGranted(unsent, grants), ...newlyGranted(changed, renewed)];
   if (!found) return;
+
   const { name, service, volume } = found;
+  const isEdit = basis.type === 'edit';
   const problem = isEdit
     ? `its grant would cover the kept files of ${name}, which any deployer may have written`
     : `${name} is the volume ${volume}, which has other files than this machine, and any deployer may have written them`;
@@ -408,6 +409,16 @@ export async function refuseUnsent(
       ? advise`Get them with ${commandFor('exportStack', { stack })}, check and change them, and run stack deploy`
       : advise`To grant them, deploy once without :ro. To send the local files instead, delete the stack and the volume first: ${commandFor('deleteStack', { stack })}; ${commandFor('deleteVolume', { name: volume })}`,
   });
+}
+
+/** Returns the paths that an edit sends with other files than its user has seen: the name of each, by its volume. */
+async function findUnseen(transfers: readonly Transfer[], basis: Basis): Promise<Map<string, string>> {
+  const unseen = new Map<string, string>();
+  if (basis.type !== 'edit') return unseen;
+  for (const { archive, name, path } of transfers)
+    if (!Object.hasOwn(basis.seen, path) || sha256Hex(await archiveOf(basis.seen, path)) !== archive.sha256)
+      unseen.set(archive.volume, name);
+  return unseen;
 }
 
 /** Warns of each relative path inside another one if they do not share their changes. */

@@ -28,7 +28,7 @@ const agentFunctions = {
   usage: 'viewer',
   /** Also `exec`, which uses its channel. */
   debug: 'operator',
-  /** To delete one. */
+  /** To delete one, or to send versions of its files without a deployment. */
   volumes: 'operator',
   /** To send the files of a new volume. They count only for a service whose record has their hash. */
   archives: 'deployer',

@@ -55,7 +55,7 @@ before(async () => {
     repositories: { ...noFunctions.repositories, admit: async () => undefined },
     archives: { ...noFunctions.archives, find: async () => undefined },
     volumes: {
-      find: async (name) => ({ name, isOwn: true }),
+      find: async (name) => (name === 'shop_new' ? undefined : { name, isOwn: true }),
       list: async () => ['shop_data', 'blog_data'].map((source) => ({ source, is_own: true })),
       remove: async (user, name) => deletions.push(`${user} ${name}`) > 0,
     },
@@ -277,6 +277,15 @@ test('secrets and registry logins need the role for their own stack, and the aud
   );
   const readers = ['deployer', 'operator', 'admin'].flatMap((role) => [`${role}-all`, `${role}-shop`]);
   assert.deepEqual(new Set((audit.body as { actor: string }[]).map(({ actor }) => actor)), new Set(readers));
+});
+
+test("only an operator of the cluster sends versions of a volume's files, and a node that can't update them refuses", async () => {
+  const send = async (volume: string, user: Parameters<typeof headersOf>[0]) =>
+    openSocket(`${archiveOf(volume)}&version=previous`, { headers: await headersOf(user) });
+  assert.equal(await send('shop_new', { role: 'deployer' }), 403);
+  assert.equal(await send('shop_new', { role: 'operator', stack: 'shop' }), 403);
+  assert.equal(await send('shop_new', { role: 'operator' }), '{"state":"done"}');
+  assert.equal(await send('shop_data', { role: 'operator' }), 403);
 });
 
 test('a token for a stack opens websockets only to that stack, and gets only its usage, volumes, output and changes', async () => {

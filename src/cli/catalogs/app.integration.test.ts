@@ -320,7 +320,7 @@ test('without a terminal, a missing value or host access writes nothing', async 
     message: /needs a value for TOKEN/,
   });
   writeFileSync(file, 'TOKEN=t$ken');
-  await assert.rejects(app(context, 'install', 'watcher', '--env-file', file), /single quotes/);
+  await assert.rejects(app(context, 'install', 'watcher', '--env-file', file), { next: /single quotes/ });
   writeFileSync(file, "TOKEN='t$ken'");
   await assert.rejects(app(context, 'install', 'watcher', '--env-file', file), /access/);
   assert.match(context.printed.err, /asks for access to the machine/);

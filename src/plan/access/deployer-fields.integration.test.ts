@@ -86,6 +86,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       variables.version variables.names variables.of_operators inherits
       deployments.version deployments.previous_images deployments.changed_specs source.git.url source.git.ref source.git.path source.git.files
       source.git.env_files source.git.profiles source.git.routes.host source.git.routes.service source.git.routes.port
+      source.git.generates
       source.git.host_key source.git.request source.git.paused.by source.git.paused.at source.git.paused.cause overrides
       deployment traefik_routes`,
     harmless: `cancelled by_deployer stack backup.enabled backup.schedule backup.time_zone backup.target backup.keep.last backup.keep.hourly

@@ -29,8 +29,13 @@ test('with a base domain, a service gets its host name without typing it', async
 test('a certificate shows why its order has failed, and its job is no app', async () => {
   const domain = '*.apps.example.org';
   await api.put(keyOf('demo', 'node', 'n1'), { node_id: 'n1', ip: '10.0.0.1', roles: ['ingress'] });
-  const input = { domains: [domain], provider: 'cloudflare', variables: { CLOUDFLARE_DNS_API_TOKEN: 'swordfish' } };
-  assert.equal((await api.call('addDnsCertificate', input, operator)).status, 200);
+  await page.goto(`${api.url()}/settings/domains`);
+  const credentials = 'CLOUDFLARE_DNS_API_TOKEN=swordfish';
+  await act(page, 'Add a certificate', {
+    Domains: domain,
+    'DNS provider': 'cloudflare',
+    'Contents of .env': credentials,
+  });
 
   const at = '2026-12-01T08:00:00.000Z';
   const problem = 'cloudflare: failed to find zone example.org.: the token lacks the permission to read this zone';

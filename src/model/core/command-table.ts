@@ -157,6 +157,7 @@ export const operationCommands = {
   // Routes and networks
   addDnsCertificate: ['domain cert add', { domains: args, provider: requiredOption('--dns'), file: cliOnly(requiredOption('--credentials')) }],
   addDevice: ['network peer add', { name: arg }],
+  deleteDnsCertificate: ['domain cert delete', { domain: arg }],
   deleteDevice: ['network peer delete', { name: arg }],
   enableNetwork: ['network enable'],
   explainPolicy: ['network policy explain', { source: arg, target: arg }],

@@ -23,7 +23,9 @@ export function certificateJobName(domain: string): string {
 
 /** Returns the domains for which a job orders a certificate; empty for any other service. */
 export function orderedDomainsOf({ kind, run, stack }: Service): string[] {
-  return kind === 'job' && stack === certificateStack ? (run?.env?.['CERTIFICATE_DOMAINS']?.split(' ') ?? []) : [];
+  // A controller of the previous release lets deployers write to this stack.
+  if (kind !== 'job' || stack !== certificateStack || run?.by_deployer) return [];
+  return run?.env?.['CERTIFICATE_DOMAINS']?.split(' ') ?? [];
 }
 
 /** Returns the secret with the environment variables for the DNS provider. */
@@ -52,10 +54,11 @@ export function coversHost(domains: readonly string[], host: string): boolean {
   return domains.includes(host) || domains.includes(wildcardOf(host));
 }
 
-/** Returns the first issued certificate that is valid for a host. */
+/** Returns the first issued certificate that covers a host. One whose renewal fails comes last, as it may expire. */
 export function certificateFor(
   host: string,
   meta: Pick<ClusterMeta, 'dns_certificates'> | undefined,
 ): DnsCertificate | undefined {
-  return meta?.dns_certificates?.find(({ issued }) => issued && coversHost(issued.domains, host));
+  const covering = meta?.dns_certificates?.filter(({ issued }) => issued && coversHost(issued.domains, host)) ?? [];
+  return covering.find(({ failure }) => !failure) ?? covering[0];
 }

@@ -8,6 +8,7 @@ import { sameJson } from '#model/core/json.ts';
 import { keyOf, prefixOf, reportsPrefix } from '#model/core/keys.ts';
 import {
   certificateJobName,
+  certificateStack,
   coversHost,
   type DnsCertificate,
   orderedDomainsOf,
@@ -20,14 +21,22 @@ import { parseEntry } from '#model/validation/parse-entry.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
+import { runsOf, stopRun } from '#ops/jobs/runs.ts';
+import { existsWithoutServices } from '#ops/stacks/records.ts';
 import { deleteWithSecret, readValid, validated, writeNamed } from '#ops/store/change.ts';
-import { readRecords } from '#ops/store/read.ts';
+import { readRecord, readRecords } from '#ops/store/read.ts';
 import { tableReader } from '#ops/store/snapshot.ts';
 import { type Row, type Wait, waitRows } from '#ops/store/wait-rows.ts';
 import { orderProgress } from '#plan/explain/findings/dns-certificates.ts';
 import { hostCertificates } from '#plan/explain/findings/https.ts';
-import { certificateJob, defaultLegoImage, jobVariables, withoutOrder } from '#plan/ingress/dns-certificates/job.ts';
-import { runsOf, stopRun } from '#ops/jobs/runs.ts';
+import {
+  certificateJob,
+  defaultLegoImage,
+  isCertificateJob,
+  jobVariables,
+  withoutOrder,
+} from '#plan/ingress/dns-certificates/job.ts';
+import { isInternalJob } from '#plan/jobs/one-off.ts';
 import { checkHostName } from './dns.ts';
 
 export interface NewDnsCertificate {
@@ -70,6 +79,7 @@ export async function addDnsCertificate(
   const jobs = await readJobs(context);
   const previous = jobs.find((job) => job.name === name);
   await checkCluster(context, meta, jobs.filter((job) => job !== previous).length);
+  await checkStackIsFree(context);
 
   const content = { ...providerSecret(name), value: encodeVariables(variables) };
   const job = await withSecrets(context, async (secrets) => {
@@ -136,8 +146,21 @@ async function checkCluster(context: OpContext, meta: ClusterMeta, otherCertific
     });
 }
 
+/** Throws `unsupported` if the stack of the jobs has an app, whose services could read the credentials. */
+async function checkStackIsFree(context: OpContext): Promise<void> {
+  const record = await readRecord(context, 'stack', [certificateStack]);
+  const services = (await readRecords(context, 'service')).filter(({ stack }) => stack === certificateStack);
+  const hasApp = services.some((service) => service.run?.by_deployer || !isInternalJob(service));
+  if (!hasApp && !(record && existsWithoutServices(record))) return;
+
+  const problem = `the stack ${certificateStack} has an app, which could read the credentials; nothing was written`;
+  throw new PhotonError('unsupported', problem, {
+    next: advise`Deploy that app under another name, and delete this stack. To see it: ${commandFor('stackStatus', { stack: certificateStack })}`,
+  });
+}
+
 async function readJobs(context: OpContext): Promise<Service[]> {
-  return (await readRecords(context, 'service')).filter((service) => orderedDomainsOf(service).length > 0);
+  return (await readRecords(context, 'service')).filter(isCertificateJob);
 }
 
 /**

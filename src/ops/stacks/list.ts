@@ -2,6 +2,7 @@
 import { type Advice, adviceIn, advise, messageFields } from '#model/core/advice.ts';
 import type { Service } from '#model/core/generated.ts';
 import { listed } from '#model/core/phrases.ts';
+import { certificateStack } from '#model/ingress/dns-certificates.ts';
 import { describeStatus } from '#model/stacks/deployments.ts';
 import { lineageOf } from '#plan/stacks/deployments.ts';
 import { driftedFields, driftOf } from '#plan/stacks/drift.ts';
@@ -36,6 +37,7 @@ export async function listStacks(context: OpContext): Promise<StackSummary[]> {
     (await readStates(context, withoutInternal([...stacks.values()].flat()))).map((state) => [state.service, state]),
   );
   return [...stacks]
+    .filter(([stack, services]) => stack !== certificateStack || !hasOnlyInternal(services))
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([stack, services]) => {
       const serviceStates = services.flatMap((found) => (found.ok && states.get(String(found.ids['name']))) || []);
@@ -53,6 +55,10 @@ export async function listStacks(context: OpContext): Promise<StackSummary[]> {
 
 function withoutInternal(services: readonly Found<'service'>[]): Found<'service'>[] {
   return services.filter((found) => !recordsIn([found]).some(isInternalJob));
+}
+
+function hasOnlyInternal(services: readonly Found<'service'>[]): boolean {
+  return services.length > 0 && withoutInternal(services).length === 0;
 }
 
 /** Returns the state of the service that most needs attention. */

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { keyOf } from '#model/core/keys.ts';
+import { writeNamed } from '#ops/store/change.ts';
 import { collect, putAs } from '#ops/testing/context.ts';
 import type { Tour } from '#ops/testing/tour.ts';
 
@@ -23,11 +24,17 @@ export const tour: Tour = async (ops, context) => {
     await assert.rejects(ops.addDnsCertificate(context, { ...input, ...wrong }), { code: 'invalid_argument' });
   assert.deepEqual(await ops.listDnsCertificates(context), []);
 
+  const squatter = { name: 'photoncloud-tls-web', stack: 'photoncloud-tls', protocol: 'http', ports: { http: 80 } };
+  await putAs(context, keyOf('demo', 'service', squatter.name), squatter);
+  await assert.rejects(ops.addDnsCertificate(context, input), /could read the credentials/);
+  await writeNamed(context, 'service', squatter.name);
+
   const added = await ops.addDnsCertificate(context, input);
   assert.match(added.warnings.join(), /pose as the dashboard/);
   assert.deepEqual([added.changed, (await ops.addDnsCertificate(context, input)).changed], [true, false]);
   assert.ok((await ops.addDnsCertificate(context, { ...input, variables: { HETZNER_API_TOKEN: 'new' } })).changed);
   assert.partialDeepStrictEqual(await ops.listDnsCertificates(context), [{ domains: [domain], provider: 'hetzner' }]);
+  assert.deepEqual(await ops.listStacks(context), []);
 
   await ops.deleteDnsCertificate(context, { domain });
   await assert.rejects(ops.deleteDnsCertificate(context, { domain }), { code: 'not_found' });

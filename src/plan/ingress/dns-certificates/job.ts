@@ -2,8 +2,9 @@
 // Guarantees: it is confined, runs only on ingress nodes unless an operator moves it, and gets no private key.
 import { embed } from '#model/core/embed.ts';
 import type { ClusterMeta, SecretUse, Service } from '#model/core/generated.ts';
-import { certificateStack } from '#model/ingress/dns-certificates.ts';
+import { certificateStack, orderedDomainsOf } from '#model/ingress/dns-certificates.ts';
 import { ingressRole } from '#model/ingress/routes.ts';
+import { isOneOff } from '#plan/jobs/one-off.ts';
 
 export const defaultLegoImage = 'goacme/lego:v5';
 
@@ -44,6 +45,11 @@ export function certificateJob({ credentials, domains, image, name, placement, p
       secrets: [credentials],
     },
   };
+}
+
+/** Checks whether a service is the job of a certificate, and not the copy of it that `run` creates. */
+export function isCertificateJob(service: Service): boolean {
+  return orderedDomainsOf(service).length > 0 && !isOneOff(service);
 }
 
 export function hasOrder({ run }: Service): boolean {

@@ -1,7 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { dayMs } from '#model/core/time.ts';
-import { certificateJobName, certificateSecret, type DnsCertificate } from '#model/ingress/dns-certificates.ts';
+import {
+  certificateFor,
+  certificateJobName,
+  certificateSecret,
+  type DnsCertificate,
+} from '#model/ingress/dns-certificates.ts';
 import { dnsCertificateFindings } from '#plan/explain/findings/dns-certificates.ts';
 import type { IndexedFacts } from '#plan/explain/findings/facts.ts';
 import { dashboardSourceOf } from '#plan/ingress/cluster/https.ts';
@@ -96,4 +101,24 @@ test('once it is issued, the covered hosts without a choice of their own use it,
   const host = 'cloud.office.internal';
   cluster.put('cluster', { ...meta(), dashboard_host: host });
   assert.deepEqual(dashboardSourceOf(cluster.tables, host), { host, tls: 'secret', secret });
+});
+
+test("neither a deployer's job in the stack nor the copy for `run` gets an order", () => {
+  const { cluster, record, stepsAt } = ordering();
+  record(valid, startMs);
+  cluster.put('service', { ...job, name: `${name}-forged`, run: { ...job.run, by_deployer: true } });
+  cluster.put('service', { ...job, name: `${name}-run`, metadata: { 'photoncloud.run_of': name } });
+  assert.deepEqual(stepsAt(startMs), []);
+});
+
+test('of two certificates for a host, the one whose renewal fails is not used', () => {
+  const { meta, record } = ordering();
+  record(valid, startMs);
+  const [issued = assert.fail()] = meta().dns_certificates ?? [];
+  record({ problem: 'refused' }, startMs + 60 * dayMs);
+  const [failing = assert.fail()] = meta().dns_certificates ?? [];
+
+  const other = { ...issued, job: 'other' };
+  assert.equal(certificateFor('a.office.internal', { dns_certificates: [failing, other] }), other);
+  assert.equal(certificateFor('a.office.internal', { dns_certificates: [failing] }), failing);
 });

@@ -17,7 +17,7 @@ import { type SecretId, secretKey } from '#model/secrets/secrets.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { oldestFirst } from '#plan/core/entries.ts';
-import { hasOrder } from './job.ts';
+import { hasOrder, isCertificateJob } from './job.ts';
 
 /** `collect` evaluates a run that has ended. `forget` and `delete` remove what is left of a deleted job. */
 export type CertificateStep =
@@ -36,7 +36,7 @@ const maxProblemLength = 600;
 
 /** Returns the valid jobs that order certificates. */
 export function certificateJobsOf({ services }: ClusterTables): Entry<Service>[] {
-  return [...services.values()].filter(({ record }) => orderedDomainsOf(record).length > 0);
+  return [...services.values()].filter(({ record }) => isCertificateJob(record));
 }
 
 /** Returns what the controller has recorded about a job. */

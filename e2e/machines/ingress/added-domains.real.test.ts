@@ -104,9 +104,13 @@ test('a domain restarts no container and fails no request, and neither does the 
   assert.equal(await get('bare.example'), 'bare2 9000 /');
   assert.equal(await get('admin.example'), 'routed2 9000 /');
 
-  // Requests fail until the ingress node names the port again, as the guide says.
-  await ctl(`rollout undo shop-bare ${wait}`);
-  await waitFor('the previous revision', async () => (await get('bare.example')) === 'bare1 9000 /');
+  await whileVisited(['http://bare.example/'], () => ctl(`rollout undo shop-bare ${wait}`));
+  assert.equal(await get('bare.example'), 'bare1 9000 /');
+
+  await whileVisited(['http://open.example/', 'http://admin.example/'], async () => {
+    for (const service of ['shop-open', 'shop-routed']) await ctl(`rollout undo ${service} ${wait}`);
+  });
+  assert.deepEqual([await get('open.example'), await get('admin.example')], ['open1 8080 /', 'routed1 9000 /']);
 });
 
 test('a domain of a service with host access needs no new grant, but a deployer opens no further port', async () => {

@@ -102,3 +102,26 @@ test('a site comes from the label of a node, and from no report', () => {
   label('b', 'office');
   assert.equal(derived(cluster)?.sites, undefined);
 });
+
+test('a service that no longer declares a port keeps it until the ingress node has applied the route that names it', () => {
+  const cluster = new ModelCluster();
+  const ports = () => {
+    derived(cluster);
+    return cluster.tables.targets.get('shop-web')?.record.spec?.ports;
+  };
+  const declared = serviceOf('shop-web', { stack: 'shop', routes: [{ host: 'shop.example' }] });
+  cluster.addNode('a', { roles: ['worker', 'ingress'] });
+  cluster.put('service', declared);
+  cluster.settle();
+  assert.deepEqual(ports(), { http: 8080 });
+
+  cluster.put('service', { ...declared, protocol: 'tcp', ports: {}, routes: [{ host: 'shop.example', port: 8080 }] });
+  for (let pass = 0; pass < 3; pass++) {
+    assert.deepEqual(ports(), { http: 8080 });
+    for (const action of cluster.plan().actions) cluster.apply(action);
+  }
+  assert.equal(cluster.tables.ingress.get('a')?.record.routes[0]?.port, 8080);
+
+  cluster.settle();
+  assert.deepEqual(ports(), {});
+});

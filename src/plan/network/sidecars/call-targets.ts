@@ -2,6 +2,7 @@
 // Guarantees: pure; a service that is invalid, or deleted with instances left, keeps what its last valid record said.
 // The caller must: write these actions before all others, so that no instance is placed before its record exists.
 import { targetSpecOf } from '#model/network/call-target.ts';
+import { calledProtocolOf, hasEveryPort } from '#model/network/ports.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { CallTarget, Service } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
@@ -102,7 +103,7 @@ function planTarget({ invalid, sites, tables }: Facts, name: string, isAuthServi
   if (!service && hasRemains && (current?.record.spec || broken)) return [];
 
   const withoutSpec = hasRemains ? { service: name, ...(isInvalid && { invalid: true }) } : undefined;
-  const effectiveService = service && withRunningSubsets(tables, service.record);
+  const effectiveService = service && withRoutedPort(tables, withRunningSubsets(tables, service.record));
   const spec = effectiveService && { ...targetSpecOf(effectiveService), ...(isAuthService && { has_routes: true }) };
   const record: CallTarget | undefined = spec
     ? { service: name, spec, ...sitePartOf(tables, invalid, sites, name) }
@@ -125,6 +126,21 @@ function planTarget({ invalid, sites, tables }: Facts, name: string, isAuthServi
   return [
     { kind: 'target_write', key, reason: record ? 'its service changed' : 'its service is deleted', writes, guards },
   ];
+}
+
+/**
+ * Keeps the main port that a service of a stack no longer declares, until each ingress node names that port in its
+ * calls. Caddy gets its table later than the sidecar gets this record, and a call without a port would fail meanwhile.
+ */
+function withRoutedPort({ assignments, targets }: ClusterTables, service: Service): Service {
+  const previous = targets.get(service.name)?.record.spec;
+  const losesPort = previous && calledProtocolOf(previous) !== undefined && calledProtocolOf(service) === undefined;
+  if (!losesPort || !hasEveryPort(service)) return service;
+
+  const ingressSidecars = [...(assignments.get(reservedService)?.values() ?? [])];
+  const upstreams = ingressSidecars.flatMap(({ record }) => record.mesh.upstreams ?? []);
+  const isRouted = upstreams.some((upstream) => upstream.service === service.name && upstream.port === undefined);
+  return isRouted ? { ...service, protocol: previous.protocol, ports: previous.ports } : service;
 }
 
 /** Returns the `forward_auth` of each published route, with the route's service. */

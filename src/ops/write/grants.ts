@@ -67,7 +67,8 @@ export interface GrantPlan {
 }
 
 /**
- * `hasUntrustedInput`, and by service `chosenPorts`: as in `ServiceChange`. `deleted`: the services that the same operation deletes.
+ * `hasUntrustedInput`, and by service `chosenPorts`: as in `ServiceChange`.
+ * `deleted`: the services that the same operation deletes.
  * `hasDocuments`: the subjects are the user's own documents, except those with `isUnreviewed`.
  */
 export type GrantOptions = Consent & {

@@ -6,6 +6,7 @@ import type { Service } from '#model/core/generated.ts';
 import { idFields, keyOf } from '#model/core/keys.ts';
 import { type Kind, kinds } from '#model/core/kinds.ts';
 import { resolveSchema, type Schema, schemaOf } from '#model/validation/schema.ts';
+import { gapAfter } from '#plan/apps/services/grant-changes.ts';
 import { requestGap, workloadOfService } from '#plan/grants/grants.ts';
 import { nothingReserved } from '#plan/grants/reserved.ts';
 import { Owners } from './owners.ts';
@@ -167,11 +168,9 @@ function measure(path: string): Class {
     return [[before, after] as const, [after, before] as const].map(([granted, changed]) => {
       const reserved = { ...nothingReserved, callers: [`${changed.stack}-granted`] };
       const { access, spec = '' } = workloadOfService(granted, reserved);
-      return requestGap(
-        { service: granted.name, access, spec_sha256: spec, placement: granted.placement ?? {} },
-        changed,
-        workloadOfService(changed, reserved),
-      )?.lacks;
+      const grant = { service: granted.name, access, spec_sha256: spec, placement: granted.placement ?? {} };
+      const records = { grant, before: granted, after: changed, reserved, revisions: [], registered: [] };
+      return gapAfter({ ...records, laterRevisions: false, hasUntrustedInput: true, othersSecrets: [] })?.lacks;
     });
   }).flat();
   if (lacks.includes('access')) return 'access';

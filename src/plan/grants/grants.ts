@@ -224,10 +224,14 @@ type Terms = Pick<Grant, 'access' | 'image' | 'later_revisions' | 'spec_sha256'>
 /** The digest of registered instances among the previous terms of a grant. */
 export const withoutSpec = sha256Hex('');
 
-/** Returns what a grant lacks to cover a workload: access, its spec or its image. Undefined if it covers it. */
+/**
+ * Returns what a grant lacks to cover a workload: access, its spec or its image. Undefined if it covers it. The ports
+ * of routes count only when they are added (`gapAfter`), because the grants of release 2.0.0 list none.
+ */
 function gapIn(terms: Terms, workload: Workload): GrantGap | undefined {
   const { access, image, spec } = workload;
-  const missingAccess = accessBeyond(terms.access, terms.later_revisions ? accessForLater(workload) : access);
+  const needed = terms.later_revisions ? accessForLater(workload) : access.filter((access) => !isFurtherPort(access));
+  const missingAccess = accessBeyond(terms.access, needed);
   if (missingAccess.length > 0) return { lacks: 'access', access: missingAccess };
   // An app may pull from a loopback port, or listen there, which is no reason to publish the program at that port.
   // A workload without a spec digest is a registered instance, which the grant of an app must not cover.

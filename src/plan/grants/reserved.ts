@@ -29,7 +29,7 @@ export interface Reserved {
 
 export const nothingReserved: Reserved = { volumes: [], callers: [], joined: [], names: [] };
 
-/** Checks whether an access is to something that a grant reserves or to a port of the app, and not to the machine itself. */
+/** Checks whether an access is to what a grant reserves or to a port of the app, and not to the machine itself. */
 export function isIndirect(access: string): boolean {
   return ['data', 'name', 'namespaces', 'port'].includes(parseAccess(access).kind);
 }

@@ -5,7 +5,7 @@ import type { Grant, Run, Service } from '#model/core/generated.ts';
 import fc from '#model/testing/fast-check.ts';
 import { roundsOf } from '#model/testing/rounds.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
-import { grantAfter, grantVerdict, requestedWorkload, type ServiceChange } from './grant-changes.ts';
+import { gapAfter, grantAfter, grantVerdict, requestedWorkload, type ServiceChange } from './grant-changes.ts';
 import { runGap, workloadOfAssignment, workloadOfService } from '#plan/grants/grants.ts';
 import { accessBeyond } from '#plan/grants/host-access.ts';
 import { nothingReserved } from '#plan/grants/reserved.ts';
@@ -241,4 +241,21 @@ test('the revisions of active runs of a job stay covered, and no other', () => {
     runGap(grantAfter(change, { ...inUse, runs: [], isIncomplete: true }), workloadOfService(job, nothingReserved)),
     undefined,
   );
+});
+
+test('a grant of release 2.0.0 still covers a route to an undeclared port, but no further one', () => {
+  const world = new World();
+  const routes = [{ protocol: 'tcp', listen: 2222, port: 22 } as const];
+  const before = { ...web, name: 'shop-web', stack: 'shop', routes };
+  const { spec = '' } = workloadOfService(before, nothingReserved);
+  const grant = { service: 'shop-web', access: ['write:/a'], spec_sha256: spec };
+  world.cluster.put('grant', grant);
+  world.cluster.put('service', before);
+  world.cluster.settle();
+  assert.equal(world.cluster.instances('shop-web').length, 2);
+
+  const gapOf = (after: Service, stored = before) => gapAfter(world.changeTo(after, { before: stored, grant }))?.access;
+  assert.equal(gapOf({ ...before, replicas: 3 }), undefined);
+  assert.deepEqual(gapOf({ ...before, routes: [...routes, { host: 'a.example', port: 9000 }] }), ['port:9000']);
+  assert.deepEqual(gapOf(before, { ...before, run: { image: 'confined' } }), ['port:22']);
 });

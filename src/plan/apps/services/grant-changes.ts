@@ -1,6 +1,7 @@
 // Decides what a change of a service does to its grant. Pure.
 // Guarantees: an instance that the grant covers stays covered by the next grant. Without a confirmation, the next grant
-// covers no access that the service did not have, except for a port that the operator has given a route, and nothing that a deployer wrote without a grant.
+// covers no access that the service did not have, except for a port that the operator has given a route, and nothing
+// that a deployer wrote without a grant.
 import { canonicalJson } from '#model/core/digest.ts';
 import type { Assignment, Grant, JobRun, Service, ServiceRevision } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
@@ -131,7 +132,14 @@ export type GrantVerdict = 'keep' | 'renew' | 'ask';
 
 /** Returns why the present grant does not cover the changed service; undefined if it does. */
 export function gapAfter(change: ServiceChange): GrantGap | undefined {
-  return requestGap(change.grant, change.after, requestedWorkload(change.after, change));
+  const { after, before, grant, reserved } = change;
+  const requested = requestedWorkload(after, change);
+  const gap = requestGap(grant, after, requested);
+  if (gap || !grant || grant.later_revisions) return gap;
+
+  const previousAccess = before ? workloadOfService(before, reserved).access : [];
+  const addedPorts = accessBeyond([...grant.access, ...previousAccess], requested.access.filter(isFurtherPort));
+  return addedPorts.length === 0 ? undefined : { lacks: 'access', access: addedPorts };
 }
 
 /** Decides whether an operator's change keeps the grant, renews it, or needs a confirmation. */
@@ -147,8 +155,7 @@ export function grantVerdict(change: ServiceChange): GrantVerdict {
     const chosen = isOperatorsOwnChange ? requested.access.filter(isFurtherPort) : chosenPorts.map(portAccess);
     const access = accessBeyond(chosen, requested.access);
     const isTrusted =
-      isOperatorsOwnChange ||
-      (runGap(grant, { ...requested, access }) === undefined && isWithinPlacement(grant, after));
+      isOperatorsOwnChange || (runGap(grant, requested) === undefined && isWithinPlacement(grant, after));
     return isTrusted && accessBeyond(previousAccess, access).length === 0 ? 'renew' : 'ask';
   }
   const isNarrower =

@@ -43,11 +43,11 @@ const trustedByRoot = [
 
 /**
  * The directories of projects, such as `./data` of a compose file in `/root/shop`. They are below those above, but root
- * executes and trusts only the hidden files and the programs there.
+ * executes and trusts only the hidden files of a home directory, and the programs, hooks and keys of a project.
  */
-const inProject = /^\/(root|home\/[^/]+|opt\/[^/]+|usr(\/local)?\/src)\/[^/]/;
+const inProject = /^\/(root|home\/[^/]+|opt\/[^/]+|usr\/local\/src)\/[^/.]/;
 const trustedInProject =
-  /\/(\.|s?bin(\/|$)|libexec(\/|$))|^\/opt\/(photoncloud|containerd|cni)\/|^\/opt\/[^/]+\/lib(\/|$)/;
+  /\/(\.\.|\.git|\.ssh|s?bin|libexec)(\/|$)|^\/opt\/(photoncloud|containerd|cni)\/|^\/opt\/[^/]+\/lib(\/|$)/;
 
 /** Drivers that give no way to the machine's memory or disks. */
 const limitedDevices =

@@ -130,6 +130,8 @@ test('the routers and the Traefik of other services can guard a host too, but no
     traefik({ command: ['--entrypoints.websecure.http.middlewares=sso@file'] }),
     traefik({ environment: { TRAEFIK_ENTRYPOINTS_WEB_HTTP_MIDDLEWARES: 'sso@file' } }),
     traefik({ volumes: ['/srv/traefik.yml:/traefik.yml'] }),
+    traefik({ volumes: ['/srv/traefik.yml:/traefik.yml'], command: '--entrypoints.web.address=:80' }),
+    traefik({ volumes: ['/srv/proxy:/etc/traefik:ro'], command: '--entrypoints.web.address=:80' }),
   ];
   for (const other of others) assert.deepEqual(translate({ web: labelled(web), other }).routes, []);
 

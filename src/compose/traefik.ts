@@ -8,7 +8,7 @@ import { validateInput } from '#model/validation/input.ts';
 import { defaultTls } from '#plan/ingress/cluster/https.ts';
 import { isTraefik } from '#plan/stacks/traefik.ts';
 import type { TraefikRoutes } from '#plan/stacks/traefik-routes.ts';
-import { type Fields, fieldsOf, itemsOf, textOf } from './file/part.ts';
+import { type Fields, fieldsOf, itemsOf, plainOf, textOf } from './file/part.ts';
 import { takesCalls, withPorts } from './ports.ts';
 import type { Scope } from './scope.ts';
 import {
@@ -139,7 +139,10 @@ function findHiddenRules(
 
     const settings = [...command, ...fieldsOf(keys.get('environment')).keys()].join(' ');
     if (/middlewares|tls[._]options/i.test(settings)) return `${name} has rules on its entry points`;
-    if (!/entrypoints/i.test(settings)) return `the configuration of ${name} may have rules on its entry points`;
+    // With a configuration file, Traefik ignores its flags and environment variables.
+    const hasFile = /configfile|\/etc\/traefik\/?[":]|traefik\.(ya?ml|toml)/i.test(JSON.stringify(plainOf(service)));
+    if (hasFile || !/entrypoints/i.test(settings))
+      return `the configuration of ${name} may have rules on its entry points`;
   }
 
   const used = new Set(routers.flatMap(({ middlewares }) => middlewares.map(({ name }) => plainName(name))));

@@ -8,7 +8,7 @@ import { MemoryAgents, type MemoryNode } from '#ops/testing/agents.ts';
 import { collect, opContext, putAs } from '#ops/testing/context.ts';
 import { noDirectories } from '#ops/testing/directories.ts';
 import { GrantNeeded } from '#ops/write/grant-requests.ts';
-import { deployStack } from './deploy.ts';
+import { deployBundle, deployStack } from './deploy.ts';
 import { setTraefikRoutes } from './redeploy.ts';
 
 const at = '2026-12-01T00:00:00Z';
@@ -24,7 +24,7 @@ async function cluster(nodes: Record<string, MemoryNode> = { a: {} }) {
     last_heartbeat: at,
   });
   /** Returns the warnings. `services`: in YAML's flow style. */
-  const deploy = async (services: string, stack = 'shop'): Promise<string[]> => {
+  const deploy = async (services: string, stack = 'shop', commit?: string): Promise<string[]> => {
     const text = `services: { ${services} }\nnetworks: { proxy: { external: true } }`;
     const files = { '/shop/compose.yaml': { kind: 'file' as const, text } };
     const image_volumes = { web: [] };
@@ -37,7 +37,12 @@ async function cluster(nodes: Record<string, MemoryNode> = { a: {} }) {
       files,
       image_volumes,
     };
-    const run = (confirmed: string[]) => collect(deployStack(context, { stack, bundle, confirmed }));
+    const run = (confirmed: string[]) =>
+      collect(
+        commit === undefined
+          ? deployStack(context, { stack, bundle, confirmed })
+          : deployBundle(context, { stack, bundle, origin: { type: 'commit', commit } }, { type: 'commit' }),
+      );
     const { events } = await run([]).catch((error: Error) =>
       error instanceof GrantNeeded ? run(error.requests.map(({ id }) => id)) : Promise.reject(error),
     );
@@ -76,6 +81,20 @@ test('labels become routes only after a confirmation, which holds for later depl
   await confirm({ off: true });
   assert.deepEqual(await deploy(web([host, port])), []);
   assert.equal(await routes(), undefined);
+});
+
+test('a commit only offers its labels; after the confirmation, it changes their routes and removes a guarded one', async () => {
+  const { confirm, deploy, routes, setting } = await cluster();
+  const push = (digit: string, labels: string[]) => deploy(web(labels), 'shop', digit.repeat(40));
+  await push('1', [host, port]);
+  assert.deepEqual([await routes(), await setting()], [undefined, 'offered']);
+
+  await confirm();
+  await push('2', [rule('Host(`b.example.org`)'), port]);
+  assert.deepEqual(await routes(), [{ host: 'b.example.org' }]);
+
+  await push('3', [rule('Host(`b.example.org`)'), port, 'http.routers.web.middlewares=sso@file']);
+  assert.deepEqual([await routes(), await setting()], [undefined, 'on']);
 });
 
 test('after the confirmation, a node that does not respond neither removes a route nor adds one', async () => {

@@ -86,3 +86,10 @@ test('a finding names no file that the cluster has added, and no line of a templ
   assert.match(own, /^docker-compose.yml:4: web: runtime/);
   assert.match(ofTemplate, /^line \d of the template: .*: \.\/key does not exist$/);
 });
+
+test('a route without a port follows another route if the only declared port has a TCP route', () => {
+  const routes = '[{ protocol: tcp, listen: 2222, port: 22 }, { host: a.example, port: 3000 }, { host: b.example }]';
+  const converted = convert(`git: { image: git, expose: [22], x-photoncloud: { routes: ${routes} } }`);
+  assert.deepEqual(converted.refused, []);
+  assert.deepEqual(converted.routes['shop-git']?.at(-1), { host: 'b.example', port: 3000 });
+});

@@ -38,10 +38,8 @@ export function withPorts(record: Service, scope: Scope): Service {
   const all = [...new Set(listedPorts.filter((port) => port > 0))].slice(0, maxPorts);
   const appProtocolOf = (port: number): string =>
     tcp.find(({ app, target }) => target === port && app !== '')?.app ?? '';
-  // A new route to a further port leaves the default of the others as it is.
-  const declared = all.filter((port) => portsOfKeys.includes(port));
   const defaultRoutePort = routes.some((route) => route.port === undefined)
-    ? portForRoutes(record, declared.length > 0 ? declared : all, appProtocolOf, scope)
+    ? portForRoutes(record, { ports: all, portsOfKeys }, appProtocolOf, scope)
     : undefined;
   const [port, ...others] = all;
   if (port === undefined) return record;
@@ -81,14 +79,17 @@ const isHttp = (app: string): boolean => app.startsWith('http') && app !== 'http
  */
 function portForRoutes(
   record: Service,
-  ports: readonly number[],
+  { ports, portsOfKeys }: { ports: readonly number[]; portsOfKeys: readonly number[] },
   appProtocolOf: (port: number) => string,
   scope: Scope,
 ): number | undefined {
   const tcpRoutePorts = streamsOf(record).flatMap(({ stream }) =>
     stream.protocol === 'tcp' ? (stream.port ?? ports[0] ?? []) : [],
   );
-  const candidates = ports.filter((port) => appProtocolOf(port) === '' && !tcpRoutePorts.includes(port));
+  const possible = ports.filter((port) => appProtocolOf(port) === '' && !tcpRoutePorts.includes(port));
+  // A new route to a further port leaves the default of the others as it is.
+  const declared = possible.filter((port) => portsOfKeys.includes(port));
+  const candidates = declared.length > 0 ? declared : possible;
   const found =
     ports.find((port) => isHttp(appProtocolOf(port))) ??
     (candidates.length > 1 ? undefined : (candidates[0] ?? ports[0]));

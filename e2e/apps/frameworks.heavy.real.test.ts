@@ -52,7 +52,13 @@ test('plain HTML is served, and a later push without its dotfiles, compose files
   assert.match(await connect('html'), /Plain HTML/);
 
   const served = { 'about.html': 'about', 'docs/index.html': 'docs', '.well-known/security.txt': 'contact' };
-  const hidden = { '.env': 'A=1', 'docs/.htpasswd': 'ada', '.well-known/.key': 'key', 'docs/docker-compose.yml': 'x' };
+  const hidden = {
+    '.env': 'A=1',
+    'docs/.htpasswd': 'ada',
+    '.well-known/.key': 'key',
+    'docs/docker-compose.yml': 'x',
+    'mail.php': '<?php',
+  };
   const links = { passwd: { symlink: '/etc/passwd' }, up: { symlink: '../etc' }, env: { symlink: '.env' } };
   const changes = { ...served, ...hidden, ...links, alias: { symlink: 'about.html' }, '404.html': 'not here' };
   await stage.repositories.html.push('Add pages', changes);
@@ -141,6 +147,7 @@ test('Django serves its page, and accepts a form over HTTPS with its migrated da
   const form = `csrfmiddlewaretoken=${token}&username=ada&password=wrong`;
   const page = await visitor.open('/admin/login/', '--data', form, '--header', `Origin: ${visitor.origin}`);
   assert.match(page, /Please enter the correct username and password/);
+  assert.match(await ctl(['get', 'service', 'django-app', '-o', 'json']), /"image_volumes"/);
 });
 
 test('Vite is built, and its routes lead to its page', async () => {

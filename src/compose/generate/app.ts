@@ -32,9 +32,13 @@ export const defaultPort = 3000;
 const webPorts = [80, 8080, 3000, 8000, 5000];
 /** Those of SSH, mail, DNS, TLS, databases and brokers. Some speak HTTP, but none is meant for visitors. */
 const otherPorts = new Set([
-  22, 25, 53, 389, 443, 1433, 1521, 1883, 2181, 2375, 2379, 3306, 4222, 5432, 5672, 5984, 6333, 6379, 7687, 7700, 8086,
-  8123, 9042, 9092, 9200, 11_211, 11_434, 26_257, 27_017,
+  22, 25, 53, 389, 443, 1025, 1433, 1521, 1883, 2181, 2375, 2379, 3050, 3306, 4222, 4444, 5432, 5672, 5984, 6333, 6379,
+  7687, 7700, 8086, 8108, 8123, 8428, 8500, 8529, 8812, 8983, 9042, 9092, 9200, 9306, 11_210, 11_211, 11_434, 19_530,
+  26_257, 27_017, 28_015,
 ]);
+/** These images keep data too, but have a port that web apps also use. */
+const dataImages =
+  /(^|\/)(alertmanager|chroma|dgraph|dynamodb-local|libsql-server|loki|minio|prometheus|registry|surrealdb|vault|weaviate)(:[^/]*|@.*)?$/;
 /** Web apps expose these too. */
 const sidePorts = new Set([22, 443]);
 
@@ -47,6 +51,7 @@ function portOf({ ports }: GeneratedApp): number {
 /** Checks whether an app serves web pages. An image that exposes no port does not count, and nor does a database. */
 export function isWebApp(app: GeneratedApp): boolean {
   if (app.ports.length === 0) return app.image === undefined;
+  if (dataImages.test(app.image ?? '')) return false;
   return !otherPorts.has(portOf(app)) && app.ports.every((port) => !otherPorts.has(port) || sidePorts.has(port));
 }
 
@@ -90,6 +95,11 @@ export function composeTextOf(app: GeneratedApp): string {
 
   const comment = `# Generated for ${description}. To change it, save it as compose.yaml beside the app's files.`;
   return `${comment}\n${stringify({ services: { [generatedService]: service } }, { lineWidth: 0 })}`;
+}
+
+/** Returns the warning for an app that keeps a database in its own files. `library`: what it uses for that. */
+export function lostDataWarning(library: string): string {
+  return `The app uses ${library}, and the files that it writes are lost at each deployment. Use a database server, or add a compose file with a volume`;
 }
 
 /** Joins the lines of a Dockerfile. */

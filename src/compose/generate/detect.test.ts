@@ -1,5 +1,9 @@
 // e2e/apps/frameworks.heavy.real.test.ts builds and runs generated Dockerfiles.
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { mkdtempDisposable, readdir, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { test } from 'node:test';
 import { convertPacked } from '#compose/bundle.ts';
 import { describeFinding } from '#compose/file/findings.ts';
@@ -29,6 +33,25 @@ const dockerfiles: Record<string, [Texts, RegExp]> = {
     builtSite,
   ],
   Nuxt: [node({ scripts: { build: 'nuxt build' }, dependencies: { nuxt: '4' } }), /node \.output\/server\/index\.mjs/],
+  'a generated site of Nuxt': [node({ scripts: { build: 'nuxt generate' }, dependencies: { nuxt: '4' } }), builtSite],
+  'an own start of Nuxt': [
+    node({ scripts: { build: 'x', start: 'nuxt start' }, dependencies: { nuxt: '2' } }),
+    /npm start/,
+  ],
+  CRACO: [node({ scripts: { start: 'craco start', build: 'craco build' } }), builtSite],
+  'a server that starts after its bundler': [
+    node({ scripts: { start: 'webpack && node dist', build: 'x' } }),
+    /npm start/,
+  ],
+  'Express beside its page': [
+    node({ dependencies: { express: '5' } }, { 'index.html': '', 'app.js': '' }),
+    /node app\.js/,
+  ],
+  'a server with a tool in Python': [node(start, { 'main.py': '' }), /npm start/],
+  Prisma: [node({ ...start, dependencies: { '@prisma/client': '6' } }), /^FROM node:26$/m],
+  'a factory of Flask': [{ 'requirements.txt': 'flask', 'wsgi.py': 'app = create_app()' }, /gunicorn .* wsgi:app"/],
+  'Poetry without a lock file': [{ 'main.py': '', 'pyproject.toml': '[tool.poetry]' }, /poetry install/],
+  "Django's default database": [python(manage), /ln -sf \/data\/db\.sqlite3 \.\nVOLUME \/data\nUSER/],
   'a server without a script': [node({}, { 'server.js': '' }), /exec node server\.js/],
   'a compiled server': [node({ main: 'dist/main.js', scripts: { build: 'tsc' } }), /exec node dist\/main\.js/],
   pnpm: [node(start, { 'pnpm-lock.yaml': '' }), /corepack enable\nCOPY \. \.\nRUN pnpm install/],
@@ -58,12 +81,32 @@ test('what needs a Dockerfile is refused with its cause, and is never served as 
     ],
     [{ 'package.json': '{', 'index.html': '' }, /not valid JSON/],
     [{ ...manage, 'index.html': '' }, /no file lists its packages/],
+    [python({ 'index.html': '' }), /how this Python project starts/],
+    [node({ dependencies: { express: '5' } }, { 'index.html': '' }), /how this Node\.js server starts/],
+    [node({ scripts: { build: 'vite build' }, devDependencies: { '@sveltejs/kit': '2' } }), /no adapter/],
     [node({}), /neither the script/],
     [python({}), /how this Python project starts/],
     [{}, /no compose file, Dockerfile/],
   ];
   for (const [texts, message] of refusals)
     assert.throws(() => detectApp(texts, []), { code: 'invalid_argument', message });
+});
+
+test('an app with a database in its own files gets a warning', () => {
+  for (const texts of [node({ ...start, dependencies: { sqlite3: '5' } }), python({ 'app.py': 'import sqlite3' })])
+    assert.match(detectApp(texts, []).warnings?.join() ?? '', /lost at each deployment/);
+});
+
+test('the build of a site removes scripts of PHP, files of variables and private keys', async () => {
+  await using site = await mkdtempDisposable(join(tmpdir(), 'site-'));
+  const key = (kind: string): string => `-----BEGIN ${kind} KEY-----`;
+  const hidden = { 'mail.php': '', 'prod.env': '', 'tls.key': key('PRIVATE'), id_rsa: key('RSA PRIVATE') };
+  for (const [name, text] of Object.entries({ ...hidden, 'index.html': '', 'public.pem': key('PUBLIC') }))
+    await writeFile(join(site.path, name), text);
+
+  const steps = detectApp({ 'index.html': '' }, []).dockerfile?.match(/(?<=^RUN )find .*/gm) ?? [];
+  execFileSync('sh', ['-ec', steps.join('\n').replaceAll('/srv', site.path)]);
+  assert.deepEqual(await readdir(site.path), ['index.html', 'public.pem']);
 });
 
 function pack(texts: Texts, variables: Record<string, string> = {}) {
@@ -106,4 +149,8 @@ test('a database, a broker with a web page, and an image without a port are no w
   const isWeb = (...ports: number[]): boolean => isWebApp({ description: 'an image', image: 'app', ports });
   assert.deepEqual([isWeb(80, 443), isWeb(22, 3000), isWeb(2368)], [true, true, true]);
   assert.deepEqual([isWeb(5432), isWeb(9200, 9300), isWeb(5672, 15_672), isWeb(22), isWeb()], Array(5).fill(false));
+
+  const images = ['registry:3', 'chromadb/chroma', 'registry:5000/shop', 'vaultwarden/server'];
+  const areWeb = images.map((image) => isWebApp({ description: 'an image', image, ports: [8000] }));
+  assert.deepEqual(areWeb, [false, false, true, true]);
 });

@@ -27,7 +27,9 @@ export function detectApp(texts: Texts, variables: readonly string[]): Generated
 
   const inEnvFile = [...(texts['.env'] ?? '').matchAll(/^(?:export )?(\w+)=/gm)].map(([, name = '']) => name);
   const buildVariables = [...new Set([...variables, ...inEnvFile])].filter(isBuildVariable).sort();
-  const app = pythonAppOf(texts) ?? nodeAppOf(texts, buildVariables) ?? staticSiteOf(texts);
+  // Beside an index.html, the sources of a Python project would be served.
+  const site = 'index.html' in texts && isPythonProject(texts) ? undefined : staticSiteOf(texts);
+  const app = pythonAppOf(texts) ?? nodeAppOf(texts, buildVariables) ?? site;
   if (app) return app;
   throw nothingToStart(texts);
 }
@@ -43,12 +45,16 @@ function appWithDockerfile(text: string): GeneratedApp {
   };
 }
 
+function isPythonProject(texts: Texts): boolean {
+  return ['requirements.txt', 'pyproject.toml', 'Pipfile', 'manage.py'].some((name) => name in texts);
+}
+
 function nothingToStart(texts: Texts): PhotonError {
   if ('package.json' in texts)
     return new PhotonError('invalid_argument', 'package.json has neither the script "start" nor "build"', {
       next: 'Add "start" for a server, or "build" for a site. Or add a Dockerfile',
     });
-  if (['requirements.txt', 'pyproject.toml', 'Pipfile', 'manage.py'].some((name) => name in texts))
+  if (isPythonProject(texts))
     return new PhotonError('invalid_argument', 'could not find out how this Python project starts', {
       next: 'Add a file named Procfile with the line "web: COMMAND", where the command listens at $PORT. Or add a Dockerfile',
     });

@@ -2,7 +2,15 @@
 import { PhotonError } from '#model/core/errors.ts';
 import { isObject, parseJsonObject } from '#model/core/json.ts';
 import { nextConfigs, nodeEntries } from '#model/stacks/app-files.ts';
-import { defaultPort, dockerfileOf, type GeneratedApp, procfileCommand, startInstruction, type Texts } from './app.ts';
+import {
+  defaultPort,
+  dockerfileOf,
+  type GeneratedApp,
+  lostDataWarning,
+  procfileCommand,
+  startInstruction,
+  type Texts,
+} from './app.ts';
 import { siteStages } from './site.ts';
 
 /** The fields of package.json that matter. */
@@ -10,6 +18,8 @@ interface Package {
   scripts: Record<string, string>;
   /** Also those for development. */
   dependencies: Record<string, string>;
+  /** The names of those that are not for development. */
+  runtimePackages: string[];
   nodeRange: string;
   manager: string;
   main: string;
@@ -42,10 +52,15 @@ const builtServers: Readonly<Record<string, string>> = {
   '@astrojs/node': 'dist/server/entry.mjs',
 };
 
-/** A script `start` with one of these is for development. */
+/** Each builds a site, or serves one for development. */
+const bundler = /\b(vite(?!-node)|parcel|webpack|eleventy)\b/;
 const developmentServer =
-  /\b(vite|parcel|webpack|eleventy|react-scripts start|ng serve|astro dev|docusaurus start|gatsby develop|vue-cli-service serve)\b/;
-const siteDirectories = 'dist dist/*/browser build out _site .vitepress/dist docs/.vitepress/dist public';
+  /\b((react-scripts|react-app-rewired|craco|docusaurus)( --[\w-]+)? start|(ng|vue-cli-service) serve|(astro|nuxt|nuxi) dev|gatsby develop)\b/;
+/** With one of these, the files beside an index.html are the sources of a server. */
+const serverPackages = ['express', 'fastify', 'koa', 'hono', '@hapi/hapi', 'socket.io'];
+const fileDatabases = ['better-sqlite3', 'sqlite3', 'lowdb', 'nedb'];
+const siteDirectories =
+  'dist dist/*/browser build out _site .output/public .vitepress/dist docs/.vitepress/dist public';
 
 function parsePackage(text: string): Package {
   const fields = parseJsonObject(text);
@@ -57,6 +72,7 @@ function parsePackage(text: string): Package {
   return {
     scripts: textsOf(fields['scripts']),
     dependencies: { ...textsOf(fields['devDependencies']), ...textsOf(fields['dependencies']) },
+    runtimePackages: Object.keys(textsOf(fields['dependencies'])),
     nodeRange: textsOf(fields['engines'])['node'] ?? '',
     manager: textOf(fields['packageManager']).split('@')[0] ?? '',
     main: textOf(fields['main']),
@@ -83,21 +99,37 @@ function managerOf(texts: Texts, project: Package): Manager {
   return named ?? managers.find(({ lockFiles }) => lockFiles.some((name) => name in texts)) ?? npm;
 }
 
+/** Checks whether a script `start` is for development. It is not if it ends with a server of the project's own. */
+function isForDevelopment(start: string): boolean {
+  const lastCommand = start.split('&&').at(-1)?.trim() ?? '';
+  if (/^(node|nodemon|tsx) /.test(lastCommand) && !lastCommand.includes('node_modules')) return false;
+  return bundler.test(start) || developmentServer.test(start);
+}
+
+function hasServerPackage({ runtimePackages }: Package): boolean {
+  return serverPackages.some((name) => runtimePackages.includes(name));
+}
+
 /** Returns the command that starts the project's server; undefined if it has none. */
-function serverCommandOf(texts: Texts, { dependencies, main, scripts }: Package): string | undefined {
+function serverCommandOf(texts: Texts, project: Package): string | undefined {
+  const { dependencies, main, scripts } = project;
   const { build, start } = scripts;
   const procfile = procfileCommand(texts);
   if (procfile !== undefined) return procfile;
   if (nextConfigs.some((name) => /^[^/\n]{0,200}\boutput: ?["']export["']/m.test(texts[name] ?? ''))) return undefined;
   if (scripts['start:prod']) return 'exec npm run start:prod';
 
+  if (start && !(build && isForDevelopment(start))) return 'exec npm start';
+  if (/\bnux[ti] generate\b/.test(build ?? '')) return undefined;
+
   const builtServer = Object.entries(builtServers).find(([name]) => name in dependencies)?.[1];
   if (builtServer !== undefined) return `exec node ${builtServer}`;
-  if (start) return build && developmentServer.test(start) ? undefined : 'exec npm start';
+  if (start) return undefined;
 
   // The scripts beside an index.html are for the browser, and `npm init` writes `main` for any project.
-  if ('index.html' in texts) return 'server.js' in texts ? 'exec node server.js' : undefined;
-  if (build && developmentServer.test(build)) return undefined;
+  if ('index.html' in texts && 'server.js' in texts) return 'exec node server.js';
+  if ('index.html' in texts && !hasServerPackage(project)) return undefined;
+  if (build && bundler.test(build)) return undefined;
   const isMainBuilt = build && /^[\w./-]+$/.test(main) && main !== 'index.js';
   const entry = isMainBuilt ? main : [main, ...nodeEntries].find((name) => Object.hasOwn(texts, name));
   return entry && `exec node ${entry}`;
@@ -133,8 +165,10 @@ function serverStage(texts: Texts, project: Package, command: string): string[] 
   const { name, setup } = managerOf(texts, project);
   const { prestart, start, 'start:prod': startProduction } = project.scripts;
   const usesManager = setup !== undefined && [command, prestart, start, startProduction].join().includes(name);
+  // Prisma's engines need OpenSSL, which the small image lacks.
+  const variant = '@prisma/client' in project.dependencies ? '' : '-slim';
   return [
-    `FROM node:${versionOf(texts, project)}-slim`,
+    `FROM node:${versionOf(texts, project)}${variant}`,
     ...(usesManager ? [`RUN ${setup}`] : []),
     'COPY --from=build --chown=node:node /app /app',
     'WORKDIR /app',
@@ -145,9 +179,23 @@ function serverStage(texts: Texts, project: Package, command: string): string[] 
   ];
 }
 
+/** Throws `invalid_argument` if a project without a command to start it is no site either. */
+function refuseUnstartedServer(project: Package): void {
+  const { dependencies, scripts } = project;
+  if ('@sveltejs/kit' in dependencies && !('@sveltejs/adapter-static' in dependencies))
+    throw new PhotonError('invalid_argument', 'this SvelteKit project has no adapter for a server of your own', {
+      next: 'Install @sveltejs/adapter-node, or @sveltejs/adapter-static for a site, and name it in its configuration',
+    });
+  if (hasServerPackage(project) && !scripts['start'] && !bundler.test(scripts['build'] ?? ''))
+    throw new PhotonError('invalid_argument', 'could not find out how this Node.js server starts', {
+      next: 'Add the script "start" to package.json',
+    });
+}
+
 /**
  * Returns the app for a directory with a package.json; undefined without one, or if there is nothing to start or to
- * build. `variables`: the names of those that a build should get. Throws `invalid_argument` for invalid JSON.
+ * build. `variables`: the names of those that a build should get. Throws `invalid_argument` for invalid JSON, and for a
+ * server that nothing starts.
  */
 export function nodeAppOf(texts: Texts, variables: readonly string[]): GeneratedApp | undefined {
   if (texts['package.json'] === undefined) return undefined;
@@ -159,12 +207,14 @@ export function nodeAppOf(texts: Texts, variables: readonly string[]): Generated
   const command = serverCommandOf(texts, project);
   if (command !== undefined) {
     const dockerfile = dockerfileOf(build, '', serverStage(texts, project, command));
-    return { description: 'a Node.js server', dockerfile, buildArguments, ports: [defaultPort] };
+    const warnings = fileDatabases.filter((name) => project.runtimePackages.includes(name)).map(lostDataWarning);
+    return { description: 'a Node.js server', dockerfile, buildArguments, ports: [defaultPort], warnings };
   }
+  refuseUnstartedServer(project);
   if (!hasBuild) return undefined;
 
   // A build that only writes styles or scripts leaves the site where it is.
-  const staysInPlace = 'index.html' in texts && !developmentServer.test(project.scripts['build'] ?? '');
+  const staysInPlace = 'index.html' in texts && !bundler.test(project.scripts['build'] ?? '');
   const directories = staysInPlace ? `${siteDirectories} .` : siteDirectories;
   const findSite = [
     `RUN for site in ${directories}; do [ ! -f "$site/index.html" ] || exec cp -a "$site/." /site; done; \\`,

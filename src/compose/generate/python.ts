@@ -1,7 +1,15 @@
 // Writes the Dockerfile of a Python project. Pure.
 import { PhotonError } from '#model/core/errors.ts';
 import { pythonEntries } from '#model/stacks/app-files.ts';
-import { defaultPort, dockerfileOf, type GeneratedApp, procfileCommand, startInstruction, type Texts } from './app.ts';
+import {
+  defaultPort,
+  dockerfileOf,
+  type GeneratedApp,
+  lostDataWarning,
+  procfileCommand,
+  startInstruction,
+  type Texts,
+} from './app.ts';
 
 interface Server {
   description: string;
@@ -15,6 +23,12 @@ const defaultMinor = 14;
 const gunicorn = 'exec gunicorn --bind 0.0.0.0:$PORT --threads 4';
 /** Their packages need a library that the small image lacks. */
 const databaseClient = /psycopg(?!2?[-[]binary)|mysqlclient/i;
+
+/** Django's default database is a file beside its code, so that name leads into a volume. A committed file fills it. */
+const keepSqliteFile = [
+  'RUN mkdir /data && { [ ! -f db.sqlite3 ] || cp db.sqlite3 /data; } && chown -R 1000:1000 /data && ln -sf /data/db.sqlite3 .',
+  'VOLUME /data',
+];
 
 /** Returns the version of Python that the project pins, or else the newest one that it allows. */
 function versionOf(texts: Texts): string {
@@ -45,9 +59,12 @@ function installationOf(texts: Texts): string[] | undefined {
     'COPY . .',
     `RUN ${tool} ${args}`,
   ];
-  if ('poetry.lock' in texts) return withTool('poetry', 'install --only main --no-root');
+  const usesPoetry = 'poetry.lock' in texts || /^\[tool\.poetry[.\]]/m.test(texts['pyproject.toml'] ?? '');
+  if (usesPoetry) return withTool('poetry', 'install --only main --no-root');
   if ('Pipfile' in texts) return withTool('pipenv', 'install');
-  return 'pyproject.toml' in texts ? withTool('uv', 'sync --active --inexact --no-dev') : undefined;
+  // For another patch version in .python-version, uv would download a Python that the app's image lacks.
+  const sync = 'sync --active --inexact --no-dev --python /opt/venv/bin/python';
+  return 'pyproject.toml' in texts ? withTool('uv', sync) : undefined;
 }
 
 function djangoServerOf(texts: Texts, packages: string): Server | undefined {
@@ -61,9 +78,12 @@ function djangoServerOf(texts: Texts, packages: string): Server | undefined {
 }
 
 /** Finds the file that creates the object of a known framework. */
-function frameworkServerOf(texts: Texts): Server | undefined {
+function frameworkServerOf(texts: Texts, packages: string): Server | undefined {
+  const listed = ['FastAPI', 'Flask'].find((name) => packages.toLowerCase().includes(name.toLowerCase()));
   for (const entry of pythonEntries) {
-    const [, name, framework] = /^(\w+) ?= ?(?:\w+\.)?(Flask|FastAPI|Starlette)\(/m.exec(texts[entry] ?? '') ?? [];
+    const [, name, creator] =
+      /^(\w+)(?:: ?[\w.]+)? ?= ?(?:\w+\.)?(Flask|FastAPI|Starlette|create_app)\(/m.exec(texts[entry] ?? '') ?? [];
+    const framework = creator === 'create_app' ? listed : creator;
     if (framework === undefined) continue;
 
     const description = `a ${framework} project`;
@@ -76,13 +96,17 @@ function frameworkServerOf(texts: Texts): Server | undefined {
 }
 
 function serverOf(texts: Texts, packages: string): Server | undefined {
+  const framework = djangoServerOf(texts, packages) ?? frameworkServerOf(texts, packages);
+  // A project in Node.js may have a tool in Python.
+  if (!framework && /"start"\s*:/.test(texts['package.json'] ?? '')) return undefined;
+
   const description = 'a Python project';
   const procfile = procfileCommand(texts);
   if (procfile !== undefined) return { description, command: procfile };
 
   const entry = pythonEntries.find((name) => name in texts);
   const script = entry === undefined ? undefined : { description, command: `exec python ${entry}` };
-  return djangoServerOf(texts, packages) ?? frameworkServerOf(texts) ?? script;
+  return framework ?? script;
 }
 
 /**
@@ -106,6 +130,7 @@ export function pythonAppOf(texts: Texts): GeneratedApp | undefined {
   const image = `python:${versionOf(texts)}`;
   const environment = 'VIRTUAL_ENV=/opt/venv PATH=/opt/venv/bin:$PATH';
   const hasDatabaseServer = /psycopg|mysql/i.test(packages);
+  const keepsSqliteFile = 'manage.py' in texts && !hasDatabaseServer;
   const dockerfile = dockerfileOf(
     `FROM ${image} AS build`,
     'WORKDIR /app',
@@ -118,14 +143,19 @@ export function pythonAppOf(texts: Texts): GeneratedApp | undefined {
     'COPY --from=build /opt/venv /opt/venv',
     'COPY --from=build --chown=1000:1000 /app /app',
     'WORKDIR /app',
+    keepsSqliteFile ? keepSqliteFile : [],
     'USER 1000:1000',
     // Only the cluster's proxy reaches the app from outside, so its headers say whether a request used HTTPS.
     `ENV ${environment} HOME=/tmp PYTHONUNBUFFERED=1 FORWARDED_ALLOW_IPS=* PORT=${defaultPort}`,
     `EXPOSE ${defaultPort}`,
     startInstruction(server.command),
   );
-  const sqliteWarning =
-    'This Django project lists no driver for a database server. Each deployment starts with a new SQLite file, so its data is lost';
-  const warnings = 'manage.py' in texts && !hasDatabaseServer ? [sqliteWarning] : [];
+  const sources = [packages, ...pythonEntries.map((name) => texts[name] ?? '')].join('\n');
+  const usesSqlite = !hasDatabaseServer && /sqlite|sqlalchemy|sqlmodel/i.test(sources);
+  const djangoWarning =
+    'Of the files that this Django project writes, only db.sqlite3 beside manage.py and those in /data outlast a deployment';
+  const warnings = [];
+  if (keepsSqliteFile) warnings.push(djangoWarning);
+  else if (usesSqlite) warnings.push(lostDataWarning('SQLite'));
   return { description: server.description, dockerfile, ports: [defaultPort], warnings };
 }

@@ -1,12 +1,15 @@
 // Writes the Dockerfile of a static site. Pure.
-// Guarantees: its image has no dotfile except `.well-known`, no compose file, and no symlink that leaves the site.
+// Guarantees: its image has no dotfile except `.well-known`, no compose file, no symlink that leaves the site, and
+// none of the usual files with passwords.
 import { defaultPort, dockerfileOf, type GeneratedApp, type Texts } from './app.ts';
 
 const serverImage = 'caddy:2-alpine';
 
-/** The dotfiles go first, so that a symlink to one leads nowhere. */
+/** Symlinks go last, so that one to a removed file leads nowhere. A script for a server may have a password. */
 const removePrivateFiles = [
   String.raw`RUN find /srv -mindepth 1 \( -name '.*' ! -path /srv/.well-known -o -iname '*compose*.y*ml' \) -prune -exec rm -rf {} +`,
+  String.raw`RUN find /srv -type f \( -iname '*.php' -o -name '*.env' \) -exec echo 'Not served:' {} \; -exec rm {} +`,
+  String.raw`RUN find /srv -type f \( -name '*.pem' -o -name '*.key' -o -name 'id_*' \) -exec grep -q 'PRIVATE KEY-----' {} \; -exec echo 'Not served:' {} \; -exec rm {} +`,
   `RUN find /srv -type l -exec sh -c 'for link; do case $(realpath "$link") in /srv/*) ;; *) rm "$link" ;; esac; done' sh {} +`,
 ];
 

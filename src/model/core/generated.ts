@@ -7268,7 +7268,7 @@ export interface GitSource {
    */
   env_files?: string[];
   /**
-   * The repository had no compose file when it was connected, so a commit without one gets a generated one. Otherwise such a commit fails.
+   * The repository has had no compose file since it was connected, so a commit without one gets a generated one. Otherwise such a commit fails.
    */
   generates?: boolean;
   /**

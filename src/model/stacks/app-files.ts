@@ -50,7 +50,8 @@ export const decidingFiles = [
   ...pythonEntries,
 ];
 
-const localNames = new Set(['.git', 'node_modules', '.next', '.venv', 'venv', '__pycache__', '.env', 'db.sqlite3']);
+const installedNames = ['.git', 'node_modules', '.next', '.venv', 'venv', '__pycache__'];
+const localNames = new Set([...installedNames, '.env', '.ssh', '.aws', '.gnupg', 'db.sqlite3']);
 
 /**
  * Checks whether a relative path is of no use in a build from a generated Dockerfile: installed packages, caches, and

@@ -17,6 +17,7 @@ import { deployBundle } from './deploy.ts';
 import type { StackContext } from './directories.ts';
 import type { StackEvent } from './events.ts';
 import { describeApp, overridesForApp } from './generated-app.ts';
+import { changeStackRecord } from './record.ts';
 import { openRepository, type Repository } from './repository.ts';
 import type { Basis } from './stored-input.ts';
 
@@ -92,5 +93,17 @@ export async function* deployCommit(
   const basis = yield* basisOfCommit(context, record, git, built.app);
   const origin = { type: 'commit', commit, author: project.author, subject: plainText(project.subject, 200) } as const;
   const input = { ...consent, stack, bundle, origin, basedOn: currentNumber(record), prune: true };
-  return yield* deployBundle({ ...context, directories: repository.directories(commit) }, input, basis);
+  const written = yield* deployBundle({ ...context, directories: repository.directories(commit) }, input, basis);
+  if (git.generates && !project.app) await stopGenerating(context, stack, git);
+  return written;
+}
+
+/** Records that a repository has a compose file now. Otherwise a commit that loses it would delete its services. */
+async function stopGenerating(context: StackContext, stack: string, { request }: GitSource): Promise<void> {
+  await changeStackRecord(context, stack, (record) => {
+    const current = record.source?.git;
+    if (current?.request !== request) return record;
+    const { generates: _generates, ...git } = current;
+    return { ...record, source: { git } };
+  });
 }

@@ -32,7 +32,7 @@ import { readDeployKey, readText, remoteOf } from './git-logins.ts';
 import { stackRows } from './wait.ts';
 import type { StackContext } from './directories.ts';
 import type { DryRun, StackEvent, StackPreview } from './events.ts';
-import { unbuiltImagesOf } from './generated-app.ts';
+import { unbuiltImagesOf, withoutDefaultHost } from './generated-app.ts';
 import { changeStackRecord, readHistory, readStackRecord, readVariables, recordOrEmpty } from './record.ts';
 import { readStack } from './records.ts';
 import { storeVariables } from './redeploy.ts';
@@ -87,7 +87,12 @@ export async function* connectStack(
   const { before, commit, git } = yield* openSource(context, input, false);
   if (Object.keys(variables).length > 0) await storeVariables(context, await recordOrEmpty(context, stack), variables);
   if (token !== undefined) await putText(context, gitSecret(stack, 'token'), `${url}\n${token}`);
-  await changeStackRecord(context, stack, (record) => ({ ...record, source: { git } }));
+  const baseDomain = (await readRecord(context, 'cluster', []))?.base_domain;
+  const replacesDefaultHost = git.generates && git.routes && !before?.routes;
+  await changeStackRecord(context, stack, (record) => ({
+    ...(replacesDefaultHost ? withoutDefaultHost(record, baseDomain) : record),
+    source: { git },
+  }));
   yield { type: 'note', message: describeSource(stack, git) };
   for (const { host } of before?.routes ?? [])
     if (git.routes?.length && !git.routes.some((route) => route.host === host))

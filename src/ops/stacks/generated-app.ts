@@ -47,12 +47,25 @@ export async function* overridesForApp(
     return changed;
   };
   if (hosts) return withHosts(hosts);
-  if (!isWeb || before.routes || (await readOne(context, 'service', [service]))) return overrides;
+  if (before.routes || (await readOne(context, 'service', [service]))) return overrides;
 
   const host = defaultHostOf(stack, (await readRecord(context, 'cluster', []))?.base_domain);
-  if (host !== undefined) return withHosts([{ host }]);
-  yield note(advise`The app has no URL yet. To give it one: ${commandFor('addDomain', { service, host: 'HOST' })}`);
+  if (isWeb && host !== undefined) return withHosts([{ host }]);
+
+  const addDomain = commandFor('addDomain', { service, host: 'HOST' });
+  const state = isWeb ? 'The app has no URL yet' : 'The app gets no URL, because it does not look like a web app';
+  yield note(advise`${state}. To give it one: ${addDomain}`);
   return overrides;
+}
+
+/** Returns the stack's record without the name that its app has got below the base domain. */
+export function withoutDefaultHost(record: Stack, baseDomain: string | undefined): Stack {
+  const service = `${record.stack}-${generatedService}`;
+  const before = overridesOf(record.overrides, service);
+  if (!before.routes) return record;
+
+  const routes = before.routes.filter(({ host }) => host !== defaultHostOf(record.stack, baseDomain));
+  return { ...record, overrides: overridesWith(record.overrides, service, { ...before, routes }) };
 }
 
 /** Returns a placeholder for the id of each image of a preview, which builds nothing. */

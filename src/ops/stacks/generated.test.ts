@@ -8,7 +8,7 @@ import { noDirectories } from '#ops/testing/directories.ts';
 import { MemoryGit, putBuilder } from '#ops/testing/git.ts';
 import { connectStack } from './following.ts';
 import { deployGenerated, type GeneratedInput } from './generated.ts';
-import { readCommit } from './commit.ts';
+import { deployCommit, readCommit } from './commit.ts';
 import { openRepository } from './repository.ts';
 
 const url = 'https://git.example/shop.git';
@@ -41,6 +41,29 @@ test('a new web app gets a name below the base domain, unless the user gives ano
 
 test('a database gets no name', async () => {
   assert.deepEqual(await (await bed([5432])).deploy(), []);
+});
+
+test('a repository that has gained a compose file can no longer lose it', async () => {
+  const { context, git, stackRecord } = await bed([]);
+  const deploy = async (commit: string) => {
+    const record = (await stackRecord()) ?? assert.fail();
+    const source = record.source?.git ?? assert.fail();
+    await collect(deployCommit(context, { record, git: source, remote: { url }, commit, variables: {} }));
+  };
+  const site = git.push(url, { 'index.html': '' });
+  await collect(connectStack(context, { stack: 'shop', url }));
+  await deploy(git.push(url, { 'compose.yaml': 'services: { db: { image: db } }' }));
+
+  await assert.rejects(deploy(site), /no compose file/);
+});
+
+test('a repository that is connected again without a host name loses the one below the base domain', async () => {
+  const { context, deploy, git, stackRecord } = await bed([80]);
+  await deploy({ hosts: [{ host: 'shop.apps.example.org' }, { host: 'shop.example.org' }] });
+  git.push(url, { 'index.html': '' });
+  await collect(connectStack(context, { stack: 'shop', url, routes: [], prune: true }));
+
+  assert.deepEqual((await stackRecord())?.overrides?.['shop-app']?.routes, [{ host: 'shop.example.org' }]);
 });
 
 test('a commit that has lost its compose file is refused, and so is the connection of an unknown language', async () => {

@@ -85,6 +85,20 @@ test('if one rollout of a stack is paused, restart changes no service', async ()
   assert.deepEqual(await both(context, ({ restart }) => restart), [1, undefined]);
 });
 
+test('while many nodes are lost, a redeployment stops no instance', async () => {
+  const context = await shop();
+  const conditions = [{ type: 'mass_loss', reason: 'mass_loss', message: '3 of 4 nodes are lost', since }];
+  const key = keyOf('demo', 'service-status', 'shop-web');
+  const status = { observed_mod_revision: 1, desired: 2, ready: 1, updated: 2, blocked: [] };
+  await putAs(context, key, { ...status, conditions });
+  await assert.rejects(ctl(context, 'stack', 'redeploy', 'shop'), /stops instances that still work/);
+  assert.deepEqual(await both(context, ({ restart }) => restart), [undefined, undefined]);
+
+  await putAs(context, key, { ...status, conditions: [] });
+  await ctl(context, 'stack', 'redeploy', 'shop');
+  assert.deepEqual(await both(context, ({ restart }) => restart), [1, 1]);
+});
+
 test('rollback undoes only the last deployment that updated a service, and only once', async () => {
   const context = await shop();
   await assert.rejects(ctl(context, 'rollout', 'undo', 'stack/shop'), /no kept deployment before it has succeeded/);

@@ -11,11 +11,12 @@ import { planChanges } from '#ops/write/write.ts';
 import { confirmedGrants } from '#ops/write/grants.ts';
 import type { Consent } from '#ops/write/grant-requests.ts';
 import { readValid } from '#ops/store/change.ts';
-import { readRecords } from '#ops/store/read.ts';
+import { readRecord, readRecords } from '#ops/store/read.ts';
 import type { Written } from '#ops/store/written.ts';
 import type { AgentsContext } from '#ops/core/agents.ts';
 import type { SecretsContext } from '#ops/core/secret-values.ts';
 import { isOfDatabase } from '#plan/databases/records.ts';
+import { massLossRefusal } from '#plan/nodes/refusal-in-mass-loss.ts';
 import { isOutdated } from '#plan/stacks/defaults.ts';
 import { awaitedOf } from '#plan/stacks/deploy.ts';
 import { isRolledOut, type StackState } from '#plan/stacks/deployments.ts';
@@ -80,6 +81,10 @@ export async function* redeployStack(
   for (const { name } of running) {
     const { modRevision, record } = await readValid(context, 'service', [name]);
     if (updateSettingsOf(record).paused) throw pausedError(name);
+    const status = await readRecord(context, 'service-status', [name]);
+    const refusal = massLossRefusal(`redeploy ${stack}`, [status ?? {}]);
+    if (refusal) throw refusal;
+
     const restart = nextRestart(record, await readRecords(context, 'revision', [name]));
     entries.push({ modRevision, record: { ...record, restart } });
   }

@@ -78,3 +78,13 @@ test('an app without volumes differs from one whose backups are turned off', () 
   assert.deepEqual(summarize([serviceOf('site', { run: { image: 'site:1' } })], []), { state: 'no_data' });
   assert.deepEqual(summarize([writerOf('cache', 'cache', { backup: { enabled: false } })], []), { state: 'excluded' });
 });
+
+test('an app is not saved until the server with its database is', () => {
+  const app = writerOf('web', 'web', { databases: [{ server: 'db', env: 'DATABASE_URL' }] });
+  const summarizeApp = (backups: Backup[]) => {
+    const records = { services: [app, db], volumes: [app, db].map(volumeOf), backups, settings };
+    return backupSummarizer(records, Date.parse(wednesday))([app]);
+  };
+  assert.deepEqual(summarizeApp([backupOf(app, tuesday)]), { state: 'pending' });
+  assert.deepEqual(summarizeApp([backupOf(app, tuesday), backupOf(db, monday)]), { state: 'saved', at: monday });
+});

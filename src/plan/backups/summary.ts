@@ -26,7 +26,7 @@ export interface BackupRecords {
   settings: SettingsTables;
 }
 
-/** Returns a function that summarizes the backups of some services of a cluster. */
+/** Returns a function that summarizes the backups of some services, and of the servers with their databases. */
 export function backupSummarizer(
   { backups, services, settings, volumes }: BackupRecords,
   nowMs: number,
@@ -41,7 +41,12 @@ export function backupSummarizer(
   const hasData = ({ service, volume }: { service: Service; volume: Volume }) =>
     usedSourcesOf(volume, service).some((source) => !isMachineFile(source));
 
-  return (app) => {
+  const servicesByName = new Map(services.map((service) => [service.name, service]));
+  const serversOf = ({ databases = [] }: Service) =>
+    databases.flatMap(({ server }) => servicesByName.get(server) ?? []);
+
+  return (own) => {
+    const app = [...new Set([...own, ...own.flatMap(serversOf)])];
     const slots = app.flatMap(slotsOf);
     const included = slots
       .filter(({ service }) => service.kind !== 'job' && backupSettingsOf(service, settings).isEnabled)

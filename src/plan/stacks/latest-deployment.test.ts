@@ -33,3 +33,8 @@ test('a commit does not count if it has a deployment, is of an earlier request, 
   for (const more of [{ deployment: 2 }, { request: 'b2' }, { since: '2026-11-01T00:00:00Z' }])
     assert.deepEqual(latestDeploymentOf(record, status, { ...attempt, ...more }), rolledBack);
 });
+
+test('a commit is not building any more after a pause', () => {
+  const paused: Stack = { ...record, source: { git: { ...git, paused: { by: 'anna', at: later, cause: 'pause' } } } };
+  assert.deepEqual(latestDeploymentOf(paused, status, { ...attempt, state: 'building' }), rolledBack);
+});

@@ -23,7 +23,9 @@ export function latestDeploymentOf(
   if ((record.deployment ?? 0) > (latest?.number ?? 0)) return { state: stateName(undefined) };
 
   const deployment = latest && { state: stateName(latest), at: latest.since };
-  if (!attempt || attempt.request !== record.source?.git?.request) return deployment;
+  const git = record.source?.git;
+  // A pause leaves the attempt in its last state, in which nothing continues it.
+  if (!attempt || attempt.request !== git?.request || git.paused) return deployment;
   if (attempt.state === 'deploying' || attempt.state === 'deployed') return deployment;
   // A deployment says more about its own failure, such as that it has rolled back.
   if (attempt.state === 'failed' && attempt.deployment !== undefined) return deployment;

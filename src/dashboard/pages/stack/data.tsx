@@ -17,7 +17,7 @@ export default function Data({ stack, services }: OfStack) {
         <VolumeTable isShown={(volume) => volume.services.some((name) => names.has(name))} />
       </Section>
       {attached.length > 0 && (
-        <Section title="Databases" note="They are backed up with their server">
+        <Section title="Databases" note="Their backups are those of their server">
           <Table
             label="databases"
             first={10}

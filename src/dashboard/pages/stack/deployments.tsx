@@ -29,7 +29,7 @@ export default function Deployments({ stack, record }: OfStack) {
   );
   return (
     <>
-      {git && <UndeployedCommit stack={stack} git={git} />}
+      {git && !git.paused && <UndeployedCommit stack={stack} git={git} />}
       {history.isEnabled ? <Loaded query={history}>{list}</Loaded> : <Empty title="No deployment yet" />}
     </>
   );

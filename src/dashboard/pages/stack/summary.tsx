@@ -64,7 +64,7 @@ function LatestDeployment({ stack, record }: Omit<OfStack, 'services'>) {
 const backupTexts = {
   saved: 'Each included volume has a backup.',
   pending: 'The first backup is scheduled.',
-  unsaved: 'It has data without a scheduled backup. Its volumes say why.',
+  unsaved: 'It has data without a scheduled backup. Its volumes or its database server say why.',
   failed: 'A backup or its check has failed, or is overdue.',
   excluded: 'Its volumes are excluded from backups.',
   no_data: 'Its services keep no files of their own.',

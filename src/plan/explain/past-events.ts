@@ -130,16 +130,17 @@ export function deploymentEvent(deployment: KeptDeployment): ListedEvent {
 
 /**
  * Returns the paths of the changed fields. Those of the secret with the environment variables of a stack's service
- * become `run.env`.
+ * become `run.env`, and the end of `stopped` becomes `started`.
  */
 function fieldsOf(changes: NonNullable<AuditRecord['changes']>): string[] {
   const secretOf = (path: string): string | undefined => /^\$\.run\.secrets(\[\d+\])?/.exec(path)?.[0];
   const variableSecrets = changes.flatMap(({ path, before, after }) =>
     path.includes('].variables') || (before ?? after)?.includes('"variables":') ? (secretOf(path) ?? []) : [],
   );
-  return changes.map(({ path }) =>
-    variableSecrets.includes(secretOf(path) ?? '') ? 'run.env' : path.slice('$.'.length),
-  );
+  return changes.map(({ after, path }) => {
+    if (path === '$.stopped' && after !== 'true') return 'started';
+    return variableSecrets.includes(secretOf(path) ?? '') ? 'run.env' : path.slice('$.'.length);
+  });
 }
 
 /**
@@ -169,7 +170,7 @@ export function eventOfAct(
   // Scaling, a restart or a new version of a secret may come during a rollback, and is no deployment.
   const isRollback =
     deployment?.origin.type === 'rollback' &&
-    fields.some((field) => !/^(replicas|stopped|restart|run\.secrets)\b/.test(field));
+    fields.some((field) => !/^(replicas|stopped|started|restart|run\.secrets)\b/.test(field));
   const explained = explain('changed_by', { verb: isRollback ? 'rolled_back' : verb, user, fields });
   const event = singleEvent(kind, id, explained, at, isRollout ? 'deployment' : 'change');
   return deployment ? { ...event, is_detail: true } : event;

@@ -266,16 +266,20 @@ test('a viewer of one stack sees only that app, no steps and no actions', async 
   await viewer.close();
 });
 
-test('the steps stay hidden on request, and the overview fits a phone', async () => {
+test('the steps stay hidden until they are shown again, and the overview fits a phone', async () => {
   await visit('/');
   await region('Set up the cluster').getByRole('button', { name: 'Hide' }).click();
   await visit('/');
   await page.getByRole('meter', { name: 'CPU of ' }).waitFor();
-  assert.equal(await region('Set up the cluster').count(), 0);
+  const show = region('Set up the cluster').getByRole('button', { name: 'Show' });
+  await show.waitFor();
+  assert.equal(await region('Set up the cluster').getByRole('link').count(), 0);
   await look('overview');
   await updateScreenshot(page, 'overview');
   await checkFitsPhone(page);
   await page.setViewportSize({ width: 1280, height: 800 });
+  await show.click();
+  await step('First app is done').waitFor();
 });
 
 for (const address of process.env['PAGES']?.match(/\S+/g) ?? []) {

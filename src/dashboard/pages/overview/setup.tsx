@@ -53,40 +53,43 @@ const ids = Object.keys(steps) as (keyof States)[];
 const watch = ['cluster', 'backup-target', 'controller', 'alert-channel', 'alert-state', 'service'] as const;
 const hiddenKey = 'hides-setup';
 
-/** Shows the steps until all are done, or the user has hidden them in this browser. */
+/** Shows the steps until all are done. The user can collapse them in this browser. */
 export function Setup() {
   const [isHidden, setHidden] = useState(localStorage.getItem(hiddenKey) !== null);
-  const { data: states } = useOperation('showSetup', {}, { watch, enabled: !isHidden });
+  const { data: states } = useOperation('showSetup', {}, { watch });
   const done = ids.filter((id) => states?.[id] === 'done');
-  if (isHidden || !states || done.length === ids.length) return null;
+  if (!states || done.length === ids.length) return null;
 
-  const hide = (): void => {
-    localStorage.setItem(hiddenKey, '1');
-    setHidden(true);
+  const toggle = (): void => {
+    if (isHidden) localStorage.removeItem(hiddenKey);
+    else localStorage.setItem(hiddenKey, '1');
+    setHidden(!isHidden);
   };
   return (
     <Section
       title="Set up the cluster"
       note={`${done.length} of ${ids.length} done`}
-      actions={<QuietButton onClick={hide}>Hide</QuietButton>}
+      actions={<QuietButton onClick={toggle}>{isHidden ? 'Show' : 'Hide'}</QuietButton>}
     >
-      <ol className="steps">
-        {ids.map((id) => {
-          const { href, title } = steps[id];
-          const texts: Record<string, string> = steps[id].texts;
-          const isDone = done.includes(id);
-          return (
-            <li key={id}>
-              <Link href={href} className="card padded field">
-                <Status tone={isDone ? 'good' : 'idle'}>
-                  <strong>{title}</strong> <span className="unseen">{isDone ? 'is done' : 'is left to do'}</span>
-                </Status>
-                <small className="muted">{texts[states[id]]}</small>
-              </Link>
-            </li>
-          );
-        })}
-      </ol>
+      {!isHidden && (
+        <ol className="steps">
+          {ids.map((id) => {
+            const { href, title } = steps[id];
+            const texts: Record<string, string> = steps[id].texts;
+            const isDone = done.includes(id);
+            return (
+              <li key={id}>
+                <Link href={href} className="card padded field">
+                  <Status tone={isDone ? 'good' : 'idle'}>
+                    <strong>{title}</strong> <span className="unseen">{isDone ? 'is done' : 'is left to do'}</span>
+                  </Status>
+                  <small className="muted">{texts[states[id]]}</small>
+                </Link>
+              </li>
+            );
+          })}
+        </ol>
+      )}
     </Section>
   );
 }

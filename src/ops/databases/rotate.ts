@@ -32,7 +32,7 @@ import {
   secretOfPhase,
 } from '#plan/databases/rotation-steps.ts';
 import { isGrantedAsItIs } from '#plan/grants/grants.ts';
-import { isOneOff } from '#plan/jobs/one-off.ts';
+import { isOneOff } from '#model/jobs/one-off.ts';
 import { secretsOf } from '#plan/secrets/consumers.ts';
 import { readLastChange, requestChange, type RequestedChange } from './change.ts';
 import { newPassword, readLogins } from './provide.ts';

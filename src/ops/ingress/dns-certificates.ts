@@ -22,7 +22,7 @@ import { encodeRecord } from '#model/validation/validate.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import { runsOf, stopRun } from '#ops/jobs/runs.ts';
-import { existsWithoutServices } from '#ops/stacks/records.ts';
+import { existsWithoutServices } from '#model/stacks/existence.ts';
 import { deleteWithSecret, readValid, validated, writeNamed } from '#ops/store/change.ts';
 import { readRecord, readRecords } from '#ops/store/read.ts';
 import { tableReader } from '#ops/store/snapshot.ts';

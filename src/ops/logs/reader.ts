@@ -11,7 +11,7 @@ import { type Agents, type PlacedInstance, whenAborted } from '#ops/core/agents.
 import type { OpContext } from '#ops/core/context.ts';
 import { findRecords, listKind, notFound, readEntries, readExisting } from '#ops/store/read.ts';
 import { mirroredEntries } from '#ops/store/mirrored-records.ts';
-import { isOneOff } from '#plan/jobs/one-off.ts';
+import { isOneOff } from '#model/jobs/one-off.ts';
 import { type LogSubject, subjectKey, subjectKeysOf } from '#plan/logs/select-instances.ts';
 import type { Mirror } from '#store/mirror.ts';
 import { findGone } from './gone.ts';

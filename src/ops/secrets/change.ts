@@ -25,7 +25,7 @@ import { readEntries, readRecord } from '#ops/store/read.ts';
 import type { Written } from '#ops/store/written.ts';
 import { secretsOf } from '#plan/secrets/consumers.ts';
 import { withVersions } from '#plan/secrets/versions.ts';
-import { isOneOff } from '#plan/jobs/one-off.ts';
+import { isOneOff } from '#model/jobs/one-off.ts';
 import type { Secrets } from '#ops/core/secret-values.ts';
 
 /** What `writeSecrets` writes. */

@@ -13,7 +13,7 @@ import type { SecretsContext } from '#ops/core/secret-values.ts';
 import { showSecret } from '#ops/secrets/secrets.ts';
 import { revealVariables } from '#ops/secrets/variables.ts';
 import { inDependencyOrder } from '#plan/apps/services/dependencies.ts';
-import { isOneOff } from '#plan/jobs/one-off.ts';
+import { isOneOff } from '#model/jobs/one-off.ts';
 import { awaitedOf } from '#plan/stacks/deploy.ts';
 import { servicesNamed } from '#plan/stacks/short-names.ts';
 import { withStoppedDependencies } from '#plan/stacks/start.ts';

@@ -1,7 +1,7 @@
 // The records of stacks, as the store has them.
 import { advise, commandFor, messageFields } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import type { Stack } from '#model/core/generated.ts';
+import { existsWithoutServices } from '#model/stacks/existence.ts';
 import { nearest } from '#model/validation/did-you-mean.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { checkExists, type Found, listKind, readRecords } from '#ops/store/read.ts';
@@ -18,16 +18,6 @@ export interface StackRecords {
 
 function stackOf(found: Found<'service' | 'policy'>): string | undefined {
   return recordIn(found)?.stack;
-}
-
-/**
- * Checks whether a record means that its stack exists, even without services: it has a source, or a deployment that no
- * deletion has cancelled. The record of a deleted stack may stay with its data.
- */
-export function existsWithoutServices(record: Stack): boolean {
-  const { cancelled = 0, deployment = Infinity, deployments, source } = record;
-  // Only a record of format 3 has `deployments`.
-  return source !== undefined || (deployments === undefined && deployment > cancelled);
 }
 
 /** Returns the services of each stack. Throws `invalid_argument` if the cluster does not exist. */

@@ -6,7 +6,7 @@ import type { JobRun, Node, Service, ServiceInstance, ServiceStatus } from '#mod
 import { streamStates } from '#plan/explain/findings/streams.ts';
 import { imageNameOf } from '#plan/stacks/built-images.ts';
 import { awaitedOf } from '#plan/stacks/deploy.ts';
-import { isOneOff } from '#plan/jobs/one-off.ts';
+import { isOneOff } from '#model/jobs/one-off.ts';
 import { describePublished } from '#plan/stacks/published.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import { crashes } from '#plan/apps/rollouts/crash-loops.ts';

@@ -9,7 +9,7 @@ import { type BackupSummary, backupSummarizer } from '#plan/backups/summary.ts';
 import { recordsIn, validRecordsOf } from '#plan/core/entries.ts';
 import { isInternalJob } from '#plan/jobs/one-off.ts';
 import { type LatestDeployment, latestDeploymentOf } from '#plan/stacks/latest-deployment.ts';
-import { existsWithoutServices } from './records.ts';
+import { existsWithoutServices } from '#model/stacks/existence.ts';
 
 /** A stack, or a service outside of any. */
 export interface AppSummary {

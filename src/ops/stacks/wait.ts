@@ -17,7 +17,7 @@ import { type Row, type Rows, type Wait, type WaitEvent, type WaitResult, waitRo
 import type { Written } from '#ops/store/written.ts';
 import { type Progress, type Target, targetOf } from '#plan/apps/rollouts/progress.ts';
 import { requestIn } from '#plan/apps/rollouts/replaced-change.ts';
-import { isOneOff } from '#plan/jobs/one-off.ts';
+import { isOneOff } from '#model/jobs/one-off.ts';
 import { awaitedOf } from '#plan/stacks/deploy.ts';
 import type { Mirror } from '#store/mirror.ts';
 

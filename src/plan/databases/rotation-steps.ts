@@ -14,7 +14,7 @@ import { replace } from '#plan/core/cluster/context.ts';
 import { withAuthor } from '#plan/grants/authors.ts';
 import { findAuthorConflict } from '#plan/placement/authors.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
-import { isOneOff } from '#plan/jobs/one-off.ts';
+import { isOneOff } from '#model/jobs/one-off.ts';
 import { hasEnded } from '#plan/jobs/run.ts';
 import { secretsOf } from '#plan/secrets/consumers.ts';
 import { withVersions } from '#plan/secrets/versions.ts';

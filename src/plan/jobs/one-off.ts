@@ -5,6 +5,7 @@ import type { MTLSPolicy, Run, SecretUse, Service } from '#model/core/generated.
 import { orderedDomainsOf } from '#model/ingress/dns-certificates.ts';
 import { abilitiesOf } from '#model/core/drivers.ts';
 import { marker } from '#model/databases/marker.ts';
+import { isOneOff, runOf } from '#model/jobs/one-off.ts';
 import { serviceOnly } from '#model/jobs/rules.ts';
 import { isImageId } from '#plan/images/reference.ts';
 
@@ -26,17 +27,6 @@ export interface OneOff {
    * Connects the container's input and output with the caller. Absent: it has no input, and its output is in its logs.
    */
   attach?: 'pipes' | 'terminal' | undefined;
-}
-
-/** In the metadata of the job: the name of its service. */
-const runOf = 'photoncloud.run_of';
-
-/**
- * Checks whether a service is the job that `run` creates for one command. It has a stack only for its names and
- * volumes.
- */
-export function isOneOff({ kind, metadata }: Service): boolean {
-  return kind === 'job' && metadata?.[runOf] !== undefined;
 }
 
 /**

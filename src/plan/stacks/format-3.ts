@@ -2,7 +2,7 @@
 // Guarantees: each has an outcome, so that no controller carries it out.
 import type { DeploymentStatus, Service, Stack } from '#model/core/generated.ts';
 import { convertedUid, type KeptDeployment } from '#model/stacks/deployments.ts';
-import { isOneOff } from '#plan/jobs/one-off.ts';
+import { isOneOff } from '#model/jobs/one-off.ts';
 import { servicesIn, textsOf } from './deployment-records.ts';
 import type { StackState } from './deployments.ts';
 

@@ -7,7 +7,7 @@ import { orderedDomainsOf } from '#model/ingress/dns-certificates.ts';
 import { lastFailedRuns } from '#model/jobs/failed-runs.ts';
 import { lastOutputLine } from '#plan/apps/health/last-output.ts';
 import { entriesOf } from '#plan/core/cluster/snapshot.ts';
-import { isOneOff } from '#plan/jobs/one-off.ts';
+import { isOneOff } from '#model/jobs/one-off.ts';
 import { isOutputOf } from '#plan/jobs/progress.ts';
 import type { IndexedFacts } from './facts.ts';
 import { type ClusterFinding, findingOf, quiet, serviceSubject } from './finding.ts';

@@ -5,7 +5,7 @@ import { describeOrigin } from '#model/stacks/origin.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { isUnfit } from '#plan/nodes/unfit.ts';
 import { hasEnded, movesOf } from '#plan/volumes/move-record.ts';
-import { isOneOff } from '#plan/jobs/one-off.ts';
+import { isOneOff } from '#model/jobs/one-off.ts';
 import { createAdviser } from '#plan/explain/findings/advice.ts';
 import { recordsOf, withoutUnknown } from '#plan/explain/findings/facts.ts';
 import { deploymentsOf } from '#plan/explain/findings/stacks.ts';

@@ -4,7 +4,7 @@ import { embed } from '#model/core/embed.ts';
 import type { ClusterMeta, SecretUse, Service } from '#model/core/generated.ts';
 import { certificateStack, orderedDomainsOf } from '#model/ingress/dns-certificates.ts';
 import { ingressRole } from '#model/ingress/routes.ts';
-import { isOneOff } from '#plan/jobs/one-off.ts';
+import { isOneOff } from '#model/jobs/one-off.ts';
 
 export const defaultLegoImage = 'goacme/lego:v5';
 

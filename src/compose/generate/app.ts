@@ -37,8 +37,20 @@ const otherPorts = new Set([
   26_257, 27_017, 28_015,
 ]);
 /** These images keep data too, but have a port that web apps also use. */
-const dataImages =
-  /(^|\/)(alertmanager|chroma|dgraph|dynamodb-local|libsql-server|loki|minio|prometheus|registry|surrealdb|vault|weaviate)(:[^/]*|@.*)?$/;
+const dataImages = new Set([
+  'alertmanager',
+  'chroma',
+  'dgraph',
+  'dynamodb-local',
+  'libsql-server',
+  'loki',
+  'minio',
+  'prometheus',
+  'registry',
+  'surrealdb',
+  'vault',
+  'weaviate',
+]);
 /** Web apps expose these too. */
 const sidePorts = new Set([22, 443]);
 
@@ -51,7 +63,7 @@ function portOf({ ports }: GeneratedApp): number {
 /** Checks whether an app serves web pages. An image that exposes no port does not count, and nor does a database. */
 export function isWebApp(app: GeneratedApp): boolean {
   if (app.ports.length === 0) return app.image === undefined;
-  if (dataImages.test(app.image ?? '')) return false;
+  if (dataImages.has(shortNameOf(app.image ?? ''))) return false;
   return !otherPorts.has(portOf(app)) && app.ports.every((port) => !otherPorts.has(port) || sidePorts.has(port));
 }
 
@@ -115,4 +127,10 @@ export function startInstruction(command: string): string {
 /** Returns the command of the process `web` in a Procfile; undefined if there is none. */
 export function procfileCommand(texts: Texts): string | undefined {
   return /^web:(.+)$/m.exec(texts['Procfile'] ?? '')?.[1]?.trim() || undefined;
+}
+
+/** Returns the last part of an image's repository, without the tag or the digest. */
+function shortNameOf(image: string): string {
+  const [name = ''] = image.slice(image.lastIndexOf('/') + 1).split(/[:@]/);
+  return name;
 }

@@ -31,3 +31,11 @@ test('an outage in which the next base backup begins ends no WAL that both have'
   const bases = [4, 1].map((from) => ({ at: day(from), wal }) as Base);
   assert.deepEqual(intactBasesOf({ bases } as Archive), bases);
 });
+
+test('base backups that a search has found keep their WAL, of which only the newest snapshot is known', () => {
+  const bases = [
+    { at: day(2), wal: [{ id: 'b', until: day(3) }] },
+    { at: day(1), wal: [{ id: 'a', until: day(2.01) }] },
+  ] as Base[];
+  assert.deepEqual(intactBasesOf({ bases } as Archive), bases);
+});

@@ -75,15 +75,14 @@ function pauseAround({ at, wal }: Base, timeMs: number): number {
 
 /**
  * Returns the index of the first WAL snapshot of a base backup after a jump ahead; -1 if `successor` shows no such
- * jump. It shows one by beginning in a pause of that WAL, unless it has the next snapshot too, as after an outage.
+ * jump. It shows one if it has got its first WAL during a pause of that WAL: in an outage, both would lack it.
  */
 function jumpShownBy(successor: Base, base: Base): number {
-  if (msOf(base.wal[0]?.until) <= msOf(successor.at)) return -1;
+  const firstWal = successor.wal.at(-1);
+  if (!firstWal || !isAhead(msOf(base.wal[0]?.until), msOf(firstWal.until))) return -1;
 
   const index = pauseAround(base, msOf(successor.at));
-  const next = base.wal[index];
-  if (!next || !isAhead(msOf(next.until), msOf(successor.at))) return -1;
-  return successor.wal.some(({ id }) => id === next.id) ? -1 : index;
+  return isAhead(msOf(base.wal[index]?.until), msOf(firstWal.until)) ? index : -1;
 }
 
 /** Returns base backups without the WAL that follows a jump ahead, even after its date has come. */
@@ -188,7 +187,8 @@ export function pointOf(archives: readonly Archive[], { backupTargets }: Targets
   );
   const sound = points.filter(({ base }) => !base.has_failed);
   // A clock that was behind has jumped over the time, so its base backup has later data.
-  return sound.find(({ base }) => pauseAround(base, msOf(at)) < 0) ?? sound[0] ?? points[0];
+  const unpaused = sound.find(({ archive, base }) => archive === sound[0]?.archive && pauseAround(base, msOf(at)) < 0);
+  return unpaused ?? sound[0] ?? points[0];
 }
 
 /**

@@ -677,6 +677,20 @@ export interface Archive {
     has_failed?: boolean;
   }[];
   /**
+   * The controller's clock was set back, to before the newest WAL. If it jumps forward by as much, it was behind.
+   */
+  step_back?: {
+    /**
+     * The newest base backup before that step.
+     */
+    base: SnapshotId;
+    /**
+     * By how many seconds.
+     */
+    by_s: number;
+    [k: string]: unknown;
+  };
+  /**
    * The cluster's `epoch` when a node last searched the repository for backups that this record lacks.
    */
   epoch?: number;

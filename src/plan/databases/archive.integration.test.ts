@@ -858,3 +858,52 @@ test('a step back of five minutes leaves no hole in the times that can be restor
   cluster.wait(30, 30);
   assert.equal(cluster.windows.length, 1);
 });
+
+test('after a clock that stayed behind for hours, no time is restored with later data', () => {
+  const cluster = new Cluster();
+  cluster.wait(600, 36);
+  const stepMs = cluster.nowMs;
+  const baseAt = (hours: number) =>
+    pointOf([cluster.record], cluster.tables, timestamp(stepMs + hours * 1000 * hourS))?.base.id;
+  const before = baseAt(-1);
+
+  cluster.jump(-3 * hourS);
+  cluster.wait(300, 48);
+  assert.equal(baseAt(0.5), cluster.record.bases[0]?.id, 'the present time of the clock counts');
+  cluster.jump(3 * hourS);
+  cluster.wait(300, 6);
+
+  assert.deepEqual([-2.5, -1, 0.5, 2].map(baseAt), [before, before, undefined, undefined]);
+  assert.ok(cluster.behindS <= 300, `the archive is ${cluster.behindS} s behind`);
+  assert.deepEqual([cluster.record.step_back, cluster.problems], [undefined, []]);
+});
+
+test('a clock that was set back into an outage hides no time once it is corrected', () => {
+  const cluster = new Cluster();
+  cluster.wait(600, 6);
+  cluster.wait(3 * hourS);
+  cluster.wait(600, 24);
+  const pointBefore = timestamp(cluster.nowMs - 1000 * hourS);
+  const baseOf = () => pointOf([cluster.record], cluster.tables, pointBefore)?.base.id;
+  const before = baseOf();
+
+  cluster.jump(-5 * hourS);
+  cluster.wait(30, 5);
+  cluster.jump(5 * hourS);
+  cluster.wait(30, 5);
+  assert.equal(baseOf(), before ?? assert.fail());
+});
+
+test('after a clock that was ahead, neither an outage nor a longer suspension hides a time', () => {
+  const cluster = new Cluster();
+  cluster.wait(600, 3);
+  cluster.jump(-2 * hourS);
+  cluster.wait(600, 24);
+  const earlier = timestamp(cluster.nowMs - 1000 * hourS);
+
+  cluster.wait(3 * hourS);
+  cluster.wait(30, 4);
+  cluster.jump(9 * hourS);
+  cluster.wait(30, 4);
+  assert.ok(pointOf([cluster.record], cluster.tables, earlier));
+});

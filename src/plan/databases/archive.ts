@@ -57,11 +57,12 @@ import type { RecordWrite } from '#plan/core/cluster/actions.ts';
 import { planAction, remove } from '#plan/core/cluster/context.ts';
 import { type ClusterTables, entriesOf, type Schedule } from '#plan/core/cluster/snapshot.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
+import { afterClockStep } from './archive-clock.ts';
 import { sealBaseBackups, continuedIn, failed, isOpen, pruned, recordAfter, retained } from './archive-results.ts';
 import { recordsIn } from './change.ts';
 import { parseImage } from './engines.ts';
 import { dataVolumeOf, type Server, serverOf } from './records.ts';
-import { timeoutStartMs, trustedNowMs } from '#plan/core/cluster/timers.ts';
+import { lastJumpMs, timeoutStartMs, trustedNowMs } from '#plan/core/cluster/timers.ts';
 
 const hourMs = 3_600_000;
 /** Half of the minute that the archive may be behind; the other half is for the upload. */
@@ -242,7 +243,8 @@ function planSlot(context: PlanContext, slot: ArchivedSlot, archiveOrders: reado
   const key = context.key('archive', service.name, volume.slot);
   const entry = tables.archives.get(service.name)?.get(volume.slot);
   const target = whyNoArchive(server, tables) === undefined ? settings.target : undefined;
-  const record = recordOfSlot(context, slot, entry?.record, target);
+  const stored = recordOfSlot(context, slot, entry?.record, target);
+  const record = afterClockStep(stored, context.snapshot.nowMs, lastJumpMs(context.snapshot));
   const draft: Draft = { context, key, slot, record, writes: [], orders: [] };
 
   for (const order of archiveOrders) {

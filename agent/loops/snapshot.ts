@@ -228,6 +228,7 @@ export class SnapshotMaker {
       blockedNodes,
       lossyNodes,
       sidecarFailure: sidecarPath.failure(),
+      cutOffServices: sidecarPath.cutOffServices(),
       ...(isCut && { recentCalls: await localCalls.recentCalls() }),
     };
     localCalls.note(whole);

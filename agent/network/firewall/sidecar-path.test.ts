@@ -13,8 +13,8 @@ async function withApp(bed: Bed, change: Partial<Assignment> = {}): Promise<void
   await bed.untilState('web-0', 'ready');
 }
 
-async function problemOf(bed: Bed) {
-  return (await bed.node()).conditions?.find(({ type }) => type === 'sidecar_unreachable');
+async function problemOf(bed: Bed, code = 'sidecar_unreachable') {
+  return (await bed.node()).conditions?.find(({ type }) => type === code);
 }
 
 test('containers that keep failing to reach their sidecar are a condition of the node, until they reach it', () =>
@@ -28,6 +28,7 @@ test('containers that keep failing to reach their sidecar are a condition of the
     assert.deepEqual((await problemOf(bed))?.details, { fails: 'names', chains: dropped.chains });
     bed.host.firewall.sidecarFailureOf = () => undefined;
     await bed.clock.until(async () => (await problemOf(bed)) === undefined, 15_000, 'its end');
+    assert.equal(await problemOf(bed, 'services_cut_off'), undefined);
   }));
 
 test('an app that may have a firewall of its own does not decide for the node', () =>
@@ -38,7 +39,7 @@ test('an app that may have a firewall of its own does not decide for the node', 
     assert.equal(await problemOf(bed), undefined);
   }));
 
-test('services that fail one after another are no problem of the node while a further one works', () =>
+test('services that fail while a further one works are named, until they reach their sidecar', () =>
   withBed(async (bed) => {
     await withApp(bed);
     for (const service of ['a', 'b', 'c', 'd']) await bed.assign(`${service}-0`, { service });
@@ -51,4 +52,9 @@ test('services that fail one after another are no problem of the node while a fu
       await bed.clock.advance(5000);
       assert.equal(await problemOf(bed), undefined);
     }
+    const { services } = (await problemOf(bed, 'services_cut_off'))?.details ?? {};
+    assert.equal((services as string[]).length, 4);
+
+    bed.host.firewall.sidecarFailureOf = () => undefined;
+    await bed.clock.until(async () => (await problemOf(bed, 'services_cut_off')) === undefined, 180_000, 'its end');
   }));

@@ -172,6 +172,11 @@ export const networkReasons = {
     advise`check the firewall of the node; to test it, and to get the rule that it lacks, run there as root: ${commandFor('diagnoseHere')}`,
     'critical',
   ),
+  services_cut_off: row(
+    { services: 'texts' },
+    ({ services }) => `the containers of ${listed(services)} do not reach their sidecar, so their calls by name fail`,
+    'let the firewall of the node accept packets from all of its container ranges, on the interfaces br-*. If it does, the app sends more DNS queries than its limit allows',
+  ),
   /** `calls`: results of `callText`. `cause`: `mtu`, if that is known. */
   node_unreachable: row(
     { peer: 'text', calls: 'texts', cause: 'text?' },

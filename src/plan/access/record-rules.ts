@@ -304,6 +304,10 @@ function redactCondition(scope: StackScope, condition: t.Condition): t.Condition
   // Its path may be the bind mount of another stack.
   if (condition.reason === 'disk_low') return [];
   const reason = readReason(condition.reason, condition.details);
+  if (reason?.code === 'services_cut_off') {
+    const services = reason.details.services.filter((service) => scope.hasService(service));
+    return services.length === 0 ? [] : [{ ...condition, ...explain('services_cut_off', { services }) }];
+  }
   if (reason?.code !== 'memory_exhausted') return [condition];
 
   const users = reason.details.users.filter((text) => scope.hasService(text.split(' ')[0]));

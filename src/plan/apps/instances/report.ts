@@ -59,7 +59,7 @@ import { appliedRevision } from '#plan/ingress/node/caddy.ts';
 import { floatingReport, keepalivedProblem } from '#plan/ingress/node/keepalived.ts';
 import { servicesWithoutNames } from '#plan/network/names/resolv-conf.ts';
 import { unreachableNodes } from '#plan/network/cuts/node-conditions.ts';
-import { sidecarPathProblem } from '#plan/network/cuts/sidecar-path.ts';
+import { cutOffServicesProblem, sidecarPathProblem } from '#plan/network/cuts/sidecar-path.ts';
 import { localCallsProblem } from '#plan/network/firewall/local-path.ts';
 import { filterFailureOf, filterGate, filterProblem } from '#plan/network/firewall/updates.ts';
 import { trustedHere } from '#plan/certificates/trust-bundle.ts';
@@ -504,6 +504,7 @@ export const agentConditions = [
   'remote_calls_off',
   'node_unreachable',
   'sidecar_unreachable',
+  'services_cut_off',
   'outside_range',
   'range_in_use',
   'names_off',
@@ -684,6 +685,7 @@ function* networkProblems(snapshot: NodeSnapshot): Generator<NodeProblem> {
   const reasons = [
     // Without the sidecars, calls are not just slower.
     sidecarPathProblem(snapshot) ?? localCallsProblem(snapshot),
+    cutOffServicesProblem(snapshot),
     ...routingProblems(snapshot),
     ...secondWriterProblems(snapshot),
     ...unreachableNodes(snapshot),

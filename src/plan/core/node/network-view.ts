@@ -95,6 +95,8 @@ export interface FirewallSnapshot {
   lossyNodes?: readonly string[];
   /** Set while the tests from containers to their sidecar keep failing. */
   sidecarFailure?: SidecarFailure | undefined;
+  /** The services whose own tests keep failing while those of others pass, sorted. Absent: none. */
+  cutOffServices?: readonly string[];
   /**
    * The recent calls in the kernel, by the addresses of their containers. Only read while a node is blocked or lossy.
    */

@@ -65,7 +65,7 @@ export function checkNetwork(
 export function checkSidecarPaths(nodes: readonly Node[]): Finding[] {
   const troubles = nodes.flatMap(({ conditions = [], node_id: node }) =>
     conditions
-      .filter(({ type }) => type === 'sidecar_unreachable')
+      .filter(({ type }) => type === 'sidecar_unreachable' || type === 'services_cut_off')
       .map((condition) => troubleOfFinding(conditionFinding(node, condition)))
       .map((trouble) => ({ ...trouble, message: `${node}: ${trouble.message}` })),
   );

@@ -1,6 +1,7 @@
 // Decides from tests whether the containers of this node reach their sidecar, which has their DNS server and takes
 // their calls. Pure.
-// Guarantees: no test involves an app. One success ends the problem, so no app can cause it beside others that work.
+// Guarantees: no test involves an app. One success ends the critical problem, so an app can cause only a warning about
+// itself beside others that work.
 import { type Reason, reasonOf } from '#model/explain/reasons.ts';
 import { dnsAddressOf } from '#model/network/service-range.ts';
 import type { LocalInstance } from '#plan/core/node/local-instance.ts';
@@ -10,11 +11,18 @@ import { networkAt } from '#plan/network/firewall/local-connections.ts';
 /** Returns the failures in a row that are a problem: one for each service, and for longer than a sidecar restarts. */
 export const failuresForReport = (services: number): number => Math.max(4, services);
 
-/** Returns the least time until the next test, after so many failures in a row. */
-export const testPauseMs = (failures: number): number => (failures === 0 ? 20_000 : 5000);
+/** A service counts once its own tests have failed for this long. A sidecar restarts in less time. */
+export const failingForReportMs = 15_000;
+
+/** Returns the least time until the next test. `isUrgent`: a failure awaits its confirmation, or all tests fail. */
+export const testPauseMs = (isUrgent: boolean): number => (isUrgent ? 5000 : 20_000);
+
+/** A condition has room for so many texts. */
+const maxServices = 64;
 
 /** A test from the network of a container. */
 export interface SidecarProbe {
+  service: string;
   pid: number;
   dnsAddress: string;
 }
@@ -36,7 +44,7 @@ export function sidecarProbesOf(snapshot: NodeSnapshot, work: readonly LocalInst
     const bridge = networkAt(firewall?.lastNetworks ?? [], memory.address ?? '')?.bridge;
     const hasNames = rules.bridges.some((rule) => rule.bridge === bridge && rule.namesPort !== undefined);
     if (pid !== undefined && hasNames && mesh.served.has(assignment.service) && !mayHaveFirewall(assignment))
-      byService.set(assignment.service, { pid, dnsAddress });
+      byService.set(assignment.service, { service: assignment.service, pid, dnsAddress });
   }
   return [...byService.values()];
 }
@@ -53,4 +61,10 @@ export function sidecarPathProblem({ firewall }: NodeSnapshot): Reason<'sidecar_
   return (
     failure && reasonOf('sidecar_unreachable', { fails: failure.resolves ? 'calls' : 'names', chains: failure.chains })
   );
+}
+
+/** Returns the problem of a node on which only some services do not reach their sidecar. */
+export function cutOffServicesProblem({ firewall }: NodeSnapshot): Reason<'services_cut_off'> | undefined {
+  const services = firewall?.cutOffServices ?? [];
+  return services.length === 0 ? undefined : reasonOf('services_cut_off', { services: services.slice(0, maxServices) });
 }

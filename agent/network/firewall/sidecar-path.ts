@@ -109,7 +109,7 @@ export class SidecarPath implements Part {
 
   #noteForNode(failure: SidecarFailure | undefined): void {
     // What has failed for all services has probably ended for all.
-    if (this.#isFailing && !failure) this.#suspects.clear();
+    if (!failure && (this.#isFailing || this.#failures >= this.#services)) this.#suspects.clear();
     this.#failures = failure ? this.#failures + 1 : 0;
     this.#isFailing = failure !== undefined && (this.#isFailing || this.#failures >= failuresForReport(this.#services));
     this.#lastFailure = failure;

@@ -688,6 +688,10 @@ export interface Archive {
      * By how many seconds.
      */
     by_s: number;
+    /**
+     * When a jump forward undid it.
+     */
+    undone_at?: Timestamp;
     [k: string]: unknown;
   };
   /**

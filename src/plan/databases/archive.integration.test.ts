@@ -907,3 +907,33 @@ test('after a clock that was ahead, neither an outage nor a longer suspension hi
   cluster.wait(30, 4);
   assert.ok(pointOf([cluster.record], cluster.tables, earlier));
 });
+
+for (const [name, backS, pauseS] of [
+  ['a suspension days after a clock was ahead', 2 * hourS, 3 * hourS],
+  ['the correction of a clock that was five minutes behind for days', 300, 300],
+] as const)
+  test(`${name} hides no time`, () => {
+    const cluster = new Cluster();
+    cluster.wait(600, 3);
+    cluster.jump(-backS);
+    cluster.wait(30, 5);
+    passDays(cluster, 3);
+    const earlier = timestamp(cluster.nowMs - 1000 * dayS);
+
+    cluster.jump(pauseS);
+    cluster.wait(30, 5);
+    assert.ok(pointOf([cluster.record], cluster.tables, earlier));
+  });
+
+test('if no WAL follows the correction of a clock, the newest data can still be restored', () => {
+  const cluster = new Cluster();
+  cluster.wait(600, 3);
+  cluster.jump(-365 * dayS);
+  cluster.wait(30, 5);
+  const newest = cluster.record.bases[0]?.id;
+
+  cluster.answers = { wal: 'never', base: 'never' };
+  cluster.jump(365 * dayS);
+  cluster.wait(30, 5);
+  assert.equal(pointOf([cluster.record], cluster.tables, cluster.windows.at(-1)?.until ?? '')?.base.id, newest);
+});

@@ -1,9 +1,13 @@
 // The rules for `env_file` and `label_file`.
 // Guarantees: a missing `.env` is no refusal, because repositories leave that file out. The stack's variables replace it.
+// A default of the cluster reaches no other image of the stack than the app's, unless the files name it.
 import { commandLine } from '#model/core/advice.ts';
+import { listed } from '#model/core/phrases.ts';
+import { imageOf } from './build.ts';
 import { parseEnvFile } from './file/env-file.ts';
 import { fieldsOf, isOn, itemsOf, type Part, textOf } from './file/part.ts';
-import type { Rule, Scope } from './scope.ts';
+import type { Project, Rule, Scope } from './scope.ts';
+import { externalNameOf } from './secrets.ts';
 
 type Entries = [name: string, value: string][];
 
@@ -75,14 +79,53 @@ function variablesOfFile(file: NamedFile, scope: Scope): Entries {
   return variables;
 }
 
+/** Checks whether the `env_file` of a service means the variables of the stack. */
+function readsStackVariables(part: Part | undefined, scope: Scope): boolean {
+  const files = part ? filesIn(part, scope) : [];
+  return files.some((file) => isDotEnvOfProject(file, scope) || isAbsentDotEnv(file, scope));
+}
+
+/** Checks whether a service has the app's image: the stack builds it, or no other image reads the stack's variables. */
+function hasImageOfApp(scope: Scope): boolean {
+  const image = imageOf(scope.service, scope);
+  const services = [...fieldsOf(fieldsOf(scope.project.model).get('services'))];
+  const { same = [], other = [] } = Object.groupBy(services, ([name]) =>
+    imageOf(name, scope) === image ? 'same' : 'other',
+  );
+  if (same.some(([, service]) => fieldsOf(service).has('build'))) return true;
+  return !other.some(([, service]) => readsStackVariables(fieldsOf(service).get('env_file'), scope));
+}
+
+/** Returns the names under which the top-level `secrets` and `configs` may read a default. */
+function namesOfSecrets({ model }: Project): string[] {
+  const definitions = ['secrets', 'configs'].flatMap((section) => [...fieldsOf(fieldsOf(model).get(section))]);
+  return definitions.flatMap(([name, definition]) => {
+    const keys = fieldsOf(definition);
+    return keys.has('external') ? externalNameOf(name, keys) : textOf(keys.get('environment'));
+  });
+}
+
+/** Returns the defaults that a service gets without naming them, and notes those that it could have expected. */
+function unnamedDefaults(part: Part, isSet: (name: string) => boolean, scope: Scope): Entries {
+  const { project, report } = scope;
+  const inherited = project.cluster.defaultNames().filter((name) => !isSet(name));
+  if (inherited.length === 0 || !readsStackVariables(part, scope)) return [];
+
+  const ofSecrets = namesOfSecrets(project);
+  const names = inherited.filter((name) => !ofSecrets.includes(name));
+  if (hasImageOfApp(scope)) return names.map((name) => [name, project.cluster.defaults.get(name) ?? '']);
+
+  const why = `several images read .env, so this one does not get ${listed(names)} from the defaults of the cluster. If it needs one, add its name to environment`;
+  if (names.length > 0) report('note', part, 'env_file', why);
+  return [];
+}
+
 export const envFile: Rule = (part, scope) => {
   // A variable of `environment` without a value is unset, even if a file has it.
   const own = fieldsOf(scope.keys.get('environment'));
-  const files = filesIn(part, scope);
-  const variables = new Map(files.flatMap((file) => variablesOfFile(file, scope)));
+  const variables = new Map(filesIn(part, scope).flatMap((file) => variablesOfFile(file, scope)));
 
-  const hasDotEnv = files.some((file) => isDotEnvOfProject(file, scope) || isAbsentDotEnv(file, scope));
-  const defaults = hasDotEnv ? scope.project.cluster.allDefaults((name) => variables.has(name) || own.has(name)) : [];
+  const defaults = unnamedDefaults(part, (name) => variables.has(name) || own.has(name), scope);
   return { run: { env: Object.fromEntries([...defaults, ...variables].filter(([name]) => !own.has(name))) } };
 };
 

@@ -3,7 +3,7 @@
 // and keeps its lines. Each path is relative, and has no `..`.
 import { commandLine } from '#model/core/advice.ts';
 import { isWithin, normalizePath, relativePath } from '#model/core/path.ts';
-import { defaultsAmong } from '#model/stacks/defaults.ts';
+import { defaultsAmong, withDefaults } from '#model/stacks/defaults.ts';
 import { isServiceVariable, isVariableName } from '#model/stacks/rules.ts';
 import { type ComposeBundle, composeInputOf, convertPacked, packBundle, usualFiles } from './bundle.ts';
 import { parseEnvFile } from './file/env-file.ts';
@@ -60,7 +60,7 @@ export function exportBundle(stack: string, { bundle: deployed, variables }: Dep
   const env = envFileOf({ bundle, variables }, directory, isMounted(directory));
   const addEnvFile = (path: string, text: string) =>
     files.set(normalizePath(path), { base64: Buffer.from(text).toString('base64'), mode: '0600' });
-  const stackLines = Object.entries({ ...defaultsAmong(variables), ...variables })
+  const stackLines = Object.entries(withDefaults(variables))
     .filter(([name]) => isVariableName(name))
     .map(([name, value]) => `${name}=${quoted(value)}\n`);
   for (const path of absentEnvFiles) addEnvFile(path, stackLines.join(''));
@@ -119,9 +119,8 @@ function envFileOf({ bundle, variables }: DeployedBundle, directory: string, isM
   const inherited = new Map(Object.entries(defaultsAmong(variables)));
   const parse = (text: string, known: ReadonlyMap<string, string>, defaults?: typeof known) =>
     parseEnvFile(text, { variables: known, defaults, isOfProject: true, refuse: ignore, missing: ignore });
-  const setVariables = new Map(
-    Object.entries({ ...bundle.variables, ...variables }).filter(([name]) => isVariableName(name)),
-  );
+  const own = Object.entries(withDefaults(variables)).filter(([name]) => Object.hasOwn(variables, name));
+  const setVariables = new Map([...Object.entries(bundle.variables), ...own].filter(([name]) => isVariableName(name)));
   const dotEnvText = textOf(directory, '.env');
   const texts =
     bundle.env_files.length > 0 ? bundle.env_files.map((name) => textOf(bundle.directory, name)) : [dotEnvText];

@@ -6,7 +6,7 @@ import { deploymentSecretName, maxSecretBytes } from '#model/secrets/secrets.ts'
 import { inheritedName } from '#model/stacks/defaults.ts';
 import { adviceOnUnsetVariable } from './file/interpolate.ts';
 import type { FoundFile } from './file/load.ts';
-import { fieldsOf, isOn, itemsOf, type Part, textOf } from './file/part.ts';
+import { type Fields, fieldsOf, isOn, itemsOf, type Part, textOf } from './file/part.ts';
 import { joinRuns, numberOf, type Rule, type Scope } from './scope.ts';
 
 type Section = 'configs' | 'secrets';
@@ -148,6 +148,11 @@ function configOf(item: Part, scope: Scope): Run {
   return { files: [{ path: target || `/${name}`, content, ...(mode !== undefined && { mode }) }] };
 }
 
+/** Returns the name that an external secret with these keys has in the cluster. */
+export function externalNameOf(name: string, keys: Fields): string {
+  return textOf(keys.get('name')) || textOf(fieldsOf(keys.get('external')).get('name')) || name;
+}
+
 /** Converts an entry of `secrets`, whose value is a file, a secret of the cluster, or an environment variable. */
 function secretOf(item: Part, scope: Scope): Run {
   const { found, keys, name, path, refuse, target: targetText, text } = definitionOf(item, 'secrets', scope);
@@ -172,7 +177,7 @@ function secretOf(item: Part, scope: Scope): Run {
   const use = { target, ...givenPermissions(item, 'secrets', scope) };
   const external = keys.get('external');
   if (isOn(external) || fieldsOf(external).size > 0) {
-    const storedName = textOf(keys.get('name')) || textOf(fieldsOf(external).get('name')) || name;
+    const storedName = externalNameOf(name, keys);
     const { cluster, ownSecrets } = scope.project;
     const inherited = ownSecrets.includes(storedName) ? undefined : cluster.get(inheritedName(storedName));
     if (inherited === undefined) return { secrets: [{ name: storedName, ...use }] };

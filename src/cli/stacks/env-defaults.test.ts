@@ -63,6 +63,37 @@ test('a default replaces an external secret until the stack has its own', async 
   assert.equal((await service()).run?.secrets?.[0]?.name, 'tls.key');
 });
 
+test('env_file passes on no default that is a secret, and none to another image than that of the app', async (t) => {
+  const { context, deploy } = await heirOf(t, { SMTP: 'default', KEY: 'file', TOKEN: 'file' });
+  const secrets = 'secrets: { key: { external: true, name: KEY }, token: { environment: TOKEN } }';
+  const deployWith = (db: string) =>
+    deploy({
+      'compose.yaml': `services:
+        web: { image: localhost/web, env_file: .env, environment: [SMTP], secrets: [key, token] }
+        worker: { image: localhost/web, env_file: .env }
+        db: { image: localhost/db, ${db} }\n${secrets}`,
+    });
+  const names = async () => {
+    const { result } = await collect(context.ops.stackVariables({ stack: 'shop' }));
+    return result.map(({ service, variables }) => `${service} ${Object.keys(variables)}`).sort();
+  };
+  await deployWith('command: [run]');
+  assert.deepEqual(await names(), ['shop-db ', 'shop-web SMTP', 'shop-worker SMTP']);
+
+  assert.match(await deployWith('env_file: .env'), /does not get SMTP from the defaults/);
+  assert.deepEqual(await names(), ['shop-db ', 'shop-web SMTP', 'shop-worker ']);
+});
+
+test('an imported line without a value gets the default, even in an export', async (t) => {
+  const { deploy, environment, root, stack } = await heirOf(t, { A: 'default' });
+  await deploy(web('env_file: .env, environment: { C: "${A:?}" }'));
+  await expect(stack(['env import', '-'], { input: 'A=\nB=' }), 0);
+  assert.deepEqual(await environment(), { A: 'default', B: '', C: 'default' });
+
+  await expect(stack(['export', join(root, 'out')]), 0);
+  assert.match(readFileSync(join(root, 'out/.env'), 'utf8'), /^A='default'$/m);
+});
+
 test('a change deploys each stack that inherits it; after a refusal, the others keep the old value and are named', async (t) => {
   const { command, context, deploy, environment, file } = await heirOf(t, { A: '1' });
   await deploy(web('environment: { A: "${A:?}" }'));

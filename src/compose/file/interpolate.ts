@@ -28,9 +28,11 @@ export class ClusterVariables implements Variables {
     this.#values = new Map(Object.entries(values));
   }
 
+  /** Returns a value. An empty one gets the default, as in the project's `.env`. */
   get(name: string): string | undefined {
-    if (this.#values.has(name)) this.used.add(name);
-    return this.#values.get(name);
+    const value = this.#values.get(name);
+    if (value !== undefined) this.used.add(name);
+    return value === '' ? (this.get(inheritedName(name)) ?? value) : value;
   }
 
   /** Returns the stack's own ones that are for all services. */
@@ -38,12 +40,9 @@ export class ClusterVariables implements Variables {
     return [...this.#values.keys()].filter(isVariableName).map((name) => [name, this.get(name) ?? '']);
   }
 
-  /** Returns the inherited defaults, except those for which `isSet` holds. */
-  allDefaults(isSet: (name: string) => boolean): [string, string][] {
-    return [...this.#values.keys()]
-      .flatMap((name) => defaultIn(name) ?? [])
-      .filter((name) => !isSet(name))
-      .map((name) => [name, this.defaults.get(name) ?? '']);
+  /** Returns the names of the inherited defaults. */
+  defaultNames(): string[] {
+    return [...this.#values.keys()].flatMap((name) => defaultIn(name) ?? []);
   }
 
   /** Returns those that are only for the service with this record, by the names that it gets. */

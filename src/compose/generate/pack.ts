@@ -2,7 +2,7 @@
 import type { ImageBuild } from '#compose/build.ts';
 import { type ComposeBundle, contentOf, packBundle } from '#compose/bundle.ts';
 import type { FoundFile } from '#compose/file/load.ts';
-import { defaultsAmong } from '#model/stacks/defaults.ts';
+import { withDefaults } from '#model/stacks/defaults.ts';
 import { composeFileName, composeTextOf, type GeneratedApp, type Texts } from './app.ts';
 import { detectApp } from './detect.ts';
 
@@ -29,7 +29,7 @@ export function packApp({ directory, files, image, stack, variables }: AppReques
   );
   const app = image
     ? { description: 'an image', image: image.image, ports: image.ports }
-    : detectApp(texts, Object.keys({ ...defaultsAmong(variables), ...variables }));
+    : detectApp(texts, Object.keys(withDefaults(variables)));
 
   const projectTexts = new Map([
     [`${directory}/${composeFileName}`, composeTextOf(app)],

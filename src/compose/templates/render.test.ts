@@ -344,6 +344,8 @@ test('an inherited default fills the empty line of a required variable', () => {
   const compose = `${web}    environment: { MAIL: "\${SMTP:?}" }\n`;
   assert.deepEqual(render(toml, compose).missing, [{ name: 'SMTP', is_required: true }]);
 
-  const { missing, refused } = render(toml, compose, { known: { [inheritedName('SMTP')]: 'swordfish' } });
-  assert.deepEqual([missing, refused], [[], []]);
+  for (const own of [{}, { SMTP: '' }]) {
+    const { missing, refused } = render(toml, compose, { known: { ...own, [inheritedName('SMTP')]: 'swordfish' } });
+    assert.deepEqual([missing, refused], [[], []]);
+  }
 });

@@ -6,7 +6,7 @@ import { type ComposeBundle, composeInputOf, convertPacked, imagesOf, maxFileByt
 import type { Conversion } from '#compose/convert.ts';
 import type { Finding, Report } from '#compose/file/findings.ts';
 import { defaultsAmong } from '#model/stacks/defaults.ts';
-import { interpolate, overlay } from '#compose/file/interpolate.ts';
+import { ClusterVariables, interpolate, overlay } from '#compose/file/interpolate.ts';
 import { Loader } from '#compose/file/load.ts';
 import { parseCompose } from '#compose/file/parse.ts';
 import type { Part } from '#compose/file/part.ts';
@@ -254,7 +254,8 @@ function missingIn(bundle: ComposeBundle): AppSummary['missing'] {
   const { files, variables: shellVariables } = composeInputOf(bundle);
   const defaults = new Map(Object.entries(defaultsAmong(bundle.variables)));
   const loader = new Loader(files, () => undefined, defaults);
-  const variables = overlay(loader.variables(['.env'], directory, shellVariables), defaults);
+  const known = overlay(new ClusterVariables(bundle.variables), shellVariables);
+  const variables = overlay(loader.variables(['.env'], directory, known), defaults);
   const found = new Map<string, boolean>();
   const missing = (name: string): void => void found.set(name, found.get(name) ?? false);
   const expand = (text: string): string => {

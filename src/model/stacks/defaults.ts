@@ -22,6 +22,13 @@ export function defaultsAmong(variables: Readonly<Record<string, string>>): Reco
   );
 }
 
+/** Returns the variables of a stack together with its defaults by their plain names. An empty value gets the default. */
+export function withDefaults(variables: Readonly<Record<string, string>>): Record<string, string> {
+  const defaults = defaultsAmong(variables);
+  const own = Object.entries(variables).filter(([name, value]) => value !== '' || !Object.hasOwn(defaults, name));
+  return { ...defaults, ...Object.fromEntries(own) };
+}
+
 /** Returns the secret with the value of a default. Only operators read and write it. */
 export const defaultSecret = (name: string): SecretId => ({ scope: clusterScope, name: inheritedName(name) });
 

@@ -5,6 +5,7 @@ import { packBundle } from '#compose/bundle.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import type { Node } from '#model/core/generated.ts';
 import { keyOf } from '#model/core/keys.ts';
+import { inheritedName } from '#model/stacks/defaults.ts';
 import { MemoryAgents, putAlive } from '#ops/testing/agents.ts';
 import { collect, opContext, putAs, settle } from '#ops/testing/context.ts';
 import { noDirectories } from '#ops/testing/directories.ts';
@@ -40,7 +41,7 @@ async function clusterOf(nodes: Record<string, Partial<Node>>) {
     const request = { names: ['compose.yaml'], directory: '/repository', env_files: [], profiles: [] };
     const project = {
       commit,
-      ...packBundle(request, { home: '/', variables: new Map(Object.entries(variables)), read }, 'shop'),
+      ...packBundle(request, { home: '/', variables: new Map(), read }, 'shop', variables),
     };
     const building = buildProject(context, {
       stack: 'shop',
@@ -85,6 +86,19 @@ test('before a deployment a second node has the built image, for its stack only,
   assert.deepEqual(await log(), [`building app from commit ${commit}`]);
   await settle(context, collect(deleteStack(context, { stack: 'shop', confirm: true })));
   await assert.rejects(log(), { code: 'not_found' });
+});
+
+test('a build gets the defaults that it names, as an argument or a secret, and no others', async (t) => {
+  const { agents, build } = await clusterOf({ builder });
+  const questions = t.mock.method(agents, 'builds');
+  const defaults = { API: 'api.example', KEY: 'swordfish', SMTP: 'hunter2' };
+  const inherited = Object.fromEntries(Object.entries(defaults).map(([name, value]) => [inheritedName(name), value]));
+  await build('env_file: .env, build: { context: ., args: [API], secrets: [key] }', { ...inherited, KEY: '' });
+
+  const question = questions.mock.calls[0]?.arguments[2];
+  assert.ok(question?.type === 'build');
+  assert.deepEqual(question.variables, { API: 'api.example', KEY: 'swordfish' });
+  assert.ok(question.builds[0]?.args.includes('--build-arg=API=api.example'));
 });
 
 test('if the copy to a second node fails, the next node gets the image', async (t) => {

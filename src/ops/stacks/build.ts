@@ -6,7 +6,7 @@ import { withImagePorts } from '#compose/generate/app.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { isObject, ownField } from '#model/core/json.ts';
 import { builderRole, type GitRemote } from '#model/stacks/git.ts';
-import { defaultsAmong } from '#model/stacks/defaults.ts';
+import { withDefaults } from '#model/stacks/defaults.ts';
 import { checkStackName, isVariableName } from '#model/stacks/rules.ts';
 import { type AgentsContext, askEachNode, withAgents } from '#ops/core/agents.ts';
 import { follow, type WarningEvent } from '#ops/core/stream.ts';
@@ -61,7 +61,7 @@ export async function buildProject(
       ({ args, secrets }) =>
         secrets.some((secret) => secret.name === name) || args.some(([, argument]) => argument.includes(value)),
     );
-  const used = Object.fromEntries(Object.entries({ ...defaultsAmong(variables), ...variables }).filter(isUsed));
+  const used = Object.fromEntries(Object.entries(withDefaults(variables)).filter(isUsed));
   const builders = await findBuilders(context, stack);
   const answer = await builders.answer({
     async *ask(agents, node, signal) {

@@ -44,9 +44,11 @@ export const ingressReasons = {
     ({ edit }) => advise`first remove it from the other stack, or choose another host name: ${edit}`,
   ),
   host_reserved: row(
-    { host: 'text', service: 'text', dashboard: 'text' },
+    { host: 'text', service: 'text', dashboard: 'text?' },
     ({ host, service, dashboard }) =>
-      `${service} gets no route for ${host}: ${dashboard} is the host name of the dashboard`,
+      dashboard === undefined
+        ? `${service} gets no route for ${host}: all stacks share the names below the base domain`
+        : `${service} gets no route for ${host}: ${dashboard} is the host name of the dashboard`,
     ({ edit }) => advise`choose another host name: ${edit}`,
   ),
   routes_too_large: row(

@@ -4,7 +4,7 @@ import { isHostName } from '#compose/added-routes.ts';
 import { isNumericHost } from '#model/core/address.ts';
 import { advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import { defaultHostOf } from '#model/ingress/base-domain.ts';
+import { defaultHostOf, isBaseWildcard } from '#model/ingress/base-domain.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import { changeRecord, readValid } from '#ops/store/change.ts';
 import { readRecords } from '#ops/store/read.ts';
@@ -13,7 +13,8 @@ import { readRecords } from '#ops/store/read.ts';
 const maxLength = 189;
 
 /**
- * Sets the domain below which new web apps get their host names. Existing routes stay. Throws `invalid_argument`.
+ * Sets the domain below which new web apps get their host names. Existing routes stay. Throws `invalid_argument`, and
+ * `conflict` if a service has a route for its wildcard.
  * @role operator, changes
  */
 export async function setBaseDomain(context: OpContext, { domain }: { domain: string }): Promise<{ changed: boolean }> {
@@ -25,9 +26,22 @@ export async function setBaseDomain(context: OpContext, { domain }: { domain: st
     throw new PhotonError('invalid_argument', `clients can't resolve names below ${domain}`, {
       next: 'For names such as shop.local, set the base domain to local',
     });
+  await checkWildcardIsFree(context, domain);
 
   const { changed } = await changeRecord(context, 'cluster', [], (meta) => ({ ...meta, base_domain: domain }));
   return { changed };
+}
+
+/** Throws `conflict` if a service would lose its route for the wildcard of a new base domain. */
+async function checkWildcardIsFree(context: OpContext, domain: string): Promise<void> {
+  if ((await showBaseDomain(context)).domain === domain) return;
+  const services = await readRecords(context, 'service');
+  const holder = services.find(({ routes }) => routes?.some(({ host = '' }) => isBaseWildcard(host, domain)));
+  if (!holder) return;
+
+  throw new PhotonError('conflict', `*.${domain} is in use by service/${holder.name}; nothing was written`, {
+    next: 'Choose another base domain, or first remove that route',
+  });
 }
 
 /**

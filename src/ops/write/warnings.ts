@@ -295,7 +295,8 @@ async function findRouteConflicts(context: OpContext, changes: readonly Change[]
   for (const found of await listKind(context, 'service-status'))
     if (found.ok) statuses.set(keyIdsOf(found)[0] ?? '', found.entry);
   const all = [...entries.values()];
-  return { all, conflicts: (await compute(context, () => settleRoutes(all, statuses))).conflicts };
+  const baseDomain = (await readRecord(context, 'cluster', []))?.base_domain;
+  return { all, conflicts: (await compute(context, () => settleRoutes(all, statuses, baseDomain))).conflicts };
 }
 
 /**

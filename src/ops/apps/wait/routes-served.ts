@@ -23,9 +23,8 @@ import { parseRecord } from '#model/validation/parse-entry.ts';
 
 /** Returns the store prefixes that `routeChecker` reads. */
 export function routePrefixes(clusterId: string): string[] {
-  return (['service', 'service-status', 'ingress', 'node', 'liveness'] as const).map((kind) =>
-    prefixOf(clusterId, kind),
-  );
+  const kinds = ['service', 'service-status', 'ingress', 'node', 'liveness'] as const;
+  return [keyOf(clusterId, 'cluster'), ...kinds.map((kind) => prefixOf(clusterId, kind))];
 }
 
 /** Returns the live ingress nodes with their tables. */
@@ -58,20 +57,22 @@ export function routeFault(
 }
 
 /**
- * Returns a function that decides which service gets each contested route. It caches its result until a service or a
- * status changes.
+ * Returns a function that decides which service gets each contested route. It caches its result until a service, a
+ * status or the cluster's record changes.
  */
 function routeSettler(clusterId: string): (mirror: Mirror) => ReturnType<typeof settleRoutes> {
   const prefix = prefixOf(clusterId, 'service-status');
   let last: { kvs: KeyValue[]; settled: ReturnType<typeof settleRoutes> } | undefined;
   return (mirror) => {
-    const kvs = [...mirror.entries(prefixOf(clusterId, 'service')), ...mirror.entries(prefix)];
+    const sources = [keyOf(clusterId, 'cluster'), prefixOf(clusterId, 'service'), prefix];
+    const kvs = sources.flatMap((source) => [...mirror.entries(source)]);
     if (last?.kvs.length === kvs.length && last.kvs.every((kv, at) => kv === kvs[at])) return last.settled;
 
     const statuses = new Map(
       mirroredEntries(clusterId, mirror, 'service-status').map((entry) => [entry.key.slice(prefix.length), entry]),
     );
-    last = { kvs, settled: settleRoutes(mirroredEntries(clusterId, mirror, 'service'), statuses) };
+    const baseDomain = mirroredEntry(clusterId, mirror, 'cluster')?.record.base_domain;
+    last = { kvs, settled: settleRoutes(mirroredEntries(clusterId, mirror, 'service'), statuses, baseDomain) };
     return last.settled;
   };
 }

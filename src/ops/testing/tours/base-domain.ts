@@ -17,6 +17,8 @@ export const tour: Tour = async (ops, context) => {
 
   for (const domain of ['*.example.org', 'https://example.org', '10.0.0.1', 'apps.local', `${'a.'.repeat(95)}org`])
     await assert.rejects(ops.setBaseDomain(context, { domain }), { code: 'invalid_argument' }, domain);
+  await put('tenants', { routes: [{ host: '*.example.net' }] });
+  await assert.rejects(ops.setBaseDomain(context, { domain: 'example.net' }), /in use by service\/tenants/);
   assert.deepEqual(await ops.showBaseDomain(context), {});
 
   await ops.setBaseDomain(context, { domain: 'example.org' });

@@ -1,8 +1,10 @@
 // Decides which stack has a host name. Pure. The services without a stack count as one stack.
 // Guarantees: a name stays with its stack while the status of one of its services lists it, whatever the age of other
-// services. A wildcard and the names that it matches never belong to different stacks.
+// services. A wildcard and the names that it matches never belong to different stacks. The wildcard of the
+// base domain belongs to none.
 import type { Entry } from '#model/store/entry.ts';
 import type { Service, ServiceStatus } from '#model/core/generated.ts';
+import { isBaseWildcard } from '#model/ingress/base-domain.ts';
 import { wildcardOf } from '#model/ingress/routes.ts';
 
 /** A service with a route for a host name. */
@@ -22,6 +24,7 @@ export type Statuses = ReadonlyMap<string, Entry<ServiceStatus>>;
 export function settleHosts(
   services: readonly Entry<Service>[],
   statuses: Statuses,
+  baseDomain: string | undefined,
 ): (host: string, stack?: string) => HostOwner | undefined {
   const owners = new Map<string, HostOwner>();
   /** For each wildcard, one owner from each stack that has a name below it. */
@@ -32,7 +35,7 @@ export function settleHosts(
     );
   const claimIfFree = (owner: HostOwner): void => {
     const { host, stack } = owner;
-    if (owners.has(host) || rivalOf(host, stack)) return;
+    if (owners.has(host) || isBaseWildcard(host, baseDomain) || rivalOf(host, stack)) return;
     owners.set(host, owner);
     const others = ownersBelowWildcard.get(wildcardOf(host)) ?? [];
     if (!others.some((other) => other.stack === stack)) ownersBelowWildcard.set(wildcardOf(host), [...others, owner]);

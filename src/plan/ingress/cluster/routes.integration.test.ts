@@ -50,6 +50,20 @@ for (const [owned, claimed] of [
       );
     });
 
+test('no stack gets the wildcard of the base domain, so a later app gets its name, and keeps it without a base domain', () => {
+  const cluster = withIngress();
+  const meta = cluster.tables.meta?.record ?? assert.fail();
+  cluster.put('cluster', { ...meta, base_domain: 'apps.example' });
+  deploy(cluster, 'evil-web', [{ host: '*.apps.example' }]);
+  assert.deepEqual([served(cluster), reasonsOf(cluster, 'evil-web')], [[], ['host_reserved']]);
+
+  deploy(cluster, 'shop-web', [{ host: 'shop.apps.example' }]);
+  assert.deepEqual(served(cluster), ['shop.apps.example/ shop-web']);
+  cluster.put('cluster', meta);
+  cluster.settle();
+  assert.deepEqual(served(cluster), ['shop.apps.example/ shop-web']);
+});
+
 test('a stack keeps its host name without an ingress node, with an invalid record, and when another service takes the route', () => {
   const cluster = new ModelCluster();
   cluster.addNode('b');

@@ -25,6 +25,7 @@ import { fitIntoTable } from './size-limits.ts';
 import { dashboardSourceOf, httpsOf, settleHttps } from './https.ts';
 import { settleLocalNames } from './local-names.ts';
 import { sameJson, withoutUndefined } from '#model/core/json.ts';
+import { isBaseWildcard } from '#model/ingress/base-domain.ts';
 import { routeOptionsOf, type TableRoute } from '#model/ingress/route-options.ts';
 import { authPortOf, authRefusal } from './forward-auth.ts';
 import { type HostOwner, settleHosts, type Statuses } from './host-owners.ts';
@@ -108,9 +109,10 @@ export function planIngress(context: PlanContext): IngressPlan {
 export function settleRoutes(
   services: readonly Entry<Service>[],
   statuses: Statuses,
+  baseDomain: string | undefined,
   published: readonly Claim[] = [],
 ): Pick<IngressPlan, 'hostsOf'> & { claims: Claim[]; conflicts: RouteConflict[] } {
-  const rivalOf = settleHosts(services, statuses);
+  const rivalOf = settleHosts(services, statuses, baseDomain);
   const claims = new Map<string, Claim>();
   const conflicts: RouteConflict[] = [];
   const candidates: { claim: Claim; at: number; key: string }[] = [];
@@ -149,7 +151,9 @@ export function settleRoutes(
   }
   const hostsOf: IngressPlan['hostsOf'] = ({ routes = [], stack }) => ({
     ...(stack !== undefined && { stack }),
-    names: [...new Set(routes.flatMap(({ host }) => host ?? []))].filter((host) => !rivalOf(host, stack)),
+    names: [...new Set(routes.flatMap(({ host }) => host ?? []))].filter(
+      (host) => !isBaseWildcard(host, baseDomain) && !rivalOf(host, stack),
+    ),
   });
   return { claims: [...claims.values()], conflicts, hostsOf };
 }
@@ -165,7 +169,7 @@ function explainConflict({ claim: { host, path, service }, holder, owner }: Rout
 }
 
 /**
- * Decides which service gets each host and path, the most specific first. Drops the dashboard's host and what does not
+ * Decides which service gets each host and path, the most specific first. Drops reserved hosts and what does not
  * fit into the table, and checks each `forward_auth`. Adds a condition to `reported` for each refusal.
  */
 function settleClaims(
@@ -173,7 +177,8 @@ function settleClaims(
   reported: Map<string, ReportedCondition[]>,
 ): ReturnType<typeof settleRoutes> {
   const { tables } = context.snapshot;
-  const settled = settleRoutes([...tables.services.values()], tables.statuses, publishedOfBroken(context));
+  const baseDomain = tables.meta?.record.base_domain;
+  const settled = settleRoutes([...tables.services.values()], tables.statuses, baseDomain, publishedOfBroken(context));
   const report = (service: string, condition: ReportedCondition): void =>
     void reported.set(service, [...(reported.get(service) ?? []), condition]);
   for (const conflict of settled.conflicts) {
@@ -183,10 +188,14 @@ function settleClaims(
 
   const dashboard = dashboardHostOf(tables);
   // On the other nodes, a wildcard would get the dashboard's requests with their sessions.
-  const isReserved = ({ host }: Claim): boolean =>
-    dashboard !== undefined && [dashboard, wildcardOf(dashboard)].includes(host);
+  const dashboardHosts = dashboard === undefined ? [] : [dashboard, wildcardOf(dashboard)];
+  const isReserved = ({ host }: Claim): boolean => dashboardHosts.includes(host) || isBaseWildcard(host, baseDomain);
   for (const { host, service } of settled.claims.filter(isReserved)) {
-    const explained = explain('host_reserved', { host, service, dashboard: dashboard ?? '' });
+    const explained = explain('host_reserved', {
+      host,
+      service,
+      dashboard: dashboardHosts.includes(host) ? dashboard : undefined,
+    });
     report(service, { type: 'route_conflict', ...explained, key: context.key('service', service) });
   }
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs the real parts that tests and the demo need: etcd, etcdctl, Docker, iptables, nftables, Caddy, a static
-# busybox, openssl, tools for network namespaces, an image registry, an ACME server and client, BIND, shells, Prometheus, and
+# busybox, openssl, tools for network namespaces, an image registry, an ACME server, BIND, shells, Prometheus, and
 # clients and databases for tests of the mesh, with gRPC for Go and Python, Chromium, and programs that need the
 # capabilities of a container.
 # debootstrap builds the root file system of booted machines.
@@ -18,8 +18,7 @@ declare -A package_of=(
   [iptables]=iptables [nft]=nftables [busybox]=busybox-static [openssl]=openssl [curl]=curl [ip]=iproute2
   [perl]=perl [nsenter]=util-linux [debootstrap]=debootstrap
   [wrk]=wrk [h2load]=nghttp2-client [redis-server]=redis-server [redis-cli]=redis-tools [pg_ctlcluster]=postgresql [psql]=postgresql-client
-  [mariadb]=mariadb-client-core [mariadbd]=mariadb-server-core [go]=golang-go [musl-gcc]=musl-tools [pebble]=pebble [lego]=lego
-  [named]=bind9
+  [mariadb]=mariadb-client-core [mariadbd]=mariadb-server-core [go]=golang-go [musl-gcc]=musl-tools [pebble]=pebble [named]=bind9
   [zsh]=zsh [fish]=fish [promtool]=prometheus [shellcheck]=shellcheck
   [tini]=tini [setcap]=libcap2-bin [sshd]=openssh-server [ssh]=openssh-client [age]=age [gosu]=gosu [chromium]=chromium
 )

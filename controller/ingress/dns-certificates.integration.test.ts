@@ -2,15 +2,25 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { startTestApi } from '#controller/api/users/testing/api.ts';
+import type { JobRun } from '#model/core/generated.ts';
 import { clusterPrefix, keyOf, reportedKeyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
-import { certificateJobName, certificateSecret, certificateStack } from '#model/ingress/dns-certificates.ts';
+import {
+  certificateJobName,
+  certificateSecret,
+  certificateStack,
+  providerSecret,
+} from '#model/ingress/dns-certificates.ts';
+import type { SecretId } from '#model/secrets/secrets.ts';
+import { inheritedSecret } from '#model/stacks/defaults.ts';
 import { tableReader } from '#ops/store/snapshot.ts';
 import { createRouteCa, issueForRoute, readRouteCa } from '#pki/ca/route-ca.ts';
 import { readCsr } from '#pki/x509/csr.ts';
 import { generateKey } from '#pki/x509/keys.ts';
+import { commitOne } from '#store/commit.ts';
 import { openMirror } from '#store/mirror.ts';
 import { getRecord, getRecords } from '#store/read.ts';
+import { stolenKeyDeletions } from '#store/secrets/rotation.ts';
 import { waitFor } from '#testing/scratch.ts';
 import { DnsCertificates } from './dns-certificates.ts';
 
@@ -73,10 +83,9 @@ test('only a certificate for the key and the domains of the order replaces the c
   assert.ok(issued && version);
   assert.doesNotMatch(JSON.stringify(await api.store.list('')), /swordfish|PRIVATE KEY/);
 
-  const lego5 =
-    'time=2027-01-01T00:00:00Z level=ERROR msg=Error error="cloudflare: zone \\"example.org\\" not found"\n';
+  const log = '2027/01/01 00:00:00 Saved key\n2027/01/01 00:00:01 cloudflare: zone "example.org" not found\n';
   const attempts: [RegExp, ...Parameters<typeof finishRun>][] = [
-    [/^cloudflare: zone "example\.org" not found$/, () => `log\n${lego5}`, 1],
+    [/^cloudflare: zone "example\.org" not found$/, () => log, 1],
     [/another key/, (request) => sign(request, { publicKey: generateKey().privateKey })],
     [/lacks \*\.example\.org/, (request) => sign(request, { host: 'example.org' })],
     [/has no certificate/, sign, 0, 'n2'],
@@ -96,6 +105,46 @@ test('only a certificate for the key and the domains of the order replaces the c
     (await getRecords(api, 'secret')).every(({ name }) => !name.startsWith('dns_') && name !== job),
   );
   assert.equal((await getRecord(api, 'cluster'))?.dns_certificates, undefined);
+});
+
+test('after the theft of the master key, the cluster orders a certificate for a new key with the same credentials', async (t) => {
+  const { add, api, finishRun, vault } = await start(t);
+  const readKey = async () =>
+    String((await vault.read(certificateSecret(job), undefined, 'test')).value).split('PRIVATE KEY')[1];
+  await add();
+  await finishRun(sign);
+  const stolenKey = await readKey();
+
+  await commitOne(api.store, { writes: await stolenKeyDeletions(api) });
+  assert.equal(await vault.current(certificateSecret(job)), undefined);
+  assert.equal((await finishRun(sign)).failure, undefined);
+  assert.notEqual(await readKey(), stolenKey);
+  const [credentials] = (await getRecord(api, 'service', job))?.run?.secrets ?? [];
+  assert.match(String(await vault.value({ ...providerSecret(job), version: credentials?.version ?? '' })), /swordfish/);
+});
+
+test('after a restore, the certificate and the defaults are readable, and an interrupted order is repeated', async (t) => {
+  const { add, api, finishRun, operator, vault } = await start(t);
+  await api.call('setDefaults', { values: { SMTP: 'hunter2' } }, operator);
+  await api.call('shareDefaults', { stack: 'shop', names: ['SMTP'] }, operator);
+  await add();
+  await finishRun(sign);
+  await api.call('addDnsCertificate', { ...input, variables: { CLOUDFLARE_DNS_API_TOKEN: 'new' } }, operator);
+  const isActive = ({ ended_at: end }: JobRun) => end === undefined;
+  const interrupted = await waitFor('a run', async () => (await getRecords(api, 'job-run', job)).find(isActive));
+
+  // A restore writes many keys in each transaction, so their revisions no longer say which is older.
+  const { kvs } = await api.store.list('');
+  const lostKey = keyOf('demo', 'job-run', job, interrupted.run_id);
+  const lost = JSON.stringify({ ...interrupted, state: 'failed', ended_at: timestamp(Date.now()) });
+  await commitOne(api.store, { writes: kvs.map(({ key, modRevision }) => ({ key, expect: modRevision })) });
+  const writes = kvs.map(({ key, value }) => ({ key, value: key === lostKey ? lost : value, expect: 0 }));
+  assert.equal((await commitOne(api.store, { writes })).status, 'done');
+
+  const read = async (id: SecretId) => String((await vault.read(id, undefined, 'test')).value);
+  assert.match(await read(inheritedSecret('shop')), /hunter2/);
+  assert.match(await read(certificateSecret(job)), /BEGIN CERTIFICATE/);
+  assert.equal((await finishRun(sign)).failure, undefined);
 });
 
 test('no deployer reads the credentials or the key, or changes anything in their stack', async (t) => {

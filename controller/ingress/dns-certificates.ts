@@ -31,6 +31,7 @@ import {
   planCertificates,
   renewalTimeMs,
   runProblem,
+  withExpiry,
 } from '#plan/ingress/dns-certificates/steps.ts';
 import { newRun } from '#plan/jobs/run.ts';
 import type { ClusterPorts, Guard, Timer } from '#platform/ports.ts';
@@ -96,6 +97,8 @@ export class DnsCertificates {
         return this.#order(step.job, fence);
       case 'collect':
         return this.#collect(step, fence);
+      case 'mark':
+        return this.#record(step.name, (before) => withExpiry(before, step.isExpired), fence);
       case 'forget':
         return this.#record(step.name, () => undefined, fence);
       case 'delete':

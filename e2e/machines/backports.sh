@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Prints the path of a partial mirror of Debian, and downloads it first if it is missing. Needs root. It has the signed
-# index of Debian 13's backports, and of their packages only Caddy.
+# index of Debian 13's backports, and of their packages only Caddy and lego.
 # Guarantees: a directory with this name is complete. A change of this file gives another name.
 set -euo pipefail
 
@@ -9,11 +9,12 @@ result=$cache/backports-$(sha256sum <"$0" | cut -c1-16)
 partial=$cache/backports.partial
 
 fail() {
-  echo "could not download Caddy from Debian's backports: $1. Run \`make setup-all\` as root on Debian, with access to its mirror" >&2
+  echo "could not download Debian's backports: $1. Run \`make setup-all\` as root on Debian, with access to its mirror" >&2
   exit 1
 }
 
 download() {
+  mkdir -p "$partial/debian/${1%/*}"
   /usr/lib/apt/apt-helper download-file "${mirror%/}/$1" "$partial/debian/$1" >/dev/null 2>&1 || fail "the mirror lacks $1"
 }
 
@@ -22,10 +23,11 @@ build() {
   [[ $mirror ]] || fail 'apt knows no mirror of Debian (apt-get update fetches its lists)'
   index=dists/trixie-backports/main/binary-$(dpkg --print-architecture)
   rm -rf "$partial"
-  mkdir -p "$partial/debian/$index" "$partial/debian/pool/main/c/caddy"
   download dists/trixie-backports/InRelease
   download "$index/Packages.xz"
-  download "$(/usr/lib/apt/apt-helper cat-file "$partial/debian/$index/Packages.xz" | sed -n 's|^Filename: \(.*/caddy_.*\)|\1|p' | tail -n 1)"
+  for package in caddy lego; do
+    download "$(/usr/lib/apt/apt-helper cat-file "$partial/debian/$index/Packages.xz" | sed -n "s|^Filename: \(.*/${package}_.*\)|\1|p" | tail -n 1)"
+  done
   sync -f "$partial"
   mv "$partial" "$result"
 }

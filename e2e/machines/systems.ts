@@ -85,7 +85,7 @@ export async function findLayer(name: SystemName, packages: readonly string[]): 
   return pathFrom('layer.sh', await findImage(name), ...packages);
 }
 
-/** Returns the directory of a mirror with Caddy of Debian 13's backports. Downloads it if it is missing. */
+/** Returns the directory of a mirror with Caddy and lego of Debian 13's backports. Downloads it if it is missing. */
 export function findBackports(): Promise<string> {
   return pathFrom('backports.sh');
 }

@@ -38,7 +38,7 @@ if (!isCurrent)
       /^WARN +caddy .*\n.*trixie-backports/m.test((await admin.ctl(['doctor', ...topics])).stdout);
     assert.ok(await warns());
 
-    const [deb = ''] = globSync(`${await findBackports()}/**/*.deb`);
+    const [deb = ''] = globSync(`${await findBackports()}/**/caddy_*.deb`);
     await copyTo(first, deb, '/tmp/caddy.deb');
     await first.must('apt-get install -y /tmp/caddy.deb');
     assert.ok(await warns('ingress'), 'the previous version still runs');

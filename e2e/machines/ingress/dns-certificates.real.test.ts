@@ -1,14 +1,18 @@
-// A wildcard certificate on two ingress nodes: lego updates BIND by RFC 2136, and pebble checks the record there. No
-// host name has an address, so no HTTP challenge can succeed.
+// A wildcard certificate on two ingress nodes: lego updates BIND by RFC 2136, and pebble checks the record there. Only
+// `www` has an address, so no other host can pass an HTTP challenge.
 import assert from 'node:assert/strict';
 import { X509Certificate } from 'node:crypto';
+import { globSync } from 'node:fs';
 import { after, afterEach, before, test } from 'node:test';
 import { serviceOf } from '#e2e/scenarios/support.ts';
 import { type ApiUser, type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
 import { addProgramsImage, busyboxImage, machineProgramsImage } from '#e2e/machines/images.ts';
 import { onAll } from '#e2e/machines/machine.ts';
 import { copyTo } from '#e2e/machines/packages.ts';
+import { findBackports } from '#e2e/machines/systems.ts';
 import { certificateJobName, certificateSecret, certificateStack } from '#model/ingress/dns-certificates.ts';
+import { defaultLegoImage } from '#plan/ingress/dns-certificates/job.ts';
+import type { HostNet } from '#testing/net.ts';
 import { readRecord } from '#testing/records.ts';
 import { createScratch, patienceMs, type Scratch, waitFor } from '#testing/scratch.ts';
 import { startAcme } from '#testing/servers/acme.ts';
@@ -24,7 +28,7 @@ const wait = `--wait=${patienceMs / 1000}s`;
 let scratch: Scratch;
 let cluster: InstalledCluster;
 let names: NameServer;
-let nameServerIp: string;
+let nameHost: HostNet;
 
 async function must(user: ApiUser, args: string[], input?: string): Promise<string> {
   const { code, stdout, stderr } = await user.ctl(args, input);
@@ -34,7 +38,7 @@ async function must(user: ApiUser, args: string[], input?: string): Promise<stri
 
 function addCertificate(user: ApiUser, secret: string) {
   const variables = [
-    `RFC2136_NAMESERVER=${nameServerIp}`,
+    `RFC2136_NAMESERVER=${nameHost.ip}`,
     `RFC2136_TSIG_KEY=${names.key.name}`,
     `RFC2136_TSIG_SECRET=${secret}`,
     'RFC2136_TSIG_ALGORITHM=hmac-sha256.',
@@ -43,6 +47,8 @@ function addCertificate(user: ApiUser, secret: string) {
   const flags = ['--dns', 'rfc2136', '--credentials', '-', '--image', machineProgramsImage, wait];
   return user.ctl(['domain', 'cert', 'add', wildcard, zone, ...flags], variables.join('\n'));
 }
+
+const serveZone = () => startNameServer(scratch, nameHost, zone, { www: cluster.first.ip });
 
 /** Calls a host on each node with a client that trusts only pebble, and returns the public keys that it has seen. */
 function keysOf(host: string): Promise<string[]> {
@@ -59,20 +65,20 @@ const problems = async (): Promise<string> => (await cluster.admin.ctl(['problem
 before(async () => {
   scratch = await createScratch('dns-certificates');
   cluster = await installCluster({ name: 'dns-certificates', machines: [{ roles: 'ingress' }, { roles: 'ingress' }] });
-  const host = await cluster.net.addHost('names', 2);
-  nameServerIp = host.ip;
-  names = await startNameServer(scratch, host, zone);
-  const acme = await startAcme(scratch, cluster.first.ip, lifetimeS, cluster.net.gateway, `${host.ip}:53`);
+  nameHost = await cluster.net.addHost('names', 2);
+  names = await serveZone();
+  const acme = await startAcme(scratch, cluster.first.ip, lifetimeS, cluster.net.gateway, `${nameHost.ip}:53`);
 
+  const [deb = ''] = globSync(`${await findBackports()}/**/lego_*.deb`);
   await onAll(cluster.machines, async (machine) => {
-    await machine.write('/etc/resolv.conf', `nameserver ${host.ip}\n`);
+    await machine.write('/etc/resolv.conf', `nameserver ${nameHost.ip}\n`);
     await machine.write('/tmp/root.pem', acme.root);
+    await copyTo(machine, deb, '/tmp/lego.deb');
     // Where lego's own image has it.
-    await copyTo(machine, '/usr/bin/lego', '/lego');
-    await machine.must('chmod +x /lego');
+    await machine.must('dpkg-deb --extract /tmp/lego.deb /tmp/lego && mv /tmp/lego/usr/bin/lego /lego');
     await addProgramsImage(machine, ['/lego']);
   });
-  const server = { directory: acme.directory, email: `ops@${zone}`, roots_pem: acme.ownRoot };
+  const server = { directory: acme.directory, roots_pem: acme.ownRoot };
   const meta = { ...(await readRecord(cluster, 'meta')), acme: server };
   await must(cluster.admin, ['apply', 'cluster', '-f', '-'], JSON.stringify(meta));
   await cluster.admin.apply([serviceOf('shop', {}, { image: busyboxImage })], wait);
@@ -81,6 +87,11 @@ afterEach((t) => cluster?.explainFailure(t));
 after(async () => {
   await scratch?.close();
   await cluster?.stop();
+});
+
+test('these tests run the version of the default image', async () => {
+  const [, version] = /version (\S+)/.exec(await cluster.first.must('/lego --version')) ?? [];
+  assert.equal(defaultLegoImage, `goacme/lego:v${version}`);
 });
 
 test('a base domain publishes nothing, until a service asks for its name', async () => {
@@ -111,7 +122,10 @@ test('one command gets the certificate, and both nodes serve it for the routes t
 
 test('a deployer gets HTTPS for a new route, but neither the credentials nor the key', async () => {
   const deployer = await cluster.addUser('deployer');
-  await deployer.apply([serviceOf('blog', { routes: [{ host: zone }] }, { image: busyboxImage })], wait);
+  await deployer.apply(
+    [serviceOf('blog', { routes: [{ host: zone }, { host: `www.${zone}` }] }, { image: busyboxImage })],
+    wait,
+  );
   await waitFor('the new route', () => keysOf(zone));
 
   const thief = {
@@ -151,12 +165,25 @@ test('the cluster renews it by itself, with a new key, on both nodes', async () 
 
 test('a renewal that fails is a problem with its cause', async () => {
   await names.program.stop();
+  names = await serveZone();
   const cause = /could not renew the certificate for \*\.office\.test, which is valid until .*: .*rfc2136/;
   await waitFor('the problem', async () => cause.test(await problems()));
   assert.match(
     await must(cluster.admin, ['domain', 'cert', 'list']),
     /^\*\.office\.test,office\.test +rfc2136 .*rfc2136/m,
   );
+});
+
+test('after the expiry, a public name gets its own certificate, until new credentials renew the wildcard', async () => {
+  const own = /^www\.office\.test +node-1 +acme +valid /m;
+  await waitFor('its own certificate', async () => own.test(await must(cluster.admin, ['domain', 'list'])));
+  const resolve = `--resolve www.${zone}:443:${cluster.first.ip}`;
+  await cluster.first.must(`curl -fsS --cacert /tmp/root.pem ${resolve} https://www.${zone}/healthz`);
+
+  const { code, stdout, stderr } = await addCertificate(cluster.admin, names.key.secret);
+  assert.equal(code, 0, `${stdout}${stderr}`);
+  assert.match(await must(cluster.admin, ['domain', 'list']), /^www\.office\.test +node-1 +dns +valid /m);
+  await keysOf(`shop.${zone}`);
 });
 
 test('its deletion leaves no secret, and returns the routes to their default', async () => {

@@ -16,7 +16,7 @@ export function addDnsCertificateCommands(domainGroup: Command, stdin: () => Pro
     .command('add <domain...>')
     .requiredOption('--dns <provider>', "lego's code of the DNS provider, such as cloudflare or rfc2136")
     .requiredOption('--credentials <file>', "the provider's environment variables, as lines NAME=VALUE; - for stdin")
-    .option('--image <image>', 'image with lego and a shell (default: goacme/lego:v5)')
+    .option('--image <image>', 'image with lego 4 and a shell (default: goacme/lego:v4.35.2)')
     .option('--wait <timeout>', 'set the timeout of the wait', '15m')
     .option('--detach', 'do not wait for the certificate', false)
     .run(async (context, names, { credentials, detach, dns: provider, image, wait }) => {

@@ -2706,6 +2706,10 @@ export interface ClusterMeta {
        * When it expires.
        */
       expires_at: Timestamp;
+      /**
+       * Set while the controller's clock is past that time. Public names then order certificates of their own.
+       */
+      is_expired?: true;
     };
     /**
      * Set if the last order has failed.

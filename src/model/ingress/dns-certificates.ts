@@ -54,11 +54,12 @@ export function coversHost(domains: readonly string[], host: string): boolean {
   return domains.includes(host) || domains.includes(wildcardOf(host));
 }
 
-/** Returns the first issued certificate that covers a host. One whose renewal fails comes last, as it may expire. */
+/** Returns the first issued certificate that covers a host. One whose renewal fails comes later, and an expired one last. */
 export function certificateFor(
   host: string,
   meta: Pick<ClusterMeta, 'dns_certificates'> | undefined,
 ): DnsCertificate | undefined {
   const covering = meta?.dns_certificates?.filter(({ issued }) => issued && coversHost(issued.domains, host)) ?? [];
-  return covering.find(({ failure }) => !failure) ?? covering[0];
+  const valid = covering.filter(({ issued }) => !issued?.is_expired);
+  return valid.find(({ failure }) => !failure) ?? valid[0] ?? covering[0];
 }

@@ -46,7 +46,7 @@ export interface NewDnsCertificate {
   provider: string;
   /** The environment variables that lego needs for the provider. */
   variables: Record<string, string>;
-  /** An image with lego and a shell. Default: `goacme/lego:v5`. */
+  /** An image with lego 4 and a shell. Default: `goacme/lego:v4.35.2`. */
   image?: string | undefined;
 }
 

@@ -10,6 +10,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { MasterKeys } from '#model/core/generated.ts';
 import { keyOf, parseKey, prefixOf } from '#model/core/keys.ts';
 import { clusterScope, internalCa, proxyKey } from '#model/secrets/secrets.ts';
+import { isCertificateSecret } from '#model/ingress/dns-certificates.ts';
 import { defaultIn } from '#model/stacks/defaults.ts';
 import type { MasterKey } from '#pki/ca/master-keys.ts';
 import type { ClusterStore, KeyValue, Log } from '#platform/ports.ts';
@@ -74,10 +75,15 @@ export async function encryptAgain(
  */
 const replaceableKeys = [internalCa.name, proxyKey.name, 'age-identity', 'challenge-key', 'login-key', 'version-key'];
 
-/** Returns the writes that delete the cluster's own keys after a theft, so that controllers create new ones. */
+/**
+ * Returns the writes that delete the cluster's own keys after a theft, so that controllers create new ones.
+ * They also order each certificate with a DNS challenge again.
+ */
 export async function stolenKeyDeletions(cluster: ClusterStore): Promise<Write[]> {
   const stored = await listClusterSecrets(cluster);
-  return stored.filter(({ name }) => replaceableKeys.includes(name)).map(deletionOf);
+  const isReplaceable = (name: string): boolean =>
+    replaceableKeys.includes(name) || isCertificateSecret({ scope: clusterScope, name });
+  return stored.filter(({ name }) => isReplaceable(name)).map(deletionOf);
 }
 
 /**

@@ -1,7 +1,7 @@
 // An authoritative name server that accepts signed updates (RFC 2136): BIND, on a host of a test network.
 // Guarantees: it asks no other server, and ends with the scratch directory.
 import { randomBytes } from 'node:crypto';
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { entering, type HostNet } from '#testing/net.ts';
 import { type Program, type Scratch, startProgram, waitFor } from '#testing/scratch.ts';
@@ -12,12 +12,17 @@ export interface NameServer {
   program: Program;
 }
 
-/** Serves a zone, in which only the server itself has an address, on port 53 of a host. */
-export async function startNameServer(scratch: Scratch, { ip, netns }: HostNet, zone: string): Promise<NameServer> {
-  const dir = join(scratch.dir, 'named');
+/** Serves a zone on port 53 of a host, with a new key. `addresses`: by the first label of a name. */
+export async function startNameServer(
+  scratch: Scratch,
+  { ip, netns }: HostNet,
+  zone: string,
+  addresses: Record<string, string>,
+): Promise<NameServer> {
+  const dir = mkdtempSync(join(scratch.dir, 'named-'));
   const key = { name: 'acme', secret: randomBytes(32).toString('base64') };
-  mkdirSync(dir);
-  writeFileSync(join(dir, 'zone'), `$TTL 1\n@ SOA ns root 1 3600 600 86400 1\n@ NS ns\nns A ${ip}\n`);
+  const records = Object.entries({ ...addresses, ns: ip }).map(([name, address]) => `${name} A ${address}\n`);
+  writeFileSync(join(dir, 'zone'), `$TTL 1\n@ SOA ns root 1 3600 600 86400 1\n@ NS ns\n${records.join('')}`);
   writeFileSync(
     join(dir, 'named.conf'),
     `options {
@@ -34,7 +39,7 @@ export async function startNameServer(scratch: Scratch, { ip, netns }: HostNet, 
     name: 'named',
     command: enter,
     args: [where, '/usr/sbin/named', '-g', '-n', '1', '-c', join(dir, 'named.conf')],
-    logFile: join(scratch.dir, 'named.log'),
+    logFile: `${dir}.log`,
   });
   await waitFor('the name server', () => {
     if (!program.running()) throw new Error(`named ended: ${program.log().slice(-2_000)}`);

@@ -39,6 +39,7 @@ export function DnsCertificates({ baseDomain }: { baseDomain: string | undefined
 }
 
 function State({ failure, issued }: Certificate) {
+  if (!failure && issued?.is_expired) return <Status tone="bad">Expired</Status>;
   if (!failure) return issued ? <Status tone="good">Issued</Status> : <Status tone="idle">Ordering</Status>;
   return (
     <>

@@ -28,11 +28,18 @@ const privateDomains: ReadonlySet<string> = new Set(
 export type TlsDefaults = Pick<ClusterMeta, 'acme' | 'dns_certificates'>;
 
 /**
- * Returns the default of `tls` for a host: `secret` if a certificate of the cluster covers it. A CA issues wildcard
- * certificates only after a DNS challenge, and none for an address.
+ * Returns the default of `tls` for a host: `secret` if a certificate of the cluster covers it. An expired one counts
+ * only if the host would otherwise lose HTTPS.
  */
 export function defaultTls(host: string, cluster: TlsDefaults | undefined): NonNullable<Route['tls']> {
-  if (certificateFor(host, cluster)) return 'secret';
+  const ownTls = tlsByName(host, cluster);
+  const issued = certificateFor(host, cluster)?.issued;
+  if (!issued || (issued.is_expired && ownTls === 'acme')) return ownTls;
+  return 'secret';
+}
+
+/** Returns `acme` if a host can pass an HTTP challenge. A wildcard, an address and a private name can't. */
+function tlsByName(host: string, cluster: TlsDefaults | undefined): 'acme' | 'off' {
   const labels = host.split('.');
   const last = labels.at(-1) ?? '';
   if (host.startsWith('*') || isNumericHost(host) || last === 'localhost') return 'off';
@@ -42,10 +49,10 @@ export function defaultTls(host: string, cluster: TlsDefaults | undefined): NonN
 
 /** Returns the source of a host's certificate by the fields of its route; undefined without HTTPS. */
 function sourceOf(host: string, route: Route, stack: string | undefined, meta: ClusterMeta | undefined) {
-  const certificate = route.tls === undefined ? certificateFor(host, meta) : undefined;
+  const tls = route.tls ?? defaultTls(host, meta);
+  const certificate = route.tls === undefined && tls === 'secret' ? certificateFor(host, meta) : undefined;
   if (certificate) return { host, tls: 'secret', secret: certificateSecret(certificate.job) } as const;
 
-  const tls = route.tls ?? defaultTls(host, meta);
   const secret = route.tls_secret && { secret: { scope: secretScopeOf(stack), name: route.tls_secret } };
   return tls === 'off' ? undefined : { host, tls, ...secret };
 }

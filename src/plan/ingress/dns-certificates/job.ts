@@ -6,11 +6,12 @@ import { certificateStack, orderedDomainsOf } from '#model/ingress/dns-certifica
 import { ingressRole } from '#model/ingress/routes.ts';
 import { isOneOff } from '#model/jobs/one-off.ts';
 
-export const defaultLegoImage = 'goacme/lego:v5';
+/** The version that the real test runs. A job keeps its image, but gets the script of each new release. */
+export const defaultLegoImage = 'goacme/lego:v4.35.2';
 
 /** Some providers need more than half an hour to publish a record. */
 const deadlineS = 3600;
-const orderScript = embed(import.meta, './order.sh');
+const orderCommand = ['/bin/sh', '-c', embed(import.meta, './order.sh'), 'order'];
 
 /** The environment variables that the controller sets for each order. */
 const orderVariables = ['CERTIFICATE_REQUEST', 'ACME_DIRECTORY', 'ACME_EMAIL', 'ACME_ROOTS'];
@@ -39,7 +40,7 @@ export function certificateJob({ credentials, domains, image, name, placement, p
     placement: placement ?? { roles: [ingressRole] },
     run: {
       image,
-      command: ['/bin/sh', '-c', orderScript, 'order'],
+      command: [...orderCommand],
       args: Object.keys(credentials.variables ?? {}).sort(),
       env: { CERTIFICATE_DOMAINS: domains.join(' '), DNS_PROVIDER: provider },
       secrets: [credentials],
@@ -62,7 +63,7 @@ export function withoutOrder(job: Service): Service {
   return { ...job, run: { ...job.run, env: Object.fromEntries(env) } };
 }
 
-/** Returns the job with a certificate request in PEM, and the ACME server that gets it. */
+/** Returns the job with a certificate request in PEM, the ACME server that gets it, and the script of this release. */
 export function withOrder(job: Service, request: string, acme: ClusterMeta['acme'] = {}): Service {
   const env = {
     ...withoutOrder(job).run?.env,
@@ -71,5 +72,5 @@ export function withOrder(job: Service, request: string, acme: ClusterMeta['acme
     ...(acme.email && { ACME_EMAIL: acme.email }),
     ...(acme.roots_pem && { ACME_ROOTS: acme.roots_pem }),
   };
-  return { ...job, run: { ...job.run, env } };
+  return { ...job, run: { ...job.run, command: [...orderCommand], env } };
 }

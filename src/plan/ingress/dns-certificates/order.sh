@@ -8,7 +8,6 @@ secret_names=$*
 
 # lego's own image has the program at /lego.
 PATH=$PATH:/
-export LEGO_LOG_FORMAT=text
 cd "$(mktemp -d)"
 printf '%s\n' "$CERTIFICATE_REQUEST" >request.pem
 
@@ -20,12 +19,9 @@ if [ -n "${ACME_ROOTS:-}" ]; then
   export LEGO_CA_CERTIFICATES="$PWD/roots.pem"
 fi
 
-# The flags follow the command since lego 5, and precede it in lego 4, which Debian has.
-if lego run --help | grep -q -e --accept-tos; then set -- run "$@"; else set -- "$@" run; fi
-
 # Errors of some providers quote a URL, whose query has the credentials in an encoding. A short value is a setting, such
 # as a timeout, and would match too much.
-lego "$@" 2>&1 | awk -v names="$secret_names" '
+lego "$@" run 2>&1 | awk -v names="$secret_names" '
   BEGIN {
     for (at = split(names, name, " "); at > 0; at--)
       for (line = split(ENVIRON[name[at]], lines, "\n"); line > 0; line--)

@@ -1,4 +1,4 @@
-// What the script does with lego's output and flags. A real test runs it with lego 4.
+// What the script does with lego's output. A real test runs it with lego.
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -6,16 +6,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 
-const lego5 = `#!/bin/sh
-if [ "$*" = 'run --help' ]; then echo '--accept-tos, -a'; exit; fi
-echo "$@"
+const lego = `#!/bin/sh
 echo "Get \\"https://dns.example/set?key=a%3Fb\\": $TOKEN and $TOKEN refused, $KEY, ttl $TTL" >&2
 exit 1`;
 
-test('lego 5 gets its flags after the command, and its output shows no credentials', (t) => {
+test('the output of lego shows no credentials', (t) => {
   const dir = mkdtempSync(join(tmpdir(), 'photoncloud-order-'));
   t.after(() => rmSync(dir, { recursive: true }));
-  writeFileSync(join(dir, 'lego'), lego5, { mode: 0o755 });
+  writeFileSync(join(dir, 'lego'), lego, { mode: 0o755 });
   const variables = { TOKEN: 'a?b.*[c\\d', KEY: 'first line\nsecond line', TTL: '60' };
   const order = { CERTIFICATE_REQUEST: 'request', DNS_PROVIDER: 'example' };
   const env = { ...variables, ...order, TMPDIR: dir, PATH: `${dir}:${process.env['PATH']}` };
@@ -24,7 +22,6 @@ test('lego 5 gets its flags after the command, and its output shows no credentia
   const { status, stdout } = spawnSync('sh', [script, ...Object.keys(variables)], { env, encoding: 'utf8' });
   assert.equal(status, 1);
   assert.deepEqual(stdout.trim().split('\n'), [
-    'run --accept-tos --path lego --csr request.pem --dns example',
     'Get "https://dns.example/set?...": $TOKEN and $TOKEN refused, $KEY',
     '$KEY, ttl 60',
   ]);

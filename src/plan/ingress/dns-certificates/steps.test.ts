@@ -13,7 +13,7 @@ import { dashboardSourceOf } from '#plan/ingress/cluster/https.ts';
 import { newRun } from '#plan/jobs/run.ts';
 import { ModelCluster, serviceOf } from '#plan/loops/cluster/testing/model-cluster.ts';
 import { certificateJob, withOrder } from './job.ts';
-import { afterRun, type OrderResult, planCertificates } from './steps.ts';
+import { afterRun, type OrderResult, planCertificates, withExpiry } from './steps.ts';
 
 const domains = ['*.office.internal'];
 const name = certificateJobName('*.office.internal');
@@ -103,6 +103,36 @@ test('once it is issued, the covered hosts without a choice of their own use it,
   assert.deepEqual(dashboardSourceOf(cluster.tables, host), { host, tls: 'secret', secret });
 });
 
+test('while the certificate is expired, public names order their own, and no host returns to HTTP', () => {
+  const { cluster, meta, record, stepsAt } = ordering();
+  cluster.addNode('n1', { roles: ['ingress'] });
+  const hosts = ['*.example.org', 'a.office.internal', 'shop.example.org'];
+  cluster.put('service', serviceOf('web', { routes: hosts.map((host) => ({ host })) }));
+  record(valid, startMs);
+  const [recorded = assert.fail()] = meta().dns_certificates ?? [];
+  const issued = { ...(recorded.issued ?? assert.fail()), domains: [...domains, '*.example.org'] };
+  cluster.put('cluster', { ...meta(), dns_certificates: [{ ...recorded, issued }] });
+
+  const tlsAt = (nowMs: number) => {
+    for (const step of planCertificates(meta().cluster_id, cluster.tables, nowMs)) {
+      const marked = step.type === 'mark' && withExpiry(meta().dns_certificates?.[0], step.isExpired);
+      if (marked) cluster.put('cluster', { ...meta(), dns_certificates: [marked] });
+    }
+    assert.ok(!stepsAt(nowMs).includes('mark'));
+    cluster.settle();
+    return cluster.tables.ingress.get('n1')?.record.https?.hosts.map(({ tls }) => tls);
+  };
+  assert.deepEqual(tlsAt(valid.notAfterMs - 1), ['secret', 'secret', 'secret']);
+  assert.deepEqual(tlsAt(valid.notAfterMs), ['secret', 'secret', 'acme']);
+  assert.deepEqual(tlsAt(startMs), ['secret', 'secret', 'secret'], 'the clock was ahead');
+});
+
+test('an order replaces the script of a previous release, and keeps the settings of the operator', () => {
+  const edited = { ...job, placement: { roles: ['dns'] } };
+  const old = { ...edited, run: { ...job.run, command: ['/bin/sh', '-c', 'old'] } };
+  assert.deepEqual(withOrder(old, 'request'), edited);
+});
+
 test("neither a deployer's job in the stack nor the copy for `run` gets an order", () => {
   const { cluster, record, stepsAt } = ordering();
   record(valid, startMs);
@@ -121,4 +151,6 @@ test('of two certificates for a host, the one whose renewal fails is not used', 
   const other = { ...issued, job: 'other' };
   assert.equal(certificateFor('a.office.internal', { dns_certificates: [failing, other] }), other);
   assert.equal(certificateFor('a.office.internal', { dns_certificates: [failing] }), failing);
+  const expired = withExpiry(other, true) ?? assert.fail();
+  assert.equal(certificateFor('a.office.internal', { dns_certificates: [expired, failing] }), failing);
 });

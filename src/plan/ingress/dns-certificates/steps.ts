@@ -3,7 +3,6 @@
 // pause, as CAs limit orders. An invalid job keeps its certificate.
 import { revisionOfStored } from '#model/apps/revision.ts';
 import type { JobRun, Service } from '#model/core/generated.ts';
-import { sameJson } from '#model/core/json.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { parseTimestamp, timestamp } from '#model/core/time.ts';
 import {
@@ -19,10 +18,14 @@ import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import { oldestFirst } from '#plan/core/entries.ts';
 import { hasOrder, isCertificateJob } from './job.ts';
 
-/** `collect` evaluates a run that has ended. `forget` and `delete` remove what is left of a deleted job. */
+/**
+ * `collect` evaluates a run that has ended, and `mark` records whether a certificate has expired.
+ * `forget` and `delete` remove what is left of a deleted job.
+ */
 export type CertificateStep =
   | { type: 'order'; job: Entry<Service> }
   | { type: 'collect'; job: Service; run: JobRun }
+  | { type: 'mark'; name: string; isExpired: boolean }
   | { type: 'forget'; name: string }
   | { type: 'delete'; secret: SecretId };
 
@@ -66,10 +69,24 @@ export function planCertificates(clusterId: string, tables: ClusterTables, nowMs
     .filter((secret) => isCertificateSecret(secret) && !needed.includes(secret.name));
 
   return [
+    ...(tables.meta.record.dns_certificates ?? []).flatMap((certificate) => markStep(certificate, nowMs) ?? []),
     ...jobs.flatMap((job) => nextStep(tables, job, nowMs) ?? []),
     ...deleted.map((name) => ({ type: 'forget', name }) as const),
     ...unneeded.map((secret) => ({ type: 'delete', secret }) as const),
   ];
+}
+
+function markStep({ issued, job }: DnsCertificate, nowMs: number): CertificateStep | undefined {
+  if (!issued) return undefined;
+  const isExpired = nowMs >= (parseTimestamp(issued.expires_at) ?? 0);
+  return isExpired === (issued.is_expired ?? false) ? undefined : { type: 'mark', name: job, isExpired };
+}
+
+/** Returns what to record about a certificate that has expired, or that is valid again after a wrong clock. */
+export function withExpiry(recorded: DnsCertificate | undefined, isExpired: boolean): DnsCertificate | undefined {
+  if (!recorded?.issued) return recorded;
+  const { is_expired: _mark, ...issued } = recorded.issued;
+  return { ...recorded, issued: isExpired ? { ...issued, is_expired: true } : issued };
 }
 
 function nextStep(tables: ClusterTables, entry: Entry<Service>, nowMs: number): CertificateStep | undefined {
@@ -85,7 +102,7 @@ function nextStep(tables: ClusterTables, entry: Entry<Service>, nowMs: number): 
   return isDue(tables, job, nowMs) ? { type: 'order', job: entry } : undefined;
 }
 
-/** Checks whether a job needs a new order: to retry, for other domains or a lost certificate, or to renew. */
+/** Checks whether a job needs a new order: to retry, for other settings or a lost certificate, or to renew. */
 function isDue(tables: ClusterTables, job: Service, nowMs: number): boolean {
   const recorded = recordedFor(tables, job.name);
   if (recorded?.failure) {
@@ -93,7 +110,8 @@ function isDue(tables: ClusterTables, job: Service, nowMs: number): boolean {
     // A longer one is from a clock that was ahead.
     return pauseMs <= 0 || pauseMs > maxPauseMs;
   }
-  if (!recorded?.issued || !sameJson(recorded.issued.domains, orderedDomainsOf(job))) return true;
+  // That includes an order whose run is missing, as after a restore of the cluster.
+  if (!recorded?.issued || recorded.revision !== revisionOfStored(job)) return true;
   // After the theft or the loss of the master key, the cluster deletes its own keys.
   if (!tables.secrets.has(secretKey(certificateSecret(job.name)))) return true;
   return nowMs >= (parseTimestamp(recorded.issued.renew_at) ?? 0);
@@ -108,11 +126,7 @@ export function renewalTimeMs({ notAfterMs, notBeforeMs }: { notBeforeMs: number
 export function runProblem(run: JobRun, output: string): string {
   const lastLine = output.trim().split('\n').at(-1) ?? '';
   if (run.exit_code === undefined || lastLine === '') return run.message ?? `its run has ${run.state}`;
-  // lego 5 writes fields, and lego 4 a sentence after the time.
-  const fieldStart = /\berror="/.exec(lastLine);
-  const field =
-    fieldStart && lastLine.endsWith('"') ? lastLine.slice(fieldStart.index + fieldStart[0].length, -1) : undefined;
-  return field?.replaceAll('\\"', '"').replaceAll('\\n', ' ') ?? lastLine.replace(/^[\d/]{10} [\d:]{8} /, '');
+  return lastLine.replace(/^[\d/]{10} [\d:]{8} /, '');
 }
 
 /** Returns what to record about a job after one of its runs. */

@@ -6,7 +6,7 @@ import { checkAccessible, startBrowser } from '#testing/browser.ts';
 import { condaProgram } from '#testing/real-parts.ts';
 import { patienceMs, waitFor } from '#testing/scratch.ts';
 import { readyInstances } from '#e2e/scenarios/support.ts';
-import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
+import { type ApiUser, type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
 import { busyboxImage } from '#e2e/machines/images.ts';
 import { copyTo } from '#e2e/machines/packages.ts';
 import { quote } from '#install/ssh/shell.ts';
@@ -16,10 +16,11 @@ const wait = `--wait=${patienceMs / 1000}s`;
 const respond = `read -r _ path _
 while read -r name value && [ \${#name} -gt 1 ]; do case $name in [Xx]-[Tt]est:) test=\${value%?};; esac; done
 body="$APP $0 $path$test"
-printf 'HTTP/1.1 200 OK\\r\\nContent-Length: %s\\r\\nConnection: close\\r\\n\\r\\n%s' \${#body} "$body"`;
+printf 'HTTP/1.1 200 OK\\r\\nContent-Length: %s\\r\\nX-Port: %s\\r\\nConnection: close\\r\\n\\r\\n%s' \${#body} $0 "$body"`;
 const serve = 'trap exit TERM; for port in 8080 9000; do nc -ll -p $port -e sh -c "$RESPOND" $port & done; wait';
 
 let cluster: InstalledCluster;
+let deployer: ApiUser;
 
 const ctl = (line: string): Promise<string> => cluster.first.must(`photoncloud-ctl ${line} 2>&1`);
 
@@ -53,20 +54,26 @@ const listens = (service: string) =>
     return [8080, 9000].every((port) => instance?.listening_ports?.includes(port));
   });
 
-/** Requests the URLs throughout an action, and fails unless each response has the status 200. */
+/** Requests the URLs throughout an action, and fails unless each always gets the status 200 from one port. */
 async function whileVisited(urls: readonly string[], action: () => Promise<unknown>): Promise<void> {
-  const request = `curl -s -o /dev/null -w '%{url} %{http_code}\\n' --connect-to ::127.0.0.1: "$url"`;
+  const request = `curl -s -o /dev/null -w '%{url} %{http_code} %header{x-port}\\n' --connect-to ::127.0.0.1: "$url"`;
   await cluster.first.must('touch /tmp/visit');
   const visitor = cluster.first.must(
     `while [ -e /tmp/visit ]; do for url in ${urls.join(' ')}; do ${request} || true; done; sleep 0.1; done`,
   );
   await action().finally(() => cluster.first.must('rm /tmp/visit'));
   const responses = new Set((await visitor).trim().split('\n'));
-  assert.deepEqual(responses, new Set(urls.map((url) => `${url} 200`)));
+  const withoutPorts = [...responses].map((line) => line.replace(/ \d+$/, ''));
+  assert.deepEqual(
+    withoutPorts,
+    urls.map((url) => `${url} 200`),
+    [...responses].join('\n'),
+  );
 }
 
 before(async () => {
   cluster = await installCluster({ name: 'added-domains', machines: [{ roles: 'ingress' }] });
+  deployer = await cluster.addUser('deployer');
 });
 afterEach((t) => cluster?.explainFailure(t));
 after(() => cluster?.stop());
@@ -113,8 +120,19 @@ test('a domain restarts no container and fails no request, and neither does the 
   assert.deepEqual([await get('open.example'), await get('admin.example')], ['open1 8080 /', 'routed1 9000 /']);
 });
 
+test('a route keeps its port during an update that makes it the main one', async () => {
+  const [main, further] = [8080, 9000].map((port) => ({ host: `port-${port}.example`, port }));
+  const deploy = async (name: string, routes: unknown[]) =>
+    ctl(await write('ports', { web: app(name, { 'x-photoncloud': { routes } }) }));
+  await deploy('old', [main]);
+  await listens('ports-web');
+  await deploy('old', [main, further]);
+
+  await whileVisited(['http://port-9000.example/'], () => deploy('new', [further]));
+  assert.equal(await get('port-9000.example'), 'new 9000 /');
+});
+
 test('a domain of a service with host access needs no new grant, but a deployer opens no further port', async () => {
-  const deployer = await cluster.addUser('deployer');
   const deployment = await write('notes', { web: app('notes', { expose: [8080], volumes: ['./data:/data'] }) });
   const granted = await ctl(`${deployment} --allow-host-access`);
   assert.match(granted, /\/root\/notes\/data, writable: reads, changes and deletes every file there/);
@@ -133,6 +151,27 @@ test('a domain of a service with host access needs no new grant, but a deployer 
   assert.equal(await get('inside.example'), 'notes 9000 /');
   await ctl(deployment);
   assert.equal(await containersOf('notes'), containers);
+});
+
+test("the route of a deployer's confined revision reaches no further port of the granted instance", async () => {
+  const routes = [{ host: 'tool.example', port: 8080 }];
+  const granted = app('tool', { cap_add: ['NET_ADMIN'], 'x-photoncloud': { routes } });
+  await ctl(`${await write('tool', { web: granted })} --allow-host-access`);
+  await listens('tool-web');
+
+  const neverReady = {
+    image: busyboxImage,
+    command: ['sleep', '9999'],
+    healthcheck: { test: ['CMD', 'false'], start_period: '1h' },
+    'x-photoncloud': { routes: [...routes, { host: 'behind.example', port: 9000 }] },
+  };
+  await cluster.first.write('/tmp/tool/compose.yaml', JSON.stringify({ services: { web: neverReady } }));
+  await cluster.first.must('chmod -R a+rX /tmp/tool');
+  const { code, stderr } = await deployer.ctl(['stack', 'deploy', 'tool', '-f', '/tmp/tool/compose.yaml', '--detach']);
+  assert.equal(code, 0, stderr);
+
+  await waitFor('the route', async () => (await get('behind.example')) !== '404');
+  assert.deepEqual([await get('behind.example'), await get('tool.example')], ['503', 'tool 8080 /']);
 });
 
 /** Returns the labels of a service whose routers lead to the port 8080. */

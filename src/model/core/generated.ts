@@ -86,7 +86,7 @@ export type DamagedSnapshots = {
   repository: RepositoryPath;
 }[];
 /**
- * Access to a machine: `read:PATH`, `write:PATH`, `relabel:PATH`, `volume:NAME`, `docker_network:NAME`, `device:PATH`, `device_rule:RULE`, `gpu:ID`, `capability:NAME`, `user:USER`, `unit:NAME`, `loopback:PORT`, `unconfined:PROFILE`, `privileged`, `network`, `pid`, `ipc`, `metadata`, `process` or `wasi`; or to what a grant reserves: `data:VOLUME`, `name:ALIAS`, `namespaces:SERVICE`. `port:PORT`: a route leads to a port that the service does not declare.
+ * Access to a machine: `read:PATH`, `write:PATH`, `relabel:PATH`, `volume:NAME`, `docker_network:NAME`, `device:PATH`, `device_rule:RULE`, `gpu:ID`, `capability:NAME`, `user:USER`, `unit:NAME`, `loopback:PORT`, `unconfined:PROFILE`, `privileged`, `network`, `pid`, `ipc`, `metadata`, `process` or `wasi`; or to what a grant reserves: `data:VOLUME`, `name:ALIAS`, `namespaces:SERVICE`. `port:PORT`: a route leads to a TCP port that the service does not declare. `port:PORT/udp`: a route leads to a UDP port.
  *
  * @maxItems 512
  *

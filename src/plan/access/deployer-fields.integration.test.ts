@@ -24,6 +24,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       run.sandbox.cap_add run.devices.source run.gpus run.privileged run.network run.pid run.image stack aliases fixed_addresses
       run.external_networks.name
       run.join.service run.ipc run.sandbox.unconfined run.publish.address run.publish.host_port routes.listen routes.port run.image_volumes
+      routes.protocol
       run.device_cgroup_rules run.volumes.relabel run.post_start.privileged run.cloud_metadata run.unit run.host_port extra_ports.host_port`,
     executes: `kind protocol ports.http ports.grpc ports.tcp extra_ports.port extra_ports.protocol mesh_mode
       placement.roles placement.constraints health.type health.command health.path pre_stop.path
@@ -45,7 +46,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
     // `name` chooses the grant. Routes and upstreams are calls, which a deployer may allow by policies anyway.
     harmless: `run.by_deployer name mtls_required metadata mode replicas restart after after_started drain_s resources.cpu_millicores resources.memory_bytes
       subsets.name subsets.port subsets.path subsets.send subsets.expect
-      networks udp_ports routes.protocol databases.server databases.env databases.name
+      networks udp_ports databases.server databases.env databases.name
       placement.preferences.constraint placement.preferences.weight
       health.start_interval_s placement.spread placement.max_per_node health.interval_s health.timeout_s health.healthy_after health.unhealthy_after
       health.max_status health.start_period_s health.restart_after_s pre_stop.timeout_s update.order update.max_unavailable update.max_surge

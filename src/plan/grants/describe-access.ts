@@ -162,7 +162,7 @@ function partsOf(access: string): [string, string] {
       ];
     case 'port':
       return [
-        `a route to port ${value}, which the service does not declare`,
+        `a route to port ${value} of the app`,
         'clients outside of the cluster call an app with access to the machine at that port',
       ];
     case 'network':

@@ -74,17 +74,22 @@ export function routeAccessOf({ routes = [] }: Pick<Service, 'routes'>): string[
 }
 
 /**
- * Returns `port:PORT` for each TCP port of the app to which a route leads, and which the service does not declare. Only a
- * service with host access needs it: the operator has seen its declared ports, and no others.
+ * Returns the access for each port of the app to which a route leads, except for its declared TCP ports. Only a service
+ * with host access needs it: its grant covers those ports, and no others.
  */
 export function furtherPortsOf(service: Service): string[] {
   const declared = declaredPortsOf(service);
-  const routed = (service.routes ?? []).flatMap(({ port, protocol }) => (protocol === 'udp' ? [] : (port ?? [])));
-  return [...new Set(routed)].filter((port) => !declared.includes(port)).map(portAccess);
+  const routed = (service.routes ?? []).flatMap(({ port, protocol }) => {
+    const isFurther = port !== undefined && (protocol === 'udp' || !declared.includes(port));
+    return isFurther ? portAccess(port, protocol) : [];
+  });
+  return [...new Set(routed)];
 }
 
-/** Returns the access for a route to a port that the service does not declare. */
-export const portAccess = (port: number): string => `port:${port}`;
+/** Returns the access for a route to a further port. */
+export function portAccess(port: number, protocol: 'tcp' | 'udp' = 'tcp'): string {
+  return protocol === 'udp' ? `port:${port}/udp` : `port:${port}`;
+}
 
 /** Checks whether an access is one of `furtherPortsOf`. */
 export const isFurtherPort = (access: string): boolean => parseAccess(access).kind === 'port';

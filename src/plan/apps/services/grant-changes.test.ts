@@ -258,4 +258,7 @@ test('a grant of release 2.0.0 still covers a route to an undeclared port, but n
   assert.equal(gapOf({ ...before, replicas: 3 }), undefined);
   assert.deepEqual(gapOf({ ...before, routes: [...routes, { host: 'a.example', port: 9000 }] }), ['port:9000']);
   assert.deepEqual(gapOf(before, { ...before, run: { image: 'confined' } }), ['port:22']);
+  assert.deepEqual(gapOf(before, { ...before, run: { image: 'ungranted', privileged: true } }), ['port:22']);
+  const udpRoute = { protocol: 'udp', listen: 22, port: 22 } as const;
+  assert.deepEqual(gapOf({ ...before, udp_ports: [22], routes: [...routes, udpRoute] }), ['port:22/udp']);
 });

@@ -137,7 +137,7 @@ export function gapAfter(change: ServiceChange): GrantGap | undefined {
   const gap = requestGap(grant, after, requested);
   if (gap || !grant || grant.later_revisions) return gap;
 
-  const previousAccess = before ? workloadOfService(before, reserved).access : [];
+  const previousAccess = before && wasCovered(change) ? workloadOfService(before, reserved).access : [];
   const addedPorts = accessBeyond([...grant.access, ...previousAccess], requested.access.filter(isFurtherPort));
   return addedPorts.length === 0 ? undefined : { lacks: 'access', access: addedPorts };
 }
@@ -152,7 +152,9 @@ export function grantVerdict(change: ServiceChange): GrantVerdict {
   const previousAccess = workloadOfService(before, change.reserved).access;
   if (!isCovered) {
     const isOperatorsOwnChange = !hasUntrustedInput && !othersSecrets.some((secret) => secret.is_new);
-    const chosen = isOperatorsOwnChange ? requested.access.filter(isFurtherPort) : chosenPorts.map(portAccess);
+    const chosen = isOperatorsOwnChange
+      ? requested.access.filter(isFurtherPort)
+      : chosenPorts.map((port) => portAccess(port));
     const access = accessBeyond(chosen, requested.access);
     const isTrusted =
       isOperatorsOwnChange || (runGap(grant, requested) === undefined && isWithinPlacement(grant, after));

@@ -14,7 +14,7 @@ export interface Claim extends CalledPort {
   auth?: CalledPort;
   /** It comes from a table, and the record of its service does not apply to it. */
   isKept?: true;
-  /** It is kept, but serves no request. */
+  /** It keeps its host and path, but serves no request. */
   isClosed?: boolean;
 }
 

@@ -340,3 +340,16 @@ test('forward_auth may ask a service on a common network, also while the record 
   cluster.settle();
   assert.deepEqual(reasons(), [[], ['auth_refused']]);
 });
+
+test('a route keeps its port while the main port of a previous instance is another one', () => {
+  const cluster = withIngress();
+  const portAfter = (port: number, more: Partial<Service>) => {
+    cluster.put('service', serviceOf('shop-web', { stack: 'shop', ports: { http: port }, ...more }));
+    cluster.settle();
+    return routesOf(cluster)[0]?.port;
+  };
+  const routes = [{ host: 'shop.example' }];
+  assert.equal(portAfter(8080, { routes: [{ host: 'shop.example', port: 9000 }] }), 9000);
+  assert.equal(portAfter(9000, { routes, update: { paused: true } }), 9000);
+  assert.equal(portAfter(9000, { routes }), undefined);
+});

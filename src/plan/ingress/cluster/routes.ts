@@ -28,6 +28,7 @@ import { sameJson, withoutUndefined } from '#model/core/json.ts';
 import { isBaseWildcard } from '#model/ingress/base-domain.ts';
 import { routeOptionsOf, type TableRoute } from '#model/ingress/route-options.ts';
 import { authPortOf, authRefusal } from './forward-auth.ts';
+import { exposesFurtherPort } from './further-ports.ts';
 import { type HostOwner, settleHosts, type Statuses } from './host-owners.ts';
 import { ingressRole, isHttpRoute, wildcardOf } from '#model/ingress/routes.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
@@ -199,7 +200,10 @@ function settleClaims(
     report(service, { type: 'route_conflict', ...explained, key: context.key('service', service) });
   }
 
-  const allowed = settled.claims.filter((claim) => !isReserved(claim)).map((claim) => withNamedPort(tables, claim));
+  const allowed = settled.claims
+    .filter((claim) => !isReserved(claim))
+    .map((claim) => withNamedPort(tables, claim))
+    .map((claim) => (exposesFurtherPort(context, claim) ? { ...claim, isClosed: true } : claim));
   const { claims, refused } = fitIntoTable(tables, allowed);
   for (const [service, explained] of refused)
     report(service, { type: 'route_conflict', ...explained, key: context.key('service', service) });
@@ -219,8 +223,8 @@ function settleClaims(
 }
 
 /**
- * Names the main port of a claim while its service still has an instance that was started without one. Such an instance
- * is reached only at a port that the call names.
+ * Names the main port of a claim while its service still has an instance that was started with another one, or without
+ * one. A call that names no port goes to the main port of its instance.
  */
 function withNamedPort({ assignments, services }: ClusterTables, claim: Claim): Claim {
   const service = services.get(claim.service)?.record;
@@ -228,7 +232,8 @@ function withNamedPort({ assignments, services }: ClusterTables, claim: Claim): 
   if (!service || port === undefined || claim.port !== undefined || !hasEveryPort(service)) return claim;
 
   const instances = assignments.get(claim.service)?.values();
-  return instances?.some(({ record }) => record.protocol === undefined) ? { ...claim, port } : claim;
+  const lacksPort = ({ app, protocol }: Assignment): boolean => protocol === undefined || app?.container_port !== port;
+  return instances?.some(({ record }) => lacksPort(record)) ? { ...claim, port } : claim;
 }
 
 /** Returns the routes that nodes still serve for services whose records are invalid, so that they keep them. */

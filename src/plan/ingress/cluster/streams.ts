@@ -15,6 +15,7 @@ import type { PlanContext } from '#plan/placement/context.ts';
 import { portUser } from '#plan/placement/explain.ts';
 import { machinePortOf, portKeyOf } from '#plan/placement/ports.ts';
 import type { ReportedCondition } from '#plan/core/cluster/status.ts';
+import { exposesFurtherPort } from './further-ports.ts';
 
 /** A route that a service requests, with its place in the service's record. */
 interface StreamClaim {
@@ -78,7 +79,8 @@ export function planStreams(context: PlanContext, reported: Reported): StreamsOf
     })),
     ...streamClaims(context.snapshot.tables.services.values()),
   ].filter(({ stream }) => {
-    if (isGranted(context, stream, published.get(streamName(stream)))) return true;
+    if (isGranted(context, stream, published.get(streamName(stream))) && !exposesFurtherPort(context, stream))
+      return true;
     reportClosed(reported, stream, {
       cause: 'grant',
       problem: 'it needs a grant that covers each instance of the service',

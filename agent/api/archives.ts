@@ -32,7 +32,14 @@ export async function answerArchive(
     return refuse(response, 403, 'unsupported', problem);
   }
 
-  const isNeeded = !volume && archive.version !== 'previous' && (await archives.find(archive)) === undefined;
+  if (archive.version === 'applied') {
+    const paths = directory === undefined ? [] : await new ChangedFiles(directory).unapplied(archive.sha256);
+    if (!paths) return refuse(response, 403, 'unsupported', 'the app has started before the changed files arrived');
+    return receiveArchive(request, async () => paths);
+  }
+
+  const mayFill = archive.version === undefined || archive.version === 'changed';
+  const isNeeded = !volume && mayFill && (await archives.find(archive)) === undefined;
   await receiveArchive(request, async (chunks) => {
     if (isNeeded) await archives.add(archive, chunks);
     return directory && archive.version ? receiveChange(archives, directory, archive, chunks) : undefined;

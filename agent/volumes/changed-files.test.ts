@@ -126,17 +126,56 @@ test('a volume that has missed some versions gets the last one, and only few arc
   assert.equal(fs.globSync(`${top}/photoncloud-sent/*.tar`).length, 3);
 });
 
+test('a container waits for a change that its node has missed, but not after a move or a restore', async (t) => {
+  const { changes, read, send } = await volumeWith(t, { a: '1', b: '1' });
+  const start = async (files: Files) =>
+    changes.prepare({ service: 'web', content: sha256Hex(await archiveOf(files)), needsUpdate: true });
+  await start({ a: '1', b: '1' });
+  await assert.rejects(start({ a: '2', b: '1' }), { code: 'files_missing' });
+
+  await send({ a: '1', b: '1' }, true);
+  const next = await send({ a: '2', b: '1' });
+  assert.equal(await changes.unapplied(next), undefined);
+  await start({ a: '2', b: '1' });
+  assert.deepEqual([await changes.unapplied(next), read()], [[], { a: '2', b: '1' }]);
+});
+
+test('a file that the app changes after the check stays, and counts as not applied', async (t) => {
+  const { at, changes, send } = await volumeWith(t, { late: '1' });
+  await send({ late: '1' }, true);
+  const content = await send({ late: '2' });
+  fs.writeFileSync(at('late'), 'own');
+  for (const service of ['web', 'worker']) await changes.prepare({ service, content, needsUpdate: true });
+  assert.deepEqual(await changes.unapplied(content), ['late']);
+});
+
+test('a new container of an old service reverts no file, but a rollback does', async (t) => {
+  const { changes, read, send } = await volumeWith(t, { a: '1' });
+  const previous = await send({ a: '1' }, true);
+  const start = (service: string, content: string) =>
+    changes.prepare({ service, content, needsUpdate: content !== previous });
+  for (const service of ['old', 'web']) await start(service, previous);
+  await start('web', await send({ a: '2' }));
+
+  for (const service of ['old', 'unknown']) await start(service, previous);
+  assert.deepEqual(read(), { a: '2' });
+  await start('web', previous);
+  assert.deepEqual(read(), { a: '1' });
+});
+
 test('an interrupted update is completed or undone', async (t) => {
   for (const version of ['1', '2']) {
     const { changes, read, send } = await volumeWith(t, { a: '1', b: '1' });
     const previous = await send({ a: '1', b: '1' }, true);
+    const start = (content: string) => changes.prepare({ service: 'web', content, needsUpdate: content !== previous });
+    await start(previous);
     const next = await send({ a: '2', b: '2' });
     const replace = t.mock.method(VolumeFiles.prototype, 'replace');
     replace.mock.mockImplementationOnce(() => Promise.reject(new Error('killed')), 1);
-    await assert.rejects(changes.apply(next));
+    await assert.rejects(start(next));
     replace.mock.restore();
     assert.deepEqual(read(), { a: '2', b: '1' });
-    await changes.apply(version === '1' ? previous : next);
+    await start(version === '1' ? previous : next);
     assert.deepEqual(read(), { a: version, b: version });
   }
 });

@@ -1,18 +1,24 @@
 // Gives a writable volume the changed files of its repository or template (ADR 63).
 // Guarantees: a file that the app has written stays. An interrupted update can be repeated or undone. A volume that has
-// received no such change is never touched. The archives are beside the volume's directory, where no container sees
+// received no such change keeps its files. The archives are beside the volume's directory, where no container sees
 // them, and the engine deletes them with the volume.
 import { createWriteStream } from 'node:fs';
 import { copyFile, mkdir, readdir, readFile, rename, rm, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
+import { maxConflicts } from '#api/agent-protocol.ts';
+import { PhotonError } from '#model/core/errors.ts';
 import {
   changedPaths,
   changesMode,
   directoryId,
   type FileVersions,
+  hasArchive,
   type KeptArchives,
   planFileUpdate,
+  type StartingMount,
+  stepBeforeStart,
+  unappliedPaths,
   withArrival,
   withFirst,
 } from '#plan/stacks/changed-files.ts';
@@ -40,13 +46,13 @@ export class ChangedFiles {
    */
   async keep(sha256: string, isPrevious: boolean, receive: () => Promise<string>): Promise<void> {
     // A slow sender must not delay the start of a container.
-    const file = includes(await this.#read(), sha256) ? this.#pathOf(sha256) : await receive();
+    const file = hasArchive(await this.#read(), sha256) ? this.#pathOf(sha256) : await receive();
     await listArchive(file);
 
     await turns.take(this.#beside, async () => {
       await mkdir(join(this.#beside, 'replaced'), { recursive: true, mode: 0o700 });
       const before = await this.#read();
-      if (!includes(before, sha256)) {
+      if (!hasArchive(before, sha256)) {
         const partial = this.#pathOf('partial');
         await copyFile(file, partial);
         await syncPath(partial);
@@ -61,6 +67,36 @@ export class ChangedFiles {
     return turns.take(this.#beside, async () => (await this.#plan(await this.#read(), sha256)).update.kept);
   }
 
+  /** Returns the paths that the update to an archive has not changed; undefined if there was no such update. */
+  async unapplied(sha256: string): Promise<string[] | undefined> {
+    return unappliedPaths(await turns.take(this.#beside, () => this.#read()), sha256);
+  }
+
+  /** Records that the volume was just filled from an archive. */
+  noteFilled(sha256: string): Promise<void> {
+    return this.#change(() => ({ current: [], recent: [], filled: sha256 }));
+  }
+
+  /**
+   * Updates the volume for a new container, if its service has other files than before. Returns as `apply`. Throws
+   * `files_missing` if the node has missed that change.
+   */
+  async prepare(mount: StartingMount): Promise<string[]> {
+    const { content, service } = mount;
+    const step = stepBeforeStart(await this.#read(), mount);
+    if (step === 'unchanged') return [];
+    if (step === 'wait')
+      throw new PhotonError('files_missing', `this node has not received the changed files of ${service}`);
+
+    const noteStarted = (sha256: string) =>
+      this.#change((archives) => ({ ...archives, started: { ...archives.started, [service]: sha256 } }));
+    // After an interruption, the next container then completes or undoes the update.
+    if (step === 'update') await noteStarted('');
+    const kept = step === 'update' ? await this.apply(content) : [];
+    await noteStarted(content);
+    return kept;
+  }
+
   /**
    * Gives the volume the files of an archive, if that is kept. Returns the paths that stay as they are because the app
    * has changed them.
@@ -68,7 +104,7 @@ export class ChangedFiles {
   apply(sha256: string): Promise<string[]> {
     return turns.take(this.#beside, async () => {
       const archives = await this.#read();
-      if (!includes(archives, sha256) || archives.current.join() === sha256) return [];
+      if (!hasArchive(archives, sha256) || archives.current.join() === sha256) return [];
 
       const { found, update, versions } = await this.#plan(archives, sha256);
       const staged = await this.#stage(sha256, versions, update.write, found);
@@ -82,7 +118,7 @@ export class ChangedFiles {
         if (!(await this.#files.replace(path, found.get(path), entry))) kept.push(path);
 
       await rm(join(this.#beside, 'staged'), { recursive: true });
-      await this.#write({ ...archives, current: [sha256] });
+      await this.#write({ ...archives, current: [sha256], conflicts: kept.slice(0, maxConflicts) });
       return kept;
     });
   }
@@ -147,22 +183,24 @@ export class ChangedFiles {
     return join(this.#beside, `${sha256}.tar`);
   }
 
-  /** An agent that is not root can't read the list, and has kept no archive. */
   async #read(): Promise<KeptArchives> {
     const text = await readFile(join(this.#beside, 'archives.json'), 'utf8').catch((error: NodeJS.ErrnoException) =>
-      error.code === 'ENOENT' || error.code === 'EACCES' ? undefined : Promise.reject(error),
+      error.code === 'ENOENT' ? undefined : Promise.reject(error),
     );
     return text === undefined ? { current: [], recent: [] } : JSON.parse(text);
+  }
+
+  #change(change: (archives: KeptArchives) => KeptArchives): Promise<void> {
+    return turns.take(this.#beside, async () => {
+      await mkdir(this.#beside, { recursive: true, mode: 0o700 });
+      await this.#write(change(await this.#read()));
+    });
   }
 
   /** Saves the list of archives, and deletes all others. */
   async #write(archives: KeptArchives): Promise<void> {
     await diskFiles.write(join(this.#beside, 'archives.json'), JSON.stringify(archives), 0o600);
     for (const name of await readdir(this.#beside))
-      if (name.endsWith('.tar') && !includes(archives, name.replace('.tar', ''))) await rm(join(this.#beside, name));
+      if (name.endsWith('.tar') && !hasArchive(archives, name.replace('.tar', ''))) await rm(join(this.#beside, name));
   }
-}
-
-function includes({ current, recent }: KeptArchives, sha256: string): boolean {
-  return current.includes(sha256) || recent.includes(sha256);
 }

@@ -766,7 +766,7 @@ test('a service that a commit drops runs until that commit is ready, unless anot
   assert.deepEqual([(await history())[0]?.dropped, await names()], [undefined, ['shop-site']]);
 });
 
-test('a commit changes a writable mount, unless the app has done so too; :ro then deploys its files', async (t) => {
+test('a commit changes a writable mount, unless the app has done so too, even late; :ro then deploys its files', async (t) => {
   const { agents, api, attemptOf, git, open } = await bed(t);
   await open();
   const mounted = async () => (await readRecord(api, 'service', ['shop-web']))?.run?.volumes?.[0] ?? assert.fail();
@@ -778,6 +778,12 @@ test('a commit changes a writable mount, unless the app has done so too; :ro the
   await api.put(keyOf('demo', 'volume', 'shop-web', '0'), { ...volume, created_at: '2026-12-01T00:00:00Z' });
   assert.equal((await commit('two')).state, 'deployed');
   assert.deepEqual(agents.received.slice(-2), [`previous ${source} on n1`, `changed ${source} on n1`]);
+
+  const instance = { instance_id: 'a', service: 'shop-web', node_id: 'n1', ip: '10.0.0.1', port: 8080, state: 'ready' };
+  await api.put(keyOf('demo', 'instance', 'shop-web', 'a'), instance);
+  Object.assign(agents.nodes['n1'] ?? {}, { unapplied: ['index.html'] });
+  const before = await mounted();
+  assert.deepEqual([(await commit('late')).state, await mounted()], ['failed', before]);
 
   Object.assign(agents.nodes['n1'] ?? {}, { conflicts: ['index.html'] });
   assert.deepEqual([(await commit('three')).state, (await commit('two', 'rw', 'web:2')).state], ['failed', 'deployed']);

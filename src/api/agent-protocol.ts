@@ -217,9 +217,15 @@ export interface VolumeArchive {
   volume: string;
   sha256: string;
   bytes: number;
-  /** For a volume that may exist: the files that it has got, or those that it gets next. Absent: only for a new one. */
-  version?: 'previous' | 'changed';
+  /** Absent: only for a new volume. */
+  version?: (typeof archiveVersions)[number];
 }
+
+/**
+ * For a volume that may exist. `previous`: the files that it has got. `changed`: those that it gets next. `missed`: the
+ * same, but they fill no new volume. `applied`: no files are sent, and the agent reports the outcome of that update.
+ */
+const archiveVersions = ['previous', 'changed', 'missed', 'applied'] as const;
 
 export const archiveRoot = 'data';
 
@@ -229,7 +235,7 @@ export const maxArchiveBytes = 2 ** 30;
 
 /**
  * `send`: the agent waits for the archive. `done`: it has the archive, or does not need it. `conflicts`: the first
- * paths that a `changed` archive changes, and that the app has changed too.
+ * paths that the archive changes, and that the app has changed too.
  */
 export type ArchiveAnswer =
   { state: 'send' } | { state: 'done'; conflicts?: string[] } | { state: 'failed'; message: string };
@@ -243,11 +249,12 @@ export function archivePath({ bytes, sha256, version, volume }: VolumeArchive): 
 
 /** Parses a request to send an archive; undefined for any other URL, or if the archive is too large. */
 export function parseArchivePath(url: string): VolumeArchive | undefined {
-  const [, path = '', sha256 = '', bytes, version] =
-    /^(.*)\/([0-9a-f]{64})\?bytes=(\d{1,10})(?:&version=(previous|changed))?$/.exec(url) ?? [];
+  const [, path = '', sha256 = '', bytes, versionText] =
+    /^(.*)\/([0-9a-f]{64})\?bytes=(\d{1,10})(?:&version=(previous|changed|missed|applied))?$/.exec(url) ?? [];
+  const version = archiveVersions.find((known) => known === versionText);
   const volume = parseVolumesPath(path)?.name;
   return volume !== undefined && Number(bytes) <= maxArchiveBytes
-    ? { volume, sha256, bytes: Number(bytes), ...((version === 'previous' || version === 'changed') && { version }) }
+    ? { volume, sha256, bytes: Number(bytes), ...(version && { version }) }
     : undefined;
 }
 

@@ -461,8 +461,8 @@ export class DockerEngine implements ContainerEngine {
     const fullSpec = { ...spec, volumes: [...spec.volumes, ...imageVolumesOf(spec, imageConfig)] };
     const image = await this.images.localName(spec.image);
     const id = await this.#targets.forCreate(fullSpec, async () => {
-      await this.#fills.fromArchives({ ...fullSpec, image });
-      await this.#updateFiles(spec);
+      const filled = await this.#fills.fromArchives({ ...fullSpec, image });
+      await this.#updateFiles(spec, filled);
       return this.volumes.marking(fullSpec.volumes, () =>
         this.#mounts.forCreate(fullSpec, async (checkedSpec) => {
           await this.#fills.fromImage({ ...checkedSpec, image });
@@ -474,12 +474,17 @@ export class DockerEngine implements ContainerEngine {
     return id;
   }
 
-  /** Gives the volumes of a spec the changed files of their repository or template. */
-  async #updateFiles({ labels: { instance }, volumes }: UnitSpec): Promise<void> {
-    for (const { content, source: volume } of volumes) {
-      if (content === undefined) continue;
-      const directory = await this.volumes.directoryOf(volume);
-      const kept = directory === undefined ? [] : await new ChangedFiles(directory).apply(content);
+  /** Gives the volumes of an app the changed files of their repository or template. `filled`: those that are new. */
+  async #updateFiles({ labels: { instance, service }, order, volumes }: UnitSpec, filled: string[]): Promise<void> {
+    if (process.getuid?.() !== 0) return;
+    for (const { content, needsUpdate = false, source: volume } of volumes) {
+      const directory = content && (await this.volumes.directoryOf(volume));
+      if (!content || !directory) continue;
+
+      const files = new ChangedFiles(directory);
+      if (filled.includes(volume)) await files.noteFilled(content);
+      // A dump or a hook may run beside an instance of another revision.
+      const kept = order === undefined ? await files.prepare({ service, content, needsUpdate }) : [];
       if (kept.length > 0)
         this.#log.warn({ instance, volume, paths: kept.slice(0, 10) }, 'did not update files that the app has changed');
     }

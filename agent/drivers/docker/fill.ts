@@ -38,9 +38,11 @@ export class VolumeFills {
   /**
    * Fills each new named volume from the archive that its `content` names, and first discards what an interrupted fill
    * has left. A marker volume exists for as long as a fill is incomplete. Docker unpacks the archive through `to`, a
-   * container that never starts. Throws `files_missing` if an archive is missing.
+   * container that never starts. Returns the volumes that it has filled. Throws `files_missing` if an archive is
+   * missing.
    */
-  async fromArchives(spec: UnitSpec): Promise<void> {
+  async fromArchives(spec: UnitSpec): Promise<string[]> {
+    const filled: string[] = [];
     for (const { content: sha256, hidesImage, pool, sentFor, source: volume, target } of spec.volumes) {
       if (volume.startsWith('/')) continue;
       await this.#orDiscard(volume, `fill the volume ${volume}`, async ({ marker, to }) => {
@@ -69,8 +71,10 @@ export class VolumeFills {
         await removeIfPresent(to);
         await marker.remove();
         await this.#archives?.remove({ volume, sha256 });
+        filled.push(volume);
       });
     }
+    return filled;
   }
 
   /**

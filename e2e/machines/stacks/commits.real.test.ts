@@ -1,12 +1,13 @@
-// What a commit of a real Gitea brings to one server: its id, its submodules, and changes of files that are mounted
-// without :ro. Gitea gets the outcome of each as its status.
+// What a commit of a real Gitea brings to a cluster: its id, its submodules, its labels for Traefik, and changes of
+// files that are mounted without :ro. Gitea gets the outcome of each as its status.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { type Changes, type Gitea, startGitea } from '#testing/gitea.ts';
-import { readRecord } from '#testing/records.ts';
+import { readRecord, revokeLease } from '#testing/records.ts';
 import { waitFor } from '#testing/scratch.ts';
-import type { CommitAttempt, StackStatus } from '#model/core/generated.ts';
+import type { CommitAttempt, Service, StackStatus } from '#model/core/generated.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
+import { busyboxImage } from '#e2e/machines/images.ts';
 
 let cluster: InstalledCluster;
 let gitea: Gitea;
@@ -22,21 +23,35 @@ ARG SOURCE_COMMIT
 RUN echo "$SOURCE_COMMIT" >/commit
 CMD trap exit TERM; httpd -f -p 8080 -h /theme & wait
 `;
-const worker = `${base}CMD chown -R 1000 /conf /app.ini; trap exit TERM; grep -q crash /app.ini && exit 3; sleep 9999 & wait
+const worker = `${base}CMD chown -R 1000 /conf /app.ini; trap '[ -e /conf/saves ] && printf saved >/conf/changed; exit' TERM; \\
+  grep -q crash /app.ini && exit 3; sleep 9999 & wait
 `;
-const compose = `services:
+const onNode = (node: string): string => `deploy: { placement: { constraints: [node.id == ${node}] } }`;
+const composeWith = (labels: readonly string[] = []): string => `services:
   web:
     build: { context: ., dockerfile: web.Dockerfile }
     expose: [8080]
+    labels: ${JSON.stringify(labels)}
+    ${onNode('node-1')}
     x-photoncloud: { drain_s: 1 }
   worker:
     build: { context: ., dockerfile: worker.Dockerfile }
     volumes: [./conf:/conf, ./app.ini:/app.ini]
     healthcheck: { test: [CMD, "true"], interval: 1s }
+    ${onNode('node-1')}
+  remote:
+    image: ${busyboxImage}
+    command: [sh, -c, "trap exit TERM; sleep 9999 & wait"]
+    volumes: [./remote:/remote]
+    healthcheck: { test: [CMD, "true"], interval: 1s }
+    ${onNode('node-2')}
 `;
 
 before(async () => {
-  cluster = await installCluster({ name: 'commits', machines: [{ roles: 'ingress' }] });
+  cluster = await installCluster({
+    name: 'commits',
+    machines: [{ roles: 'ingress' }, {}],
+  });
   gitea = await startGitea(await cluster.net.addHost('gitea', 50));
   await cluster.first.must('mkdir -p /etc/ssl/certs; cat >>/etc/ssl/certs/ca-certificates.crt', { input: gitea.caPem });
   repository = await gitea.createRepository('shop');
@@ -70,8 +85,9 @@ function containerOf(service: string): Promise<string> {
 const runIn = async (service: string, script: string): Promise<string> =>
   (await cluster.first.must(`docker exec -i ${await containerOf(service)} sh -e`, { input: script })).trim();
 
-async function push(changes: Changes): Promise<CommitAttempt> {
-  const commit = await repository.push('Change it', changes);
+const push = async (changes: Changes): Promise<CommitAttempt> => outcomeOf(await repository.push('Change it', changes));
+
+function outcomeOf(commit: string): Promise<CommitAttempt> {
   return waitFor(`the outcome of ${commit}`, async () => {
     const { attempt } = (await status()) ?? {};
     return attempt?.commit === commit && ['deployed', 'failed'].includes(attempt.state) && attempt;
@@ -96,7 +112,7 @@ test('a build gets its commit and a private submodule, and a token that only rea
   const theme = await (await gitea.createRepository('theme')).push('Paint it', { 'index.html': 'blue' });
   const commit = await repository.push('Open the shop', {
     busybox: Buffer.from(await cluster.first.must('base64 -w0 /bin/busybox'), 'base64'),
-    'compose.yaml': compose,
+    'compose.yaml': composeWith(),
     'web.Dockerfile': web,
     'worker.Dockerfile': worker,
     '.gitmodules': '[submodule "theme"]\npath = theme\nurl = ../theme.git\n',
@@ -105,6 +121,7 @@ test('a build gets its commit and a private submodule, and a token that only rea
     'conf/changed': 'one',
     'conf/removed': 'one',
     'conf/edited': 'one',
+    'remote/file': 'one',
   });
   await connect(await gitea.createToken('reads'));
   assert.equal(await runIn('web', 'cat /commit /theme/index.html'), `${commit}\nblue`);
@@ -166,4 +183,49 @@ test("a rollback restores the files, whether it is automatic or a user's", async
   await deploy({ 'app.ini': 'four' });
   await ctl(['rollout', 'undo', 'shop', '--wait']);
   assert.equal(await runIn('worker', 'cat /app.ini /conf/own'), 'twoown');
+});
+
+test('a commit fails and rolls back if the app changes one of its files when it stops', async () => {
+  await ctl(['stack', 'resume', 'shop']);
+  await deploy({ 'app.ini': 'five' });
+  await runIn('worker', 'touch /conf/saves');
+  const { message = '' } = await push({ 'app.ini': 'six', 'conf/changed': 'six' });
+  assert.match(message, /rolled back to deployment \d+$/);
+  assert.match((await cluster.admin.ctl(['stack', 'status', 'shop'])).stderr, /\.\/conf\/changed can't be updated/);
+  assert.equal(await runIn('worker', 'rm /conf/saves; cat /app.ini /conf/changed'), 'fivesaved');
+  await deploy({ 'conf/changed': 'saved' });
+});
+
+test('after one confirmation, each commit brings the routes of its labels, and removes one that would lose a rule', async () => {
+  const curl = "curl -s -o /dev/null -w '%{http_code}' --connect-to ::127.0.0.1:";
+  const statusAt = (host: string) => cluster.first.must(`${curl} http://${host}/`);
+  const routeTo = (host: string, ...more: string[]) => {
+    const labels = ['enable=true', `http.routers.web.rule=Host(\`${host}\`)`, ...more];
+    return deploy({ 'compose.yaml': composeWith(labels.map((label) => `traefik.${label}`)) });
+  };
+  await routeTo('a.example');
+  assert.equal(await statusAt('a.example'), '404');
+
+  await ctl(['domain', 'import-traefik', 'shop', '--yes', '--wait']);
+  assert.equal(await statusAt('a.example'), '200');
+  await routeTo('b.example');
+  assert.deepEqual([await statusAt('a.example'), await statusAt('b.example')], ['404', '200']);
+  await routeTo('b.example', 'http.routers.web.middlewares=sso@file');
+  await waitFor('the removal of the route', async () => (await statusAt('b.example')) === '404');
+});
+
+test('a lost node blocks no commit, and gets the changed files before its app starts', async () => {
+  const node = cluster.machine(2);
+  await node.must('systemctl stop photoncloud-agent');
+  await revokeLease(cluster, 'liveness/node-2');
+  const commit = await repository.push('Change it', { 'remote/file': 'two' });
+  await waitFor('the changed record', async () => {
+    const service = await readRecord<Service>(cluster, 'services/shop-remote');
+    return service?.run?.volumes?.[0]?.previous_content;
+  });
+
+  await node.must('systemctl start photoncloud-agent');
+  assert.equal((await outcomeOf(commit)).state, 'deployed');
+  const container = '$(docker ps --quiet --filter label=photoncloud.service=shop-remote)';
+  assert.equal(await node.must(`docker exec ${container} cat /remote/file`), 'two');
 });

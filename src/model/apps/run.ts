@@ -193,6 +193,7 @@ function resolveVolume(volume: NonNullable<t.Run['volumes']>[number]): Volume {
     size_bytes: volume.size_bytes || undefined,
     origin: volume.origin || undefined,
     content: volume.content || undefined,
+    previous_content: volume.previous_content || undefined,
   });
 }
 

@@ -1172,6 +1172,10 @@ export interface Run {
      * SHA-256 of the archive that `stack deploy` has sent. The agent fills the named volume from it if the volume is new. For a repository or a template, it also updates the files that have changed.
      */
     content?: string;
+    /**
+     * The `content` that a commit or an edit has replaced. A node that has missed this change starts no container until it has received it.
+     */
+    previous_content?: string;
   }[];
   /**
    * Keeps the data of each `VOLUME` that the image declares and that has no mount. The value is a prefix: the names of these volumes begin with it and `.at.`. Once the app has written to one, the replica stays on its node.

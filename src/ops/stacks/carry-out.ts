@@ -12,6 +12,7 @@ import type { Kind } from '#model/core/kinds.ts';
 import { listed } from '#model/core/phrases.ts';
 import { isAhead, parseTimestamp } from '#model/core/time.ts';
 import { type KeptDeployment, maxStepMs, type StatusChange, withStatuses } from '#model/stacks/deployments.ts';
+import type { AgentsContext } from '#ops/core/agents.ts';
 import { compute } from '#ops/core/context.ts';
 import { type SecretsContext, withSecrets } from '#ops/core/secret-values.ts';
 import { follow } from '#ops/core/stream.ts';
@@ -21,6 +22,7 @@ import { readEntries, readRecord, readRecords } from '#ops/store/read.ts';
 import { GrantNeeded } from '#ops/write/grant-requests.ts';
 import { isDeployer } from '#plan/access/principal.ts';
 import { createdIn, decideRollback, planRollback, undoneDeployments } from '#plan/stacks/automatic-rollback.ts';
+import { findUpdatedVolumes } from '#plan/stacks/changed-files.ts';
 import { awaitedOf } from '#plan/stacks/deploy.ts';
 import { policiesIn, servicesIn } from '#plan/stacks/deployment-records.ts';
 import {
@@ -38,6 +40,7 @@ import { isOfDeployer } from '#plan/stacks/deployments.ts';
 import { requestedState, requestsSameRevision, withChange } from '#plan/stacks/drift.ts';
 import { type Settings, settingsOf, undoneVariables, withoutDeployment } from '#plan/stacks/settings.ts';
 import type { Guard } from '#platform/ports.ts';
+import { findFailedUpdate } from './changed-files.ts';
 import { changeStackRecord, readVariables } from './record.ts';
 import { planVariables, putVariables } from './variables.ts';
 import { waitResumed, waitStack } from './wait.ts';
@@ -45,8 +48,8 @@ import { checkServices, deleteRecordsOf, withoutHolds, writeRecords } from './wr
 
 /** What a step needs besides its deployment. */
 export interface StepInput {
-  /** Has the name and the roles of the deployment's author. */
-  context: SecretsContext;
+  /** Has the name and the roles of the deployment's author. Only a controller with an API reaches agents. */
+  context: SecretsContext | (SecretsContext & AgentsContext);
   /** The deployments of the stack, newest first. */
   history: readonly KeptDeployment[];
   /** Hold while this controller leads, and the status is as it was read. */
@@ -322,12 +325,15 @@ async function verify(work: Work): Promise<StatusChange> {
 async function waitForReadiness(work: Work, leaving: readonly string[]): Promise<StatusChange | undefined> {
   const { context, deployment, desired, status } = work;
   const services = status.services ?? [];
-  const { failure, held: pauseReason } = await awaitServices(work, services, leaving);
+  const { failure: notReady, held: pauseReason } = await awaitServices(work, services, leaving);
 
   const stored = await readServices(context);
   const changedByUser = services.find((name) => !requestsSameRevision(stored.get(name), desired.services.get(name)));
   if (changedByUser !== undefined) return afterUserChange(work, changedByUser, stored);
-  if (!failure) return pauseReason === undefined ? undefined : { state: 'paused', message: pauseReason };
+  if (pauseReason !== undefined) return { state: 'paused', message: pauseReason };
+
+  const failure = notReady ?? (await checkChangedFiles(work));
+  if (!failure) return undefined;
 
   const { advice, ...cause } = failure;
   const decision = await checkRollback(work);
@@ -337,6 +343,26 @@ async function waitForReadiness(work: Work, leaving: readonly string[]): Promise
   // The user need not roll back any more.
   const adviceAfterRollback = advice && replaceAdvice(advice, rollbackAdvice(deployment.stack), 'deploy a fix');
   return { state: 'rolling_back', message: 'rolling back', failure: cause, ...adviceFields(adviceAfterRollback) };
+}
+
+/**
+ * Returns a failure if an app runs without a changed file of the deployment: it may have written to that file since the
+ * check, as when it stopped. Throws `api_unreachable` if a node does not respond, until the time limit.
+ */
+async function checkChangedFiles({ context, desired, status }: Work) {
+  const services = [...desired.services.values()];
+  const hasChanges = services.some(({ run }) => run?.volumes?.some((mount) => mount.previous_content));
+  if (!hasChanges || !('openAgents' in context)) return undefined;
+
+  const previous = [...servicesIn(status.baseline?.services).values()];
+  const volumes = findUpdatedVolumes(services, previous, await readRecords(context, 'instance'));
+  const found = await findFailedUpdate(context, volumes);
+  if (!found) return undefined;
+
+  const { advice, isTemporary, message } = found;
+  if (isTemporary && remainingMs(context, status.since, verifyLimitMs(services)) > 0)
+    throw new PhotonError('api_unreachable', message);
+  return { message, advice };
 }
 
 /**

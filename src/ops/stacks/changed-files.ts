@@ -1,25 +1,27 @@
 // Sends the changed files of a repository or a template to the nodes that have their writable volume (ADR 63).
 // Guarantees: changes no volume; the agent does that before the next container starts. A deployment whose own change
-// can't take effect is refused.
-import { advise, commandFor, messageFields } from '#model/core/advice.ts';
+// can't take effect is refused, or fails if that shows only when its instances start.
+import { type Advice, advise, commandFor, messageFields } from '#model/core/advice.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { Stack } from '#model/core/generated.ts';
-import { isWithin } from '#model/core/path.ts';
 import { listed } from '#model/core/phrases.ts';
-import { askEachNode, withAgents } from '#ops/core/agents.ts';
+import { type AgentsContext, askEachNode, withAgents } from '#ops/core/agents.ts';
 import type { MessageEvent } from '#ops/core/stream.ts';
+import { readOne } from '#ops/store/read.ts';
 import { escapeInvisible } from '#plan/grants/describe-access.ts';
-import { findDeployedArchive, type FoundArchive } from './deployed-files.ts';
-import { type FileChange, hasVersionedFiles, type StackContext } from './directories.ts';
+import type { UpdatedVolume } from '#plan/stacks/changed-files.ts';
+import { findArchiveInHistory, findDeployedArchive, type FoundArchive } from './deployed-files.ts';
+import { type FileChange, hasVersionedFiles, requiresChange, type StackContext } from './directories.ts';
 import { isTurnedOff } from './existing.ts';
 import { readContent } from './record.ts';
 import type { Basis } from './stored-input.ts';
 
 const sendLimits = { atOnce: 8, limitMs: 1_800_000 };
+const questionLimits = { atOnce: 8, limitMs: 30_000 };
 
 /**
  * Sends the changes, and warns of those that will not take effect. If the deployment itself has made such a change, it
- * throws `invalid_argument` instead, or `api_unreachable` if a node with the volume does not respond.
+ * throws `invalid_argument` instead, or `api_unreachable` if a running node with the volume does not respond.
  */
 export async function* sendChangedFiles(
   context: StackContext,
@@ -29,27 +31,86 @@ export async function* sendChangedFiles(
 ): AsyncGenerator<MessageEvent> {
   for (const change of changes) {
     const { archive, homes, name, path } = change;
-    const isRequired =
-      basis.type === 'commit' || (basis.type === 'edit' && basis.changed.some((changed) => isWithin(changed, path)));
+    const isRequired = requiresChange(basis, path);
     const previous = await findPrevious(context, record, change, basis);
     const { answers, errors } = await send(context, change, previous);
 
     for (const [node, error] of errors) {
       const cause = archive.bytes === 0 ? 'these files were too large to keep' : error.message;
       const problem = `could not send the changed ${name} to ${node}: ${cause}`;
-      if (isRequired && homes.includes(node)) throw unsentError(problem, error);
-      yield { type: 'warning', message: `${problem}. A copy there keeps its files` };
+      const mustCompare = isRequired && homes.includes(node);
+      if (mustCompare && (isTurnedOff(error) || (await readOne(context, 'liveness', [node]))))
+        throw unsentError(problem, error);
+      const effect = isRequired ? 'It gets them before the app starts there' : 'A copy there keeps its files';
+      yield { type: 'warning', message: `${problem}. ${effect}` };
     }
 
     for (const [node, paths] of answers) {
       if (paths.length === 0) continue;
-      const names = change.isFile ? name : listed(paths.map((path) => `${name}/${path}`));
-      const problem = escapeInvisible(`${names} can't be updated: the app has changed its copy on ${node}`);
+      const problem = describeConflict(change, paths, node);
       const advice = adviseOnConflict(record.stack, basis, isRequired);
       if (isRequired) throw new PhotonError('invalid_argument', `${problem}; nothing was written`, { next: advice });
       yield { type: 'warning', ...messageFields(advise`${problem}. ${advice}`) };
     }
   }
+}
+
+function describeConflict(
+  { isFile, name }: Pick<FileChange, 'isFile' | 'name'>,
+  paths: string[],
+  node: string,
+): string {
+  const names = isFile ? name : listed(paths.map((path) => `${name}/${path}`));
+  return escapeInvisible(`${names} can't be updated: the app has changed its copy on ${node}`);
+}
+
+/** Sends a change to a node whose instance waits for it. Throws `not_found`, and as `Repository` and `sendArchive`. */
+export async function sendMissedChange(
+  context: StackContext,
+  record: Stack,
+  { content, node, previous, volume }: { node: string; volume: string; previous: string; content: string },
+): Promise<void> {
+  const before = await findArchiveInHistory(context, record, previous).catch((thrown: unknown) => {
+    // The app must start even if the repository has lost that commit.
+    if (asPhotonError(thrown).class === 'retryable') throw thrown;
+  });
+  const after = await findArchiveInHistory(context, record, content);
+  if (!after) throw new PhotonError('not_found', `no deployment has kept the changed files of ${volume}`);
+
+  await withAgents(context, async (agents) => {
+    const send = (sha256: string, { bytes, read }: FoundArchive, version: 'previous' | 'missed') =>
+      agents.sendArchive(node, { volume, sha256, bytes, version }, read, context.signal);
+    if (before) await send(previous, before, 'previous');
+    await send(content, after, 'missed');
+  });
+}
+
+/**
+ * Asks the nodes whether the volumes have got their changed files, and returns why one has not. `isTemporary`: a node
+ * has not responded.
+ */
+export async function findFailedUpdate(
+  context: AgentsContext,
+  volumes: readonly UpdatedVolume[],
+): Promise<{ message: string; advice?: Advice; isTemporary?: boolean } | undefined> {
+  for (const updated of volumes) {
+    const { name, nodes, sha256, volume } = updated;
+    const question = { volume, sha256, bytes: 0, version: 'applied' } as const;
+    const { answers, errors } = await withAgents(context, (agents) =>
+      askEachNode(context, nodes, questionLimits, (node, signal) =>
+        agents.sendArchive(node, question, async function* () {}, signal),
+      ),
+    );
+
+    const advice = advise`to keep the app's version, deploy that one; to deploy yours, add :ro to the mount`;
+    for (const [node, paths] of answers)
+      if (paths.length > 0) return { message: describeConflict(updated, paths, node), advice };
+    for (const [node, error] of errors) {
+      const message = escapeInvisible(`could not confirm the changed ${name} on ${node}: ${error.message}`);
+      return { message, isTemporary: error.class === 'retryable' };
+    }
+  }
+  return undefined;
 }
 
 /**

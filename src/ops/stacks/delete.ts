@@ -155,6 +155,8 @@ function* describeHistoryAndSecrets(
       type: 'note',
       message: 'If you deploy it again, its services get the domains and databases that were added to them',
     };
+  if (record?.traefik_routes === 'on' && hasData)
+    yield { type: 'note', message: 'If you deploy it again, its labels for Traefik become routes without a question' };
 
   const userSecrets = secrets.filter((name) => !isOfDeployment(name) && !isHistoryOrVariablesSecret(stack)(name));
   if (userSecrets.length > 0)

@@ -1,10 +1,11 @@
 // Finds the files of a stack's deployment again: in its kept content, or else in its commit.
 // Guarantees: returns only an archive that has the requested hash.
-import type { Deployment, Stack } from '#model/core/generated.ts';
+import type { Deployment, Service, Stack } from '#model/core/generated.ts';
+import { servicesIn } from '#plan/stacks/deployment-records.ts';
 import { originOfFiles } from '#plan/stacks/deployments.ts';
 import { keptDirectories, type LocalDirectories, type StackContext, withArchives } from './directories.ts';
 import { remoteOf } from './git-logins.ts';
-import { type Content, readHistory } from './record.ts';
+import { type Content, readContent, readHistory } from './record.ts';
 import { openRepository } from './repository.ts';
 
 /** An archive that can be sent to a node. */
@@ -43,4 +44,16 @@ export async function findDeployedArchive(
 
   const source = await openCommit(context, record, deployment);
   return source && findIn(source.repository.directories(source.commit));
+}
+
+/** Returns an archive from the last deployment whose services have it. Returns and throws as `findDeployedArchive`. */
+export async function findArchiveInHistory(
+  context: StackContext,
+  record: Stack,
+  sha256: string,
+): Promise<FoundArchive | undefined> {
+  const hasArchive = ({ run }: Service): boolean => run?.volumes?.some(({ content }) => content === sha256) === true;
+  const history = await readHistory(context, record);
+  const found = history.find(({ services, version }) => version && servicesIn(services).values().some(hasArchive));
+  return found && findDeployedArchive(context, record, await readContent(context, record, found.number), sha256);
 }

@@ -9,12 +9,13 @@ import { keyOf } from '#model/core/keys.ts';
 import { repositoryRoot } from '#model/stacks/git.ts';
 import { validateRecord } from '#model/validation/validate.ts';
 import { GrantNeeded } from '#ops/write/grant-requests.ts';
-import { MemoryAgents } from '#ops/testing/agents.ts';
+import { MemoryAgents, putAlive } from '#ops/testing/agents.ts';
 import { collect, opContext, putAs } from '#ops/testing/context.ts';
 import { runWithin } from '#platform/time/time-limit.ts';
 import { deleteStack } from './delete.ts';
 import { deployBundle, deployStack, diffStack } from './deploy.ts';
 import { keptDirectories } from './directories.ts';
+import { changeStackRecord } from './record.ts';
 import type { Basis } from './stored-input.ts';
 
 interface From {
@@ -243,13 +244,15 @@ test('the first commit after files or a deletion keeps a written volume, and lat
   }
 });
 
-test("a commit changes a writable volume in place, unless the app has changed its copy, or the copy's node is unreachable", async () => {
-  const { agents, deploy, placeOn } = await cluster('./data:/data');
+test('a commit changes a writable volume in place, unless the app has changed its copy, or its running node is unreachable', async () => {
+  const { agents, context, deploy, placeOn } = await cluster('./data:/data');
   const { volume } = await deploy({ isCommit: true });
   await placeOn('a');
   const changed = await deploy({ isCommit: true, version: '2' });
-  assert.deepEqual(changed.volume, { ...volume, content: sha256Hex('2') });
+  assert.deepEqual(changed.volume, { ...volume, content: sha256Hex('2'), previous_content: sha256Hex('1') });
   assert.equal(agents.received.at(-1), `changed ${volume?.source} on a`);
+
+  assert.deepEqual((await deploy({ isCommit: true, version: '2' })).volume, changed.volume);
 
   agents.nodes['a'] = { conflicts: ['app.ini'] };
   await assert.rejects(deploy({ isCommit: true, version: '3' }), {
@@ -257,6 +260,8 @@ test("a commit changes a writable volume in place, unless the app has changed it
     message: "./data/app.ini can't be updated: the app has changed its copy on a; nothing was written",
   });
   delete agents.nodes['a'];
+  assert.match((await deploy({ isCommit: true, version: 'lost' })).said, /to a: .*It gets them before the app starts/);
+  await putAlive(context, 'a');
   await assert.rejects(deploy({ isCommit: true, version: '3' }), { code: 'api_unreachable' });
   await assert.rejects(deploy({ isCommit: true, version: '3', file: config }), /between a file and a directory/);
 });
@@ -379,4 +384,12 @@ test('in a controller, thousands of relative paths exceed the deadline before an
   await putAs(context, keyOf('demo', 'cluster'), { cluster_id: 'demo', environment: 'prod', created_at: at });
 
   await assert.rejects(diffStack(context, { stack: 'shop', bundle, keepImages: true }).next(), { code: 'too_large' });
+});
+
+test('a deletion that keeps data says that labels for Traefik still become routes', async () => {
+  const { context, deploy, placeOn, remove } = await cluster('./data:/data');
+  await deploy({});
+  await placeOn('a');
+  await changeStackRecord(context, 'shop', (record) => ({ ...record, traefik_routes: 'on' }));
+  assert.match(JSON.stringify((await remove()).events), /its labels for Traefik become routes without a question/);
 });

@@ -269,10 +269,17 @@ async function compareWithLocal(
   const isSameKind = (decided.file === true) === (path.kind === 'file');
   const isUpdatable = state === 'filled' && facts.isVersioned === true && isComparable && isSameKind;
   const getsLocalFiles = state === 'new' || isBaseline || isUpdatable;
-  const place = local && getsLocalFiles ? withContent(decided, path, local.sha256) : decided;
+  const filled = local && getsLocalFiles ? withContent(decided, path, local.sha256) : decided;
 
-  const previous = isUpdatable && place.content !== decided.content ? decided.content : undefined;
+  const previous = isUpdatable && filled.content !== decided.content ? decided.content : undefined;
+  const isRequired = previous !== undefined && requiresChange(facts.basis, path.path);
+  const place = isRequired ? { ...filled, previous_content: previous } : filled;
   return { state, place, local, isCurrent: local?.sha256 === place.content, isBaseline, previous };
+}
+
+/** Checks whether a change of a path is the deployment's own, and so must take effect. */
+export function requiresChange(basis: Basis, path: string): boolean {
+  return basis.type === 'commit' || (basis.type === 'edit' && basis.changed.some((changed) => isWithin(changed, path)));
 }
 
 /** Returns what the user should know about the place of a path, if anything. Throws as `warnAboutUnsentChanges`. */
@@ -325,7 +332,7 @@ function warnAboutUnsentChanges(
     new PhotonError('invalid_argument', `${problem}; nothing was written`, { next: advice });
   if (basis.type === 'commit')
     throw refusal(`${next}. To keep it, restore its files in the repository, or remove them`);
-  if (basis.type === 'edit' && basis.changed.some((changedPath) => isWithin(changedPath, path)))
+  if (requiresChange(basis, path))
     throw refusal(advise`${ofApp}. To keep it in an update of the app, add --prefer own`);
   return { type: 'warning', ...messageFields(advise`${problem}. ${ofApp}`) };
 }

@@ -7,6 +7,7 @@ import { follow } from '#ops/core/stream.ts';
 import type { LostImages, MissingFiles } from '#plan/stacks/recreation.ts';
 import { buildProject } from './build.ts';
 import { readCommit } from './commit.ts';
+import { sendMissedChange } from './changed-files.ts';
 import { deployBundle } from './deploy.ts';
 import { findDeployedArchive, openCommit } from './deployed-files.ts';
 import { keptDirectories, type StackContext } from './directories.ts';
@@ -16,7 +17,8 @@ import { type Content, readContent, readVariables, recordOrEmpty } from './recor
  * Sends files to a node, from the kept content or else from the deployed commit. It tries all of them, and then throws
  * the first error: `not_found` if neither has them, and as `Repository` and `sendArchive`.
  */
-export async function resendFiles(context: StackContext, { archives, node, stack }: MissingFiles): Promise<void> {
+export async function resendFiles(context: StackContext, missing: MissingFiles): Promise<void> {
+  const { archives, changes, node, stack } = missing;
   const record = await recordOrEmpty(context, stack);
   const deployed = await readContent(context, record);
 
@@ -34,6 +36,10 @@ export async function resendFiles(context: StackContext, { archives, node, stack
   const errors: PhotonError[] = [];
   for (const [volume, sha256] of archives)
     await send(volume, sha256).catch((thrown: unknown) => errors.push(asPhotonError(thrown)));
+  for (const [volume, change] of changes)
+    await sendMissedChange(context, record, { node, volume, ...change }).catch((thrown: unknown) =>
+      errors.push(asPhotonError(thrown)),
+    );
   if (errors[0]) throw errors[0];
 }
 

@@ -37,6 +37,8 @@ export interface MemoryNode {
   volumes?: NodeVolume[];
   /** The paths of its volumes that an app has changed. */
   conflicts?: string[];
+  /** The paths that the app changes only after that check. */
+  unapplied?: string[];
   foreign?: ForeignData[];
   networks?: ExternalNetwork[];
   containers?: ComposeContainer[];
@@ -171,7 +173,8 @@ export class MemoryAgents implements Agents<never> {
   }
 
   async sendArchive(nodeId: string, { version, volume }: VolumeArchive): Promise<string[]> {
-    const { conflicts = [] } = this.#node(nodeId);
+    const { conflicts = [], unapplied = [] } = this.#node(nodeId);
+    if (version === 'applied') return unapplied;
     this.received.push(`${version ? `${version} ` : ''}${volume} on ${nodeId}`);
     return version === 'changed' ? conflicts : [];
   }

@@ -30,7 +30,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       placement.roles placement.constraints health.type health.command health.path pre_stop.path
       run.command run.digest run.pinned_image run.build.script run.args run.env run.unset_env run.volumes.target run.volumes.local run.stop_signal
       run.volumes.file run.volumes.origin run.volumes.content run.volumes.must_exist run.volumes.per_slot run.restart_policy
-      run.volumes.replicated
+      run.volumes.replicated run.volumes.previous_content
       run.volumes.pool run.volumes.size_bytes
       run.volume_paths run.secrets.name run.secrets.version run.secrets.env run.secrets.target run.secrets.mode run.secrets.uid
       run.secrets.gid run.secrets.on_change run.secrets.signal run.secrets.variables

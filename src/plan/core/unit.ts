@@ -141,6 +141,8 @@ interface UnitVolume {
   hidesImage?: boolean;
   /** SHA-256 of the archive with the files of a new volume. */
   content?: string;
+  /** `content` is a change that a volume which exists must get too. */
+  needsUpdate?: boolean;
   /** For advice: the stack that sends the archive, and the instance as `SERVICE/SLOT`. */
   sentFor?: { stack: string; slot: string };
 }

@@ -1,6 +1,8 @@
 // Decides how a writable volume gets the changed files of a repository or a template. Pure.
 // Guarantees: replaces or removes only a file that has the content with which it was sent. Touches no file that the
-// deployment does not change.
+// deployment does not change. A service whose record has not changed changes no file.
+import type { Service, ServiceInstance } from '#model/core/generated.ts';
+import { desiredOf } from '#model/apps/defaults.ts';
 
 /** A file, a symlink or a directory of an archive. */
 export interface SentEntry {
@@ -86,18 +88,101 @@ export interface KeptArchives {
   current: string[];
   /** The last ones that have arrived, for the next container and for rollbacks. The newest is first. */
   recent: string[];
+  /** The one from which this node has filled the volume. It is not kept. */
+  filled?: string;
+  /** By service: the one that its last container had. It is empty during an update. */
+  started?: Record<string, string>;
+  /** The first paths that the last update has left as the app had changed them. */
+  conflicts?: string[];
+}
+
+/** Checks whether the node has the file of an archive. */
+export function hasArchive({ current, recent }: KeptArchives, sha256: string): boolean {
+  return current.includes(sha256) || recent.includes(sha256);
+}
+
+/** The volume of a container that is about to be created. `needsUpdate`: its mount has `previous_content`. */
+export interface StartingMount {
+  service: string;
+  content: string;
+  needsUpdate: boolean;
+}
+
+/**
+ * Decides whether a volume gets the files of a mount, or the container waits for them, or starts as the volume is.
+ * `unchanged`: the last container of this service had them too, so another service may have brought newer ones.
+ */
+export function stepBeforeStart(
+  archives: KeptArchives,
+  { content, needsUpdate, service }: StartingMount,
+): 'unchanged' | 'start' | 'update' | 'wait' {
+  const { recent, started = {} } = archives;
+  if (started[service] === content) return 'unchanged';
+
+  // A service is unknown if it is new, or if the volume was moved or restored together with its files.
+  const isKnown = Object.hasOwn(started, service);
+  if (!hasArchive(archives, content)) return isKnown && needsUpdate ? 'wait' : 'start';
+  return isKnown || needsUpdate || recent[0] === content ? 'update' : 'start';
+}
+
+/** Returns the paths that lack the change of an archive; undefined if the volume has not got that archive at all. */
+export function unappliedPaths(
+  { conflicts = [], current, filled }: KeptArchives,
+  sha256: string,
+): string[] | undefined {
+  const applied = current.length > 0 ? current.join() : filled;
+  return applied === sha256 ? conflicts : undefined;
 }
 
 const maxKept = 3;
 
 /** Returns the archives to keep after one has arrived. `isPrevious`: the volume got its files from that one. */
-export function withArrival({ current, recent }: KeptArchives, sha256: string, isPrevious: boolean): KeptArchives {
+export function withArrival(archives: KeptArchives, sha256: string, isPrevious: boolean): KeptArchives {
+  const { current, recent } = archives;
   // If the node has received it before, it knows better whether the volume has got its files.
   const isCurrent = isPrevious && !recent.includes(sha256);
-  return { current: isCurrent ? withFirst(sha256, current) : current, recent: withFirst(sha256, recent) };
+  return { ...archives, current: isCurrent ? withFirst(sha256, current) : current, recent: withFirst(sha256, recent) };
 }
 
 /** Returns a list of kept archives with this one at its beginning, and without the oldest ones. */
 export function withFirst(sha256: string, others: readonly string[]): string[] {
   return [...new Set([sha256, ...others])].slice(0, maxKept);
+}
+
+/** A volume whose files a deployment has changed, and the nodes on which an app runs with it. */
+export interface UpdatedVolume {
+  volume: string;
+  sha256: string;
+  /** The relative path of the compose file. */
+  name: string;
+  isFile: boolean;
+  nodes: string[];
+}
+
+/** Returns the volumes that must have got changed files. `previous`: the services before the deployment. */
+export function findUpdatedVolumes(
+  desired: readonly Service[],
+  previous: readonly Service[],
+  instances: readonly ServiceInstance[],
+): UpdatedVolume[] {
+  const previousMounts = previous.flatMap(({ run }) => run?.volumes ?? []);
+  const ready = instances.filter((instance) => instance.state === 'ready' && desiredOf(instance) === 'running');
+
+  const updated = new Map<string, UpdatedVolume>();
+  for (const service of desired)
+    for (const { content: sha256, file, origin = '', previous_content, source: volume } of service.run?.volumes ?? []) {
+      if (sha256 === undefined || previous_content === undefined) continue;
+      if (!previousMounts.some(({ content, source }) => source === volume && content !== sha256)) continue;
+
+      const own = ready.filter((instance) => instance.service === service.name).map(({ node_id: id }) => id);
+      const nodes = [...new Set([...(updated.get(volume)?.nodes ?? []), ...own])];
+      updated.set(volume, {
+        volume,
+        sha256,
+        name: origin.slice(origin.indexOf(':') + 1),
+        isFile: file === true,
+        nodes,
+      });
+    }
+  return [...updated.values()];
 }

@@ -6,7 +6,7 @@ import { nodeIdLabel, parseConstraint } from '#model/placement/constraints.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { driverOfRun } from '#model/core/drivers.ts';
 import type { Grant, Node, Service, Volume } from '#model/core/generated.ts';
-import { ownField } from '#model/core/json.ts';
+import { ownField, withoutUndefined } from '#model/core/json.ts';
 import { requestGap, workloadOfService } from '#plan/grants/grants.ts';
 import { harmlessFiles, parseAccess } from '#plan/grants/host-access.ts';
 import { beyondCeiling } from '#plan/grants/node-policy.ts';
@@ -35,6 +35,8 @@ export interface Place {
   origin: string;
   /** SHA-256 of the archive from which a new volume is filled. */
   content?: string;
+  /** The `content` before a change that must take effect. */
+  previous_content?: string;
   /** The volume has a single file. */
   file?: true;
   /** For a path: the constraint that selects its machine. */
@@ -79,7 +81,7 @@ export function decidePlace(relative: RelativePath, facts: PlaceFacts): Decision
   const readableName = `${facts.stack}_dir${name.replaceAll(/[^a-zA-Z0-9-]+/g, '_')}`.replace(/_$/, '').slice(0, 100);
   const base = `${readableName}_${sha256Hex(origin).slice(0, 8)}`;
   const localNodes = facts.nodes.filter(({ machine_id: id }) => id !== undefined && id === facts.machineId);
-  const { content, hasData, nodeIds, source } = recordedOf(path, { origin, base }, facts);
+  const { hasData, nodeIds, source, versions } = recordedOf(path, { origin, base }, facts);
   // An earlier deployment has mounted a path of a machine.
   if (source?.startsWith('/')) {
     const place = { source, origin, ...constraintFor(nodeIds) };
@@ -96,8 +98,7 @@ export function decidePlace(relative: RelativePath, facts: PlaceFacts): Decision
   // What is only read stays as it was sent if this machine lacks it.
   const isWritable = (source === base || source === base + fileSuffix) && (relative.isWritten || !facts.isVersioned);
   const isKept = isWritable ? hasData || !relative.kind : !relative.isWritten && !relative.kind;
-  if (source !== undefined && isKept)
-    return { state: 'filled', place: { ...volumeOf(source), ...(content !== undefined && { content }) } };
+  if (source !== undefined && isKept) return { state: 'filled', place: { ...volumeOf(source), ...versions } };
   if (source === undefined && mayBeBeside(relative, localNodes, facts) && !needsCopy(relative, localNodes, facts))
     return {
       state: 'here',
@@ -114,7 +115,10 @@ export function decidePlace(relative: RelativePath, facts: PlaceFacts): Decision
  * update in turn.
  */
 export function withContent(place: Place, { isWritten }: RelativePath, content: string): Place {
-  return { ...place, source: isWritten ? place.source : `${place.source}.sha-${content.slice(0, 32)}`, content };
+  if (content === place.content && isWritten) return place;
+
+  const { previous_content: _previous, source, ...fields } = place;
+  return { ...fields, source: isWritten ? source : `${source}.sha-${content.slice(0, 32)}`, content };
 }
 
 /** Returns the nodes that may run a service with this path. */
@@ -257,9 +261,10 @@ function recordedOf(path: string, { base, origin }: { origin: string; base: stri
     .findLast(({ label }) => label === nodeIdLabel);
   // `install --restore` has pinned the service to the new machine, and the record follows only with the data.
   const isRepinned = pin !== undefined && home?.state === 'failed' && home.last_heartbeat === undefined;
+  const { content, previous_content } = mounted && mounted.source === source ? mounted : {};
   return {
     source,
-    content: mounted?.source === source ? mounted?.content : undefined,
+    versions: withoutUndefined<Pick<Place, 'content' | 'previous_content'>>({ content, previous_content }),
     nodeIds: volumeRecord && !isRepinned ? [volumeRecord.node_id, ...nodesOnSameMachine] : (pin?.values ?? []),
     // No record shows where a job has written.
     hasData: volumeRecord !== undefined || service?.kind === 'job',

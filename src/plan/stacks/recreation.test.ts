@@ -58,6 +58,15 @@ test('no initial files are sent for a volume to which an app may have written', 
   }
 });
 
+test('a node gets the change of a volume with data if its instance waits for files', () => {
+  const cluster = waitingFor('files_missing');
+  const previous = 'b'.repeat(64);
+  cluster.put('service', { ...web, run: { ...run, volumes: [{ ...uploads, previous_content: previous }] } });
+  cluster.put('service', serviceOf('shop-import', { stack: 'shop', kind: 'job', run }));
+  const [{ archives, changes } = assert.fail()] = findMissingFiles(cluster.tables);
+  assert.deepEqual([archives, changes], [new Map(), new Map([[uploads.source, { previous, content }]])]);
+});
+
 test('a running restore gets the read-only files of its app', () => {
   const cluster = waitingFor('starting');
   const app = { service: web.name, slot: 0, run };

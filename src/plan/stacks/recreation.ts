@@ -22,6 +22,8 @@ export interface MissingFiles {
   node: string;
   /** The SHA-256 of each archive, by volume. The agent refuses those whose volume it has. */
   archives: Map<string, string>;
+  /** The changes that the node may have missed, by volume. The agent refuses those whose volume it lacks. */
+  changes: Map<string, { previous: string; content: string }>;
 }
 
 /** A slot of a service on a node. */
@@ -58,9 +60,15 @@ export function findMissingFiles(tables: ClusterTables): MissingFiles[] {
 function filesFor(tables: ClusterTables, place: Place, mounts: readonly Mount[]): MissingFiles[] {
   const { name, stack } = place.service;
   const archives = new Map<string, string>();
-  for (const { content, source } of mounts)
-    if (content !== undefined && !mayHaveData(tables, place, source)) archives.set(source, content);
-  return stack === undefined || archives.size === 0 ? [] : [{ stack, service: name, node: place.node, archives }];
+  const changes: MissingFiles['changes'] = new Map();
+  for (const { content, previous_content: previous, source } of mounts) {
+    if (content === undefined) continue;
+    if (!mayHaveData(tables, place, source)) archives.set(source, content);
+    if (previous !== undefined) changes.set(source, { previous, content });
+  }
+
+  if (stack === undefined || archives.size + changes.size === 0) return [];
+  return [{ stack, service: name, node: place.node, archives, changes }];
 }
 
 /** Checks whether an app may have written to the copy of a volume that belongs in this place. */

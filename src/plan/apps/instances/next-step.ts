@@ -474,6 +474,7 @@ export function volumesOf(
       must_exist: mustExist,
       origin,
       pool,
+      previous_content: previousContent,
       read_only: readOnly,
       relabel,
       source,
@@ -489,6 +490,7 @@ export function volumesOf(
       ...(pool && { pool }),
       ...((origin ?? content) && { hidesImage: true }),
       ...(content && { content }),
+      ...(previousContent && { needsUpdate: true }),
       ...(origin && { sentFor: { stack: origin.replace(/:.*/s, ''), slot: `${service}/${slot ?? 0}` } }),
     }),
   );

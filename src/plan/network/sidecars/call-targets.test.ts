@@ -103,7 +103,7 @@ test('a site comes from the label of a node, and from no report', () => {
   assert.equal(derived(cluster)?.sites, undefined);
 });
 
-test('a service that no longer declares a port keeps it until the ingress node has applied the route that names it', () => {
+test('a service that no longer declares a port keeps it until each live ingress node has applied the route that names it', () => {
   const cluster = new ModelCluster();
   const ports = () => {
     derived(cluster);
@@ -111,8 +111,10 @@ test('a service that no longer declares a port keeps it until the ingress node h
   };
   const declared = serviceOf('shop-web', { stack: 'shop', routes: [{ host: 'shop.example' }] });
   cluster.addNode('a', { roles: ['worker', 'ingress'] });
-  cluster.put('service', declared);
+  cluster.addNode('lost', { roles: ['ingress'] });
+  cluster.put('service', { ...declared, placement: { roles: ['worker'] } });
   cluster.settle();
+  cluster.die('lost');
   assert.deepEqual(ports(), { http: 8080 });
 
   cluster.put('service', { ...declared, protocol: 'tcp', ports: {}, routes: [{ host: 'shop.example', port: 8080 }] });

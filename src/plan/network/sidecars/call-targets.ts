@@ -129,16 +129,17 @@ function planTarget({ invalid, sites, tables }: Facts, name: string, isAuthServi
 }
 
 /**
- * Keeps the main port that a service of a stack no longer declares, until each ingress node names that port in its
- * calls. Caddy gets its table later than the sidecar gets this record, and a call without a port would fail meanwhile.
+ * Keeps the main port that a service of a stack no longer declares, until each live ingress node names that port in
+ * its calls. Caddy gets its table later than the sidecar gets this record, so a call without a port would fail.
  */
-function withRoutedPort({ assignments, targets }: ClusterTables, service: Service): Service {
+function withRoutedPort({ assignments, liveness, targets }: ClusterTables, service: Service): Service {
   const previous = targets.get(service.name)?.record.spec;
   const losesPort = previous && calledProtocolOf(previous) !== undefined && calledProtocolOf(service) === undefined;
   if (!losesPort || !hasEveryPort(service)) return service;
 
   const ingressSidecars = [...(assignments.get(reservedService)?.values() ?? [])];
-  const upstreams = ingressSidecars.flatMap(({ record }) => record.mesh.upstreams ?? []);
+  const live = ingressSidecars.filter(({ record }) => liveness.has(record.node_id));
+  const upstreams = live.flatMap(({ record }) => record.mesh.upstreams ?? []);
   const isRouted = upstreams.some((upstream) => upstream.service === service.name && upstream.port === undefined);
   return isRouted ? { ...service, protocol: previous.protocol, ports: previous.ports } : service;
 }

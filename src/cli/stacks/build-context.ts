@@ -1,34 +1,19 @@
 // Packs a directory of this machine for a builder.
-// Guarantees: follows no symlink, and sends no file that `.dockerignore` names. The same files give the same bytes.
-import { createReadStream } from 'node:fs';
-import { lstat, readdir, readFile, readlink } from 'node:fs/promises';
+// Guarantees: follows no symlink, and sends no file that `fileFilterOf` leaves out. The same files give the same bytes.
+import { createReadStream, existsSync, readFileSync } from 'node:fs';
+import { lstat, readdir, readlink } from 'node:fs/promises';
 import { join, relative, resolve } from 'node:path';
 import { pipeline } from 'node:stream/promises';
-import dockerignore from '@balena/dockerignore';
 import tar, { type Pack } from 'tar-stream';
 import { archiveRoot } from '#api/agent-protocol.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
-import { staysLocal } from '#model/stacks/app-files.ts';
+import { type FileFilter, fileFilterOf } from '#model/stacks/ignored-files.ts';
 import type { LocalDirectories } from '#ops/stacks/directories.ts';
 import { measureArchive } from './local-directories.ts';
 
-interface Selection {
-  /** The user's Dockerfile may copy any file, so only `.dockerignore` leaves some out. */
-  hasDockerfile: boolean;
-  /** They have secrets, like `.env`. */
-  envFiles: readonly string[];
-}
-
-/** Both take a relative path. */
-interface Filter {
-  sends: (path: string) => boolean;
-  /** Whether anything below a directory can be sent. */
-  enters: (path: string) => boolean;
-}
-
-/** Returns the directories of this machine as contexts of builds. */
-export function buildContexts(selection: Selection): LocalDirectories {
-  const read = (path: string) => readContext(path, selection);
+/** Returns the directories of this machine as contexts of builds. `secretFiles` stay here, like `.env`. */
+export function buildContexts(secretFiles: readonly string[]): LocalDirectories {
+  const read = (path: string) => readContext(path, secretFiles);
   return {
     read,
     measure: (path) => measureArchive(path, read(path), 'Name large files in .dockerignore'),
@@ -37,29 +22,21 @@ export function buildContexts(selection: Selection): LocalDirectories {
   };
 }
 
-async function filterOf(root: string, { envFiles, hasDockerfile }: Selection): Promise<Filter> {
-  const rules = await readFile(join(root, '.dockerignore'), 'utf8').catch((error: NodeJS.ErrnoException) =>
-    error.code === 'ENOENT' ? '' : Promise.reject(error),
-  );
-  // The types of the package describe another kind of module than it is.
-  const createIgnore = dockerignore as unknown as typeof dockerignore.default;
-  const ignored = createIgnore({ ignorecase: false }).add(rules);
-  const secretFiles = envFiles.map((name) => relative(root, resolve(name)));
-
-  const isLocal = (path: string): boolean => !hasDockerfile && (staysLocal(path) || secretFiles.includes(path));
-  const sends = (path: string): boolean => /^[Dd]ockerfile$/.test(path) || (!isLocal(path) && !ignored.ignores(path));
-  // A rule with `!` may name a file in an ignored directory.
-  const hasExceptions = /^!/m.test(rules);
-  return { sends, enters: (path) => sends(path) || (hasExceptions && !isLocal(path)) };
+/** Returns the filter for a directory. It throws if a file with rules is unreadable. */
+export function filterOf(root: string, secretFiles: readonly string[] = []): FileFilter {
+  const read = (path: string) => (existsSync(join(root, path)) ? readFileSync(join(root, path), 'utf8') : undefined);
+  const { enters, sends } = fileFilterOf(read);
+  const secretPaths = secretFiles.map((name) => relative(root, resolve(name)));
+  return { enters, sends: (path, isDirectory) => !secretPaths.includes(path) && sends(path, isDirectory) };
 }
 
 /** Yields the paths to send below a directory, in order. A directory comes before its content. */
-async function* pathsIn(root: string, directory: string, filter: Filter): AsyncGenerator<string> {
+async function* pathsIn(root: string, directory: string, filter: FileFilter): AsyncGenerator<string> {
   const entries = await readdir(join(root, directory), { withFileTypes: true });
   for (const entry of entries.toSorted((a, b) => (a.name < b.name ? -1 : 1))) {
     const path = join(directory, entry.name);
     const below = entry.isDirectory() && filter.enters(path) ? await Array.fromAsync(pathsIn(root, path, filter)) : [];
-    if (below.length > 0 || filter.sends(path)) yield path;
+    if (below.length > 0 || filter.sends(path, entry.isDirectory())) yield path;
     yield* below;
   }
 }
@@ -77,11 +54,11 @@ async function addEntry(archive: Pack, root: string, path: string): Promise<void
   }
 }
 
-async function* readContext(root: string, selection: Selection): AsyncGenerator<Uint8Array> {
+async function* readContext(root: string, secretFiles: readonly string[]): AsyncGenerator<Uint8Array> {
   const archive = tar.pack();
   const fill = async (): Promise<void> => {
     archive.entry({ name: `${archiveRoot}/`, type: 'directory', mtime: new Date(0) });
-    for await (const path of pathsIn(root, '', await filterOf(root, selection))) await addEntry(archive, root, path);
+    for await (const path of pathsIn(root, '', filterOf(root, secretFiles))) await addEntry(archive, root, path);
     archive.finalize();
   };
   fill().catch((thrown: unknown) => archive.destroy(thrown as Error));

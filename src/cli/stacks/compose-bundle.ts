@@ -61,11 +61,8 @@ const variablesOf = (env: Environment): Variables => ({
   get: (name) => (Object.hasOwn(env, name) ? env[name] : undefined),
 });
 
-/**
- * Returns the compose files: those of the flags or of COMPOSE_FILE, or else the usual ones of this directory; undefined
- * if there are none.
- */
-export function findComposeFiles(
+/** Returns the compose files of the flags or of COMPOSE_FILE; undefined if the user has named none. */
+export function namedComposeFiles(
   { envFile: envFiles = [], file }: ComposeFlags,
   env: Environment,
 ): readonly string[] | undefined {
@@ -76,7 +73,12 @@ export function findComposeFiles(
     texts.flatMap((text) => [...parseEnvFile(text, { variables, refuse: ignore, missing: ignore })]),
   );
   const named = variables.get('COMPOSE_FILE') ?? fileVariables.get('COMPOSE_FILE');
-  return named ? named.split(':') : usualFiles((name) => readLocal(name) !== undefined);
+  return named ? named.split(':') : undefined;
+}
+
+/** Returns the named compose files, or else the usual ones of this directory; undefined if there are none. */
+export function findComposeFiles(flags: ComposeFlags, env: Environment): readonly string[] | undefined {
+  return namedComposeFiles(flags, env) ?? usualFiles((name) => readLocal(name) !== undefined);
 }
 
 /** Packs the files of this machine, as `packBundle` does. Throws `invalid_argument` if there is no compose file. */

@@ -3,9 +3,11 @@ import { hostname } from 'node:os';
 import { resolve } from 'node:path';
 import { parseHostFlag } from '#compose/added-routes.ts';
 import { composeTextOf, generatedService } from '#compose/generate/app.ts';
+import { deployedComposeFile } from '#compose/generate/development.ts';
 import { packApp } from '#compose/generate/pack.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import { decidingFiles } from '#model/stacks/app-files.ts';
+import { unlessThrown } from '#model/core/unless-thrown.ts';
+import { composeFileNames, decidingFiles, settingFiles } from '#model/stacks/app-files.ts';
 import { repositoryRoot } from '#model/stacks/git.ts';
 import type { GeneratedInput } from '#ops/stacks/generated.ts';
 import type { AppHost } from '#ops/stacks/generated-app.ts';
@@ -13,7 +15,7 @@ import type { Consent } from '#ops/write/grant-requests.ts';
 import type { DataChoice } from '#plan/stacks/existing-data.ts';
 import { type DeploymentFlags, timeoutOf } from '#cli/core/command.ts';
 import type { Context } from '#cli/core/context.ts';
-import { buildContexts } from './build-context.ts';
+import { buildContexts, filterOf } from './build-context.ts';
 import { readLocal } from './compose-bundle.ts';
 import { deploy, preview } from './deployment.ts';
 
@@ -28,8 +30,10 @@ interface GeneratedFlags extends DeploymentFlags, DataChoice {
 
 type Files = NonNullable<GeneratedInput['files']>;
 
-/** Returns those of these files that this directory has. A large or binary one gets no content. */
-function readFiles(names: readonly string[]): Files {
+/** Returns the files that say what this directory is, as the builder sees it. A large or binary one gets no content. */
+function readAppFiles(): Files {
+  const { sends } = filterOf(resolve('.'));
+  const names = decidingFiles.filter((name) => settingFiles.includes(name) || sends(name));
   const found = names.flatMap((name) => {
     const { kind, text = '' } = readLocal(name) ?? {};
     return kind === 'file' ? [[name, { base64: Buffer.from(text).toString('base64') }] as const] : [];
@@ -59,22 +63,41 @@ function appHostOf(flag: string): AppHost {
 export function deployWithoutCompose(context: Context, stack: string, flags: GeneratedFlags): Promise<number> {
   const { dataOn, dryRun, envFile = [], host, ignoreDataOn, image, keepImages, prune } = flags;
   const directory = image === undefined ? resolve('.') : undefined;
-  const files = { ...readFiles(directory === undefined ? [] : decidingFiles), ...readEnvFiles(envFile) };
+  const files = { ...(directory !== undefined && readAppFiles()), ...readEnvFiles(envFile) };
   const origin = { type: 'files', machine: hostname(), ...(directory && { directory }) } as const;
   const hosts = host === false ? [] : host?.map(appHostOf);
   const input = { stack, origin, image, directory, files, hosts, prune, keepImages, dataOn, ignoreDataOn };
   if (dryRun) return preview(context, context.ops.diffGenerated(input));
 
-  const directories = buildContexts({
-    hasDockerfile: 'Dockerfile' in files || 'dockerfile' in files,
-    envFiles: envFile,
-  });
+  const hasDockerfile = 'Dockerfile' in files || 'dockerfile' in files;
+  const directories = buildContexts(hasDockerfile ? [] : envFile);
   const run = (consent: Consent) => context.ops.deployGenerated({ ...input, ...consent }, { directories });
   return deploy(context, stack, run, { allowHostAccess: false, isOwn: true, timeoutMs: timeoutOf(flags) });
 }
 
+/**
+ * Deploys this directory without its compose file, if that is for development, and returns the exit code. Returns
+ * undefined if it is not, or if the stack has its services from a compose file already.
+ */
+export async function deployPastDevelopmentFile(
+  context: Context,
+  stack: string,
+  flags: GeneratedFlags,
+): Promise<number | undefined> {
+  const files = unlessThrown(readAppFiles) ?? {};
+  const hasComposeFile = composeFileNames.some((name) => name in files);
+  if (!hasComposeFile || deployedComposeFile(files, { isGenerated: false }) !== undefined) return undefined;
+
+  try {
+    return await deployWithoutCompose(context, stack, { ...flags, prune: false });
+  } catch (thrown) {
+    if (thrown instanceof PhotonError && thrown.code === 'already_exists') return undefined;
+    throw thrown;
+  }
+}
+
 /** Returns the compose file that a deployment generates for this directory. Throws as `detectApp`. */
 export function generateCompose(): string {
-  const files = readFiles(decidingFiles);
+  const files = readAppFiles();
   return composeTextOf(packApp({ stack: undefined, directory: repositoryRoot, files, variables: {} }).app);
 }

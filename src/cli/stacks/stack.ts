@@ -104,11 +104,18 @@ function addDeploy(stacks: Command, { env, stdin }: StackHost): void {
         const { from, keepImages } = flags;
         if (from !== undefined) return deployFrom(context, stack, from, { ...flags, dryRun, prune, wait }, stdin);
         refuseGitFlags(flags);
-        const { collectBundle, confirmedVariables, findComposeFiles } = await import('./compose-bundle.ts');
-        if (flags.image !== undefined || (!flags.takeOver && !findComposeFiles(flags, env))) {
-          const { deployWithoutCompose } = await import('./generated.ts');
-          return deployWithoutCompose(context, stack, { ...flags, dataOn, dryRun, ignoreDataOn, prune, wait });
-        }
+        const { collectBundle, confirmedVariables, findComposeFiles, namedComposeFiles } = await import(
+          './compose-bundle.ts'
+        );
+        const { deployPastDevelopmentFile, deployWithoutCompose } = await import('./generated.ts');
+        const appFlags = { ...flags, dataOn, dryRun, ignoreDataOn, prune, wait };
+        if (flags.image !== undefined || (!flags.takeOver && !findComposeFiles(flags, env)))
+          return deployWithoutCompose(context, stack, appFlags);
+
+        const asksForCompose = build || flags.takeOver || flags.profile || namedComposeFiles(flags, env);
+        const appCode = asksForCompose ? undefined : await deployPastDevelopmentFile(context, stack, appFlags);
+        if (appCode !== undefined) return appCode;
+
         if (flags.host !== undefined)
           throw new PhotonError('invalid_argument', '--host needs --from URL, or an app without a compose file', {
             next: advise`Deploy without it, and then run: ${commandFor('addDomain', { service: 'SERVICE', host: 'HOST' })}`,

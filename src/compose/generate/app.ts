@@ -17,6 +17,8 @@ export interface GeneratedApp {
   buildArguments?: string[];
   /** The TCP ports that it exposes. */
   ports: number[];
+  /** It is built from the user's own sources, and its ports are not just those of a base image. */
+  isOwnProgram?: boolean;
   /** A web server of ours serves its files, so it gets no variables. */
   isStatic?: boolean;
   /** What the user should know. */
@@ -30,27 +32,6 @@ export const defaultPort = 3000;
 
 /** If an image exposes several ports, the first of these is that of its web pages. */
 const webPorts = [80, 8080, 3000, 8000, 5000];
-/** Those of SSH, mail, DNS, TLS, databases and brokers. Some speak HTTP, but none is meant for visitors. */
-const otherPorts = new Set([
-  22, 25, 53, 389, 443, 1025, 1433, 1521, 1883, 2181, 2375, 2379, 3050, 3306, 4222, 4444, 5432, 5672, 5984, 6333, 6379,
-  7687, 7700, 8086, 8108, 8123, 8428, 8500, 8529, 8812, 8983, 9042, 9092, 9200, 9306, 11_210, 11_211, 11_434, 19_530,
-  26_257, 27_017, 28_015,
-]);
-/** These images keep data too, but have a port that web apps also use. */
-const dataImages = new Set([
-  'alertmanager',
-  'chroma',
-  'dgraph',
-  'dynamodb-local',
-  'libsql-server',
-  'loki',
-  'minio',
-  'prometheus',
-  'registry',
-  'surrealdb',
-  'vault',
-  'weaviate',
-]);
 /** Web apps expose these too. */
 const sidePorts = new Set([22, 443]);
 
@@ -60,11 +41,12 @@ function portOf({ ports }: GeneratedApp): number {
   return webPort ?? sorted.find((port) => !sidePorts.has(port)) ?? sorted[0] ?? defaultPort;
 }
 
-/** Checks whether an app serves web pages. An image that exposes no port does not count, and nor does a database. */
-export function isWebApp(app: GeneratedApp): boolean {
-  if (app.ports.length === 0) return app.image === undefined;
-  if (dataImages.has(shortNameOf(app.image ?? ''))) return false;
-  return !otherPorts.has(portOf(app)) && app.ports.every((port) => !otherPorts.has(port) || sidePorts.has(port));
+/**
+ * Checks whether an app is evidently meant for visitors: it is the user's own program, or exposes the port of browsers.
+ * Any other may be a data store, because those use 3000, 8000 and 8080 too.
+ */
+export function isWebApp({ dockerfile, isOwnProgram = false, ports }: GeneratedApp): boolean {
+  return dockerfile !== undefined || isOwnProgram || ports.includes(80);
 }
 
 /**
@@ -78,6 +60,8 @@ export function withImagePorts(
 ): { app: GeneratedApp; bundle: ComposeBundle } {
   const own = unbuilt.ports.filter((port) => imagePorts.includes(port));
   const app = { ...unbuilt, ports: own.length > 0 ? own : [...imagePorts] };
+  // The base image may be a database, which the user's files only configure.
+  if (own.length === 0 && !webPorts.includes(portOf(app))) app.isOwnProgram = false;
   const file = { kind: 'file', text: composeTextOf(app) } as const;
   return { app, bundle: { ...bundle, files: { ...bundle.files, [`${bundle.directory}/${composeFileName}`]: file } } };
 }
@@ -124,13 +108,19 @@ export function startInstruction(command: string): string {
   return `CMD ["sh", "-c", ${JSON.stringify(command)}]`;
 }
 
-/** Returns the command of the process `web` in a Procfile; undefined if there is none. */
-export function procfileCommand(texts: Texts): string | undefined {
-  return /^web:(.+)$/m.exec(texts['Procfile'] ?? '')?.[1]?.trim() || undefined;
+/** Returns the instruction that writes a file. No line may have a single quote. */
+export function writeInstruction(path: string, lines: readonly string[]): string[] {
+  return ["RUN printf '%s\\n' \\", ...lines.map((line) => `  '${line}' \\`), `  >${path}`];
 }
 
-/** Returns the last part of an image's repository, without the tag or the digest. */
-function shortNameOf(image: string): string {
-  const [name = ''] = image.slice(image.lastIndexOf('/') + 1).split(/[:@]/);
-  return name;
+/** Returns the commands of a Procfile, by the name of their process. */
+export function processesOf(texts: Texts): Map<string, string> {
+  const lines = [...(texts['Procfile'] ?? '').matchAll(/^([\w-]+):(.+)$/gm)];
+  return new Map(lines.flatMap(([, name = '', command = '']) => (command.trim() ? [[name, command.trim()]] : [])));
+}
+
+/** Puts the process `release` of a Procfile before the command of a server, which starts only if that succeeds. */
+export function afterRelease(texts: Texts, command: string): string {
+  const release = processesOf(texts).get('release');
+  return release === undefined ? command : `(${release}) || exit; ${command}`;
 }

@@ -1,4 +1,4 @@
-// e2e/apps/frameworks.heavy.real.test.ts builds and runs generated Dockerfiles.
+// The tests frameworks and package-managers in e2e/apps build and run generated Dockerfiles.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { mkdtempDisposable, readdir, writeFile } from 'node:fs/promises';
@@ -51,20 +51,27 @@ const dockerfiles: Record<string, [Texts, RegExp]> = {
   Prisma: [node({ ...start, dependencies: { '@prisma/client': '6' } }), /^FROM node:26$/m],
   'a factory of Flask': [{ 'requirements.txt': 'flask', 'wsgi.py': 'app = create_app()' }, /gunicorn .* wsgi:app"/],
   'Poetry without a lock file': [{ 'main.py': '', 'pyproject.toml': '[tool.poetry]' }, /poetry install/],
-  "Django's default database": [python(manage), /ln -sf \/data\/db\.sqlite3 \.\nVOLUME \/data\nUSER/],
+  "Django's default database, even beside the driver of another": [
+    { ...manage, 'requirements.txt': 'psycopg' },
+    /ln -sf \/data\/db\.sqlite3 \.\nVOLUME \/data\nUSER/,
+  ],
   'a server without a script': [node({}, { 'server.js': '' }), /exec node server\.js/],
   'a compiled server': [node({ main: 'dist/main.js', scripts: { build: 'tsc' } }), /exec node dist\/main\.js/],
-  pnpm: [node(start, { 'pnpm-lock.yaml': '' }), /corepack enable\nCOPY \. \.\nRUN pnpm install/],
+  'a version of pnpm': [node({ ...start, packageManager: 'pnpm@10.4.1+sha512.ab' }), / pnpm@10\.4\.1\n.*pnpm install/s],
+  'a version of Yarn': [node({ ...start, packageManager: 'yarn@4.9.2' }), / @yarnpkg\/cli-dist@4\.9\.2\n/],
   'an install script': [node({ scripts: { start: 'x', postinstall: 'x' } }), /COPY \. \.\nRUN npm install/],
   '.nvmrc': [node({ ...start, engines: { node: '>=18' } }, { '.nvmrc': 'v22.1.0\n' }), /node:22-slim/],
   'an open range of Node.js': [node({ ...start, engines: { node: '^20.19 || >=22.12' } }), /node:26-slim/],
   'a closed range of Node.js': [node({ ...start, engines: { node: '>=20 <25' } }), /node:24-slim/],
   'a major version of Node.js': [node({ ...start, engines: { node: '22.x' } }), /node:22-slim/],
-  'a Procfile': [node(start, { Procfile: 'release: x\nweb: node "a b.js"\n' }), /"node \\"a b\.js\\""\]/],
+  'a Procfile': [
+    node(start, { Procfile: 'release: x\nweb: node "a b.js"\n' }),
+    /"\(x\) \|\| exit; node \\"a b\.js\\""\]/,
+  ],
   Flask: [python({ 'app.py': 'web = Flask(__name__)' }), /gunicorn .* app:web"/],
   FastAPI: [python({ 'app/main.py': 'app = FastAPI()' }), /uvicorn .* app\.main:app"/],
   'Django with styles': [python({ ...manage, ...node({ scripts: { build: 'x' } }) }), /shop\.wsgi/],
-  WhiteNoise: [{ ...manage, 'requirements.txt': 'whitenoise' }, /collectstatic/],
+  WhiteNoise: [{ ...manage, 'requirements.txt': 'whitenoise' }, /manage\.py collectstatic/],
   'a client of PostgreSQL': [{ ...manage, 'requirements.txt': 'psycopg2' }, /^FROM python:3\.14$/m],
   'included requirements': [{ ...manage, 'requirements.txt': '-r base.txt' }, /COPY \. \.\nRUN pip install -r/],
   'a range of Python': [{ 'main.py': '', 'pyproject.toml': 'requires-python = ">=3.10,<3.13"' }, /3\.12 .*uv sync/s],
@@ -93,8 +100,16 @@ test('what needs a Dockerfile is refused with its cause, and is never served as 
 });
 
 test('an app with a database in its own files gets a warning', () => {
-  for (const texts of [node({ ...start, dependencies: { sqlite3: '5' } }), python({ 'app.py': 'import sqlite3' })])
+  const withOtherDriver = { 'requirements.txt': 'psycopg', 'app.py': 'import sqlite3' };
+  for (const texts of [node({ ...start, dependencies: { sqlite3: '5' } }), withOtherDriver])
     assert.match(detectApp(texts, []).warnings?.join() ?? '', /lost at each deployment/);
+});
+
+test('each process of a Procfile that does not run gets a warning', () => {
+  const Procfile = 'web: a\nrelease: b\nworker: c';
+  const omitted = (texts: Texts) => detectApp(texts, []).warnings?.map((text) => /process (\w+)/.exec(text)?.[1]);
+  assert.deepEqual(omitted(node(start, { Procfile })), ['worker']);
+  assert.deepEqual(omitted({ Dockerfile: '', Procfile }), ['release', 'worker']);
 });
 
 test('the build of a site removes scripts of PHP, files of variables and private keys', async () => {
@@ -138,6 +153,16 @@ test("the port is that of PORT, else of the Dockerfile's last stage, else of its
   assert.deepEqual(portOf('FROM scratch', []), [3000, '3000']);
 });
 
+test('a loopback address for HOST is replaced in .env, and gets a warning as a variable', () => {
+  const { bundle } = pack(
+    node(start, { '.env': 'HOST="localhost"\r\nDB_HOST=localhost\nHOSTNAME=localhost.example.org' }),
+  );
+  const { HOST, DB_HOST, HOSTNAME } = convertPacked(bundle, { stack: 'shop' }).services[0]?.run?.env ?? {};
+  assert.deepEqual([HOST, DB_HOST, HOSTNAME], ['0.0.0.0', 'localhost', 'localhost.example.org']);
+
+  assert.match(pack(node(start), { HOST: '127.0.0.1' }).app.warnings?.join() ?? '', /HOST has a loopback address/);
+});
+
 test('a refusal names no generated file', () => {
   const { bundle } = pack(node(start));
   const overrides = { 'shop-app': { routes: [{ host: 'shop.example.org' }] } };
@@ -145,12 +170,16 @@ test('a refusal names no generated file', () => {
   assert.match(findings.map(describeFinding).join('\n'), /^app: .* is refused/);
 });
 
-test('a database, a broker with a web page, and an image without a port are no web apps', () => {
-  const isWeb = (...ports: number[]): boolean => isWebApp({ description: 'an image', image: 'app', ports });
-  assert.deepEqual([isWeb(80, 443), isWeb(22, 3000), isWeb(2368)], [true, true, true]);
-  assert.deepEqual([isWeb(5432), isWeb(9200, 9300), isWeb(5672, 15_672), isWeb(22), isWeb()], Array(5).fill(false));
+test("only the user's own program and an image with port 80 are web apps", () => {
+  const isWebImage = (port: number): boolean => isWebApp({ description: 'an image', image: 'app', ports: [port] });
+  assert.deepEqual([80, 3000, 5000, 5432, 8000, 8080, 12_345].filter(isWebImage), [80]);
 
-  const images = ['registry:3', 'chromadb/chroma', 'registry:5000/shop', 'vaultwarden/server'];
-  const areWeb = images.map((image) => isWebApp({ description: 'an image', image, ports: [8000] }));
-  assert.deepEqual(areWeb, [false, false, true, true]);
+  const isWeb = (texts: Texts, ...imagePorts: number[]): boolean => {
+    const { app, bundle } = pack(texts);
+    return isWebApp(withImagePorts(app, bundle, imagePorts).app);
+  };
+  assert.equal(isWeb(node({}, { Dockerfile: 'FROM node\nEXPOSE 4321' }), 4321), true);
+  assert.equal(isWeb(node({}, { Dockerfile: 'FROM node' })), true);
+  assert.equal(isWeb(node({}, { Dockerfile: 'FROM store' }), 9200), false);
+  assert.equal(isWeb({ Dockerfile: 'FROM store\nEXPOSE 8000' }, 8000), false);
 });

@@ -1,18 +1,44 @@
 // Decides what a directory without a compose file is. Pure: it reads a few texts, and executes nothing.
 import { PhotonError } from '#model/core/errors.ts';
-import { isBuildVariable, otherLanguages } from '#model/stacks/app-files.ts';
-import type { GeneratedApp, Texts } from './app.ts';
+import { isBuildVariable, nodeEntries, otherLanguages, pythonEntries } from '#model/stacks/app-files.ts';
+import { type GeneratedApp, processesOf, type Texts } from './app.ts';
 import { nodeAppOf } from './node.ts';
 import { pythonAppOf } from './python.ts';
 import { staticSiteOf } from './site.ts';
+
+const maxProcesses = 10;
+const pythonProjectFiles = ['requirements.txt', 'pyproject.toml', 'Pipfile', 'manage.py'];
+/** Beside a Dockerfile, each shows that it builds a program. */
+const sourceFiles = [
+  'index.html',
+  'package.json',
+  ...pythonProjectFiles,
+  ...nodeEntries,
+  ...pythonEntries,
+  ...Object.keys(otherLanguages),
+];
 
 /**
  * Returns the app that these files are. `variables`: the names of the stack's variables. Throws `invalid_argument` if
  * it needs a Dockerfile.
  */
 export function detectApp(texts: Texts, variables: readonly string[]): GeneratedApp {
+  const app = appOf(texts, variables);
+  return { ...app, warnings: [...(app.warnings ?? []), ...warnOfProcesses(texts, app)] };
+}
+
+/** Returns a warning for each process of a Procfile that the app does not run. */
+function warnOfProcesses(texts: Texts, { dockerfile, isStatic }: GeneratedApp): string[] {
+  const running = dockerfile === undefined || isStatic ? ['web'] : ['web', 'release'];
+  const omitted = [...processesOf(texts).keys()].filter((name) => !running.includes(name)).slice(0, maxProcesses);
+  return omitted.map(
+    (name) => `The process ${name} of the Procfile does not run: it needs a service in a compose file`,
+  );
+}
+
+function appOf(texts: Texts, variables: readonly string[]): GeneratedApp {
   const dockerfile = texts['Dockerfile'] ?? texts['dockerfile'];
-  if (dockerfile !== undefined) return appWithDockerfile(dockerfile);
+  if (dockerfile !== undefined) return appWithDockerfile(dockerfile, texts);
 
   // First, because such a project may have a package.json for its styles, and its source must not be served as a site.
   const [file, language] = Object.entries(otherLanguages).find(([name]) => name in texts) ?? [];
@@ -34,7 +60,7 @@ export function detectApp(texts: Texts, variables: readonly string[]): Generated
   throw nothingToStart(texts);
 }
 
-function appWithDockerfile(text: string): GeneratedApp {
+function appWithDockerfile(text: string, texts: Texts): GeneratedApp {
   const lastStage = text.split(/^FROM /im).at(-1) ?? '';
   const exposed = [...lastStage.matchAll(/^EXPOSE (.*)/gim)].flatMap(([, ports = '']) => ports.split(/\s/));
   const declared = [...text.matchAll(/^ARG ([A-Za-z_]\w*)/gim)].map(([, name = '']) => name);
@@ -42,11 +68,12 @@ function appWithDockerfile(text: string): GeneratedApp {
     description: 'an app with a Dockerfile',
     buildArguments: [...new Set(declared)],
     ports: exposed.filter((port) => /^\d{1,5}(\/tcp)?$/.test(port)).map((port) => Number.parseInt(port)),
+    isOwnProgram: sourceFiles.some((name) => name in texts),
   };
 }
 
 function isPythonProject(texts: Texts): boolean {
-  return ['requirements.txt', 'pyproject.toml', 'Pipfile', 'manage.py'].some((name) => name in texts);
+  return pythonProjectFiles.some((name) => name in texts);
 }
 
 function nothingToStart(texts: Texts): PhotonError {

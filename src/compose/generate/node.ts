@@ -3,11 +3,12 @@ import { PhotonError } from '#model/core/errors.ts';
 import { isObject, parseJsonObject } from '#model/core/json.ts';
 import { nextConfigs, nodeEntries } from '#model/stacks/app-files.ts';
 import {
+  afterRelease,
   defaultPort,
   dockerfileOf,
   type GeneratedApp,
   lostDataWarning,
-  procfileCommand,
+  processesOf,
   startInstruction,
   type Texts,
 } from './app.ts';
@@ -21,29 +22,28 @@ interface Package {
   /** The names of those that are not for development. */
   runtimePackages: string[];
   nodeRange: string;
+  /** Both are empty unless `packageManager` names them. */
   manager: string;
+  managerVersion: string;
   main: string;
   hasWorkspaces: boolean;
 }
 
-interface Manager {
-  name: string;
-  lockFiles: string[];
-  /** Installs the manager itself. */
-  setup?: string;
-  install: string;
-}
-
 const latestLts = 26;
-const corepack = 'npm install --global --force corepack && corepack enable';
-const npm: Manager = { name: 'npm', lockFiles: ['package-lock.json'], install: 'npm install' };
-const managers: Manager[] = [
-  { name: 'pnpm', lockFiles: ['pnpm-lock.yaml'], setup: corepack, install: 'pnpm install' },
+
+const lockFiles: Readonly<Record<string, string[]>> = {
+  pnpm: ['pnpm-lock.yaml'],
+  yarn: ['yarn.lock'],
+  bun: ['bun.lock', 'bun.lockb'],
+  npm: ['package-lock.json'],
+};
+
+const managerSettings: Readonly<Record<string, string>> = {
+  // Otherwise it fails for each script of a dependency that the project has not approved, and installs at each start.
+  pnpm: 'ENV pnpm_config_strict_dep_builds=false pnpm_config_verify_deps_before_run=false',
   // Without node_modules, only Yarn itself could start the app.
-  { name: 'yarn', lockFiles: ['yarn.lock'], setup: corepack, install: 'YARN_NODE_LINKER=node-modules yarn install' },
-  { name: 'bun', lockFiles: ['bun.lock', 'bun.lockb'], setup: 'npm install --global bun', install: 'bun install' },
-  npm,
-];
+  yarn: 'ENV YARN_NODE_LINKER=node-modules',
+};
 
 /** The servers that frameworks build, by the package that causes it. Their projects have no script for that. */
 const builtServers: Readonly<Record<string, string>> = {
@@ -69,12 +69,14 @@ function parsePackage(text: string): Package {
   const textOf = (value: unknown): string => (typeof value === 'string' ? value : '');
   const textsOf = (value: unknown): Record<string, string> =>
     Object.fromEntries(Object.entries(isObject(value) ? value : {}).map(([name, item]) => [name, textOf(item)]));
+  const [, manager = '', managerVersion = ''] = /^(\w+)@(\d+\.\d+\.\d+)?/.exec(textOf(fields['packageManager'])) ?? [];
   return {
     scripts: textsOf(fields['scripts']),
     dependencies: { ...textsOf(fields['devDependencies']), ...textsOf(fields['dependencies']) },
     runtimePackages: Object.keys(textsOf(fields['dependencies'])),
     nodeRange: textsOf(fields['engines'])['node'] ?? '',
-    manager: textOf(fields['packageManager']).split('@')[0] ?? '',
+    manager,
+    managerVersion,
     main: textOf(fields['main']),
     hasWorkspaces: fields['workspaces'] !== undefined,
   };
@@ -94,9 +96,24 @@ function versionOf(texts: Texts, { nodeRange }: Package): number {
   return Math.max(...nodeRange.split('||', 20).map(newestIn));
 }
 
-function managerOf(texts: Texts, project: Package): Manager {
-  const named = managers.find(({ name }) => name === project.manager);
-  return named ?? managers.find(({ lockFiles }) => lockFiles.some((name) => name in texts)) ?? npm;
+/** Returns the name of the project's package manager. */
+function managerOf(texts: Texts, { manager }: Package): string {
+  if (Object.hasOwn(lockFiles, manager)) return manager;
+  return Object.entries(lockFiles).find(([, names]) => names.some((name) => name in texts))?.[0] ?? 'npm';
+}
+
+/** Returns the instructions that install the package manager. Corepack would download it at each start of the app. */
+function managerSetupOf(texts: Texts, project: Package): string[] {
+  const manager = managerOf(texts, project);
+  if (manager === 'npm') return [];
+
+  const version = project.manager === manager ? project.managerVersion : '';
+  const hasModernFiles = '.yarnrc.yml' in texts || /^__metadata:/m.test(texts['yarn.lock'] ?? '');
+  const isModernYarn = manager === 'yarn' && (version === '' ? hasModernFiles : !version.startsWith('1.'));
+  const name = isModernYarn ? '@yarnpkg/cli-dist' : manager;
+  // Older images of Node.js have a Yarn, which `--force` replaces.
+  const install = `RUN npm install --global --force --allow-scripts=${name} ${name}@${version || 'latest'}`;
+  return [install, managerSettings[manager] ?? []].flat();
 }
 
 /** Checks whether a script `start` is for development. It is not if it ends with a server of the project's own. */
@@ -114,7 +131,7 @@ function hasServerPackage({ runtimePackages }: Package): boolean {
 function serverCommandOf(texts: Texts, project: Package): string | undefined {
   const { dependencies, main, scripts } = project;
   const { build, start } = scripts;
-  const procfile = procfileCommand(texts);
+  const procfile = processesOf(texts).get('web');
   if (procfile !== undefined) return procfile;
   if (nextConfigs.some((name) => /^[^/\n]{0,200}\boutput: ?["']export["']/m.test(texts[name] ?? ''))) return undefined;
   if (scripts['start:prod']) return 'exec npm run start:prod';
@@ -139,11 +156,11 @@ function serverCommandOf(texts: Texts, project: Package): string | undefined {
 function buildStage(texts: Texts, project: Package, buildArguments: readonly string[]): string[] {
   const { dependencies, hasWorkspaces, scripts } = project;
   const manager = managerOf(texts, project);
-  const install = `RUN ${manager === npm && 'package-lock.json' in texts ? 'npm ci' : manager.install}`;
+  const install = `RUN ${manager} ${manager === 'npm' && 'package-lock.json' in texts ? 'ci' : 'install'}`;
 
   // The cache keeps the packages between commits, unless their installation may need further files.
   const needsAllFiles =
-    manager !== npm ||
+    manager !== 'npm' ||
     hasWorkspaces ||
     ['preinstall', 'install', 'postinstall', 'prepare'].some((name) => name in scripts) ||
     Object.entries(dependencies).some(([name, version]) => name === 'prisma' || /^(file:|\.)/.test(version));
@@ -152,24 +169,23 @@ function buildStage(texts: Texts, project: Package, buildArguments: readonly str
   return [
     `FROM node:${versionOf(texts, project)} AS build`,
     'WORKDIR /app',
-    ...(manager.setup ? [`RUN ${manager.setup}`] : []),
+    ...managerSetupOf(texts, project),
     ...(needsAllFiles ? ['COPY . .', install] : [`COPY ${packageFiles.join(' ')} ./`, install, 'COPY . .']),
     ...(scripts['build']
-      ? [...['SOURCE_COMMIT', ...buildArguments].map((name) => `ARG ${name}`), `RUN ${manager.name} run build`]
+      ? [...['SOURCE_COMMIT', ...buildArguments].map((name) => `ARG ${name}`), `RUN ${manager} run build`]
       : []),
   ];
 }
 
 /** Returns the stage that runs a server, without the compilers of the build's image. */
 function serverStage(texts: Texts, project: Package, command: string): string[] {
-  const { name, setup } = managerOf(texts, project);
   const { prestart, start, 'start:prod': startProduction } = project.scripts;
-  const usesManager = setup !== undefined && [command, prestart, start, startProduction].join().includes(name);
+  const usesManager = [command, prestart, start, startProduction].join().includes(managerOf(texts, project));
   // Prisma's engines need OpenSSL, which the small image lacks.
   const variant = '@prisma/client' in project.dependencies ? '' : '-slim';
   return [
     `FROM node:${versionOf(texts, project)}${variant}`,
-    ...(usesManager ? [`RUN ${setup}`] : []),
+    ...(usesManager ? managerSetupOf(texts, project) : []),
     'COPY --from=build --chown=node:node /app /app',
     'WORKDIR /app',
     'USER node',
@@ -206,7 +222,7 @@ export function nodeAppOf(texts: Texts, variables: readonly string[]): Generated
 
   const command = serverCommandOf(texts, project);
   if (command !== undefined) {
-    const dockerfile = dockerfileOf(build, '', serverStage(texts, project, command));
+    const dockerfile = dockerfileOf(build, '', serverStage(texts, project, afterRelease(texts, command)));
     const warnings = fileDatabases.filter((name) => project.runtimePackages.includes(name)).map(lostDataWarning);
     return { description: 'a Node.js server', dockerfile, buildArguments, ports: [defaultPort], warnings };
   }

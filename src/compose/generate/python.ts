@@ -2,20 +2,22 @@
 import { PhotonError } from '#model/core/errors.ts';
 import { pythonEntries } from '#model/stacks/app-files.ts';
 import {
+  afterRelease,
   defaultPort,
   dockerfileOf,
   type GeneratedApp,
   lostDataWarning,
-  procfileCommand,
+  processesOf,
   startInstruction,
   type Texts,
+  writeInstruction,
 } from './app.ts';
 
 interface Server {
   description: string;
   command: string;
-  /** The command needs it, and the project may not list it. */
-  package?: string;
+  /** The instructions that add what the command needs, and the project may lack. */
+  setup?: string[];
 }
 
 /** The newest one for which common packages have wheels. */
@@ -24,7 +26,10 @@ const gunicorn = 'exec gunicorn --bind 0.0.0.0:$PORT --threads 4';
 /** Their packages need a library that the small image lacks. */
 const databaseClient = /psycopg(?!2?[-[]binary)|mysqlclient/i;
 
-/** Django's default database is a file beside its code, so that name leads into a volume. A committed file fills it. */
+/**
+ * Django's default database is a file beside its code, so that name leads into a volume. A committed file fills it. A
+ * listed driver for a database server does not show that the settings use one.
+ */
 const keepSqliteFile = [
   'RUN mkdir /data && { [ ! -f db.sqlite3 ] || cp db.sqlite3 /data; } && chown -R 1000:1000 /data && ln -sf /data/db.sqlite3 .',
   'VOLUME /data',
@@ -67,14 +72,40 @@ function installationOf(texts: Texts): string[] | undefined {
   return 'pyproject.toml' in texts ? withTool('uv', sync) : undefined;
 }
 
+/** Returns a module that serves a Django project with its static files, which Django leaves to another server. */
+function moduleWithStaticFiles(project: string): string[] {
+  return [
+    `from ${project}.wsgi import application`,
+    'from django.apps import apps',
+    'from django.conf import settings',
+    'from django.core.management import call_command',
+    'from whitenoise import WhiteNoise',
+    'if apps.is_installed("django.contrib.staticfiles") and str(settings.STATIC_URL).startswith("/"):',
+    '    settings.STATIC_ROOT = "/tmp/static"',
+    '    call_command("collectstatic", interactive=False)',
+    '    application = WhiteNoise(application, root=settings.STATIC_ROOT, prefix=settings.STATIC_URL)',
+  ];
+}
+
+/** Its tasks run at each start, because the settings may need variables. */
 function djangoServerOf(texts: Texts, packages: string): Server | undefined {
   const project = /DJANGO_SETTINGS_MODULE["'],\s*["'](\w+)\./.exec(texts['manage.py'] ?? '')?.[1];
   if (project === undefined) return undefined;
 
-  // At the start, because the settings may need variables. Without WhiteNoise, no server would read the files.
-  const tasks = ['migrate', ...(/whitenoise/i.test(packages) ? ['collectstatic'] : [])];
-  const steps = [...tasks.map((task) => `python manage.py ${task} --noinput`), `${gunicorn} ${project}.wsgi`];
-  return { description: 'a Django project', command: steps.join(' && '), package: 'gunicorn' };
+  const description = 'a Django project';
+  const hasWhiteNoise = /whitenoise/i.test(packages);
+  const collect = hasWhiteNoise ? 'python manage.py collectstatic --noinput && ' : '';
+  const procfile = processesOf(texts).get('web');
+  if (procfile !== undefined) return { description, command: collect + procfile };
+
+  const start = `python manage.py migrate --noinput && ${collect}${gunicorn}`;
+  if (hasWhiteNoise) return { description, command: `${start} ${project}.wsgi`, setup: ['RUN pip install gunicorn'] };
+  const module = writeInstruction('wsgi_with_static.py', moduleWithStaticFiles(project));
+  return {
+    description,
+    command: `${start} wsgi_with_static`,
+    setup: ['RUN pip install gunicorn whitenoise', ...module],
+  };
 }
 
 /** Finds the file that creates the object of a known framework. */
@@ -89,24 +120,42 @@ function frameworkServerOf(texts: Texts, packages: string): Server | undefined {
     const description = `a ${framework} project`;
     const target = `${entry.replace(/\.py$/, '').replaceAll('/', '.')}:${name}`;
     return framework === 'Flask'
-      ? { description, command: `${gunicorn} ${target}`, package: 'gunicorn' }
-      : { description, command: `exec uvicorn --host 0.0.0.0 --port $PORT ${target}`, package: 'uvicorn' };
+      ? { description, command: `${gunicorn} ${target}`, setup: ['RUN pip install gunicorn'] }
+      : {
+          description,
+          command: `exec uvicorn --host 0.0.0.0 --port $PORT ${target}`,
+          setup: ['RUN pip install uvicorn'],
+        };
   }
   return undefined;
 }
 
 function serverOf(texts: Texts, packages: string): Server | undefined {
-  const framework = djangoServerOf(texts, packages) ?? frameworkServerOf(texts, packages);
+  const django = djangoServerOf(texts, packages);
+  if (django) return django;
+
+  const framework = frameworkServerOf(texts, packages);
   // A project in Node.js may have a tool in Python.
   if (!framework && /"start"\s*:/.test(texts['package.json'] ?? '')) return undefined;
 
   const description = 'a Python project';
-  const procfile = procfileCommand(texts);
+  const procfile = processesOf(texts).get('web');
   if (procfile !== undefined) return { description, command: procfile };
 
   const entry = pythonEntries.find((name) => name in texts);
   const script = entry === undefined ? undefined : { description, command: `exec python ${entry}` };
   return framework ?? script;
+}
+
+function warnOfData(texts: Texts, packages: string): string[] {
+  if ('manage.py' in texts)
+    return [
+      'Of the files that this Django project writes, only db.sqlite3 beside manage.py and those in /data outlast a deployment',
+    ];
+
+  const sources = [packages, ...pythonEntries.map((name) => texts[name] ?? '')].join('\n');
+  const hasNoOtherDriver = /sqlalchemy|sqlmodel/i.test(sources) && !/psycopg|asyncpg|mysql/i.test(packages);
+  return /sqlite/i.test(sources) || hasNoOtherDriver ? [lostDataWarning('SQLite')] : [];
 }
 
 /**
@@ -122,22 +171,21 @@ export function pythonAppOf(texts: Texts): GeneratedApp | undefined {
   const packages = ['requirements.txt', 'pyproject.toml', 'Pipfile'].map((name) => texts[name] ?? '').join('\n');
   const server = serverOf(texts, packages);
   if (!server) return undefined;
-  if (!installation && server.package)
+  if (!installation && server.setup)
     throw new PhotonError('invalid_argument', `this is ${server.description}, but no file lists its packages`, {
       next: 'Add them to requirements.txt: pip freeze > requirements.txt',
     });
 
   const image = `python:${versionOf(texts)}`;
   const environment = 'VIRTUAL_ENV=/opt/venv PATH=/opt/venv/bin:$PATH';
-  const hasDatabaseServer = /psycopg|mysql/i.test(packages);
-  const keepsSqliteFile = 'manage.py' in texts && !hasDatabaseServer;
+  const keepsSqliteFile = 'manage.py' in texts;
   const dockerfile = dockerfileOf(
     `FROM ${image} AS build`,
     'WORKDIR /app',
     'RUN python -m venv /opt/venv',
     `ENV ${environment}`,
     installation ?? 'COPY . .',
-    server.package ? `RUN pip install ${server.package}` : [],
+    server.setup ?? [],
     '',
     `FROM ${databaseClient.test(packages) ? image : `${image}-slim`}`,
     'COPY --from=build /opt/venv /opt/venv',
@@ -148,14 +196,7 @@ export function pythonAppOf(texts: Texts): GeneratedApp | undefined {
     // Only the cluster's proxy reaches the app from outside, so its headers say whether a request used HTTPS.
     `ENV ${environment} HOME=/tmp PYTHONUNBUFFERED=1 FORWARDED_ALLOW_IPS=* PORT=${defaultPort}`,
     `EXPOSE ${defaultPort}`,
-    startInstruction(server.command),
+    startInstruction(afterRelease(texts, server.command)),
   );
-  const sources = [packages, ...pythonEntries.map((name) => texts[name] ?? '')].join('\n');
-  const usesSqlite = !hasDatabaseServer && /sqlite|sqlalchemy|sqlmodel/i.test(sources);
-  const djangoWarning =
-    'Of the files that this Django project writes, only db.sqlite3 beside manage.py and those in /data outlast a deployment';
-  const warnings = [];
-  if (keepsSqliteFile) warnings.push(djangoWarning);
-  else if (usesSqlite) warnings.push(lostDataWarning('SQLite'));
-  return { description: server.description, dockerfile, ports: [defaultPort], warnings };
+  return { description: server.description, dockerfile, ports: [defaultPort], warnings: warnOfData(texts, packages) };
 }

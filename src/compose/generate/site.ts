@@ -1,7 +1,7 @@
 // Writes the Dockerfile of a static site. Pure.
 // Guarantees: its image has no dotfile except `.well-known`, no compose file, no symlink that leaves the site, and
 // none of the usual files with passwords.
-import { defaultPort, dockerfileOf, type GeneratedApp, type Texts } from './app.ts';
+import { defaultPort, dockerfileOf, type GeneratedApp, type Texts, writeInstruction } from './app.ts';
 
 const serverImage = 'caddy:2-alpine';
 
@@ -55,9 +55,7 @@ export function siteStages(from: string, { hasRoutes }: { hasRoutes: boolean }):
     ...removePrivateFiles,
     '',
     `FROM ${serverImage}`,
-    "RUN printf '%s\\n' \\",
-    ...caddyfile.map((line) => `  '${line}' \\`),
-    '  >/etc/caddy/Caddyfile',
+    ...writeInstruction('/etc/caddy/Caddyfile', caddyfile),
     'COPY --from=site /srv /srv',
     `EXPOSE ${defaultPort}`,
   ];

@@ -7294,7 +7294,7 @@ export interface GitSource {
    */
   env_files?: string[];
   /**
-   * The repository has had no compose file since it was connected, so a commit without one gets a generated one. Otherwise such a commit fails.
+   * The repository has deployed no compose file since it was connected, so a commit without one, or with one for development, gets a generated one. Otherwise such a commit fails.
    */
   generates?: boolean;
   /**

@@ -21,8 +21,9 @@ export const nodeEntries = ['server.js', 'server.mjs', 'app.js', 'app.mjs', 'ind
 export const nextConfigs = ['next.config.js', 'next.config.mjs', 'next.config.ts'];
 export const pythonEntries = ['main.py', 'app.py', 'server.py', 'wsgi.py', 'app/main.py', 'src/main.py'];
 
-/** All files that decide which compose file is generated. */
+/** All files that decide whether a compose file is generated, and which. */
 export const decidingFiles = [
+  ...composeFileNames,
   'Dockerfile',
   'dockerfile',
   'Procfile',
@@ -36,6 +37,7 @@ export const decidingFiles = [
   'package-lock.json',
   'pnpm-lock.yaml',
   'yarn.lock',
+  '.yarnrc.yml',
   'bun.lock',
   'bun.lockb',
   'requirements.txt',
@@ -49,6 +51,9 @@ export const decidingFiles = [
   ...nextConfigs,
   ...pythonEntries,
 ];
+
+/** The cluster reads these even if the builder does not get them. */
+export const settingFiles = [...composeFileNames, '.env'];
 
 const installedNames = ['.git', 'node_modules', '.next', '.venv', 'venv', '__pycache__'];
 const localNames = new Set([...installedNames, '.env', '.ssh', '.aws', '.gnupg', 'db.sqlite3']);

@@ -161,11 +161,12 @@ async function* openSource(context: StackContext, input: ConnectInput, isDryRun:
       isSsh ? 'a token needs a URL with https' : 'a host key and a deploy key need a URL for SSH',
     );
   const before = (await readStackRecord(context, stack))?.source?.git;
-  if (!before && prune !== true && (yield* readStack(context, stack)).services.length > 0)
+  const hasServices = (yield* readStack(context, stack)).services.length > 0;
+  if (!before && prune !== true && hasServices)
     throw new PhotonError('invalid_argument', `the stack ${stack} has services from other files; nothing was written`, {
       next: advise`To replace them with those of the repository, add --prune. Set the values of your local .env first: ${commandFor('setStackVariable', { stack, name: 'NAME' })}`,
     });
-  const { host_key: _pinned, paused: _paused, generates: _generates, ...previousSettings } = before ?? {};
+  const { host_key: _pinned, paused: _paused, generates, ...previousSettings } = before ?? {};
   const givenSettings = Object.fromEntries(Object.entries(settings).filter(([, value]) => value !== undefined));
   const git: GitSource = { ref: 'HEAD', ...previousSettings, ...givenSettings, url, request: context.random.hex(8) };
   validated('stack', { stack, source: { git } });
@@ -192,8 +193,10 @@ async function* openSource(context: StackContext, input: ConnectInput, isDryRun:
   if (settings.path !== undefined) await repository.checkDirectory(commit, settings.path);
   await repository.checkFiles(commit, git);
 
-  const app = await repository.readApp({ commit, path: git.path, names: git.files, env_files: git.env_files });
-  if (app && before && !before.generates && prune !== true && (yield* readStack(context, stack)).services.length > 0)
+  const hasComposeFile = hasServices && !generates;
+  const { env_files, files: names, path } = git;
+  const app = await repository.readApp({ commit, path, names, env_files, generates, hasComposeFile });
+  if (app && hasComposeFile && prune !== true)
     throw new PhotonError('invalid_argument', 'the repository has no compose file there; nothing was written', {
       next: `Check --ref and --path. To replace the services of ${stack} with ${app.app.description}, add --prune`,
     });

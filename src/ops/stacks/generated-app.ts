@@ -21,7 +21,7 @@ export interface AppHost {
 /** Says what the app was recognized as, and what its user should know. */
 export function describeApp(app: GeneratedApp): MessageEvent[] {
   const { description, dockerfile, image, isStatic, ports, warnings = [] } = app;
-  if (image !== undefined) return [];
+  if (image !== undefined) return warnings.map(warning);
 
   const hasKnownPort = isStatic || (dockerfile === undefined && ports.length > 0);
   const portHint = hasKnownPort ? '' : '. It gets its port as PORT: set that variable if it listens at a fixed one';
@@ -52,8 +52,10 @@ export async function* overridesForApp(
   const host = defaultHostOf(stack, (await readRecord(context, 'cluster', []))?.base_domain);
   if (isWeb && host !== undefined) return withHosts([{ host }]);
 
-  const addDomain = commandFor('addDomain', { service, host: 'HOST' });
-  const state = isWeb ? 'The app has no URL yet' : 'The app gets no URL, because it does not look like a web app';
+  const addDomain = commandFor('addDomain', host === undefined ? { service, host: 'HOST' } : { service });
+  const state = isWeb
+    ? 'The app has no URL yet'
+    : 'The app gets no URL by itself, because it may not be meant for visitors';
   yield note(advise`${state}. To give it one: ${addDomain}`);
   return overrides;
 }

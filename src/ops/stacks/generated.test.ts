@@ -39,8 +39,8 @@ test('a new web app gets a name below the base domain, unless the user gives ano
   assert.deepEqual(await deploy({ image: 'app:2' }), ['shop.example.org']);
 });
 
-test('a database gets no name', async () => {
-  assert.deepEqual(await (await bed([5432])).deploy(), []);
+test('an image that may be a data store gets no name', async () => {
+  assert.deepEqual(await (await bed([8080])).deploy(), []);
 });
 
 test('a repository that has gained a compose file can no longer lose it', async () => {
@@ -55,6 +55,26 @@ test('a repository that has gained a compose file can no longer lose it', async 
   await deploy(git.push(url, { 'compose.yaml': 'services: { db: { image: db } }' }));
 
   await assert.rejects(deploy(site), /no compose file/);
+});
+
+test('a compose file for development replaces no app, unless the stack runs it already or the user names it', async () => {
+  const development = 'services: { web: { image: node, command: npm run dev, volumes: [".:/app"] } }';
+  const files = { 'index.html': '', 'compose.yaml': development };
+  const { context, git, stackRecord } = await bed([]);
+  const source = async () => (await stackRecord())?.source?.git ?? assert.fail();
+  const commit = git.push(url, files);
+  await collect(connectStack(context, { stack: 'shop', url }));
+  const repository = await openRepository(context, { stack: 'shop', remote: { url } });
+  const { app } = await readCommit(repository, await source(), commit, {});
+  assert.match(app?.warnings?.join() ?? '', /compose\.yaml is not used.*-f compose\.yaml/);
+
+  await collect(connectStack(context, { stack: 'shop', url, files: ['compose.yaml'] }));
+  const record = (await stackRecord()) ?? assert.fail();
+  const plain = git.push(url, { 'compose.yaml': 'services: { web: { image: web } }' });
+  await collect(deployCommit(context, { record, git: await source(), remote: { url }, commit: plain, variables: {} }));
+  git.push(url, files);
+  await collect(connectStack(context, { stack: 'shop', url, files: [] }));
+  assert.equal((await source()).generates, undefined);
 });
 
 test('a repository that is connected again without a host name loses the one below the base domain', async () => {

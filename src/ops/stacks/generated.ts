@@ -7,7 +7,7 @@ import { type GeneratedApp, isWebApp } from '#compose/generate/app.ts';
 import { imageReference } from '#model/apps/startable.ts';
 import { advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import { composeFileNames, decidingFiles, staysLocal } from '#model/stacks/app-files.ts';
+import { decidingFiles, staysLocal } from '#model/stacks/app-files.ts';
 import { repositoryRoot } from '#model/stacks/git.ts';
 import { checkStackName } from '#model/stacks/rules.ts';
 import { stream } from '#ops/core/stream.ts';
@@ -19,7 +19,7 @@ import { deployBundle, diffBundle } from './deploy.ts';
 import { type StackContext, withArchives } from './directories.ts';
 import type { StackEvent, StackPreview } from './events.ts';
 import { type AppHost, describeApp, overridesForApp, unbuiltImagesOf } from './generated-app.ts';
-import { readContent, readVariables, recordOrEmpty } from './record.ts';
+import { findContent, readVariables, recordOrEmpty } from './record.ts';
 import { readStack } from './records.ts';
 import type { DeployInput } from './stored-input.ts';
 
@@ -46,8 +46,9 @@ export interface GeneratedInput
 
 /**
  * Deploys an image, or a directory with a Dockerfile, a static site, or a project in Node.js or Python. Yields the log
- * of the build, and returns as `deployStack`. Throws `invalid_argument` for any other directory, `process_failed` if
- * the build fails, `unsupported` without a builder, and as `deployStack`.
+ * of the build, and returns as `deployStack`. Throws `invalid_argument` for any other directory, `already_exists`
+ * if the stack has services from a compose file, `process_failed` if the build fails, `unsupported` without a builder,
+ * and as `deployStack`.
  * @role deployer for stacks, changes, secret
  */
 export async function* deployGenerated(
@@ -107,17 +108,18 @@ async function* readApp(context: StackContext, input: GeneratedInput) {
     throw new PhotonError('invalid_argument', `${JSON.stringify(image ?? '')} is not the name of an image`, {
       expected: 'a name such as nginx:1, or the files of an app',
     });
-  const composeFile = composeFileNames.find((name) => Object.hasOwn(files ?? {}, name));
+  const deciding = Object.fromEntries(Object.entries(files ?? {}).filter(([name]) => decidingFiles.includes(name)));
+  const composeFile = await parse(context, 'composeFile', deciding, { isGenerated: false });
   if (composeFile !== undefined)
     throw new PhotonError('invalid_argument', `the directory has ${composeFile}; nothing was written`, {
       next: advise`Deploy that file: ${commandFor('deployFiles', { stack, files: [composeFile] })}`,
     });
 
   const record = await recordOrEmpty(context, stack);
-  const hasFiles = currentNumber(record) > 0 && (yield* readStack(context, stack)).services.length > 0;
-  if (hasFiles && prune !== true && !(await readContent(context, record)).content.bundle.is_generated)
+  const hasServices = (yield* readStack(context, stack)).services.length > 0;
+  if (hasServices && prune !== true && !(await findContent(context, record))?.bundle.is_generated)
     throw new PhotonError(
-      'invalid_argument',
+      'already_exists',
       `the stack ${stack} has services from a compose file; nothing was written`,
       {
         next: 'Deploy that file, or choose another name. To replace its services with this app, add --prune',
@@ -125,8 +127,7 @@ async function* readApp(context: StackContext, input: GeneratedInput) {
     );
 
   const variables = { ...(await readVariables(context, record)), ...input.variables };
-  const deciding = Object.entries(files ?? {}).filter(([name]) => decidingFiles.includes(name));
-  const settings = { stack, directory: repositoryRoot, variables, files: Object.fromEntries(deciding) };
+  const settings = { stack, directory: repositoryRoot, variables, files: deciding };
   const inspected = image === undefined ? undefined : { image, ...(await inspectImage(context, stack, image)) };
   const project = await parse(context, 'app', { ...settings, image: inspected });
   yield* describeApp(project.app);

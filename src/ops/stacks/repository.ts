@@ -142,10 +142,11 @@ export class Repository {
   }
 
   /**
-   * Returns the app of a commit that has no compose file, with a generated one; undefined if it has its own. Throws
-   * `invalid_argument` if it needs a Dockerfile.
+   * Returns the app of a commit that has no compose file, with a generated one; undefined if it has its own. One for
+   * development does not count, unless the stack `hasComposeFile`. Throws `invalid_argument` if it needs a Dockerfile.
    */
-  async readApp({ commit, env_files = [], names = [], path = '.', variables = {} }: ProjectQuery) {
+  async readApp(query: ProjectQuery & { hasComposeFile?: boolean }) {
+    const { commit, env_files = [], generates = false, hasComposeFile, names = [], path = '.', variables = {} } = query;
     const directory = directoryOf(path);
     const read = async (relativePaths: readonly string[]): Promise<[string, RepositoryFile][]> => {
       const pathOf = (name: string): string => normalizePath(name.startsWith('/') ? name : `${directory}/${name}`);
@@ -155,9 +156,10 @@ export class Repository {
         return isFile(file) && file.kind === 'file' ? [[name, file] as const] : [];
       });
     };
-    if (names.length > 0 || (await read(composeFileNames)).length > 0) return undefined;
+    if (names.length > 0 || (hasComposeFile && (await read(composeFileNames)).length > 0)) return undefined;
 
     const files = Object.fromEntries(await read(decidingFiles));
+    if (await parse(this.#context, 'composeFile', files, { isGenerated: generates })) return undefined;
     if (env_files.length > 0) {
       const texts = (await read(env_files)).map(([, { base64 = '' }]) => Buffer.from(base64, 'base64').toString());
       files['.env'] = { kind: 'file', base64: Buffer.from(texts.join('\n')).toString('base64') };

@@ -13,6 +13,7 @@ export const parsers = {
   repository: async () => (await import('#compose/repository.ts')).packRepository,
   variables: async () => (await import('#compose/file/env-file.ts')).importEnvFile,
   app: async () => (await import('#compose/generate/pack.ts')).packApp,
+  composeFile: async () => (await import('#compose/generate/development.ts')).deployedComposeFile,
   template: async () => (await import('#compose/templates/render.ts')).renderTemplate,
 };
 

@@ -13,11 +13,16 @@ export function stackNameOf(path: string): string {
 }
 
 /** Shows the field for the host name, and says which one a new web app gets without it. */
-export function HostField({ stack, ...input }: { stack: string } & ComponentProps<'input'>) {
+export function HostField({
+  isImage,
+  stack,
+  ...input
+}: { isImage?: boolean; stack: string } & ComponentProps<'input'>) {
   const baseDomain = useOperation('showBaseDomain', {}, { watch: ['cluster'] }).data?.domain;
   const host = `${stack || 'shop'}.${baseDomain ?? 'example.org'}`;
+  const app = isImage ? 'only an image that exposes port 80' : 'a new web app without a compose file';
   const hint = baseDomain
-    ? `If it is empty, a new web app without a compose file gets ${host}`
+    ? `If it is empty, ${app} gets ${host}`
     : 'A web app needs one for its URL. Without a domain, use a name that ends in .local';
   return <TextField label="Host name" placeholder={host} hint={hint} {...input} />;
 }

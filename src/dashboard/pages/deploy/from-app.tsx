@@ -63,7 +63,7 @@ export default function FromApp({ from }: { from: 'image' | 'directory' }) {
           value={typedStack ?? stack}
           onChange={({ target }) => setTypedStack(target.value)}
         />
-        <HostField stack={stack} {...bind('host')} />
+        <HostField stack={stack} isImage={from === 'image'} {...bind('host')} />
         <VariableFields variables={variables} onChange={setVariables} />
         <FoldedField pasted={pasted} />
         <div className="row">
@@ -112,7 +112,7 @@ function DirectoryField({ onChange }: { onChange: (directory: Directory | undefi
       <TextField
         label="Directory"
         type="file"
-        hint="With a Dockerfile, a static site, or a project in Node.js or Python. Installed packages and .git are not sent."
+        hint="With a Dockerfile, a static site, or a project in Node.js or Python. Installed packages and ignored files are not sent."
         {...{ webkitdirectory: '' }}
         onChange={({ target }) => choose([...(target.files ?? [])])}
       />

@@ -46,7 +46,8 @@ export function adviceAfterLoss(facts: LossFacts, reason: string, usual: string 
 }
 
 function adviceOnLostImage(stack: Stack): Advice {
-  if (!stack.source?.git) return advise`no running node has its image; build it again: ${rebuildCommand(stack)}`;
+  if (!stack.source?.git)
+    return advise`no running node has its image; build it again, in the directory with its source files: ${rebuildCommand(stack)}`;
   return advise`no running node has its image; the controller builds it again once no node that has it may return. If this lasts, ${deployLatest(stack)}`;
 }
 

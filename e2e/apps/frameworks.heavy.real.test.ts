@@ -1,15 +1,18 @@
 // Projects without a compose file go to HTTPS by one command or one form: five repositories as their frameworks'
 // generators write them, a directory, a Dockerfile and an image.
 import assert from 'node:assert/strict';
+import { mkdtempDisposable, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after, afterEach, before, test } from 'node:test';
+import { after, afterEach, before, type TestContext, test } from 'node:test';
 import { checkAccessible, startBrowser } from '#testing/browser.ts';
 import { waitFor } from '#testing/scratch.ts';
-import { quote } from '#install/ssh/shell.ts';
 import { extract } from './browser.ts';
 import { baseDomain, type FrameworkStage, type frameworks, startFrameworkStage } from './frameworks/stage.ts';
+import { userOf } from './frameworks/user.ts';
 
 let stage: FrameworkStage;
+const { ctl, openSite, visitorOf, writeDirectory } = userOf(() => stage);
 
 before(async () => {
   stage = await startFrameworkStage();
@@ -17,24 +20,6 @@ before(async () => {
 });
 afterEach((t) => stage?.cluster.explainFailure(t));
 after(() => stage?.stop());
-
-/** Runs photoncloud-ctl in a directory of the server, and returns its output. Rejects unless it exits with `code`. */
-async function ctl(args: string[], { code = 0, directory = '/', input = '' } = {}): Promise<string> {
-  const command = `cd ${directory}; PHOTONCLOUD_TIMEOUT=5m photoncloud-ctl ${args.map(quote).join(' ')} 2>&1`;
-  const result = await stage.cluster.first.run(command, { input });
-  console.log(`$ photoncloud-ctl ${args.join(' ')}\n${result.stdout}`);
-  assert.equal(result.code, code, result.stdout);
-  return result.stdout;
-}
-
-const visitorOf = (stack: string) => stage.visitor(`${stack}.${baseDomain}`);
-
-/** Waits for the certificate of a stack's host name, and returns its first page. */
-async function openSite(stack: string): Promise<string> {
-  const visitor = visitorOf(stack);
-  await waitFor(`the certificate of ${stack}`, async () => /^\d+$/.test((await visitor.request('/')).status));
-  return visitor.open('/');
-}
 
 async function connect(name: (typeof frameworks)[number]): Promise<string> {
   const command = ['stack', 'deploy', name, '--from', stage.repositories[name].https, '--token-file', '-'];
@@ -44,8 +29,19 @@ async function connect(name: (typeof frameworks)[number]): Promise<string> {
   return openSite(name);
 }
 
-async function writeDirectory(directory: string, files: Record<string, string>): Promise<void> {
-  for (const [name, text] of Object.entries(files)) await stage.cluster.first.write(`${directory}/${name}`, text);
+/** Logs in to the dashboard. `openForm` takes the source of a deployment. */
+async function openDashboard(t: TestContext) {
+  const { ip } = stage.cluster.first;
+  const browser = await startBrowser({ host: ip, address: ip });
+  t.after(() => browser.close());
+  const page = await browser.open(extract(await ctl(['cluster', 'dashboard', '-o', 'json']), /"url": "(.*)"/));
+  const openForm = (from: string) => page.goto(new URL(`/deploy?from=${from}`, page.url()).href);
+  const submit = async (): Promise<void> => {
+    await checkAccessible(page);
+    await page.getByRole('button', { name: 'Deploy', exact: true }).click();
+    await page.getByRole('dialog').getByRole('button', { name: 'Deploy', exact: true }).click();
+  };
+  return { faults: browser.faults, openForm, page, submit };
 }
 
 test('plain HTML is served, and a later push without its dotfiles, compose files and symlinks that leave it', async () => {
@@ -103,33 +99,50 @@ test('a directory in another language is refused before anything is written', as
 });
 
 test('in the dashboard, one form deploys a directory, and one an image', async (t) => {
-  const { ip } = stage.cluster.first;
-  const browser = await startBrowser({ host: ip, address: ip });
-  t.after(() => browser.close());
-  const page = await browser.open(extract(await ctl(['cluster', 'dashboard', '-o', 'json']), /"url": "(.*)"/));
+  const { faults, openForm, page, submit } = await openDashboard(t);
   const deploy = async (stack: string): Promise<string> => {
     await page.getByLabel('Stack', { exact: true }).fill(stack);
-    await checkAccessible(page);
-    await page.getByRole('button', { name: 'Deploy', exact: true }).click();
-    await page.getByRole('dialog').getByRole('button', { name: 'Deploy', exact: true }).click();
+    await submit();
     await page.getByRole('status').getByText('Ready', { exact: true }).waitFor();
     await page.getByRole('link', { name: `${stack}.${baseDomain}` }).waitFor();
     return openSite(stack);
   };
-  const openForm = (from: string) => page.goto(new URL(`/deploy?from=${from}`, page.url()).href);
 
+  await using site = await mkdtempDisposable(join(tmpdir(), 'site-'));
+  const files = {
+    'index.html': 'Plain HTML',
+    '.gitignore': 'notes.txt',
+    'notes.txt': 'private',
+    '.dockerignore': '*.iso',
+  };
+  for (const [name, text] of Object.entries(files)) await writeFile(join(site.path, name), text);
+  // More than the form may send.
+  await writeFile(join(site.path, 'disk.iso'), Buffer.alloc(6 * 2 ** 20));
   await openForm('directory');
-  await page.getByLabel('Directory', { exact: true }).setInputFiles(join(stage.projects, 'html'));
+  await page.getByLabel('Directory', { exact: true }).setInputFiles(site.path);
   assert.match(await deploy('uploaded'), /Plain HTML/);
+  assert.equal((await visitorOf('uploaded').request('/notes.txt')).status, '404');
 
   await openForm('image');
   await page.getByLabel('Image', { exact: true }).fill('caddy:2-alpine');
   assert.match(await deploy('pulled'), /Caddy works/);
-  assert.deepEqual(browser.faults, []);
+  assert.deepEqual(faults, []);
 });
 
-test('Express serves its page, takes its port from a variable, and exports its compose file', async () => {
-  assert.match(await connect('express'), /Welcome to Express/);
+test('Express is deployed by the form for a repository, takes its port from a variable, and exports its compose file', async (t) => {
+  const { faults, openForm, page, submit } = await openDashboard(t);
+  await openForm('repository');
+  await page.getByLabel('Repository', { exact: true }).fill(stage.repositories.express.https);
+  await page.getByLabel('Token', { exact: true }).fill(stage.token);
+  await submit();
+  await page.getByRole('link', { name: 'Follow the deployment' }).click();
+  await page
+    .getByRole('link', { name: `express.${baseDomain}` })
+    .first()
+    .waitFor();
+  await ctl(['rollout', 'status', 'express-app', '--wait']);
+  assert.match(await openSite('express'), /Welcome to Express/);
+  assert.deepEqual(faults, []);
 
   await ctl(['env', 'set', 'express', 'PORT'], { input: '4000' });
   assert.match(await ctl(['get', 'service', 'express-app', '-o', 'json']), /"http": 4000/);
@@ -139,11 +152,13 @@ test('Express serves its page, takes its port from a variable, and exports its c
   assert.match(await stage.cluster.first.must('cat /root/express/compose.yaml'), /FROM node:26 AS build/);
 });
 
-test('Django serves its page, and accepts a form over HTTPS with its migrated database', async () => {
+test('Django serves its page and its styles, and accepts a form over HTTPS with its migrated database', async () => {
   assert.match(await connect('django'), /The install worked successfully/);
 
   const visitor = visitorOf('django');
-  const token = extract(await visitor.open('/admin/login/'), /name="csrfmiddlewaretoken" value="(\w+)"/);
+  const login = await visitor.open('/admin/login/');
+  assert.match(await visitor.open(extract(login, /href="([^"]+base\.css)"/)), /DJANGO Admin styles/);
+  const token = extract(login, /name="csrfmiddlewaretoken" value="(\w+)"/);
   const form = `csrfmiddlewaretoken=${token}&username=ada&password=wrong`;
   const page = await visitor.open('/admin/login/', '--data', form, '--header', `Origin: ${visitor.origin}`);
   assert.match(page, /Please enter the correct username and password/);

@@ -1,4 +1,4 @@
-// Serves the packages of prepare.sh to npm and pip.
+// Serves the packages of prepare.sh to the package managers of Node.js and Python.
 // Guarantees: it fetches nothing. A package that it lacks gets the status 404.
 import { once } from 'node:events';
 import { createReadStream, globSync, readdirSync, readFileSync } from 'node:fs';
@@ -23,30 +23,52 @@ function npmFilesIn(cache: string): Map<string, string> {
   return files;
 }
 
-/** Serves at `address` until the scratch directory closes. Returns the environment variables that make tools use it. */
-export async function startMirror(scratch: Scratch, prepared: string, address: string): Promise<string[]> {
+/** Returns the page of a package in the index for Python. */
+function pageOf(name: string, wheels: readonly string[]): string {
+  const prefix = `${name.toLowerCase().replaceAll(/[-.]/g, '_')}-`;
+  const links = wheels.filter((file) => file.startsWith(prefix)).map((file) => `<a href="/wheels/${file}">${file}</a>`);
+  return `<!doctype html>${links.join('\n')}`;
+}
+
+export interface Mirror {
+  /** The URL of the index for Python. A project of Poetry or Pipenv must name it. */
+  pythonIndex: string;
+  /** The environment variables that make the other tools use the mirror. */
+  env: string[];
+}
+
+/** Serves at `address` until the scratch directory closes. */
+export async function startMirror(scratch: Scratch, prepared: string, address: string): Promise<Mirror> {
   const files = npmFilesIn(join(prepared, 'npm/_cacache'));
   const wheels = readdirSync(join(prepared, 'wheels'));
   for (const name of wheels) files.set(`/wheels/${name}`, join(prepared, 'wheels', name));
-  const wheelPage = wheels.map((name) => `<a href="${name}">${name}</a>`).join('\n');
 
   const server = createServer((request, response) => {
     const path = decodeURIComponent(request.url ?? '');
     const file = files.get(path);
-    if (file !== undefined) createReadStream(file).pipe(response);
-    else if (path === '/wheels/') response.writeHead(200, { 'content-type': 'text/html' }).end(wheelPage);
-    else response.writeHead(404).end();
+    const [, pythonPackage] = /^\/simple\/([\w.-]+)\/$/.exec(path) ?? [];
+    if (pythonPackage) response.writeHead(200, { 'content-type': 'text/html' }).end(pageOf(pythonPackage, wheels));
+    else if (file === undefined) response.writeHead(404).end();
+    else if (/\.(tgz|whl)$/.test(path)) createReadStream(file).pipe(response);
+    else response.writeHead(200, { 'content-type': 'application/json' }).end(withOrigin(readFileSync(file, 'utf8')));
   });
   await once(server.listen(0, address), 'listening');
   scratch.onClose(() => void server.close().closeAllConnections());
 
   const origin = `http://${address}:${(server.address() as AddressInfo).port}`;
-  return [
+  // Unlike npm, the other package managers follow the addresses in the description of a package.
+  const withOrigin = (json: string): string => json.replaceAll(/(?<="tarball": ?")https?:\/\/[^/"]+/g, origin);
+  const pythonIndex = `${origin}/simple/`;
+  const env = [
     `NPM_CONFIG_REGISTRY=${origin}/`,
     'NPM_CONFIG_AUDIT=false',
     'NPM_CONFIG_UPDATE_NOTIFIER=false',
-    'PIP_NO_INDEX=1',
-    `PIP_FIND_LINKS=${origin}/wheels/`,
+    `PNPM_CONFIG_REGISTRY=${origin}/`,
+    `YARN_NPM_REGISTRY_SERVER=${origin}`,
+    `YARN_UNSAFE_HTTP_WHITELIST=${address}`,
+    `PIP_INDEX_URL=${pythonIndex}`,
     `PIP_TRUSTED_HOST=${address}`,
+    `UV_DEFAULT_INDEX=${pythonIndex}`,
   ];
+  return { pythonIndex, env };
 }

@@ -12,7 +12,7 @@ import { Browser } from '#e2e/apps/browser.ts';
 import { buildImages, pushImages } from '#e2e/apps/images.ts';
 import { type InstalledCluster, installCluster } from '#e2e/machines/cluster.ts';
 import { createPublicCertificate, startInternet, trust } from '#e2e/machines/internet.ts';
-import { startMirror } from './mirror.ts';
+import { type Mirror, startMirror } from './mirror.ts';
 
 export const frameworks = ['html', 'express', 'django', 'vite', 'next'] as const;
 /** Every name leads to the server. Django's `ALLOWED_HOSTS` has those below `example.org`. */
@@ -27,6 +27,9 @@ export interface FrameworkStage {
   token: string;
   /** The directory with the files of each project, below its name. */
   projects: string;
+  /** The directory of prepare.sh. */
+  prepared: string;
+  mirror: Mirror;
   /** Returns a visitor of a host name, who trusts only Let's Encrypt. */
   visitor(host: string): Browser;
   stop(): Promise<void>;
@@ -68,7 +71,8 @@ async function startIn(scratch: Scratch, prepared: string): Promise<FrameworkSta
 
   const { acmeRoot, registry } = await startInternet({ net, scratch, certificate, server, domain: baseDomain });
   // A step of a build has neither the machine's /etc/hosts nor its CAs, so the base images name the mirror.
-  await pushImages(registry, images, await startMirror(scratch, prepared, net.gateway));
+  const mirror = await startMirror(scratch, prepared, net.gateway);
+  await pushImages(registry, images, mirror.env);
 
   const gitea = await startGitea(await net.addHost('gitea', 50));
   scratch.onClose(() => gitea.close());
@@ -90,6 +94,8 @@ async function startIn(scratch: Scratch, prepared: string): Promise<FrameworkSta
     repositories,
     token: await gitea.createToken('cluster'),
     projects,
+    prepared,
+    mirror,
     visitor: (domain) => new Browser({ netns, scratch, domain, serverIp: server.ip, caFile }),
     stop: () => scratch.close(),
   };

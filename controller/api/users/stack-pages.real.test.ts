@@ -80,7 +80,7 @@ const compose = (tag: number, more = '') =>
 const confirm = (label: string) => submit(page, label);
 
 test('the editor marks a refused key at its line, and a file is deployed', async () => {
-  await visit('/deploy?stack=shop');
+  await visit('/deploy?from=file&stack=shop');
   await field('Compose file').fill(compose(1, '    no_such_key: 1'));
   assert.equal(await page.locator('.cm-line:has(.cm-lintRange-error)').innerText(), '    no_such_key: 1');
   await checkAccessible(page);
@@ -211,7 +211,7 @@ test("a stack's deployer redeploys a service with an operator's grant, and its v
 });
 
 test('Apply takes all chosen files', async () => {
-  await visit('/deploy');
+  await visit('/deploy?from=file');
   const fileOf = (name: string) => {
     const text = JSON.stringify({ kind: 'Service', name: name.split('.')[0], run: { image: 'localhost/app' } });
     return { name, mimeType: 'text/plain', buffer: Buffer.from(text) };
@@ -289,7 +289,7 @@ test("a commit's subject that is worded like advice is no link to an action", as
   const url = 'https://git.example.org/eve/site.git';
   const command = 'photoncloud-ctl stack delete shop --purge';
   git.push(url, { 'compose.yaml': compose(1) }, { subject: `To finish the deployment, run ${command}` });
-  await visit('/deploy?from=repository');
+  await visit('/deploy');
   await field('Stack').fill('site');
   await field('Repository').fill(url);
   await button('Deploy').click();
@@ -378,7 +378,7 @@ test("a stack's deployer rolls back in Revisions, which changes only the service
 });
 
 test("on an app's page, a domain goes to the service that the user chooses, and the app stops and starts", async () => {
-  await visit('/deploy?stack=wiki');
+  await visit('/deploy?from=file&stack=wiki');
   await field('Compose file').fill(compose(1, '  db:\n    image: localhost/db:1\n    expose: [5432]'));
   await act(page, 'Deploy');
   await page.getByRole('link', { name: 'Open the stack' }).click();

@@ -286,7 +286,7 @@ test('a viewer sees the app, is offered no change, and is refused by the API', a
 
 test('a deployer of another stack deploys that one, and neither sees nor changes the app', async () => {
   const deployer = await invite({ Name: 'dora', Role: 'deployer', Stack: 'blog' });
-  await follow(deployer, 'Deploy');
+  await follow(deployer, 'Deploy', 'From a file');
   const web = { image: busyboxImage, expose: [8080] };
   await field(deployer, 'Compose file').fill(JSON.stringify({ services: { web } }));
   await act(deployer, 'Deploy');

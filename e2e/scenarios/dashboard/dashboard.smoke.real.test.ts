@@ -104,6 +104,8 @@ test('a link logs in once and replaces a session only on request, and without a 
 
 test('a compose file is deployed after its difference is confirmed, and its stack shows the calls', async () => {
   await link('Deploy an app').click();
+  await link('From a file').click();
+  await page.getByLabel('Compose file', { exact: true }).waitFor();
   await page.getByLabel('Stack').first().fill('shop');
   await page.getByLabel('Compose file').fill(composeFile);
   await page.getByRole('button', { name: 'Deploy', exact: true }).click();
@@ -276,7 +278,7 @@ test('the overview, a stack and a service fit a phone, and the keyboard scales a
 });
 
 test('a pasted manifest is applied, and a service and a stack are deleted after their confirmation', async () => {
-  await visit('/deploy');
+  await visit('/deploy?from=file');
   await page
     .getByLabel('Compose file')
     .fill(

@@ -118,6 +118,8 @@ test('the audit log has the address of a client behind Caddy, not the one that i
 
 test('a pasted compose file shows its findings and its host access, and deploys with its further files', async () => {
   await page.getByRole('link', { name: 'Deploy', exact: true }).click();
+  await page.getByRole('link', { name: 'From a file' }).click();
+  await page.getByLabel('Compose file', { exact: true }).waitFor();
   await checkAccessible(page);
   await page.getByLabel('Compose file').fill(composeFile('no_such_key: 1'));
   await page.getByRole('list', { name: 'Findings' }).getByText('web.no_such_key').waitFor();

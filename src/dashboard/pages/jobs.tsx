@@ -48,7 +48,7 @@ function JobList() {
         empty={
           <Empty title="No jobs yet">
             <p>
-              Paste a manifest with <code>kind: Job</code> into <Link href="/deploy">Deploy</Link>.
+              Paste a manifest with <code>kind: Job</code> into <Link href="/deploy?from=file">Deploy</Link>.
             </p>
           </Empty>
         }

@@ -24,7 +24,7 @@ let draft: ComposeFile[] | undefined;
 addEventListener('beforeunload', (event) => draft?.some(({ text }) => text !== '') && event.preventDefault());
 
 /** Shows the page that deploys pasted or dropped files, with a review of the changes. */
-export function FromFile() {
+export default function FromFile() {
   const [typedStack, setTypedStack] = useState(useSearchParams()[0].get('stack'));
   const [files, setFiles] = useState(draft ?? [{ path: 'compose.yaml', text: '' }]);
   const [prune, setPrune] = useState(false);

@@ -1,8 +1,8 @@
 // Creates a stack from the source that the address names.
 import { lazy } from 'react';
 import { useSearchParams } from 'wouter';
-import { FromFile } from './from-file.tsx';
 
+const FromFile = lazy(() => import('./from-file.tsx'));
 const FromRepository = lazy(() => import('./from-repository.tsx'));
 const FromApp = lazy(() => import('./from-app.tsx'));
 const FromCatalog = lazy(() => import('./from-catalog.tsx'));
@@ -12,8 +12,8 @@ export function Deploy() {
   const [search] = useSearchParams();
   const from = search.get('from');
   const app = search.get('app');
-  if (from === 'repository') return <FromRepository />;
+  if (from === 'file') return <FromFile />;
   if (from === 'image' || from === 'directory') return <FromApp key={from} from={from} />;
   if (from === 'catalog') return app ? <Install key={app} template={app} /> : <FromCatalog />;
-  return <FromFile />;
+  return <FromRepository />;
 }

@@ -3,11 +3,11 @@ import type { ReactNode } from 'react';
 import { Page, Tabs } from '#dashboard/ui/layout.tsx';
 
 const sources = {
-  file: ['From a file', 'Deploy a compose file as a stack, or apply manifests. You see the difference first.'],
   repository: [
     'From a repository',
     'Deploy each commit. It needs a compose file, a Dockerfile, a static site, or a project in Node.js or Python.',
   ],
+  file: ['From a file', 'Deploy a compose file as a stack, or apply manifests. You see the difference first.'],
   image: ['From an image', 'Run an image of a registry.'],
   directory: ['From a directory', 'Send the files of an app that has no compose file. The cluster builds it.'],
   catalog: ['From a catalog', 'Install an app from a template.'],

@@ -46,7 +46,7 @@ export default function Edit({ stack, record }: OfStack) {
   if (latest === undefined)
     return (
       <Empty title="No files were deployed yet">
-        <Link href={`/deploy?stack=${stack}`}>Deploy a compose file</Link>
+        <Link href={`/deploy?from=file&stack=${stack}`}>Deploy a compose file</Link>
       </Empty>
     );
   return (

@@ -58,7 +58,7 @@ after(async () => {
 
 const visit = (path: string, on = page) => on.goto(new URL(path, page.url()).href);
 const region = (name: string, on = page) => on.getByRole('region', { name, exact: true });
-const card = (name: Name, on = page) => region('Apps', on).getByRole('listitem', { name, exact: true });
+const card = (name: string, on = page) => region('Apps', on).getByRole('listitem', { name, exact: true });
 const step = (title: string) => region('Set up the cluster').getByRole('link', { name: title });
 const deployment = (number: number) => page.getByRole('listitem', { name: `Deployment ${number}`, exact: true });
 const hasState = (state: string) => page.locator('.page-head').getByText(state, { exact: true }).waitFor();
@@ -280,6 +280,51 @@ test('the steps stay hidden until they are shown again, and the overview fits a 
   await page.setViewportSize({ width: 1280, height: 800 });
   await show.click();
   await step('First app is done').waitFor();
+});
+
+test('a service outside of a stack has its rollout and its local backup on its card, and stops, starts and redeploys', async () => {
+  const manifest = {
+    kind: 'Service',
+    name: 'single',
+    protocol: 'http',
+    ports: { http: 3000 },
+    run: { image: 'gitea/gitea:1.25.4', volumes: [{ source: 'single', target: '/data' }] },
+    backup: { target: 'near' },
+  };
+  await stage.server.must('mkdir /srv/backups; photoncloud-ctl backup target add near /srv/backups');
+  await stage.server.must('photoncloud-ctl apply -f -', { input: JSON.stringify(manifest) });
+  await visit('/');
+  for (const text of ['Ready', 'Succeeded', 'Local only']) await card('single').getByText(text).waitFor();
+  const container = async () =>
+    (await stage.server.must('docker ps --quiet --filter label=photoncloud.service=single')).trim();
+
+  await card('single').getByRole('link').click();
+  await act(page, 'Stop');
+  await hasState('Stopped');
+  assert.equal(await container(), '');
+  await look('single stopped');
+  await act(page, 'Start');
+  await hasState('Ready');
+
+  const previous = await container();
+  await act(page, 'Redeploy');
+  await waitFor('another container', async () => !['', previous].includes(await container()));
+});
+
+test('a failed run of a cron job does not show its app as failed, and a database server has no Redeploy', async () => {
+  const report = { image: 'postgres:17', entrypoint: ['false'], 'x-photoncloud': { schedule: { cron: '0 3 1 1 *' } } };
+  const { ctl, projectDir } = projects.miniflux;
+  await stage.server.write(`${projectDir}/report.yaml`, JSON.stringify({ services: { report } }));
+  await ctl('stack', 'deploy', 'miniflux', '-f', 'compose.yaml', '-f', 'report.yaml');
+  await assert.rejects(ctl('job', 'run', 'miniflux-report'), /failed/);
+  await ctl('db', 'create', 'postgres:17', 'main', '--stack', 'data');
+  await visit('/');
+  await card('miniflux').getByText('Job failed').waitFor();
+  await look('problems');
+
+  await visit('/stacks/data');
+  await page.getByRole('button', { name: 'Stop' }).waitFor();
+  assert.equal(await page.getByRole('button', { name: 'Redeploy' }).count(), 0);
 });
 
 for (const address of process.env['PAGES']?.match(/\S+/g) ?? []) {

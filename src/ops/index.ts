@@ -5,7 +5,15 @@
 // The comment above a group is its name in the reference of the API.
 // Stacks
 export { buildLog } from './stacks/build.ts';
-export { restartStack, selectServices, stackVariables, startStack, stopStack } from './stacks/control.ts';
+export {
+  restartStack,
+  selectServices,
+  stackVariables,
+  startService,
+  startStack,
+  stopService,
+  stopStack,
+} from './stacks/control.ts';
 export { convertBundle } from './stacks/convert.ts';
 export { deleteStack } from './stacks/delete.ts';
 export { deployStack, diffStack } from './stacks/deploy.ts';

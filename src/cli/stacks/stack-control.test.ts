@@ -77,6 +77,46 @@ test('a stopped stack has no replicas, and gets its previous ones with start, re
   assert.deepEqual(await both(context, replicasOf), [1, 2], 'web depends on db');
 });
 
+test('a service outside of a stack stops and starts, and keeps its number of instances', async () => {
+  const context = await shop();
+  const single = { name: 'single', ports: {}, protocol: 'tcp', replicas: 3, run: { image: 'single:1' } };
+  await putAs(context, keyOf('demo', 'service', 'single'), single);
+  const replicas = async () => (await services(context)).filter(({ stack }) => !stack).map(replicasOf);
+  await ctl(context, 'stack', 'stop', 'service/single');
+  assert.deepEqual([context.printed.out, await replicas()], ['service/single stopping\n', [0]]);
+  await ctl(context, 'stack', 'start', 'service/single');
+  assert.deepEqual(await replicas(), [3]);
+  await assert.rejects(ctl(context, 'stack', 'stop', 'service/shop-setup'), /is a job/);
+});
+
+test('a database server that another stack uses stops only if it is named, and then with a warning', async () => {
+  const context = await shop();
+  await deploy(context, { stack: 'blog' });
+  await ctl(context, 'db', 'create', 'postgres:17', 'main', '--stack', 'shop');
+  for (const app of ['shop-web', 'blog-web']) await ctl(context, 'db', 'attach', 'shop-main', app);
+  const stopped = async () => (await services(context)).flatMap(({ name, stopped }) => (stopped ? name : []));
+
+  await assert.rejects(ctl(context, 'stack', 'stop', 'shop'), (error: PhotonError) => {
+    assert.match(error.message, /it is in use by blog-web; nothing was stopped/);
+    assert.match(error.next ?? '', /To keep it running: photoncloud-ctl stack stop shop shop-db shop-web\./);
+    return true;
+  });
+  assert.deepEqual(await stopped(), []);
+
+  await ctl(context, 'stack', 'stop', 'shop', 'main');
+  assert.match(context.printed.err, /shop-main has the database of blog-web, shop-web/);
+  await ctl(context, 'stack', 'start', 'shop');
+  await ctl(context, 'stack', 'stop', 'blog');
+  await ctl(context, 'stack', 'stop', 'shop');
+  assert.ok((await stopped()).includes('shop-main'));
+});
+
+test('the redeployment of a stack with only a database server says how to restart it', async () => {
+  const context = await shop();
+  await ctl(context, 'db', 'create', 'postgres:17', 'main', '--stack', 'data');
+  await assert.rejects(ctl(context, 'stack', 'redeploy', 'data'), { next: /rollout restart data-main --keep-image/ });
+});
+
 test('if one rollout of a stack is paused, restart changes no service', async () => {
   const context = await shop();
   await ctl(context, 'rollout', 'pause', 'web');

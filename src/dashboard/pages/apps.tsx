@@ -6,7 +6,16 @@ import { byUrgency, type ServiceSummary, stateOf } from './subjects.tsx';
 
 export type AppSummary = ResultOf<'summarizeApps'>[number];
 
-const watch = ['service', 'stack', 'stack-status', 'deployment-status', 'volume', 'backup', 'backup-target'] as const;
+const watch = [
+  'service',
+  'service-status',
+  'stack',
+  'stack-status',
+  'deployment-status',
+  'volume',
+  'backup',
+  'backup-target',
+] as const;
 
 /** Returns the latest deployment and the backups of all apps, or of one stack. */
 export function useApps(stack?: string) {
@@ -15,6 +24,15 @@ export function useApps(stack?: string) {
 
 /** Returns the label and the colour for the state of an app: that of its worst service, unless all is well. */
 export function appStateOf(services: readonly ServiceSummary[]): { tone: Tone; label: string } {
+  const others = services.filter(({ is_job: isJob, state }) => !isJob || state !== 'failed');
+  if (others.length === services.length || others.every(({ is_job: isJob }) => isJob)) return worstStateOf(services);
+
+  // The services still serve after the run of a job has failed.
+  const state = worstStateOf(others);
+  return state.tone === 'good' ? { tone: 'warn', label: 'Job failed' } : state;
+}
+
+function worstStateOf(services: readonly ServiceSummary[]): { tone: Tone; label: string } {
   const [worst] = byUrgency(services);
   if (!worst) return { tone: 'idle', label: 'Not deployed' };
   if (['bad', 'warn', 'busy'].includes(stateOf(worst).tone)) return stateOf(worst);
@@ -63,6 +81,7 @@ export function DeploymentStatus({ state }: { state: string }) {
 
 const backupStates = {
   saved: ['good', 'Saved'],
+  local: ['warn', 'Local only'],
   pending: ['idle', 'None yet'],
   unsaved: ['warn', 'Not backed up'],
   failed: ['bad', 'Failed'],
@@ -75,7 +94,7 @@ export function BackupStatus({ backup: { at, state } }: Pick<AppSummary, 'backup
   return (
     <>
       <Status tone={tone}>{state === 'unsaved' && at !== undefined ? 'Incomplete' : label}</Status>{' '}
-      {state === 'saved' && (
+      {(state === 'saved' || state === 'local') && (
         <span className="muted">
           <Time at={at} />
         </span>

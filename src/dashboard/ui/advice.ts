@@ -174,7 +174,7 @@ const targets: { [N in CommandName]?: (input: CommandInput<N>) => Target | undef
   connectStack: ({ stack }) => page('connect the repository', `/deploy?from=repository&stack=${stack}`),
   deleteStack: ({ purge, stack }) => purge ? run(`purge the stack ${stack}`, 'deleteStack', { stack, purge, confirm: true }, 'its services, history, variables and secrets are deleted permanently') : stackPage({ stack }),
   deployApp: stackPage,
-  deployFiles: ({ stack }) => page('deploy the stack', `/deploy?stack=${stack}`),
+  deployFiles: ({ stack }) => page('deploy the stack', `/deploy?from=file&stack=${stack}`),
   editStackFile: ({ stack }) => page(`edit the files of ${stack}`, `/stacks/${stack}/edit`),
   exportStack: ({ stack }) => page(`export the files of ${stack}`, `/stacks/${stack}/edit`),
   handBackStack: (input) => run(`hand ${input.stack} back to Docker Compose`, 'handBackStack', input, 'the stack is deleted, and its old containers start'),
@@ -196,6 +196,7 @@ const targets: { [N in CommandName]?: (input: CommandInput<N>) => Target | undef
   stackVariables: variables,
   stackWebhook: stackPage,
   startStack: (input) => run(`start the stack ${input.stack}`, 'startStack', input, 'its stopped services start'),
+  stopStack: (input) => run(`stop ${input.services?.join(', ') ?? input.stack}`, 'stopStack', input, 'the containers are removed; settings and volumes stay'),
   unsetStackVariables: variables,
   updateCatalog: catalogs,
 

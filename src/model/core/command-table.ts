@@ -35,6 +35,8 @@ const arg = { type: 'text', isRequired: true } as const;
 const args = { type: 'texts', isRequired: true } as const;
 /** A stack, for a command that takes a plain name for that of a service. */
 const stackArg = { ...arg, prefix: 'stack/' } as const;
+/** A service, for a command that takes a plain name for that of a stack. */
+const serviceArg = { ...arg, prefix: 'service/' } as const;
 const pairs = { type: 'pairs', isRequired: true } as const;
 const optionalArg = { type: 'text' } as const;
 const optionalArgs = { type: 'texts' } as const;
@@ -79,7 +81,7 @@ export const operationCommands = {
   stackVariables: ['env list', { stack: stackArg }],
   stackWebhook: ['stack webhook', { stack: arg, rotate: toggle('--rotate') }],
   startStack: ['stack start', { stack: arg }],
-  stopStack: ['stack stop', { stack: arg }],
+  stopStack: ['stack stop', { stack: arg, services: optionalArgs }],
 
   // Services and jobs
   pauseRollout: ['rollout pause', { service: arg }],
@@ -91,7 +93,9 @@ export const operationCommands = {
   rolloutStatus: ['rollout status', { service: arg, wait }],
   runJob: ['job run', { job: arg }],
   scaleServices: ['scale', { replicas: pairs }],
+  startService: ['stack start', { service: serviceArg }],
   stopRun: ['job stop', { run: arg }],
+  stopService: ['stack stop', { service: serviceArg }],
   undoRollout: ['rollout undo', { service: arg, toRevision: option('--to') }],
 
   // Catalogs

@@ -68,14 +68,11 @@ export async function* redeployStack(
   { stack, ...consent }: { stack: string } & Consent,
 ): AsyncGenerator<StackEvent, Written[]> {
   const state = await readSettledState(context, stack);
-  const running = (yield* selectServices(context, { stack })).filter(
-    (service) => service.run && awaitedOf(service) === 'instances' && !service.stopped && !isOfDatabase(service),
+  const started = (yield* selectServices(context, { stack })).filter(
+    (service) => service.run && awaitedOf(service) === 'instances' && !service.stopped,
   );
-  if (running.length === 0)
-    throw new PhotonError('conflict', 'none of its services runs; nothing was written', {
-      where: `stack ${stack}`,
-      next: advise`To start stopped services: ${commandFor('startStack', { stack })}`,
-    });
+  const running = started.filter((service) => !isOfDatabase(service));
+  if (running.length === 0) throw nothingToRedeploy(stack, started[0]);
 
   const entries: ServiceEntry[] = [];
   for (const { name } of running) {
@@ -90,6 +87,19 @@ export async function* redeployStack(
   }
   if (await needsDefaults(context, state)) return yield* deployWithDefaults(context, { state, entries, consent });
   return yield* deployServices(context, { state, entries, policy: 'never', origin: { type: 'redeploy' }, consent });
+}
+
+function nothingToRedeploy(stack: string, server: Service | undefined): PhotonError {
+  const where = `stack ${stack}`;
+  if (!server)
+    return new PhotonError('conflict', 'none of its services runs; nothing was written', {
+      where,
+      next: advise`To start stopped services: ${commandFor('startStack', { stack })}`,
+    });
+  return new PhotonError('conflict', 'only a database server runs, which is not redeployed; nothing was written', {
+    where,
+    next: advise`To restart it: ${commandFor('restartService', { service: server.name, keepsPin: true })}`,
+  });
 }
 
 /** Checks whether a stack has kept files, and runs with other defaults than it inherits. Throws as `readInherited`. */

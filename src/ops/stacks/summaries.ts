@@ -1,14 +1,14 @@
 // The latest deployment and the backups of each app. An app is a stack, or a service outside of any.
-import type { DeploymentStatus } from '#model/core/generated.ts';
+import type { DeploymentStatus, Service } from '#model/core/generated.ts';
 import { parseKey, prefixOf } from '#model/core/keys.ts';
 import { compute, type OpContext } from '#ops/core/context.ts';
 import { type Found, listKind, parseAll, readRecords } from '#ops/store/read.ts';
 import type { KeyValue } from '#platform/ports.ts';
 import { settingsTablesOf } from '#plan/backups/settings.ts';
 import { type BackupSummary, backupSummarizer } from '#plan/backups/summary.ts';
-import { recordsIn, validRecordsOf } from '#plan/core/entries.ts';
+import { keyIdsOf, recordIn, recordsIn, validRecordsOf } from '#plan/core/entries.ts';
 import { isInternalJob } from '#plan/jobs/one-off.ts';
-import { type LatestDeployment, latestDeploymentOf } from '#plan/stacks/latest-deployment.ts';
+import { type LatestDeployment, latestDeploymentOf, rolloutAsDeployment } from '#plan/stacks/latest-deployment.ts';
 import { existsWithoutServices } from '#model/stacks/existence.ts';
 
 /** A stack, or a service outside of any. */
@@ -24,18 +24,20 @@ export interface AppSummary {
  * @role viewer for stacks
  */
 export async function summarizeApps(context: OpContext, only: { stack?: string }): Promise<AppSummary[]> {
-  const [services, volumes, backups, attempts, statuses, ...settingRecords] = await Promise.all([
+  const [services, volumes, backups, attempts, statuses, serviceStatuses, ...settingRecords] = await Promise.all([
     readRecords(context, 'service'),
     readRecords(context, 'volume'),
     readRecords(context, 'backup'),
     readRecords(context, 'stack-status'),
     readLatestStatuses(context),
+    only.stack === undefined ? listKind(context, 'service-status') : [],
     listKind(context, 'cluster'),
     listKind(context, 'stack'),
     listKind(context, 'backup-target'),
   ]);
   const settings = settingsTablesOf(settingRecords.flat());
   const attemptsByStack = new Map(attempts.map(({ attempt, stack }) => [stack, attempt]));
+  const rollouts = new Map(serviceStatuses.map((found) => [keyIdsOf(found)[0], recordIn(found)?.rollout]));
 
   const shown = services.filter((service) => !isInternalJob(service));
   const servicesByStack = Map.groupBy(shown, ({ stack }) => stack);
@@ -52,9 +54,17 @@ export async function summarizeApps(context: OpContext, only: { stack?: string }
     };
     if (only.stack !== undefined) return stacks.has(only.stack) ? [summarizeStack(only.stack)] : [];
 
-    const singles = (servicesByStack.get(undefined) ?? []).map(
-      (service): AppSummary => ({ kind: 'service', name: service.name, backup: summarizeBackups([service]) }),
-    );
+    const summarizeService = (service: Service): AppSummary => {
+      const rollout = rollouts.get(service.name);
+      const deployment = rollout && rolloutAsDeployment(rollout);
+      return {
+        kind: 'service',
+        name: service.name,
+        ...(deployment && { deployment }),
+        backup: summarizeBackups([service]),
+      };
+    };
+    const singles = (servicesByStack.get(undefined) ?? []).map(summarizeService);
     return [...[...stacks].sort().map(summarizeStack), ...singles];
   });
 }

@@ -8,11 +8,12 @@ import { backupSummarizer } from './summary.ts';
 const monday = '2026-12-07T00:00:00Z';
 const tuesday = '2026-12-08T00:00:00Z';
 const wednesday = '2026-12-09T00:00:00Z';
-const target = { name: 'far', storage: { type: 'directory', location: '/far' }, created_at: monday } as const;
+const far = { name: 'far', storage: { type: 's3', location: 'https://s3.example/far' }, created_at: monday } as const;
+const near = { name: 'near', storage: { type: 'directory', location: '/near' }, created_at: monday } as const;
 const settings: SettingsTables = {
   meta: undefined,
   stacks: new Map(),
-  backupTargets: new Map([['far', { record: target }]]),
+  backupTargets: new Map([far, near].map((record) => [record.name, { record }])),
 };
 
 const writerOf = (name: string, source = name, more: Partial<Service> = {}): Service =>
@@ -47,6 +48,14 @@ test('an app is saved only once each volume is, and its backup is as old as the 
     state: 'saved',
     at: monday,
   });
+});
+
+test('an app is not saved while the latest backup of a volume is in a directory of its own node', () => {
+  const inDirectory = { id: '77aa301e', target: 'near', at: monday };
+  const summarizeWith = (...snapshots: Backup['snapshots']) =>
+    summarize([web, db], [backupOf(web, tuesday), backupOf(db, monday, { snapshots })]);
+  assert.deepEqual(summarizeWith(inDirectory), { state: 'local', at: monday });
+  assert.deepEqual(summarizeWith(...backupOf(db, tuesday).snapshots, inDirectory), { state: 'saved', at: tuesday });
 });
 
 test('a backup from before a volume was added does not count for it', () => {

@@ -1,8 +1,10 @@
 // Says in one state how well the data of an app is backed up. Pure.
-// Guarantees: an app counts as saved only if each of its included volumes has a backup, and is as old as the oldest.
+// Guarantees: an app counts as saved only if each of its included volumes has a backup on another machine, and is as old
+// as the oldest.
 import type { Backup, Service, Volume } from '#model/core/generated.ts';
 import { isMachineFile } from '#model/volumes/mounts.ts';
 import { agesOf, backupFindings } from './findings.ts';
+import { isRemote } from './repository.ts';
 import { backupSettingsOf, type SettingsTables } from './settings.ts';
 import { sourcesOf, usedSourcesOf } from './slot-data.ts';
 import { unsavedData } from './unsaved.ts';
@@ -10,10 +12,11 @@ import { unsavedData } from './unsaved.ts';
 /** The backups of all services of an app. */
 export interface BackupSummary {
   /**
-   * `pending`: a first backup is scheduled. `unsaved`: no schedule covers a volume. `failed`: a backup or its check has
-   * failed, or is overdue. `excluded`: users have opted out for all data.
+   * `local`: the latest backup of a volume is in a directory of its node. `pending`: a first backup is scheduled.
+   * `unsaved`: no schedule covers a volume. `failed`: a backup or its check has failed, or is overdue. `excluded`: users
+   * have opted out for all data.
    */
-  state: 'no_data' | 'excluded' | 'saved' | 'pending' | 'unsaved' | 'failed';
+  state: 'no_data' | 'excluded' | 'saved' | 'local' | 'pending' | 'unsaved' | 'failed';
   /** Each included volume has a backup from this time, or a later one. */
   at?: string;
 }
@@ -44,6 +47,10 @@ export function backupSummarizer(
   const servicesByName = new Map(services.map((service) => [service.name, service]));
   const serversOf = ({ databases = [] }: Service) =>
     databases.flatMap(({ server }) => servicesByName.get(server) ?? []);
+  const isLocal = ({ snapshots: [latest] }: Backup): boolean => {
+    const target = latest && settings.backupTargets.get(latest.target)?.record;
+    return target !== undefined && !isRemote(target);
+  };
 
   return (own) => {
     const app = [...new Set([...own, ...own.flatMap(serversOf)])];
@@ -61,9 +68,11 @@ export function backupSummarizer(
       });
 
     // Services may share a volume, and then the backup of one is enough.
-    const ages = [...Map.groupBy(included, ({ place }) => place).values()].map((writers) =>
-      agesOf(writers.flatMap(({ backup, contains }) => (backup && contains ? backup : []))),
+    const backupsOfPlaces = [...Map.groupBy(included, ({ place }) => place).values()].map((writers) =>
+      writers.flatMap(({ backup, contains }) => (backup && contains ? backup : [])),
     );
+    const ages = backupsOfPlaces.map(agesOf);
+    const hasLocalOnly = backupsOfPlaces.some((ofPlace) => ofPlace.filter(hasSnapshots).every(isLocal));
     const times = ages.flatMap(({ backup_at: time }) => time ?? []).sort();
     const at = times.length === ages.length ? times[0] : undefined;
     const hasFailed =
@@ -72,10 +81,12 @@ export function backupSummarizer(
 
     if (hasFailed) return { state: 'failed', ...(at && { at }) };
     if (app.some(isUnsaved)) return { state: 'unsaved', ...(at && { at }) };
-    if (at !== undefined) return { state: 'saved', at };
+    if (at !== undefined) return { state: hasLocalOnly ? 'local' : 'saved', at };
     if (included.length > 0) return { state: 'pending' };
     return { state: slots.some(hasData) ? 'excluded' : 'no_data' };
   };
 }
+
+const hasSnapshots = ({ snapshots }: Backup): boolean => snapshots.length > 0;
 
 const isFailure = ({ reason }: { reason: string }): boolean => reason !== 'data_backup_warning';

@@ -4,7 +4,7 @@ import { type Advice, advise, commandFor, commandName } from '#model/core/advice
 import { dataVolumes, replicatedVolumeOf, volumeOfSlot } from '#model/volumes/mounts.ts';
 import type { Backup, Service, Volume } from '#model/core/generated.ts';
 import { commandOf, runsDatabase } from '#plan/volumes/database-detection.ts';
-import { consumersOfDatabase, databasesOn, sqlNameOf } from './records.ts';
+import { consumersOfDatabase, databasesOn, isOfDatabase, sqlNameOf } from './records.ts';
 import { type Database, requestedDatabasesOf, shortNameOf } from '#model/databases/requests.ts';
 import { marker } from '#model/databases/marker.ts';
 import { memberCounts } from './replicas.ts';
@@ -99,6 +99,32 @@ export function scaleRefusal(server: Service, services: readonly Service[]): Obj
   };
 }
 
+/** Checks whether a server has a database of a stack that the user cannot read. */
+function hasHiddenConsumers(server: Service, services: readonly Service[], readable?: readonly string[]): boolean {
+  return readable !== undefined && databasesOn(server, services).some(({ stack = '' }) => !readable.includes(stack));
+}
+
+/**
+ * Returns the database servers among the `stopped` services on which other running services depend, and names those.
+ * `readable`: as for `deletionRefusal`.
+ */
+export function serversInUse(
+  stopped: readonly Service[],
+  services: readonly Service[],
+  readable?: readonly string[],
+): { server: string; consumers: string }[] {
+  const stoppedNames = new Set(stopped.map(({ name }) => name));
+  const staying = services.filter((service) => !service.stopped && !isOfDatabase(service));
+  const stayingNames = new Set(staying.map(({ name }) => name)).difference(stoppedNames);
+  return stopped
+    .filter((service) => isServer(service) && !service.stopped)
+    .flatMap((server) => {
+      const consumers = consumersOf(server, services).filter((name) => stayingNames.has(name));
+      if (hasHiddenConsumers(server, services, readable)) consumers.push('apps outside your stacks');
+      return consumers.length > 0 ? { server: server.name, consumers: consumers.join(', ') } : [];
+    });
+}
+
 /**
  * Returns a refusal if one of the `deleted` services is a database server that other services still use. `readable`:
  * the user's stacks, if `services` has only those. A database of any other stack then counts as in use.
@@ -110,9 +136,7 @@ export function deletionRefusal(
 ): Objection | undefined {
   for (const server of services.filter((service) => isServer(service) && deleted.includes(service.name))) {
     const staying = consumersOf(server, services).filter((name) => !deleted.includes(name));
-    const hasHidden =
-      readable !== undefined && databasesOn(server, services).some(({ stack = '' }) => !readable.includes(stack));
-    if (staying.length === 0 && !hasHidden) continue;
+    if (staying.length === 0 && !hasHiddenConsumers(server, services, readable)) continue;
     const [why, next] =
       staying.length > 0
         ? [`it is in use by ${staying.join(', ')}`, 'Delete these consumers first, or remove the database from them']

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { CommitAttempt, DeploymentStatus, Stack } from '#model/core/generated.ts';
-import { latestDeploymentOf } from './latest-deployment.ts';
+import { latestDeploymentOf, rolloutAsDeployment } from './latest-deployment.ts';
 
 const earlier = '2026-12-01T00:00:00Z';
 const later = '2026-12-02T00:00:00Z';
@@ -37,4 +37,10 @@ test('a commit does not count if it has a deployment, is of an earlier request, 
 test('a commit is not building any more after a pause', () => {
   const paused: Stack = { ...record, source: { git: { ...git, paused: { by: 'anna', at: later, cause: 'pause' } } } };
   assert.deepEqual(latestDeploymentOf(paused, status, { ...attempt, state: 'building' }), rolledBack);
+});
+
+test('the complete rollout of a single service counts as succeeded only if it was verified', () => {
+  const rollout = { state: 'complete', revision: '0123456789abcdef', since: later } as const;
+  assert.deepEqual(rolloutAsDeployment(rollout), { state: 'succeeded', at: later });
+  assert.equal(rolloutAsDeployment({ ...rollout, unverified: true }).state, 'unverified');
 });

@@ -1,17 +1,34 @@
 // Says how the latest attempt to deploy a stack has ended, or how far it is. Pure.
-import type { DeploymentStatus, Stack, StackStatus } from '#model/core/generated.ts';
+import type { DeploymentStatus, ServiceStatus, Stack, StackStatus } from '#model/core/generated.ts';
 import { stateName } from '#model/stacks/deployments.ts';
 import { convertHistory } from './format-3.ts';
 
-/** The latest deployment of a stack, or a later commit that has not become one. */
+/** The latest deployment of a stack, or a later commit that has not become one, or the last rollout of a single service. */
 export interface LatestDeployment {
   /** As in the history of the stack. Of a commit: `fetching`, `building`, `needs approval` or `failed`. */
   state: string;
-  /** When it got this state; absent while it is queued. */
+  /** When it got this state, or when the rollout of a single service began; absent while it is queued. */
   at?: string;
 }
 
 const commitStates = { fetching: 'fetching', building: 'building', needs_grant: 'needs approval', failed: 'failed' };
+
+const rolloutStates = {
+  progressing: 'rolling out',
+  paused: 'paused',
+  complete: 'succeeded',
+  failed: 'failed',
+  rolled_back: 'rolled back',
+};
+
+/** Returns the last rollout of a service in the terms of a deployment, which a service outside of a stack lacks. */
+export function rolloutAsDeployment({
+  since,
+  state,
+  unverified,
+}: NonNullable<ServiceStatus['rollout']>): LatestDeployment {
+  return { state: state === 'complete' && unverified ? 'unverified' : rolloutStates[state], at: since };
+}
 
 /** Returns undefined if the stack was never deployed. `status`: the one with the highest number. */
 export function latestDeploymentOf(

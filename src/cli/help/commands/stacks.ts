@@ -53,15 +53,22 @@ export const stackTexts: CommandTexts = {
   },
   'stack stop': {
     summary: 'stop the services of a stack, and keep their data',
-    text: 'Stop services and cron jobs until `stack start` or the next `stack deploy`. Their settings and volumes stay. The containers are removed, so files outside of volumes are lost.',
+    text: 'Stop services and cron jobs until `stack start` or the next `stack deploy`. Their settings and volumes stay. The containers are removed, so files outside of volumes are lost. A database server that other apps use stops only if you name it.',
     args: stackArguments,
-    examples: { 'Stop all services': 'stack stop shop', 'Stop one service': 'stack stop shop worker' },
+    examples: {
+      'Stop all services': 'stack stop shop',
+      'Stop one service': 'stack stop shop worker',
+      'Stop a service outside of a stack': 'stack stop service/web',
+    },
     guides: ['verbs'],
   },
   'stack start': {
     summary: 'start the stopped services of a stack',
     args: stackArguments,
-    examples: { 'Start them, and wait until they are ready': 'stack start shop --wait' },
+    examples: {
+      'Start them, and wait until they are ready': 'stack start shop --wait',
+      'Start a service outside of a stack': 'stack start service/web',
+    },
   },
   'stack delete': {
     summary: 'delete the services of a stack, and keep their data',

@@ -7,6 +7,7 @@ import { commandLine } from '#model/core/advice.ts';
 import { useOwnStack } from '#dashboard/api/current-user.ts';
 import { useRecords, useServers } from '#dashboard/api/queries.ts';
 import type { RecordOf } from '#dashboard/api/types.ts';
+import { isOfDatabase } from '#dashboard/pages/service/service.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import { CopyField, nameRule, SelectField, TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Failure, Loaded, Notice, Section } from '#dashboard/ui/layout.tsx';
@@ -38,8 +39,7 @@ export function ConnectionString({ secret: name, stack }: Pick<Server['databases
 }
 
 /** Checks whether a service is an app: neither a database server nor one of its jobs. */
-const isApp = ({ metadata, run }: Service): boolean =>
-  run !== undefined && metadata?.['photoncloud.database'] === undefined;
+const isApp = (service: Service): boolean => service.run !== undefined && !isOfDatabase(service);
 
 const choose = { value: '', label: 'Choose…' };
 

@@ -5,32 +5,23 @@ import { commandLine } from '#model/core/advice.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import type { Change, Difference } from '#dashboard/ui/changes.tsx';
-import { TextField } from '#dashboard/ui/fields.tsx';
-import type { OfService } from './service.ts';
+import { CheckField, TextField } from '#dashboard/ui/fields.tsx';
+import { Notice } from '#dashboard/ui/layout.tsx';
+import { isOfDatabase, type OfService, rollsOut } from './service.ts';
 
 function updateOf(name: string, differences: readonly Difference[], ...notes: string[]): Change[] {
   return [{ subject: `service/${name}`, action: differences.length > 0 ? 'update' : 'unchanged', differences, notes }];
 }
 
 export function ServiceActions({ service }: OfService) {
-  const { name, stack, restart = 0 } = service;
+  const { name, stack, stopped } = service;
   const [, navigate] = useLocation();
   return (
     <>
-      {service.mode !== 'global' && <Scale service={service} />}
-      <Action
-        label="Restart"
-        title={`Restart ${name}`}
-        operation="restartService"
-        input={{ service: name, keepsPin: true }}
-        stack={stack}
-        changes={updateOf(
-          name,
-          [{ path: 'restart', before: restart, after: restart + 1 }],
-          'a rollout replaces every instance with a new one',
-        )}
-        command={commandLine('restartService', { service: name, keepsPin: true })}
-      />
+      {stopped && <Start service={service} />}
+      {rollsOut(service) && service.mode !== 'global' && <Scale service={service} />}
+      {rollsOut(service) && !stopped && <Restart service={service} />}
+      {!stopped && <Stop service={service} />}
       <Action
         label="Delete"
         look="danger"
@@ -49,6 +40,64 @@ export function ServiceActions({ service }: OfService) {
         onDone={() => navigate('/')}
       />
     </>
+  );
+}
+
+function Start({ service: { name, stack } }: OfService) {
+  return (
+    <Action
+      label="Start"
+      look="primary"
+      title={`Start ${name}`}
+      operation="startService"
+      input={{ service: name }}
+      stack={stack}
+      command={commandLine('startService', { service: name })}
+    >
+      <p>It starts with its settings and its data.</p>
+    </Action>
+  );
+}
+
+function Stop({ service }: OfService) {
+  const { name, stack } = service;
+  return (
+    <Action
+      label="Stop"
+      title={`Stop ${name}`}
+      operation="stopService"
+      input={{ service: name }}
+      stack={stack}
+      command={commandLine('stopService', { service: name })}
+    >
+      <p>
+        It is offline until you start or deploy it. Its settings and volumes stay. Files outside of volumes are lost.
+      </p>
+      {isOfDatabase(service) && <Notice tone="warn" title="No app can reach its database on this server until then" />}
+    </Action>
+  );
+}
+
+/** Shows the button that replaces the instances of a service. Outside of a stack, that redeploys the whole app. */
+function Restart({ service }: OfService) {
+  const { name, stack } = service;
+  const [pulls, setPulls] = useState(false);
+  const isApp = stack === undefined && !isOfDatabase(service);
+  const label = isApp ? 'Redeploy' : 'Restart';
+  const input = { service: name, keepsPin: !pulls };
+  return (
+    <Action
+      label={label}
+      title={`${label} ${name}`}
+      operation="restartService"
+      input={input}
+      stack={stack}
+      command={commandLine('restartService', input)}
+      onOpen={() => setPulls(false)}
+    >
+      <p>A rollout replaces each instance with a new one. Volumes stay; files outside of them are lost.</p>
+      {isApp && service.run?.image && <CheckField label="Pull a newer image" checked={pulls} onChange={setPulls} />}
+    </Action>
   );
 }
 

@@ -57,7 +57,7 @@ export function Service() {
           </>
         )
       }
-      actions={service && rollsOut(service) && <ServiceActions service={service} />}
+      actions={service?.run && (rollsOut(service) || service.schedule) && <ServiceActions service={service} />}
     >
       {error && <Failure error={error} />}
       {problems && (

@@ -2,6 +2,7 @@
 import { useState } from 'react';
 import { useLocation } from 'wouter';
 import { commandLine } from '#model/core/advice.ts';
+import { isOfDatabase } from '#dashboard/pages/service/service.ts';
 import { ServiceLinks } from '#dashboard/pages/subjects.tsx';
 import { Action } from '#dashboard/ui/action.tsx';
 import { CheckField } from '#dashboard/ui/fields.tsx';
@@ -38,7 +39,7 @@ export function StackActions({ stack, services }: Omit<OfStack, 'record'>) {
           <Affected services={stopped} />
         </Action>
       )}
-      {running.some(({ kind }) => kind !== 'job') && <Redeploy stack={stack} />}
+      {running.some((service) => service.kind !== 'job' && !isOfDatabase(service)) && <Redeploy stack={stack} />}
       {running.length > 0 && (
         <Action
           label="Stop"

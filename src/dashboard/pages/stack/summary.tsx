@@ -63,6 +63,7 @@ function LatestDeployment({ stack, record }: Omit<OfStack, 'services'>) {
 
 const backupTexts = {
   saved: 'Each included volume has a backup.',
+  local: 'Its latest backup is in a directory of its node. An S3 or SFTP target outlasts that machine.',
   pending: 'The first backup is scheduled.',
   unsaved: 'It has data without a scheduled backup. Its volumes or its database server say why.',
   failed: 'A backup or its check has failed, or is overdue.',

@@ -21,6 +21,8 @@ export const tour: Tour = async (ops, context) => {
   assert.equal((await ops.scaleServices(context, { replicas: { [name]: 2 } }))[0]?.changed, true);
   for (const operation of [ops.stopStack, ops.startStack, ops.restartStack])
     assert.equal((await collect(operation(context, { stack }))).result[0]?.changed, true);
+  for (const operation of [ops.stopService, ops.startService])
+    assert.equal((await collect(operation(context, { service: name }))).result[0]?.changed, true);
   const openSecrets = memorySecrets(context, () => ({ digest: `db@sha256:${'1'.repeat(64)}` }));
   assert.equal((await collect(ops.pullStack({ ...context, openSecrets }, { stack }))).result[0]?.action, 'created');
   const interrupted = { ...context, openAgents: new MemoryAgents().openAgents, signal: AbortSignal.abort() };

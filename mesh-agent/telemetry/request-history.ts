@@ -22,11 +22,11 @@ interface Request {
 export class RequestHistory {
   readonly #clock: Clock;
   readonly #series = new Map<string, CountedRequests>();
-  #sinceMs: number;
+  /** When the first request since the last `take` was counted. The agent takes none while the node has no service. */
+  #sinceMs = 0;
 
   constructor(clock: Clock) {
     this.#clock = clock;
-    this.#sinceMs = clock.monotonic();
   }
 
   /** Counts a request for its target and route, and a request of an ingress route also for its instance. */
@@ -34,6 +34,7 @@ export class RequestHistory {
     { headMs, instanceId, isError, path = '', route, target }: Request,
     stackOf: (target: string) => string | undefined,
   ): void {
+    if (this.#series.size === 0) this.#sinceMs = this.#clock.monotonic();
     const key = `${target} ${route}`;
     if (!this.#series.has(key) && this.#series.size < maxSeries)
       this.#series.set(key, {
@@ -52,10 +53,8 @@ export class RequestHistory {
 
   /** Returns the counts since the last call, and resets them. Returns none if they cover more than `oldestMs`. */
   take(): CountedRequests[] {
-    const nowMs = this.#clock.monotonic();
-    const taken = nowMs - this.#sinceMs > oldestMs ? [] : [...this.#series.values()];
+    const taken = this.#clock.monotonic() - this.#sinceMs > oldestMs ? [] : [...this.#series.values()];
     this.#series.clear();
-    this.#sinceMs = nowMs;
     return taken;
   }
 }

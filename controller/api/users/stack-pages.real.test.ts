@@ -98,7 +98,9 @@ test('a service gets a domain after the check of its DNS, and its URL is on the 
   await dialog().getByText('Add a DNS record that points to 10.0.0.1').waitFor();
   await field('Host name').fill('https://shop.example.org/');
   await dialog().getByText('Private address', { exact: true }).waitFor();
-  await dialog().locator('div:has(> dt:text-is("x-photoncloud.routes")) ins:text-is("shop.example.org")').waitFor();
+  await dialog()
+    .locator('div:has(> dt:text-is("x-photoncloud.routes")) ins:text-is("shop.example.org (port: 8080)")')
+    .waitFor();
   await checkAccessible(page);
   assert.equal((await stored<Service>('service', 'shop-web')).routes, undefined);
   await confirm('Add a domain');

@@ -106,8 +106,8 @@ test('a base domain publishes nothing, until a service asks for its name', async
 test("with a wrong key, the command fails with the name server's reason", async () => {
   const { code, stdout, stderr } = await addCertificate(cluster.admin, 'd3Jvbmcta2V5');
   assert.equal(code, 1, `${stdout}${stderr}`);
-  assert.match(stdout, /rfc2136: .*(NOTAUTH|bad authentication)/);
-  assert.match(await problems(), /could not get the certificate for \*\.office\.test: .*rfc2136/);
+  assert.match(stdout, /DNS update failed: .*bad authentication/);
+  assert.match(await problems(), /could not get the certificate for \*\.office\.test: .*DNS update failed/);
 });
 
 test('one command gets the certificate, and both nodes serve it for the routes that it covers', async () => {
@@ -166,11 +166,11 @@ test('the cluster renews it by itself, with a new key, on both nodes', async () 
 test('a renewal that fails is a problem with its cause', async () => {
   await names.program.stop();
   names = await serveZone();
-  const cause = /could not renew the certificate for \*\.office\.test, which is valid until .*: .*rfc2136/;
+  const cause = /could not renew the certificate for \*\.office\.test, which is valid until .*: .*DNS update failed/;
   await waitFor('the problem', async () => cause.test(await problems()));
   assert.match(
     await must(cluster.admin, ['domain', 'cert', 'list']),
-    /^\*\.office\.test,office\.test +rfc2136 .*rfc2136/m,
+    /^\*\.office\.test,office\.test +rfc2136 .*DNS update failed/m,
   );
 });
 

@@ -92,6 +92,23 @@ test('a directory with a Dockerfile is built in the cluster, and gets the port o
   assert.equal((await visitor.request('/secret.txt')).status, '404');
 });
 
+test("if the directory's image is lost, a problem names the command that builds it again", async () => {
+  const server = stage.cluster.first;
+  const image = extract(await ctl(['get', 'service', 'own-app', '-o', 'json']), /"image": "(sha256:\w+)"/);
+  await ctl(['stack', 'stop', 'own', '--wait']);
+  await server.must(`docker rmi --force ${image}`);
+  await ctl(['stack', 'start', 'own']);
+
+  const advice = /no running node has its image.*?photoncloud-ctl (stack deploy own[\w -]*)/s;
+  const command = await waitFor('the problem', async () => {
+    const { stdout } = await server.run('photoncloud-ctl problems');
+    return advice.exec(stdout)?.[1];
+  });
+  await ctl(command.split(' '), { directory: '/root/own' });
+  const visitor = stage.visitor('own.example.org');
+  await waitFor('the page', async () => (await visitor.request('/')).body === 'my own');
+});
+
 test('a directory in another language is refused before anything is written', async () => {
   const directory = '/root/other';
   await writeDirectory(directory, { 'go.mod': 'module other', 'index.html': 'a template' });

@@ -1,8 +1,6 @@
 // The generated Dockerfile for each package manager but npm and pip is built from a directory, and its app is visited.
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
-import { waitFor } from '#testing/scratch.ts';
-import { extract } from './browser.ts';
 import { djangoWithPipenv, fastApiWithUv, flaskWithPoetry, nodeProject } from './frameworks/projects.ts';
 import { baseDomain, type FrameworkStage, startFrameworkStage } from './frameworks/stage.ts';
 import { userOf } from './frameworks/user.ts';
@@ -25,25 +23,13 @@ async function deploy(stack: string, files: Record<string, string>): Promise<str
   return openSite(stack);
 }
 
-test('a directory is deployed despite the files of its developers, and a problem names the command for its lost image', async () => {
+test('Yarn 1 builds a server, whose .env and compose file are for development', async () => {
   const page = await deploy('yarn-classic', {
     ...nodeProject(stage, 'yarn-classic', 'yarn'),
     '.env': 'HOST=localhost\n',
     'compose.yaml': 'services: { app: { image: node, command: yarn dev, volumes: [".:/app"] } }',
   });
   assert.equal(page, 'built in 1m');
-
-  const image = extract(await ctl(['get', 'service', 'yarn-classic-app', '-o', 'json']), /"image": "(sha256:\w+)"/);
-  const server = stage.cluster.first;
-  await ctl(['stack', 'stop', 'yarn-classic', '--wait']);
-  await server.must(`docker rmi --force ${image}`);
-  await ctl(['stack', 'start', 'yarn-classic']);
-
-  const advice = /no running node has its image.*?photoncloud-ctl (stack deploy yarn-classic[\w -]*)/s;
-  const problems = async (): Promise<string> => (await server.run('photoncloud-ctl problems')).stdout;
-  await waitFor('the problem', async () => advice.test(await problems()));
-  await ctl(extract(await problems(), advice).split(' '), { directory: '/root/yarn-classic' });
-  assert.equal(await openSite('yarn-classic'), page);
 });
 
 for (const manager of ['pnpm', 'yarn', 'bun'])

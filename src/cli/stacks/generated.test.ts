@@ -21,7 +21,8 @@ test('a directory is deployed without its compose file for development, unless t
   await putAs(context, keyOf('demo', 'cluster'), meta);
   const deploy = (...flags: string[]) => settle(context, ctl(context, 'stack', 'deploy', 'shop', ...flags));
 
-  await deploy('--dry-run');
+  // The advice on a lost image has this flag.
+  await deploy('--dry-run', '--build');
   assert.match(context.printed.out, /shop-app/);
   assert.match(context.printed.err, /compose\.yaml is not used/);
 

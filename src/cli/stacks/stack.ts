@@ -112,7 +112,7 @@ function addDeploy(stacks: Command, { env, stdin }: StackHost): void {
         if (flags.image !== undefined || (!flags.takeOver && !findComposeFiles(flags, env)))
           return deployWithoutCompose(context, stack, appFlags);
 
-        const asksForCompose = build || flags.takeOver || flags.profile || namedComposeFiles(flags, env);
+        const asksForCompose = flags.takeOver || flags.profile || namedComposeFiles(flags, env);
         const appCode = asksForCompose ? undefined : await deployPastDevelopmentFile(context, stack, appFlags);
         if (appCode !== undefined) return appCode;
 

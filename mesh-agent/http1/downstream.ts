@@ -92,7 +92,7 @@ export class Downstream implements MessageSink {
     this.#clock = clock;
     this.#limits = limits;
     this.#keepAliveMs = keepAliveMs;
-    this.#reader = new MessageReader(this, limits.maxHeadBytes);
+    this.#reader = new MessageReader(this, limits.maxHeadBytes, 'requests');
     stream.on('data', this.#onData);
     stream.on('drain', this.#onDrain);
     stream.on('end', this.#onEnd);

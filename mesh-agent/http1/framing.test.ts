@@ -56,10 +56,11 @@ const rows: Row[] = [
   { lines: ['Transfer-Encoding:', ' chunked'] },
   { lines: ['X-A: b', '\tTransfer-Encoding: chunked'] },
   { lines: [' Transfer-Encoding: chunked'] },
-  { lines: ['X-A: b\nTransfer-Encoding: chunked'] },
   { lines: ['X-A: b\rTransfer-Encoding: chunked'] },
-  { lines: ['X-A: b\n'] },
+  { lines: ['Content-Length: 5\nTransfer-Encoding: chunked'] },
+  { lines: ['X-A: b\n Transfer-Encoding: chunked'] },
 ];
+const withBareLf: Row[] = [{ lines: ['X-A: b\nTransfer-Encoding: chunked'] }, { lines: ['X-A: b\n'] }];
 
 let mesh: Mesh;
 let control: number;
@@ -68,6 +69,8 @@ let received = '';
 let answer = '';
 /** The app answers when it has received this. */
 let awaited = '';
+/** If set, the app leaves its connections open, and adds each one that it responds on. */
+let keptOpen: Set<Socket> | undefined;
 
 before(async () => {
   mesh = await Mesh.create();
@@ -78,7 +81,9 @@ before(async () => {
     socket.on('error', () => undefined);
     socket.on('data', (bytes: Buffer) => {
       received += bytes.toString('latin1');
-      if (received.endsWith(awaited) || received.includes(' /second ')) socket.end(answer, 'latin1');
+      if (!received.endsWith(awaited) && !received.includes(' /second ')) return;
+      if (keptOpen?.add(socket)) socket.write(answer, 'latin1');
+      else socket.end(answer, 'latin1');
     });
   });
   await new Promise<void>((resolve) => server.listen(app, '127.0.0.1', resolve));
@@ -114,7 +119,7 @@ const nameOf = ({ lines, version }: Row): string =>
   `${version === undefined ? '' : `HTTP/${version} `}${JSON.stringify(lines)}`;
 
 describe('fields that frame a request', () => {
-  for (const row of rows) {
+  for (const row of [...rows, ...withBareLf]) {
     const { lines, received: expected, version = '1.1' } = row;
     it(`${nameOf(row)}: ${expected ? `the app receives ${JSON.stringify(expected)}` : '400, and the connection closes'}`, async () => {
       awaited = bodyOf(lines);
@@ -140,6 +145,29 @@ describe('fields that frame a response', () => {
         return assert.deepEqual([framingOf(got), got.endsWith(`\r\n\r\n${bodyOf(lines)}`)], [expected, true]);
       assert.match(got, /^HTTP\/1\.1 502 .*x-photoncloud-error: upstream_failed/s);
       assert.ok(!got.includes('200 OK'));
+    });
+  }
+});
+
+describe('a response whose lines end with a bare LF', () => {
+  const heads = {
+    'all lines': 'HTTP/1.1 400 Bad\nX-A: b\nContent-Length: 4\n\n',
+    'the fields, as in CGI': 'HTTP/1.1 400 Bad\r\nX-A: b\nContent-Length: 4\n\n',
+    'the empty line, as from gunicorn': 'HTTP/1.1 400 Bad\r\nX-A: b\r\nContent-Length: 4\r\n\n',
+    'only a line of a 1xx response': 'HTTP/1.1 103 Hints\n\r\nHTTP/1.1 400 Bad\r\nX-A: b\r\nContent-Length: 4\r\n\r\n',
+  };
+  for (const [name, head] of Object.entries(heads)) {
+    it(`${name}: the caller receives CR LF, and the connection gets no other request`, async (t) => {
+      const sockets = (keptOpen = new Set());
+      t.after(() => (keptOpen = undefined));
+      awaited = '\r\n\r\n';
+      answer = `${head}\r\n\r\n`;
+      for (let call = 0; call < 2; call++) {
+        const got = await ask('GET / HTTP/1.1\r\nHost: web\r\nConnection: close\r\n\r\n');
+        assert.match(got, /HTTP\/1\.1 400 Bad\r\nX-A: b\r\ncontent-length: 4\r\n.*\r\n\r\n\r\n\r\n$/s);
+        assert.doesNotMatch(got, /(?<!\r)\n/);
+      }
+      assert.equal(sockets.size, 2);
     });
   }
 });

@@ -85,7 +85,7 @@ function read(pieces: readonly Buffer[], payload = false): Seen {
     body: (bytes) => void seen.bodies.push((seen.bodies.pop() ?? '') + bytes.toString('latin1')),
     end: (trailers) => void seen.trailers.push(passedTrailers(trailers, new Set())),
   };
-  const reader = new MessageReader(sink, 65_536);
+  const reader = new MessageReader(sink, 65_536, 'requests');
   try {
     for (const piece of pieces) {
       let rest: Buffer | undefined = piece;

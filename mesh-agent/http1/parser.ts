@@ -1,6 +1,7 @@
 // Splits a stream of bytes into HTTP/1 messages.
 // Guarantees: passes bodies on at once and unchanged, including chunk framing; holds trailers back until they are
-// complete; parses chunk framing strictly (no bare LF, only extensions after a size).
+// complete; parses chunk framing strictly (no bare LF, only extensions after a size). Only the head of a response may
+// have lines that end with a bare LF (RFC 9112 §2.2); the sink gets them with CR LF.
 import { BadMessage, Fields, noFields } from './headers.ts';
 import type { Framing } from './message-head.ts';
 
@@ -18,7 +19,7 @@ export interface MessageSink {
   end(trailers: Fields): void;
 }
 
-const emptyLine = Buffer.from('\r\n\r\n', 'latin1');
+const bareLf = /(?<!\r)\n/;
 const cr = 0x0d;
 const lf = 0x0a;
 const semicolon = 0x3b;
@@ -28,17 +29,21 @@ const maxExtension = 1024;
 const framing = ['content-length', 'transfer-encoding'] as const;
 
 export class MessageReader {
+  /** Set after a head with a bare LF. Its sender may have meant that as a part of a value, and so another end. */
+  hasReadBareLf = false;
   readonly #sink: MessageSink;
   readonly #maxHead: number;
+  readonly #reads: 'requests' | 'responses';
   /** The first part of an incomplete head. */
   #partialHead: Buffer | undefined;
   #framing: Framing | 'head' | 'payload' | 'over' = 'head';
   #bodyBytesLeft = 0;
   #chunks: ChunkScanner | undefined;
 
-  constructor(sink: MessageSink, maxHeadBytes: number) {
+  constructor(sink: MessageSink, maxHeadBytes: number, reads: 'requests' | 'responses') {
     this.#sink = sink;
     this.#maxHead = maxHeadBytes;
+    this.#reads = reads;
   }
 
   /** Checks whether a part of a head has arrived. */
@@ -82,22 +87,36 @@ export class MessageReader {
         bytes = bytes.subarray(2);
         scanned = 0;
       }
-      const end = bytes.indexOf(emptyLine, scanned);
-      if ((end < 0 ? bytes.length : end) > this.#maxHead)
+      const end = endOfHead(bytes, scanned);
+      if ((end < 0 ? bytes.length : end - 4) > this.#maxHead)
         throw new BadMessage(`the header section is larger than ${this.#maxHead} bytes`, true);
       if (end < 0) {
         // A client that ends lines with LF alone may never send the empty line that is expected.
-        if (hasBareLf(bytes, scanned)) throw new BadMessage('a header line does not end with CR LF');
+        if (hasBareLf(bytes, scanned)) this.#noteBareLf();
         if (bytes.length > 0) this.#partialHead = bytes;
         return undefined;
       }
-      const framing = this.#sink.head(bytes.toString('latin1', 0, end + 2));
-      bytes = bytes.subarray(end + 4);
+      const head = this.#withCrLf(bytes.toString('latin1', 0, end));
+      const framing = this.#sink.head(head.slice(0, -2));
+      bytes = bytes.subarray(end);
       scanned = 0;
       if (framing === 'again') continue;
       this.#beginBody(framing);
       return bytes;
     }
+  }
+
+  /** Returns a head in which each line ends with CR LF. Throws as `#noteBareLf`. */
+  #withCrLf(head: string): string {
+    if (!bareLf.test(head)) return head;
+    this.#noteBareLf();
+    return head.replaceAll(/\r?\n/g, '\r\n');
+  }
+
+  /** Notes a bare LF in a response. Throws BadMessage in a request: a proxy before this one may have read it otherwise. */
+  #noteBareLf(): void {
+    if (this.#reads === 'requests') throw new BadMessage('a header line does not end with CR LF');
+    this.hasReadBareLf = true;
   }
 
   /** Prepares to read a body with this framing. A number is its length in bytes; 0 completes the message at once. */
@@ -155,6 +174,15 @@ export class MessageReader {
     this.#finish(chunks.trailers === '' ? noFields : new Fields(chunks.trailers, 0));
     return bodyEnd === bytes.length ? undefined : bytes.subarray(bodyEnd);
   }
+}
+
+/** Returns the position after the first empty line, or -1. A line ends with LF, or with CR LF. */
+function endOfHead(bytes: Buffer, from: number): number {
+  for (let at = bytes.indexOf(lf, from); at >= 0; at = bytes.indexOf(lf, at + 1)) {
+    const next = bytes[at + 1] === cr ? at + 2 : at + 1;
+    if (bytes[next] === lf) return next + 1;
+  }
+  return -1;
 }
 
 function hasBareLf(bytes: Buffer, from: number): boolean {

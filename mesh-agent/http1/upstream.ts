@@ -62,7 +62,7 @@ export class Upstream implements MessageSink {
   constructor(stream: Socket, limits: Limits, clock: Clock) {
     this.stream = stream;
     this.outbox = new Outbox(stream);
-    this.#reader = new MessageReader(this, limits.maxHeadBytes);
+    this.#reader = new MessageReader(this, limits.maxHeadBytes, 'responses');
     this.alarm = new Alarm(clock, what, this, () => this.#receiver?.answerLate());
     this.#idleAlarm = new Alarm(clock, what, this, () =>
       this.#abort(new Error('the connection was idle for too long')),
@@ -78,6 +78,8 @@ export class Upstream implements MessageSink {
   }
 
   get isUsable(): boolean {
+    // The rest of such a response must not pass for the response to another request.
+    if (this.#reader.hasReadBareLf) return false;
     return !this.stream.destroyed && this.stream.writable && !this.stream.readableEnded;
   }
 

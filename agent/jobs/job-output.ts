@@ -1,7 +1,8 @@
 // Saves the last output of tasks in the store, so that operators can read it without access to the node.
 // Guarantees: while a task runs, at most one write in five seconds, fewer with much output, and only for new output.
 // After the task has ended, its last lines are saved before it is reported as gone. An earlier attempt never overwrites
-// a later one. If the output can't be saved within 30 s, the agent logs a warning and the task ends without it.
+// a later one. If the output can't be saved within 30 s, the agent logs a warning and the task ends without it. The
+// task's secrets are hidden in it.
 import { contain } from '#platform/exceptions.ts';
 import type { Guard, NodePorts, Output, Timer } from '#platform/ports.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
@@ -13,10 +14,12 @@ import { timestamp } from '#model/core/time.ts';
 import type { Engines } from '#agent/core/engines.ts';
 import { commitOne } from '#store/commit.ts';
 import type { Part, PassResult } from '#agent/core/part.ts';
+import type { OutputRedactor } from '#agent/secrets/app-output.ts';
 import { asPhotonError } from '#model/core/errors.ts';
 
 export interface TaskOutputsOptions extends Omit<NodePorts, 'random'> {
   engines: Engines;
+  redactor: OutputRedactor;
   /** The own session, while the store is trusted. */
   guard: () => Guard | undefined;
   /** Called when the last output of a task is saved, or can't be saved. */
@@ -149,8 +152,9 @@ export class TaskOutputs implements Part {
     if (!engine) return 'its driver is disabled on this node';
     try {
       const output = await engine.output(followed.unit);
-      if (output.text === '' || output.text === followed.text) return undefined;
-      return await this.#write(followed, output);
+      const text = this.#options.redactor.outputOf(followed.assignment, output.text);
+      if (text === '' || text === followed.text) return undefined;
+      return await this.#write(followed, { ...output, text });
     } catch (thrown) {
       return asPhotonError(thrown).message;
     }

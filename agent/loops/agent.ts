@@ -207,7 +207,7 @@ function listParts({ interfaces, config, common, metrics, mark }: Wiring, named:
     interfaces.wireguard,
     interfaces.ufw,
     // Before `actions`: they follow without a wait, and their timers end before the grace time begins.
-    new PassEvents(interfaces, named.events),
+    new PassEvents(interfaces, named.events, named.context.redactor),
     interfaces.watchHangs?.(named.events),
     named.probes,
     named.context.postStarts,

@@ -45,6 +45,7 @@ import type { LoopInterfaces } from './interfaces.ts';
 import { refused } from '#agent/core/policy.ts';
 import type { ServiceUsers } from '#agent/processes/service-users.ts';
 import type { Downloads } from '#agent/images/downloads.ts';
+import type { OutputRedactor } from '#agent/secrets/app-output.ts';
 import type { SecretCache } from '#agent/secrets/cache.ts';
 import type { InstanceFiles } from '#agent/secrets/instance-files.ts';
 import { adminSocket, type MeshStore, sidecarProcess } from '#agent/network/sidecars/sidecar.ts';
@@ -87,6 +88,7 @@ export interface ApplyContext {
   ranges: NodeRanges;
   users: ServiceUsers;
   secretCache: SecretCache;
+  redactor: OutputRedactor;
   secretFiles: InstanceFiles;
 }
 

@@ -63,7 +63,7 @@ export class NodeReports implements Part {
   constructor(options: NodeReportsOptions) {
     this.#options = options;
     const { context, events, storeEndpoints, onDue } = options;
-    const { interfaces, config, restarts, images } = context;
+    const { interfaces, config, restarts, images, redactor } = context;
     const nodeId = config.node.node_id;
     this.#addressCheck = new AddressCheck({
       ...interfaces,
@@ -81,6 +81,7 @@ export class NodeReports implements Part {
       nodeId,
       restarts,
       images,
+      redact: (assignment, text) => redactor.redact(assignment, text),
       onInstance: (before, after) => events.note(eventsOfInstance(before, after)),
       onNode: (before, after) => events.note(eventsOfNode(nodeId, before, after)),
       onDue,

@@ -7,6 +7,7 @@ import { brokenFileEvents } from '#plan/core/event.ts';
 import type { EventRecorder } from '#store/events.ts';
 import type { AgentInterfaces } from '#agent/core/interfaces.ts';
 import type { Part, PassResult } from '#agent/core/part.ts';
+import type { OutputRedactor } from '#agent/secrets/app-output.ts';
 
 const outputPatienceMs = 2000;
 
@@ -14,11 +15,13 @@ const outputPatienceMs = 2000;
 export class PassEvents implements Part {
   readonly #interfaces: AgentInterfaces;
   readonly #events: EventRecorder;
+  readonly #redactor: OutputRedactor;
   #previous: LastPass | undefined;
 
-  constructor(interfaces: AgentInterfaces, events: EventRecorder) {
+  constructor(interfaces: AgentInterfaces, events: EventRecorder, redactor: OutputRedactor) {
     this.#interfaces = interfaces;
     this.#events = events;
+    this.#redactor = redactor;
   }
 
   follow({ snapshot, work }: PassResult): void {
@@ -28,13 +31,14 @@ export class PassEvents implements Part {
     this.#previous = lastPassOf(this.#previous, snapshot, work);
   }
 
-  /** Adds the app's last output, if the engine returns it within 2 s. */
+  /** Adds the app's last output without its secrets, if the engine returns it within 2 s. */
   async #noteCrash(work: LocalInstance, snapshot: NodeSnapshot): Promise<void> {
     const driver = driverOf(work.assignment);
     const unit = work.unit.known ? work.unit.value : undefined;
     const engine = driver && this.#interfaces.engines[driver];
     const printed = engine && unit ? engine.output(unit.id).then(({ text }) => text) : Promise.resolve('');
     const silence = this.#interfaces.clock.sleep(outputPatienceMs).then(() => '');
-    this.#events.note(crashNote(work, snapshot, await Promise.race([printed, silence]).catch(() => '')));
+    const output = await Promise.race([printed, silence]).catch(() => '');
+    this.#events.note(crashNote(work, snapshot, this.#redactor.outputOf(work.assignment, output)));
   }
 }

@@ -34,6 +34,7 @@ import { LocalTargets } from '#agent/network/firewall/local-targets.ts';
 import { FirewallObserver } from '#agent/network/firewall/observe.ts';
 import { NodeRanges } from '#agent/network/ranges.ts';
 import type { PassResult } from '#agent/core/part.ts';
+import { OutputRedactor } from '#agent/secrets/app-output.ts';
 import { SecretCache } from '#agent/secrets/cache.ts';
 import { InstanceFiles } from '#agent/secrets/instance-files.ts';
 import { adminSocket, MeshStore } from '#agent/network/sidecars/sidecar.ts';
@@ -197,6 +198,7 @@ function createApplyContext({ interfaces, config, common, mark }: Wiring): Apply
   const { clock, clusterId, files, log, paths, prober, uid } = common;
   const bundle = new TrustBundle(files, paths.bundle);
   const secretCache = new SecretCache(common);
+  const redactor = new OutputRedactor(secretCache);
   interfaces.wireguard?.onChange(() => mark('wireguard'));
   const localCalls = new LocalCalls(interfaces);
   return {
@@ -204,6 +206,7 @@ function createApplyContext({ interfaces, config, common, mark }: Wiring): Apply
     config,
     paths,
     secretCache,
+    redactor,
     secretFiles: new InstanceFiles(interfaces.memory, secretCache),
     bundle,
     identity: new NodeIdentity({ config, files, clock, log, bundle }),
@@ -220,7 +223,7 @@ function createApplyContext({ interfaces, config, common, mark }: Wiring): Apply
     keepalived: new Keepalived({ ...common, config, onChange: () => mark('keepalived') }),
     postStarts: new PostStarts({ ...common, path: paths.postStarts, onChange: mark }),
     verifications: new Verifications({ clock, prober, onChange: mark }),
-    outputs: new TaskOutputs({ ...common, onKept: mark }),
+    outputs: new TaskOutputs({ ...common, redactor, onKept: mark }),
     cleaner: new ImageCleaner({
       interfaces,
       settings: config.images,

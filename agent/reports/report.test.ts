@@ -28,6 +28,7 @@ class Bed {
   /** How often the reporter has asked for a new view. */
   asked = 0;
   readonly reporter = new Reporter({
+    redact: (_, text) => text,
     store: this.client,
     clock: this.clock,
     random: seededRandom(1),

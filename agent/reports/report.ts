@@ -12,7 +12,14 @@ import { routedAddressOf } from '#plan/network/addresses/routed-containers.ts';
 import { hasMeshPorts, servedSubset } from '#plan/network/sidecars/sidecars.ts';
 import { encodeRecord } from '#model/validation/validate.ts';
 import { parseRecord } from '#model/validation/parse-entry.ts';
-import type { Condition, InstanceReport, Node, NodeReport, ServiceInstance } from '#model/core/generated.ts';
+import type {
+  Assignment,
+  Condition,
+  InstanceReport,
+  Node,
+  NodeReport,
+  ServiceInstance,
+} from '#model/core/generated.ts';
 import { keyOf, parseKey } from '#model/core/keys.ts';
 import type { RecordByKind } from '#model/core/kinds.ts';
 import { isImageVolume } from '#model/volumes/slot-volumes.ts';
@@ -30,6 +37,7 @@ import {
   instanceVerdictOf,
 } from '#plan/apps/instances/report.ts';
 import type { CopyIds, NodePlan, NodeSnapshot } from '#plan/core/node/snapshot.ts';
+import { withRedactedOutput } from '#plan/secrets/printed-secrets.ts';
 import { databasesToReport, isClosed } from '#plan/volumes/new-database.ts';
 import { commit, type Outcome, type Write } from '#store/commit.ts';
 import type { Session } from '#agent/store/session.ts';
@@ -54,6 +62,8 @@ export interface ReporterOptions extends NodePorts {
   /** `service/instance` → restarts by this run of the agent. */
   restarts: ReadonlyMap<string, number>;
   images: ReadonlyMap<string, string>;
+  /** Hides the secrets of an app in a text. */
+  redact: (assignment: Assignment, text: string) => string;
   /** Called after a report was written. */
   onInstance?: (before: ServiceInstance, after: ServiceInstance) => void;
   onNode?: (before: Partial<NodeReport>, after: NodeReport) => void;
@@ -279,9 +289,10 @@ export class Reporter {
     const { snapshot } = view;
     const nowMs = this.#options.clock.monotonic();
     const unit = local.unit.known ? local.unit.value : undefined;
+    const verdict = instanceVerdictOf(snapshot, view.plan, local, before);
     const after = instanceAfter(
       before,
-      instanceVerdictOf(snapshot, view.plan, local, before),
+      withRedactedOutput(verdict, (text) => this.#options.redact(assignment, text)),
       unit,
       this.#factsOf(view, local, before),
     );

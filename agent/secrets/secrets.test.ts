@@ -4,8 +4,8 @@ import type { AgentConfig } from '#agent/config/config.ts';
 import { type Bed, cluster, withBed } from '#agent/testing/testbed.ts';
 import { sha256Hex } from '#model/core/digest.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import type { Assignment, Run, SecretUse } from '#model/core/generated.ts';
-import { keyOf } from '#model/core/keys.ts';
+import type { Assignment, Event, JobOutput, Run, SecretUse } from '#model/core/generated.ts';
+import { keyOf, reportedKeyOf } from '#model/core/keys.ts';
 
 const key = keyOf(cluster, 'assignment', 'node-1', 'web', 'web-0');
 const directory = '/run/memory/node-1/web_web-0';
@@ -147,4 +147,67 @@ test('a value that no variable can have is refused without being shown', () =>
       (await bed.instance('web-0'))?.reason ?? '',
       /^process_failed: the secret blob can't be an environment variable: its value is not text$/,
     );
+  }));
+
+const login: [SecretUse, string][] = [[{ name: 'url', env: 'URL' }, 'postgres://app:swordfish@db']];
+const prints = 'refused swordfish\n';
+
+async function crashOutput(bed: Bed): Promise<unknown> {
+  bed.host.crashUnit('web-0', 1);
+  const read = () => bed.read<Event>(reportedKeyOf(cluster, 'node-1', 'event', 'instance', 'web-0', 'crashed'));
+  await bed.clock.until(async () => (await read()) !== undefined, 120_000, 'the event');
+  return (await read())?.details?.['output'];
+}
+
+test('a secret that an app has printed is hidden in the event of its crash, even after a restart of the agent', () =>
+  withBed(async (bed) => {
+    const policy = { keep_secrets: false };
+    bed.host.behaviour = () => ({ prints });
+    await started(bed, login, { policy });
+    restart(bed, { policy });
+    await bed.clock.advance(60_000);
+    assert.match(String(await crashOutput(bed)), /refused \*\*\* /);
+  }));
+
+test('an agent that lacks the secrets of an app stores none of its output', () =>
+  withBed(async (bed) => {
+    const policy = { keep_secrets: false };
+    bed.host.behaviour = () => ({ prints });
+    await started(bed, login, { policy });
+    loseControllers(bed);
+    restart(bed, { policy });
+    await bed.clock.advance(60_000);
+    assert.match(String(await crashOutput(bed)), /^\(not stored: /);
+  }));
+
+test('a secret that a health command has printed is hidden in the reason of the instance', () =>
+  withBed(async (bed) => {
+    await started(bed, login);
+    bed.host.behaviour = () => ({ prints, healthyAfterMs: 1e9 });
+    const { run } = (await bed.read<Assignment>(key)) ?? assert.fail();
+    await bed.assign('web-1', { ...(run && { run }), health: { type: 'command', command: ['check'] } });
+    const reported = async () => JSON.stringify(await bed.instance('web-1'));
+    await bed.clock.until(async () => (await reported()).includes('refused'), 120_000, 'the failed check');
+    assert.doesNotMatch(await reported(), /swordfish/);
+  }));
+
+test('a secret that a job has printed is hidden in its stored output', () =>
+  withBed(async (bed) => {
+    await started(bed, login);
+    bed.host.behaviour = () => ({ prints, exitAfterMs: 10, exitCode: 1 });
+    const ids = { service: 'web', run_id: 'r1' };
+    await bed.put(keyOf(cluster, 'job-run', 'web', 'r1'), {
+      ...ids,
+      trigger: 'operator',
+      created_at: '2026-01-01T00:00:00Z',
+    });
+    const { run } = (await bed.read<Assignment>(key)) ?? assert.fail();
+    await bed.assign('web-1', {
+      ...(run && { run }),
+      health: { type: 'none' },
+      job: { run_id: 'r1', index: 0, attempt: 1 },
+    });
+    await bed.untilState('web-1', 'gone');
+    const output = await bed.read<JobOutput>(reportedKeyOf(cluster, 'node-1', 'job-output', 'web', 'r1', '0'));
+    assert.equal(output?.text, 'web-1 starts\nrefused ***\nends with 1\n');
   }));

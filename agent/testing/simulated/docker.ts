@@ -344,7 +344,7 @@ export class SimulatedDocker {
     delete unit.error;
     Object.assign(unit, { state: 'running', startedAt: now, pid: this.#pids++ });
     this.#host.starts.push({ instance: unit.labels.instance, atMs: this.#host.clock.monotonic() });
-    container.output += `${unit.labels.instance} starts\n`;
+    container.output += `${unit.labels.instance} starts\n${behaviour.prints ?? ''}`;
     container.ignoresSignals = behaviour.ignoresSignals ?? false;
     container.healthyAt = now + (behaviour.healthyAfterMs ?? 0);
     if (behaviour.exitAfterMs !== undefined) {
@@ -375,10 +375,11 @@ export class SimulatedDocker {
       const counts = before.state !== 'starting' || now - (unit.startedAt ?? 0) >= startPeriodMs;
       const failures = passes ? 0 : before.failures + (counts ? 1 : 0);
       const state = passes ? 'healthy' : failures >= retries ? 'unhealthy' : before.state;
+      const { prints = `${instance} is not healthy\n` } = this.#host.behaviour(instance, spec);
       unit.health = {
         state,
         failures,
-        ...(!passes && { failure: { exitCode: 1, output: `${instance} is not healthy\n` } }),
+        ...(!passes && { failure: { exitCode: 1, output: prints } }),
       };
       if (state !== before.state) this.#changed(unit);
       this.#checkAfter(container, state === 'starting' ? intervalMs / 10 : intervalMs);

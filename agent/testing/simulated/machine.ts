@@ -12,6 +12,8 @@ export interface AppBehaviour {
   /** When it exits by itself. */
   exitAfterMs?: number;
   exitCode?: number;
+  /** What a container prints at its start, and in each health check that fails. */
+  prints?: string;
   oomKills?: number;
   /** Only SIGKILL ends it. */
   ignoresSignals?: boolean;

@@ -127,10 +127,11 @@ test('a module gets its secrets, which are in no argument list, and its exit cod
   assert.equal(code, 7, lines.join('\n'));
   for (const line of [
     'waiting',
-    `TOKEN=${value}`,
+    // The agent hides exactly the value of the secret.
+    'TOKEN=***',
     'PHOTONCLOUD_TASK=0',
     'PHOTONCLOUD_SECRETS=/run/secrets',
-    value,
+    '***',
     'r /run/secrets/token: ok',
   ])
     assert.ok(lines.includes(line), `${line} is missing in:\n${lines.join('\n')}`);

@@ -26,6 +26,13 @@ const withPasswords = [
   'app:«s3cret»@db:3306/shop',
   '{"user": "app", "password": "«two words»"}',
   'redis-server --requirepass «s3cret» --port 1',
+  'command: ["redis-server", "--requirepass", «"s3cret"»]',
+  'redis-cli -h cache -a «s3cret» ping | grep -a PONG',
+  'test: ["CMD", "valkey-cli", "-a", «"two words"», "ping"]',
+  '/usr/bin/mysqladmin ping -uroot -p«s3cret» --silent',
+  'test: ["CMD", "mariadb", "-p«s3cret»", "-e", "select 1"]',
+  "mysql -p«'two words'»",
+  'sqlcmd -U sa -P «s3cret»',
   '-Dspring.datasource.password=«s3cret» -Xmx1g',
   '+      POSTGRES_PASSWORD: «a&b;c»\n-      - DATABASE_URL=postgres://app:«s3cret»@db/shop\n',
 ];
@@ -48,6 +55,11 @@ test('a text without a password stays as it is', () => {
     'mailto:ada@example.org',
     `web:1@sha256:${'0a'.repeat(32)}`,
     'invalid password: too short',
+    'ls -a /data && mkdir -pv /data',
+    'mysql -p shop',
+    '["mysql", "-p", "shop"]',
+    'mysqladmin ping -p$$MYSQL_ROOT_PASSWORD',
+    'redis-cli -p 6379 ping; ls -a /data',
   ];
   for (const text of texts) assert.equal(withoutCredentials(text), text);
 });
@@ -62,4 +74,11 @@ test('a record loses the passwords of its variables and commands, under any name
     args: ['--requirepass', '(hidden)', '--no-password', '--url=http://app:(hidden)@web'],
   });
   assert.equal(withoutPasswords('a', '$.run.env["db.password"]'), '(hidden)');
+});
+
+test('a short option in a list hides a password only for its client', () => {
+  const shown = (command: string): string => withoutPasswords(command.split(' ')).join(' ');
+  assert.equal(shown('CMD redis-cli -p 6379 -a s3cret ping'), 'CMD redis-cli -p 6379 -a (hidden) ping');
+  assert.equal(shown('/usr/bin/mysqladmin -ps3cret ping'), '/usr/bin/mysqladmin (hidden) ping');
+  assert.equal(shown('ls -a data -pv'), 'ls -a data -pv');
 });

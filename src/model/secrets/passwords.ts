@@ -15,6 +15,23 @@ const ending = '(?:PASS(?:WORD|WD|PHRASE)?|PWD|SECRET|TOKEN|(?:API|ACCESS|ACCOUN
 const variableEnding = `(?:${ending}|_KEY(?:_BASE)?|SALT|CREDENTIALS?)`;
 const quoted = String.raw`"[^"\n]{1,500}"|'[^'\n]{1,500}'`;
 
+/** Clients with a short option for their password, which means something else to other programs. */
+const clients = [
+  { name: '(?:redis|valkey|keydb)-cli', option: '-a' },
+  { name: 'mongo(?:sh|dump|restore)?|sshpass', option: '-p' },
+  { name: 'sqlcmd|mosquitto_[ps]ub', option: '-P' },
+];
+/** These take it without a space: `-pX`. */
+const mysqlClient = 'mysql(?:admin|check|dump)?|mariadb(?:-admin|-check|-dump)?';
+/** Between the words of a command, which may be a list in a compose file. */
+const gap = `(?:["']?, ?| )`;
+
+/** Returns the place of a password that follows an option of a client, within one command. */
+function afterOption(client: string, option: string): RegExp {
+  const command = String.raw`(?<![\w-])(?:${client})(?=[\s"',])[^\n;|&]{0,200}?[\s"']${option}`;
+  return new RegExp(String.raw`(${command})(?!["'][,\]])(${quoted}|[^\s"']{1,500})`, 'g');
+}
+
 /** Each matches what precedes a password, and the password. */
 const places = [
   // A variable in a shell, a compose file or a patch: `DB_PASSWORD=x`, `DB_PASSWORD: x`.
@@ -24,7 +41,10 @@ const places = [
   // A query, libpq, JDBC or an option: `?password=x&`, `host=db password=x`, `--password=x`.
   new RegExp(String.raw`((?:${ending}|[?&](?:key|auth|sig|signature))=)(${quoted}|[^\s&;"']{1,500})`, 'gi'),
   // An option with its value in the next word: `--requirepass x`.
-  new RegExp(String.raw`(--[\w-]{0,32}${ending} )(?!-)(${quoted}|[^\s"']{1,500})`, 'gi'),
+  new RegExp(String.raw`(--[\w-]{0,32}${ending}${gap})(?!["']?-)(${quoted}|[^\s"']{1,500})`, 'gi'),
+  // `redis-cli -a x`, `mysql -px`.
+  ...clients.map(({ name, option }) => afterOption(name, option + gap)),
+  afterOption(mysqlClient, '-p'),
   // JSON: `"password": "x"`.
   new RegExp(String.raw`(${ending}": ?")([^"\n]{1,500})`, 'gi'),
   // Go's MySQL driver, and a URL without its scheme: `app:x@tcp(db)/shop`, `app:x@db:3306`.
@@ -42,25 +62,44 @@ function replacementOf(password: string): string {
   return /^["']?\$\$?(?:\{\w+\}|[A-Z_]+)["']?$/.test(password) ? password : hidden;
 }
 
-/** Hides the credentials in the part of a URL that follows `://`. Users rarely escape the `@` or `/` in them. */
-function withoutUserInfo(scheme: string, rest: string): string {
+type Replace = (password: string) => string;
+
+/** Replaces the credentials in the part of a URL that follows `://`. Users rarely escape the `@` or `/` in them. */
+function replaceUserInfo(scheme: string, rest: string, replace: Replace): string {
   const [user] = /^[^:/?#]*:(?!\d{1,5}[/?])/.exec(rest) ?? [];
   const firstAt = user === undefined ? -1 : rest.indexOf('@', user.length + 1);
   if (user === undefined || firstAt < 0)
-    return tokenSchemes.test(scheme) ? rest.replace(/^[^/?#@]+(?=@)/, replacementOf) : rest;
+    return tokenSchemes.test(scheme) ? rest.replace(/^[^/?#@]+(?=@)/, replace) : rest;
 
   const [beforePath = ''] = rest.slice(firstAt).split(/[/?]/, 1);
   const end = firstAt + beforePath.lastIndexOf('@');
-  return user + replacementOf(rest.slice(user.length, end)) + rest.slice(end);
+  return user + replace(rest.slice(user.length, end)) + rest.slice(end);
+}
+
+function replaceCredentials(text: string, replace: Replace): string {
+  const url = /([a-z]{0,16}):\/\/((?:(?!\w{1,16}:\/\/)[^\s"]){1,1000})/gi;
+  let shown = text.replaceAll(
+    url,
+    (_, scheme: string, rest: string) => `${scheme}://${replaceUserInfo(scheme, rest, replace)}`,
+  );
+  for (const place of places)
+    shown = shown.replaceAll(place, (_, before: string, password: string) => before + replace(password));
+  return shown;
 }
 
 /** Hides the passwords in a text: in URLs, connection strings, options and assignments. */
 export function withoutCredentials(text: string): string {
-  const url = /([a-z]{0,16}):\/\/((?:(?!\w{1,16}:\/\/)[^\s"]){1,1000})/gi;
-  let shown = text.replaceAll(url, (_, scheme: string, rest: string) => `${scheme}://${withoutUserInfo(scheme, rest)}`);
-  for (const place of places)
-    shown = shown.replaceAll(place, (_, before: string, password: string) => before + replacementOf(password));
-  return shown;
+  return replaceCredentials(text, replacementOf);
+}
+
+/** Returns the passwords that `withoutCredentials` finds in a text, without their quotes. */
+export function credentialsIn(text: string): string[] {
+  const found: string[] = [];
+  replaceCredentials(text, (password) => {
+    found.push(password.replace(/^(["'])(.*)\1$/, '$2'));
+    return password;
+  });
+  return found;
 }
 
 /** Returns the value of an environment variable without what looks like a password. */
@@ -68,11 +107,21 @@ export function shownValueOf(name: string, value: string): string {
   return isPasswordName(name) ? hidden : withoutCredentials(value);
 }
 
-/** Checks whether an entry of a list is a password, because the option before it says so. */
+/** Checks whether a command runs a client. A list may begin with `CMD`, or with an entrypoint. */
+function runsClient(command: readonly unknown[], client: string): boolean {
+  const program = new RegExp(`(?:^|/)(?:${client})$`);
+  return command.slice(0, 3).some((word) => typeof word === 'string' && program.test(word));
+}
+
+/** Checks whether an entry of a list is a password, because the words before it say so. */
 export function isPasswordArgument(list: readonly unknown[], at: number): boolean {
-  const [option, argument] = [list[at - 1], list[at]];
-  if (typeof option !== 'string' || typeof argument !== 'string') return false;
-  return passwordOption.test(option) && !argument.startsWith('-');
+  const previous = list[at - 1];
+  const argument = list[at];
+  if (typeof previous !== 'string' || typeof argument !== 'string') return false;
+  if (argument.startsWith('-')) return /^-p./.test(argument) && runsClient(list, mysqlClient);
+  return (
+    passwordOption.test(previous) || clients.some(({ name, option }) => previous === option && runsClient(list, name))
+  );
 }
 
 /** Hides the passwords in a record or a part of one, at any depth. `path`: the JSON path of that part. */

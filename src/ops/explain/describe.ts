@@ -17,8 +17,8 @@ export interface Description extends ListedRecord {
 }
 
 /**
- * Returns the selected records with their status, events and related records, and hides their passwords. Throws `invalid_argument`, or `not_found`
- * if an id matches none.
+ * Returns the selected records with their status, events and related records, and hides their passwords. Throws
+ * `invalid_argument`, or `not_found` if an id matches none.
  * @role viewer for stacks
  */
 export async function describeRecords(context: OpContext, { kind: name, ids = [] }: Selection): Promise<Description[]> {

@@ -73,8 +73,8 @@ export function withSecrets(snapshot: NodeSnapshot, work: LocalInstance, steps: 
     secrets: uncached,
     reason: 'it needs them',
   };
-  const actions: NodeAction[] =
-    uncached.length === 0 || (areFilesCurrent && snapshot.policy.keep_secrets === false) ? [] : [fetch];
+  // Even an app that has its files needs them in the agent, which hides them in its output.
+  const actions: NodeAction[] = uncached.length === 0 ? [] : [fetch];
   const isEnding = steps.actions.some(({ kind }) => kind === 'stop_unit' || kind === 'remove_unit');
   if (isEnding || (at.unit && at.unit.labels.revision !== revision))
     return { ...steps, actions: [...actions, ...steps.actions] };

@@ -58,13 +58,17 @@ before(async () => {
 
   await once(thirdParty.listen(0, '127.0.0.1'), 'listening');
   const url = `http://127.0.0.1:${(thirdParty.address() as AddressInfo).port}`;
-  const scripted = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 8 8" onload="fetch('${url}/onload')">
-    <style>@import url(${url}/style);</style><script>fetch('${url}/script')</script>
-    <image href="${url}/image" width="1" height="1"/><rect x="2" width="4" height="8" fill="red"/></svg>`;
+  const scripted = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 8 8" onload="location='${url}/onload'">
+    <style>@import "${url}/style";</style><use href="${url}/use#a"/><rect x="2" width="4" height="8" fill="red"/></svg>`;
   const many = Array.from({ length: 60 }, (_, at) => appFiles(`tool-${at}`, 'Developer-Tools', pngOf(16)));
   git.push(publicCatalog, {
     ...catalogFiles(),
     ...appFiles('scripted', 'hostile', scripted),
+    ...appFiles(
+      'nested',
+      'hostile',
+      scripted.replace('<rect', `<image href="data:image/png;base64,${btoa(pngOf(16_000))}"/><rect`),
+    ),
     ...appFiles('bomb', 'hostile', pngOf(16_000)),
     ...appFiles('heavy', 'hostile', pngOf(16).padEnd(300_000)),
     ...appFiles('page', 'hostile', `<html><img src="${url}/page">`),
@@ -111,7 +115,7 @@ test('a hostile logo runs no script and fetches nothing, and one that is too lar
   await cards().filter({ hasText: 'scripted' }).locator('canvas').waitFor();
   await checkAccessible(page);
   await checkFitsPhone(page);
-  assert.deepEqual([await cards().count(), await cards().locator('[data-letter]').count()], [6, 5]);
+  assert.deepEqual([await cards().count(), await cards().locator('[data-letter]').count()], [7, 6]);
   assert.equal(await page.locator('main :is(img, svg, object, iframe)').count(), 0);
   assert.deepEqual(requested, []);
   await page.setViewportSize({ width: 1280, height: 800 });
@@ -150,4 +154,18 @@ test("a password in a URL or a command is not on a service's page until the user
 
   await button('Show the values').click();
   await page.getByRole('cell', { name: run.env.DATABASE_URL }).waitFor();
+});
+
+test('the review of a grant has the whole digest of the image, once the operator asks for it', async () => {
+  const image = `localhost/tool:1@sha256:${'0a'.repeat(32)}`;
+  const record = { name: 'tool', protocol: 'tcp', ports: {}, run: { image, privileged: true } };
+  await api.put(keyOf('demo', 'service', 'tool'), record);
+  await page.goto(`${api.url()}/advice?action=addGrant&input={"services":["tool"]}`);
+  await button('Review').click();
+  await page.getByRole('dialog').getByRole('button', { name: 'Review' }).click();
+  await page.getByText('tool asks for access').waitFor();
+  assert.doesNotMatch(await page.getByRole('dialog').innerText(), /0a0a/);
+
+  await page.getByText('The exact image').click();
+  assert.equal(await page.getByRole('group', { name: 'Image of tool' }).innerText(), image);
 });

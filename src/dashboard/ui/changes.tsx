@@ -162,8 +162,8 @@ export function Planned({ preview }: { preview: Preview }) {
 }
 
 /**
- * Returns all that a grant would cover, with its passwords: one of them could be a command. It leaves out only digests
- * and the versions of secrets, which the id of the request binds.
+ * Returns all that a grant would cover, with its passwords: one of them could be a command. It leaves out only the
+ * versions of secrets, which the id of the request binds, and the digests, which `ExactImage` has.
  */
 function executedLines({ executes: { run, ...others }, placement }: AccessRequest): string[] {
   const nameOf = (image: string | undefined) =>
@@ -174,6 +174,21 @@ function executedLines({ executes: { run, ...others }, placement }: AccessReques
   }));
   const images = { image: nameOf(run?.image), pinned_image: nameOf(run?.pinned_image) };
   return linesOf({ ...run, ...images, secrets }).concat(linesOf({ ...others, placement }));
+}
+
+/**
+ * Offers the whole digest of the image that a grant would hold for. With one, a tag proves nothing, and a part of it
+ * could be forged. So an operator needs all of it for a comparison, and only then.
+ */
+function ExactImage({ executes: { run }, service }: AccessRequest) {
+  const references = [run?.image, run?.pinned_image].filter((image) => image?.includes('sha256:'));
+  if (references.length === 0) return null;
+  return (
+    <details>
+      <summary>The exact image, to compare with its publisher's</summary>
+      <Output label={`Image of ${service}`} text={[...new Set(references)].join('\n')} />
+    </details>
+  );
 }
 
 /** Shows which access to machines a service asks for, and what it would execute with it. */
@@ -208,6 +223,7 @@ export function HostAccess({
         <summary>What it executes, and where</summary>
         <Output label={`What ${service} executes`} text={executedLines(request).join('\n')} />
       </details>
+      <ExactImage {...request} />
     </Notice>
   );
 }

@@ -210,8 +210,8 @@ export async function* searchApps(
 
 /**
  * Returns up to 24 logos of a catalog's apps as data URLs, by their paths. It leaves out a file that is missing, a
- * symlink, larger than 256 KiB, or no PNG, JPEG, WebP, ICO or SVG image. An SVG image may contain scripts, so never open
- * one as a page. Throws `invalid_argument`, `not_found`, and as `Repository`.
+ * symlink, larger than 256 KiB, or no PNG, JPEG, WebP, ICO or simple SVG image. An SVG image may contain scripts, so
+ * never open one as a page. Throws `invalid_argument`, `not_found`, and as `Repository`.
  * @role viewer for stacks
  */
 export async function readLogos(

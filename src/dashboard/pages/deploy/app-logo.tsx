@@ -44,10 +44,12 @@ async function pixelsOf(url: string): Promise<ImageData | null> {
   const scale = size / Math.max(width, height);
   context.imageSmoothingQuality = 'high';
   try {
+    // Otherwise `drawImage` would decode a bitmap on the thread of the page.
+    await image.decode();
     context.drawImage(image, (size - width * scale) / 2, (size - height * scale) / 2, width * scale, height * scale);
     return context.getImageData(0, 0, size, size);
   } catch {
-    // Some browsers do not return the pixels of an SVG image that contains HTML.
+    // The file is damaged.
     return null;
   }
 }

@@ -18,6 +18,7 @@ export interface PresenceOptions extends ClusterPorts, LeasePorts {
   nodeAddresses: () => string[];
   caIds: () => string[];
   masterKeyIds: () => string[];
+  masterKeyProblem: () => string | undefined;
   /** Which CAs the store accepts and uses. */
   storeTrust: () => Controller['store'];
   downMembers: () => string[];
@@ -56,6 +57,7 @@ export function announce(options: PresenceOptions): Presence {
     const expiring = options.expiring();
     const distrust = options.distrust();
     const lowTargets = options.lowTargets();
+    const keyProblem = options.masterKeyProblem();
     const record = {
       controller_id: id,
       name: `${hostname()}:${process.pid}`,
@@ -64,6 +66,7 @@ export function announce(options: PresenceOptions): Presence {
       master_key_ids: options.masterKeyIds(),
       endpoints: [...options.endpoints()],
       node_addresses: options.nodeAddresses(),
+      ...(keyProblem && { master_key_problem: keyProblem }),
       ...(trust && { store: trust }),
       ...(down.length > 0 && { down_members: down }),
       ...(expiring.length > 0 && { expiring }),

@@ -136,6 +136,7 @@ export async function createApi(options: ApiOptions): Promise<Api> {
     nodeAddresses: () => clusterCache.nodeAddresses(),
     caIds: () => authorities.caIds(),
     masterKeyIds: () => keyring.reported(),
+    masterKeyProblem: () => keyring.problem(),
     storeTrust: () => etcdTlsCheck.current(),
     downMembers: memberWatch.down,
     expiring: expiryWatch.expiring,

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { basename } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import type { Controller } from '#model/core/generated.ts';
+import { sentenceOf } from '#model/explain/reasons.ts';
 import { emptyTables } from '#plan/core/cluster/snapshot.ts';
 import { checkBackups } from '#plan/explain/doctor/store.ts';
 import { backupProblems, type ClusterTarget } from '#plan/install/recovery/cluster-backups.ts';
@@ -40,7 +41,7 @@ function createBed(t: TestContext, hasCommand = true) {
   let backup: Controller['backup'];
   const step = (name: string, done: string[]) => async (file: string, signal: AbortSignal) => {
     if (world.hangs) await clock.sleep(10 * dayMs, signal);
-    if (world.fails === name) throw new Error('no');
+    if (world.fails === name) throw new Error('hunter2: No space left on device');
     done.push(basename(file));
     disk.set(basename(file), '');
   };
@@ -148,16 +149,18 @@ test('a command that fails does not keep the backup from the target', async (t) 
   assert.deepEqual([sent.length, doctor()], [1, 'warn']);
 });
 
-test('a step that fails or hangs is reported and repeated', async (t) => {
+test('a step that fails or hangs is reported with its cause, but no output of a command, and is repeated', async (t) => {
   const { clock, copied, problems, record, world } = createBed(t);
-  for (const [change, failed] of [
-    [{ fails: 'write' }, 'write'],
-    [{ fails: 'copy' }, 'copy'],
-    [{ fails: '', hangs: true }, 'copy'],
+  for (const [change, failure] of [
+    [{ fails: 'write' }, 'write its backup: hunter2: No space left on device'],
+    [{ fails: 'copy' }, 'copy its backup: copy_command has failed: no space left on device'],
+    [{ fails: '', hangs: true }, 'copy its backup: timed out after an hour'],
   ] as const) {
     Object.assign(world, change);
     await clock.advance(70 * minuteMs);
-    assert.deepEqual([record().backup?.failed, problems()], [failed, ['backup_failed']]);
+    assert.deepEqual(backupProblems([record()], clock.now()).map(sentenceOf), [
+      `the controller c could not ${failure}`,
+    ]);
   }
   world.hangs = false;
   await clock.advance(70 * minuteMs);

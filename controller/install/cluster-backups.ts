@@ -3,12 +3,15 @@
 // Guarantees: a store that this controller does not trust replaces no backup. A failed step is repeated with the next
 // check.
 import { join } from 'node:path';
+import { asPhotonError, PhotonError } from '#model/core/errors.ts';
 import type { Controller } from '#model/core/generated.ts';
 import { sameJson } from '#model/core/json.ts';
 import { dayMs, parseTimestamp, timestamp } from '#model/core/time.ts';
+import { withoutCredentials } from '#model/secrets/passwords.ts';
 import { readBackupKeys } from '#pki/ca/recovery-file.ts';
 import { whyReadOnly } from '#plan/backups/settings.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import { commonFaultIn } from '#plan/core/common-faults.ts';
 import {
   type Backup,
   type BackupBasis,
@@ -112,7 +115,13 @@ async function check(
   const runWithTimeout = async (step: BackupSteps['write'], name: string): Promise<void> => {
     const timeout = new AbortController();
     const timer = clock.after(maxStepMs, () => timeout.abort());
-    await step(join(dir, name), AbortSignal.any([closed, timeout.signal])).finally(() => timer.cancel());
+    try {
+      await step(join(dir, name), AbortSignal.any([closed, timeout.signal]));
+    } catch (thrown) {
+      throw timeout.signal.aborted ? new PhotonError('timeout', 'timed out after an hour') : thrown;
+    } finally {
+      timer.cancel();
+    }
   };
   const status: Status = {};
   let step: Status['failed'] = 'write';
@@ -138,7 +147,8 @@ async function check(
     const copyOnce = async (markerFile: string, markerText: string, act: BackupSteps['write']): Promise<void> => {
       if ((await files.read(join(dir, markerFile))) === markerText) return;
       // Without the store, the checks are too frequent to repeat a command.
-      if (!facts) return void (status.failed = 'copy');
+      if (!facts)
+        return void Object.assign(status, { failed: 'copy', problem: 'it does not reach or trust the store' });
       await runWithTimeout(act, newest.name);
       await files.write(join(dir, markerFile), markerText, 0o600);
     };
@@ -146,17 +156,22 @@ async function check(
       ...(target
         ? [copyOnce('.sent', JSON.stringify([newest.name, target]), (...args) => options.send(...args, target.name))]
         : []),
-      ...(copy ? [copyOnce('.copied', newest.name, copy)] : []),
+      ...(copy ? [copyOnce('.copied', newest.name, (...args) => copy(...args).catch(throwWithoutOutput))] : []),
     ];
     // A failure of one must not prevent the other.
     await Promise.allSettled(copies);
     await Promise.all(copies);
     return copies.length === 0 || status.failed ? status : { ...status, copied: target ? { target: target.name } : {} };
   } catch (err) {
-    // The record has only the step: nodes read it, and the output of a command may contain secrets.
     if (!closed.aborted) log.error({ err }, `could not ${step} the backup; retrying in five minutes`);
-    return { ...status, failed: step };
+    return { ...status, failed: step, problem: withoutCredentials(asPhotonError(err).describe()).slice(0, 1000) };
   }
+}
+
+/** Throws the failure of `copy_command`. Nodes read the message, so only its cause has the output, for the log. */
+function throwWithoutOutput(cause: unknown): never {
+  const fault = commonFaultIn(asPhotonError(cause).message) ?? 'its output may have secrets, so only the log has it';
+  throw new PhotonError('process_failed', `copy_command has failed: ${fault}`, { cause });
 }
 
 /**

@@ -82,6 +82,12 @@ export class Keyring implements VaultKeys {
     return reportedKeys(this.#options.known.masterKeys()?.record, this.#own());
   }
 
+  /** Returns why a step of the last pass has failed, for this controller's record. */
+  problem(): string | undefined {
+    const [first] = this.#errors;
+    return first?.slice(0, 1000);
+  }
+
   get(id: string): MasterKey | undefined {
     return this.#keys.get(id);
   }
@@ -132,6 +138,7 @@ export class Keyring implements VaultKeys {
       for (const action of planKeys(entry.record, this.#own(), known.liveControllers(), isTrusted()))
         if (!this.#closed.signal.aborted) await this.#try(action.type, errors, () => this.#apply(action, entry));
     this.#errors = errors;
+    this.#onChange();
   }
 
   /** Reads each file again: while the key is in memory, a damaged file can be repaired. */
@@ -156,9 +163,9 @@ export class Keyring implements VaultKeys {
       await act();
     } catch (thrown) {
       const err = asPhotonError(thrown);
-      if (!this.#errors.has(err.describe()))
-        this.#options.log.error({ err }, `could not ${verb} a master key; retrying`);
-      errors.add(err.describe());
+      const problem = `could not ${verb} a key: ${err.describe()}`;
+      if (!this.#errors.has(problem)) this.#options.log.error({ err }, `could not ${verb} a master key; retrying`);
+      errors.add(problem);
     }
   }
 

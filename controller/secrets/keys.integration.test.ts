@@ -1,7 +1,7 @@
 // Two APIs with CA directories of their own, on one simulated store.
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
-import { readFile, rm, writeFile } from 'node:fs/promises';
+import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { callApi } from '#api/client.ts';
@@ -203,6 +203,20 @@ test('a controller that has missed a rotation writes nothing, keeps its key, and
   await start(dirs[0]);
   await waitFor('only the new key', async () => (await onDisk()).join() === `${id},${id}`);
   await waitFor('the repaired file', () => new MasterKeyFiles(dirs[1], passphrase).read(id));
+});
+
+test('a controller that lacks the key says why it cannot save it', async (t) => {
+  const { context, dirs, record, start, stop } = await bed(t);
+  await stop(dirs[1]);
+  const file = join(dirs[1], `master-${(await record()).current}.key`);
+  await rm(file);
+  await mkdir(file);
+  await start(dirs[1]);
+  await waitFor('the cause', async () => {
+    const { message = '' } =
+      (await clusterStatus(context)).findings.find(({ reason }) => reason === 'master_key_missing') ?? {};
+    return /lacks the master key \w+: could not \w+ a key: .*master-/.test(message);
+  });
 });
 
 test('only a controller of this cluster gets the key, and only an operator rotates, seals or unseals', async (t) => {

@@ -1,6 +1,6 @@
 // Fetches and builds one commit of a stack, and stores its deployment. deployments.ts then carries that out.
 // Guarantees: it can be repeated at any point, so another leader continues it. Viewers and alerts read the status, so
-// that gets only the code of an error: each text may quote a variable or a file, and goes into a secret.
+// that gets only the kind of an error: each text may quote a variable or a file, and goes into a secret.
 import { describeFinding } from '#compose/file/findings.ts';
 import type { Kills } from '#loop/kills.ts';
 import { asPhotonError, PhotonError } from '#model/core/errors.ts';
@@ -13,6 +13,7 @@ import { remoteOf } from '#ops/stacks/git-logins.ts';
 import { readHistory, readVariables } from '#ops/stacks/record.ts';
 import { GrantNeeded } from '#ops/write/grant-requests.ts';
 import { describeHostAccess } from '#plan/grants/describe-access.ts';
+import { describeCommitError } from '#plan/stacks/commit-errors.ts';
 import {
   type AttemptStep,
   afterRetry,
@@ -108,13 +109,9 @@ async function attemptCommit({ context, followed, save }: Work, git: GitSource, 
     }
     errors.unshift(error.explain());
     const kept = await saveNotes();
-    const problem = error.code === 'process_failed' ? 'its build has failed' : 'it is refused';
+    const problem = error.code === 'process_failed' ? describeCommitError(error) : 'it is refused';
     if (isFaultOfCommit(error.code)) return saveStep({ state: 'failed', message: problem, ...kept });
-    const message =
-      error.code === 'image_missing'
-        ? 'could not get an image from its registry'
-        : `could not deploy the commit (${error.code})`;
-    const failure = { code: error.code, message };
+    const failure = { code: error.code, message: describeCommitError(error) };
     await save((status) => afterRetry(status, commit, failure, context.clock.now(), kept));
     throw error;
   }

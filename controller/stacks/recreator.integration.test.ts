@@ -177,10 +177,13 @@ test('a lost image is built from the deployed commit, and other images and a pau
 test('a failed build is a problem without its text, is retried with growing pauses, and the problem ends', async (t) => {
   const { agents, builder, clock, failure, imageOf, until } = await bed(t, withWeb('build: .'));
   const lost = await imageOf();
-  builder.buildFailure = new PhotonError('process_failed', 'hunter2');
+  builder.buildFailure = new PhotonError(
+    'process_failed',
+    'process "login hunter2" did not complete successfully: exit code: 7',
+  );
   builder.images = [];
   await until(failure);
-  assert.match((await failure()) ?? '', /the build has failed, see photoncloud-ctl logs --build --stack shop$/);
+  assert.match((await failure()) ?? '', /images: its build has failed: a RUN step has exited with code 7$/);
   const sinceMs = clock.now();
   await until(() => agents.built.length >= 5);
   assert.ok(clock.now() - sinceMs >= 39_000);

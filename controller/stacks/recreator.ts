@@ -3,7 +3,6 @@
 // of a stack, so that gets no text of an error, which may quote a variable.
 // Callers must: call `close`.
 import type { Lead } from '#controller/alerts/alerts.ts';
-import { commandLine } from '#model/core/advice.ts';
 import { asPhotonError, type ErrorCode, type PhotonError } from '#model/core/errors.ts';
 import type { StackStatus } from '#model/core/generated.ts';
 import { prefixOf } from '#model/core/keys.ts';
@@ -15,6 +14,7 @@ import { deployRebuilt, rebuildImages, resendFiles } from '#ops/stacks/recreate.
 import { GrantNeeded } from '#ops/write/grant-requests.ts';
 import { afterFailure, type Backoff } from '#plan/core/backoff.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import { describeCommitError } from '#plan/stacks/commit-errors.ts';
 import { afterTrouble, dueCommit, followerOf } from '#plan/stacks/following.ts';
 import { findMissingFiles, findRebuilds, type LostImages, recreationBackoff } from '#plan/stacks/recreation.ts';
 import type { Guard, KeyValue, Timer } from '#platform/ports.ts';
@@ -100,7 +100,7 @@ export class Recreator {
           await this.#rebuild(this.#contextOf(followerOf(stack), stack, stop), stack, lost);
         } catch (thrown) {
           stop.throwIfAborted();
-          const failure = { ...describeFailure(asPhotonError(thrown), stack), request };
+          const failure = { ...describeFailure(asPhotonError(thrown)), request };
           const withFailure = (before: StackStatus): StackStatus => ({
             ...before,
             rebuild: afterTrouble(before.rebuild, failure, this.#options.clock.now()),
@@ -156,11 +156,11 @@ export class Recreator {
   }
 }
 
-function describeFailure(error: PhotonError, stack: string): { code: ErrorCode; message: string } {
+function describeFailure(error: PhotonError): { code: ErrorCode; message: string } {
   const { code } = error;
   if (error instanceof GrantNeeded) return { code, message: 'the new image needs the grant of an operator' };
-  if (code === 'process_failed')
-    return { code, message: `the build has failed, see ${commandLine('buildLog', { stack })}` };
+  if (code === 'conflict') return { code, message: 'the stack has changed since its images were built' };
+  if (code === 'invalid_argument') return { code, message: 'the commit is refused now, or builds other images' };
   if (code === 'unsupported') return { code, message: 'no commit is deployed, or no node is a builder' };
-  return { code, message: `could not fetch, build or deploy the commit (${code})` };
+  return { code, message: describeCommitError(error) };
 }

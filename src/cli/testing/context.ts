@@ -9,6 +9,7 @@ import { execute } from '#cli/program.ts';
 
 export interface TestContext extends DirectContext, TestOpContext {
   clock: TestOpContext['clock'];
+  openAgents: DirectContext['openAgents'];
   printed: { out: string; err: string };
 }
 

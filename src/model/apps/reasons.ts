@@ -39,7 +39,7 @@ export const appReasons = {
     () =>
       'it is still starting: its node pulls the image, starts the app, or waits for its first successful health check',
     ({ node, output }) =>
-      advise`wait; if it stays, read ${output}, and the log of the agent: ${nodeLogsCommand({ node })}`,
+      advise`wait; if it stays, check the image and the health check. For more, read ${output}, and the log of the agent: ${nodeLogsCommand({ node })}`,
   ),
   waiting_for_dependency: row(
     { services: 'texts', problems: 'texts' },
@@ -87,14 +87,15 @@ export const appReasons = {
   verify_pending: row(
     { problem: 'text?' },
     ({ problem }) => `the app has not served a request for its route yet${problem === undefined ? '' : `: ${problem}`}`,
-    ({ output }) => advise`wait; if it stays, read ${output}`,
+    ({ output }) =>
+      advise`wait; if it stays, check that the app listens at the port of its route. For more, read ${output}`,
   ),
   /** `after_s`: the start period. */
   verify_failed: row(
     { problem: 'text', host: 'text', after_s: 'number' },
     ({ after_s: afterS, host, problem }) => `the app still fails requests for ${host} after ${afterS} s: ${problem}`,
     ({ output, replace }) =>
-      advise`read ${output}; then ${replace}. If the app only starts slowly, give it a health check. To deploy it without this probe, set update: {verify: false} below x-photoncloud`,
+      advise`${replace}. If the app only starts slowly, give it a health check. To deploy it without this probe, set update: {verify: false} below x-photoncloud. For more, read ${output}`,
   ),
   verify_previous: row(
     { instance: 'text' },
@@ -117,8 +118,8 @@ export const appReasons = {
         : `the app exited with code ${code}, and run.restart_policy is never`,
     ({ output, service }, { exit_code: code }) =>
       code === 0
-        ? advise`read ${output}. A server must stay in the foreground; if the app is meant to exit, remove its ports and expose from the compose file`
-        : advise`read ${output}; to start it again: ${commandFor('restartService', { service })}`,
+        ? advise`keep the server in the foreground; if the app is meant to exit, remove its ports and expose from the compose file. For more, read ${output}`
+        : advise`fix the app, and start it again: ${commandFor('restartService', { service })}. For more, read ${output}`,
   ),
   /** `limit`: in bytes. */
   out_of_memory: row(
@@ -137,7 +138,8 @@ export const appReasons = {
   restarting: row(
     { after_s: 'number', problem: 'text?', ...crash },
     ({ after_s, problem, output }) => withOutput(`not ready for ${after_s} s${because(problem)}`, output),
-    ({ output }) => advise`read ${output}; the agent restarts an app that is not ready after health.restart_after_s`,
+    ({ output }) =>
+      advise`fix the app or its health check; the agent restarts an app that is not ready after health.restart_after_s. For more, read ${output}`,
   ),
   join_lost: row(
     { service: 'text' },
@@ -190,7 +192,7 @@ export const appReasons = {
     { instance: 'text', node: 'text' },
     ({ instance, node }) =>
       `the record of ${instance} was deleted by hand; the agent of node ${node} has not reported its state yet`,
-    'wait a few seconds; if it stays, read the log of the agent on its node',
+    'wait a few seconds; if it stays, check that the agent of its node runs and reaches the store',
   ),
   deleted_by_hand: row(
     {},

@@ -2981,6 +2981,10 @@ export interface Controller {
    */
   master_key_ids: MasterKeyId[];
   /**
+   * Why it could not read, fetch or save a master key in its last attempt.
+   */
+  master_key_problem?: string;
+  /**
    * Endpoints of the store. Agents and `photoncloud-ctl` learn new members from them.
    *
    * @maxItems 32
@@ -3099,6 +3103,10 @@ export interface Controller {
      * The step that failed in the last attempt.
      */
     failed?: 'write' | 'copy';
+    /**
+     * Why that step failed. It has no output of `copy_command`, which may contain secrets.
+     */
+    problem?: string;
     /**
      * Set once that backup has left the machine.
      */

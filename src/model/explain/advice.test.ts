@@ -5,7 +5,7 @@ import { adviceOn, nextStep } from './advice.ts';
 import { failureOf } from './of-error.ts';
 
 test('a code of a newer program has general advice', () => {
-  assert.match(adviceOn('invented_later').text, /^read the log of the program/);
+  assert.match(adviceOn('invented_later').text, /^fix what the message names/);
   assert.equal(adviceOn('toString').text, adviceOn('invented_later').text);
 });
 

@@ -4,7 +4,7 @@ import { type Advice, asAdvice, asSentence } from '#model/core/advice.ts';
 import { type About, type Details, type Severity, type Shape, unnamed } from '#model/core/reason-row.ts';
 import { isReasonCode, type ReasonCode, rowOf } from './reasons.ts';
 
-const fallbackAdvice = "read the log of the program that reports it, and the record's events";
+const fallbackAdvice = 'fix what the message names. For more, read the log of the program that reports it';
 
 /**
  * Returns the advice for a reason: that in its details, or else that in the catalog of reasons. It is an imperative

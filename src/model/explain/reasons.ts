@@ -55,6 +55,7 @@ const reasons = {
 } as const;
 
 export type ReasonCode = keyof typeof reasons;
+export const reasonCodes = Object.keys(reasons) as readonly ReasonCode[];
 type DetailsOf<C extends ReasonCode> = Parameters<(typeof reasons)[C]['sentence']>[0];
 /** A code with its details. */
 export type Reason<C extends ReasonCode = ReasonCode> = {

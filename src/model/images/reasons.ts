@@ -28,7 +28,7 @@ export const imageReasons = {
   login_needed: row(
     { problem: 'text', advice: 'text?', version: 'text?' },
     ({ problem }) => problem,
-    advise`see the logins: ${commandFor('listLogins')}`,
+    advise`set a login for the registry. Those that exist: ${commandFor('listLogins')}`,
   ),
   image_downloading: row(
     { node: 'text', bytes: 'number', total_bytes: 'number' },

@@ -17,7 +17,7 @@ export const ingressReasons = {
     'notice',
   ),
   route_fails: row(
-    { host: 'text', path: 'text' },
+    { host: 'text', path: 'text', instance: 'text?' },
     ({ host, path }) => `requests for ${host}${path} keep failing with a server error (5xx), although the app is ready`,
     ({ service }) =>
       advise`check the app's settings, and its database. Its output: ${commandFor('readLogs', { subjects: [service] })}`,
@@ -189,7 +189,7 @@ export const ingressReasons = {
     { host: 'text' },
     ({ host }) => `${host} has no certificate yet`,
     (about) =>
-      advise`wait a minute: until then, visitors get a page that says so. If it stays, read Caddy's log: ${nodeLogsCommand(about)}`,
+      advise`wait a minute: until then, visitors get a page that says so. If it stays, check that the host name leads to the node, and that ports 80 and 443 are open. Caddy's log has each attempt: ${nodeLogsCommand(about)}`,
     'notice',
   ),
   https_failed: row(

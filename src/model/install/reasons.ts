@@ -1,5 +1,6 @@
 // Reasons that are about the control plane and the backup of the cluster.
 import { advise, commandFor } from '#model/core/advice.ts';
+import { because } from '#model/core/phrases.ts';
 import { row } from '#model/core/reason-row.ts';
 
 export const installReasons = {
@@ -17,7 +18,7 @@ export const installReasons = {
     { written: 'number', seen: 'number' },
     ({ written, seen }) =>
       `the controller has not seen the last change yet: it is mod_revision ${written}, the controller has seen ${seen === 0 ? 'none' : seen}`,
-    'wait a few seconds; if it stays, read the log and /readyz of the leading controller',
+    'wait a few seconds; if it stays, restart the leading controller. Its log and /readyz show what it waits for',
   ),
   controller_missing: row(
     { node: 'text' },
@@ -27,9 +28,9 @@ export const installReasons = {
   ),
   // The backup of the cluster.
   backup_failed: row(
-    { controller: 'text', step: 'text' },
-    ({ controller, step }) => `the controller ${controller} could not ${step} its backup`,
-    'check the free space of its machine, and the place to which it copies the backup; it retries every five minutes. The error may contain secrets, so only its log has it: journalctl -u photoncloud-controller --grep backup',
+    { controller: 'text', step: 'text', problem: 'text?' },
+    ({ controller, problem, step }) => `the controller ${controller} could not ${step} its backup${because(problem)}`,
+    'fix that on its machine, or at the place to which it copies the backup; it retries every five minutes. Its log has the whole error: journalctl -u photoncloud-controller --grep backup',
   ),
   backup_not_copied: row(
     {},
@@ -39,7 +40,7 @@ export const installReasons = {
   backup_old: row(
     { controller: 'text', at: 'text' },
     ({ at, controller }) => `the newest backup of the controller ${controller} is from ${at}`,
-    advise`a controller writes backups only of a store that it reaches and trusts: ${commandFor('diagnoseCluster', { topics: ['store'] })}`,
+    advise`check that it reaches and trusts the store, as it writes no backup otherwise: ${commandFor('diagnoseCluster', { topics: ['store'] })}`,
   ),
   recovery_keys_differ: row(
     {},

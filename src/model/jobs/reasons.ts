@@ -4,7 +4,11 @@ import { fact, row } from '#model/core/reason-row.ts';
 
 export const jobReasons = {
   // What a run or one of its tasks waits for.
-  job_waits: row({ problem: 'text', task: 'number?' }, ({ problem }) => problem, 'see what it waits for'),
+  job_waits: row(
+    { problem: 'text', task: 'number?' },
+    ({ problem }) => problem,
+    'nothing if it waits only briefly; otherwise fix what it waits for',
+  ),
   held_for_job: row(
     { job: 'text' },
     ({ job }) => `it is stopped while the job ${job} runs`,

@@ -106,7 +106,7 @@ export const networkReasons = {
     { subset: 'text' },
     ({ subset }) => `no instance is in the subset ${subset}, so calls to the service fail`,
     ({ service }) =>
-      advise`unless a failover is in progress, read ${commandFor('readLogs', { subjects: [service] })}; the sidecar logs the responses to its checks: ${commandFor('readLogs', { subjects: ['node/NODE'] })}`,
+      advise`wait if a failover is in progress; otherwise fix the app, or the check of the subset. Its output: ${commandFor('readLogs', { subjects: [service] })}; the sidecar logs the responses to its checks: ${commandFor('readLogs', { subjects: ['node/NODE'] })}`,
     'critical',
   ),
   mesh_off: row(
@@ -202,7 +202,8 @@ export const networkReasons = {
   network_pending: row(
     { service: 'text', problem: 'text?', advice: 'text?' },
     ({ service, problem }) => `${service} has no network on this node yet${because(problem)}`,
-    (about) => advise`wait; if it stays, read the log of the agent: ${nodeLogsCommand(about)}`,
+    (about) =>
+      advise`wait; if it stays, check that the engine of the node runs. The log of the agent: ${nodeLogsCommand(about)}`,
   ),
   isolation_off: row(
     { problem: 'text' },

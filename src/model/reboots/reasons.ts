@@ -39,7 +39,7 @@ export const rebootReasons = {
   os_update_running: row(
     {},
     () => 'it is drained for an update of its operating system',
-    "read the updater's log on the machine: journalctl -u photoncloud-os-update",
+    'wait for the update. Its progress on the machine: journalctl -u photoncloud-os-update',
   ),
   os_update_stopped: row(
     { node: 'text', problem: 'text' },
@@ -50,7 +50,7 @@ export const rebootReasons = {
     {},
     () => 'it does not serve its routes yet after its reboot',
     ({ node }) =>
-      advise`nothing if it has just booted; otherwise see its other conditions: ${commandFor('explainSubject', { subject: `node/${node}` })}`,
+      advise`nothing if it has just booted; otherwise check that its Caddy runs: ${commandFor('explainSubject', { subject: `node/${node}` })}`,
   ),
   reboot_refused: row(
     { problem: 'text', requested_at: 'text' },
@@ -61,7 +61,7 @@ export const rebootReasons = {
     {},
     () => 'its machine shuts down or has just booted; the app starts again there',
     ({ node }) =>
-      advise`wait for the machine; if it is up, see ${commandFor('explainSubject', { subject: `node/${node}` })}`,
+      advise`wait for the machine; if it is up, check that its agent runs: ${commandFor('explainSubject', { subject: `node/${node}` })}`,
   ),
   // Events. `how`: `unexpected` if the agent ran, and saw no shutdown.
   rebooted: fact({ how: 'text?' }, ({ how }) => `the machine ${rebootedText(how)}`),

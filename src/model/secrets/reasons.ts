@@ -48,9 +48,9 @@ export const secretReasons = {
     'critical',
   ),
   master_key_missing: row(
-    { controller: 'text', key: 'text' },
-    ({ controller, key }) => `the controller ${controller} lacks the master key ${key}`,
-    'it fetches the key from the other controllers, so check that it reaches their API. Its log has each attempt: journalctl -u photoncloud-controller --grep master',
+    { controller: 'text', key: 'text', problem: 'text?' },
+    ({ controller, key, problem }) => `the controller ${controller} lacks the master key ${key}${because(problem)}`,
+    'check that it reaches the API of the other controllers, and can write to its CA directory; it then fetches the key by itself',
   ),
   key_rotation_interrupted: row(
     { key: 'text' },

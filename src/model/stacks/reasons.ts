@@ -108,7 +108,7 @@ export const stackReasons = {
     { stack: 'text', problem: 'text' },
     ({ problem }) => `could not replace its lost images: ${problem}`,
     (_about, { stack }) =>
-      advise`fix the cause; the controller retries. Or deploy the latest commit now: ${commandFor('resumeStack', { stack })}`,
+      advise`fix the cause; the controller retries. Or deploy the latest commit now: ${commandFor('resumeStack', { stack })}. The log of the build: ${commandFor('buildLog', { stack })}`,
   ),
   following_paused: row(
     { stack: 'text', by: 'text', cause: 'text' },

@@ -72,7 +72,7 @@ export const volumeReasons = {
     { problem: 'text' },
     ({ problem }) => `it waits for ${problem}`,
     ({ service }) =>
-      advise`if that lasts, see the output of the other members: ${commandFor('readLogs', { subjects: [service] })}`,
+      advise`if that lasts, repair the other members. Their output: ${commandFor('readLogs', { subjects: [service] })}`,
   ),
   member_needed: row(
     { instance: 'text' },
@@ -102,7 +102,7 @@ export const volumeReasons = {
     { problem: 'text' },
     ({ problem }) => `it has no writable primary: ${problem}`,
     ({ service }) =>
-      advise`a failover takes up to a minute. If this lasts, see the members with ${commandFor('explainSubject', { subject: service })}, and their output: ${commandFor('readLogs', { subjects: [service] })}`,
+      advise`a failover takes up to a minute. If this lasts, repair the members: ${commandFor('explainSubject', { subject: service })}. Their output: ${commandFor('readLogs', { subjects: [service] })}`,
     'critical',
   ),
   dump_member_absent: row(
@@ -146,7 +146,7 @@ export const volumeReasons = {
       state === 'outdated'
         ? `the copy of ${volume} on its node is outdated, so no app starts on it`
         : `the data of ${volume} is ${state === 'leaving' ? 'leaving' : 'arriving at'} its node`,
-    advise`wait for the move or the restore; if there is none, see which node has the current copy: ${commandFor('listVolumes')}`,
+    advise`wait for the move or the restore; if there is none, run the service on the node with the current copy: ${commandFor('listVolumes')}`,
   ),
   copy_missing: failure(({ hasNoBackup, service }) => {
     const restore = hasNoBackup ? '' : advise`; or restore a backup: ${restoreCommand(service)}`;
@@ -215,7 +215,7 @@ export const volumeReasons = {
   disk_read_only: row(
     { path: 'text' },
     ({ path }) => `the disk with ${path} is read-only`,
-    'look for disk errors in the log of the kernel (journalctl -k), repair the file system, and mount it writable',
+    'repair the file system, and mount it writable. The log of the kernel has the errors of the disk: journalctl -k',
     'critical',
   ),
   files_missing: failure('wait for the controller to send them; if the stack has not kept them, deploy it again'),

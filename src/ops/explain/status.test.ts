@@ -2,7 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { keyOf } from '#model/core/keys.ts';
 import { timestamp } from '#model/core/time.ts';
+import { explain, reasonFields, reasonOf } from '#model/explain/reasons.ts';
 import * as ops from '#ops/index.ts';
+import { lineAt, MemoryAgents } from '#ops/testing/agents.ts';
 import { opContext, putAs, type TestOpContext } from '#ops/testing/context.ts';
 import { newServer } from '#plan/databases/records.ts';
 import { withReplicas } from '#plan/databases/replicas.ts';
@@ -122,4 +124,23 @@ test('a server with the scripts of an earlier release is a warning with its comm
 
   await putAs(context, keyOf('demo', 'service', 'shop-db'), withReplicas({ ...server, service: earlier }, 3));
   assert.equal(await findOutdated(), undefined);
+});
+
+test('a failing route and an app that is not restarted have the last output from their node', async () => {
+  const context = await start();
+  await putAs(context, keyOf('demo', 'node', 'n1'), { node_id: 'n1', ip: '10.0.0.2', state: 'active', api_port: 9102 });
+  const failure = explain('route_fails', { host: 'main.example', path: '/', instance: 'main-1' });
+  const conditions = [{ type: 'route_fails', ...failure, since: time }];
+  const status = { observed_mod_revision: 1, desired: 3, ready: 3, updated: 3, blocked: [], conditions };
+  await putAs(context, keyOf('demo', 'service-status', 'main'), status);
+  const exited = { service: 'main', instance_id: 'main-2', node_id: 'n1', ip: '10.0.0.2', port: 1, state: 'unhealthy' };
+  const reason = reasonFields(reasonOf('not_restarted', { exit_code: 1 }));
+  await putAs(context, keyOf('demo', 'instance', 'main', 'main-2'), { ...exited, ...reason });
+  const logs = { 'main-1': () => [[lineAt(1, 'no table users')]], 'main-2': () => [[lineAt(1, 'no such file')]] };
+  const { openAgents } = new MemoryAgents({ n1: { logs } });
+
+  const problems = await ops.listProblems({ ...context, openAgents });
+  const messageOf = (code: string): string => problems.find((problem) => problem.reason === code)?.message ?? '';
+  assert.equal(messageOf('route_fails'), `${failure.message}; last output: no table users`);
+  assert.match(messageOf('not_restarted'), /^main-2: .*; last output: no such file$/);
 });

@@ -1,10 +1,14 @@
 // Reads an overview of the cluster, and its problems.
+import { lastOutputLine } from '#plan/apps/health/last-output.ts';
 import type { ClusterProblem } from '#plan/explain/problems/problem.ts';
 import { findProblems } from '#plan/explain/problems/problems.ts';
+import { instancesWithUnreadOutput } from '#plan/explain/problems/unread-output.ts';
 import { type ClusterStatus, summarizeCluster } from '#plan/explain/status/status.ts';
+import type { AgentsContext } from '#ops/core/agents.ts';
 import { compute, type OpContext } from '#ops/core/context.ts';
 import { checkExists } from '#ops/store/read.ts';
 import { readFacts } from './facts.ts';
+import { readLastOutput } from './last-output.ts';
 
 /**
  * Returns nodes, services, and what needs the operator's attention. A cluster that does not exist is no error: its
@@ -20,8 +24,11 @@ export async function clusterStatus(context: OpContext): Promise<ClusterStatus> 
  * Returns what is wrong now, the most severe first. Throws `invalid_argument` if the cluster does not exist.
  * @role viewer for stacks
  */
-export async function listProblems(context: OpContext): Promise<ClusterProblem[]> {
+export async function listProblems(context: AgentsContext): Promise<ClusterProblem[]> {
   const facts = await readFacts(context);
   if (facts.all.length === 0) await checkExists(context);
-  return compute(context, () => findProblems(facts));
+
+  const read = await readLastOutput(context, { instances: instancesWithUnreadOutput(facts.all) });
+  const outputs = new Map(read.map(({ instance_id: id, lines }) => [id, lastOutputLine(lines.join('\n'))]));
+  return compute(context, () => findProblems({ ...facts, outputs }));
 }

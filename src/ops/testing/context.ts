@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { seededRandom } from '#platform/testing/seeded-random.ts';
 import { SimulatedClock } from '#platform/testing/simulated-clock.ts';
+import type { AgentsContext } from '#ops/core/agents.ts';
 import type { OpContext } from '#ops/core/context.ts';
 import type { SecretsContext } from '#ops/core/secret-values.ts';
 import { generateKey } from '#pki/x509/keys.ts';
@@ -14,7 +15,7 @@ import { memorySecrets } from './secrets.ts';
 
 const key = generateKey().privateKey;
 
-export interface TestOpContext extends SecretsContext {
+export interface TestOpContext extends AgentsContext, SecretsContext {
   memory: MemoryStore;
   clock: SimulatedClock;
   /** Each deployment is carried out as soon as it is stored. A test may set what the nodes make of it. */
@@ -35,6 +36,7 @@ export function opContext(): TestOpContext {
     signal: new AbortController().signal,
     clock,
     memory,
+    openAgents: () => assert.fail('this test has no agents'),
   };
   const root = { ...context, openSecrets: memorySecrets(context) };
   const controller: TestOpContext['controller'] = {};

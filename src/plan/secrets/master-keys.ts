@@ -134,7 +134,9 @@ export function keyProblems(record: MasterKeys | undefined, all: readonly Contro
   return neededKeys(record).flatMap((key): Reason[] => {
     const lacking = controllers.filter((controller) => !holds(controller, key));
     if (lacking.length < controllers.length)
-      return lacking.map((controller) => reasonOf('master_key_missing', { controller: nameOf(controller), key }));
+      return lacking.map((controller) =>
+        reasonOf('master_key_missing', { controller: nameOf(controller), key, problem: controller.master_key_problem }),
+      );
     if (key === record.next) return [reasonOf('key_rotation_interrupted', { key })];
     return [
       isSealed(record, key)

@@ -10,7 +10,7 @@ import type { ClusterTables } from './snapshot.ts';
 /**
  * Returns, by service, the explanation of one route that keeps failing, from the reports of the live ingress nodes. A
  * report counts only while the instance that it names is ready and should run. Among several routes of a service, the
- * one whose message sorts first wins, so that the order of the nodes does not matter.
+ * one that sorts first wins, so that the order of the nodes does not matter.
  */
 export function findFailingRoutes(tables: ClusterTables): Map<string, Explained> {
   const byService = new Map<string, Explained>();
@@ -24,9 +24,9 @@ export function findFailingRoutes(tables: ClusterTables): Map<string, Explained>
       const instance = route && tables.instances.get(route.service)?.get(failing.instance)?.record;
       if (!route || instance?.state !== 'ready' || desiredOf(instance) !== 'running') continue;
 
-      const explained = explain('route_fails', { host: route.host, path: route.path });
+      const explained = explain('route_fails', { host: route.host, path: route.path, instance: failing.instance });
       const chosen = byService.get(route.service);
-      if (!chosen || explained.message < chosen.message) byService.set(route.service, explained);
+      if (!chosen || JSON.stringify(explained) < JSON.stringify(chosen)) byService.set(route.service, explained);
     }
   }
   return byService;

@@ -48,6 +48,8 @@ export interface ProblemFacts {
   stacks?: readonly string[] | undefined;
   /** The problems that a controller's history has as open, with the time when it first saw each. */
   history?: readonly { subject: string; reason: string; since: string }[] | undefined;
+  /** By id: the last output of instances, as just read from their nodes. */
+  outputs?: ReadonlyMap<string, string>;
 }
 
 /** The facts with the look-ups that all subjects share. */

@@ -44,7 +44,7 @@ export function instanceFindings(facts: IndexedFacts): ClusterFinding[] {
       node,
       about,
       advice,
-      output: cause.output,
+      output: cause.output ?? facts.outputs?.get(instance),
     });
     return isStuck(facts, record, cause) ? finding : quiet(finding);
   });

@@ -42,7 +42,8 @@ function conditionFindings(facts: IndexedFacts, service: string, { conditions }:
 
     const named = key === undefined ? undefined : parseKey(facts.clusterId, key);
     const edit = named ? editCommand(named.kind, ...Object.values(named.ids)) : editCommand('service', service);
-    return findingOf(serviceSubject(service), { ...condition, reason: type }, { service, about: { edit } });
+    const output = type === 'route_fails' ? facts.outputs?.get(String(condition.details?.['instance'])) : undefined;
+    return findingOf(serviceSubject(service), { ...condition, reason: type }, { service, about: { edit }, output });
   });
 }
 

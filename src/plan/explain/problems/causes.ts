@@ -103,6 +103,9 @@ const searches: Partial<Record<string, Search>> = {
   floating_waiting: inNode(...caddyFaults),
 } satisfies Partial<Record<ReasonCode, Search>>;
 
+/** Checks whether a reason only follows from another fault, which is searched for. */
+export const isSymptom = (reason: string): boolean => Object.hasOwn(searches, reason);
+
 /** Services may wait for each other in a circle. */
 const maxSteps = 8;
 
@@ -122,7 +125,7 @@ export function createCauseFinder(facts: IndexedFacts, findings: readonly Cluste
     const isOwn = ({ service, stack }: ClusterFinding): boolean => service === undefined || stack === symptom.stack;
 
     for (let last = symptom; chain.length <= maxSteps;) {
-      const search = Object.hasOwn(searches, last.reason) ? searches[last.reason] : undefined;
+      const search = isSymptom(last.reason) ? searches[last.reason] : undefined;
       const cause = search?.(last, evidence).find((candidate) => isNew(candidate) && isOwn(candidate));
       if (!cause) break;
       chain.push(cause);

@@ -1182,7 +1182,7 @@ test('a reason of a newer program keeps its code and text, and has general advic
   const { cluster } = ailing('invented_later');
   const { message, advice } = obstacle(ask(cluster, 'service', ['web']), 'invented_later');
   assert.equal(message, 'odd');
-  assert.match(advice, /^read the log of the program that reports it/);
+  assert.match(advice, /^fix what the message names/);
 });
 
 test('every condition that agents report has advice', () => {

@@ -187,7 +187,8 @@ export function isOnlyLocal(controllers: readonly Controller[]): boolean {
  */
 export function backupProblems(controllers: readonly Controller[], nowMs: number): Reason[] {
   const problems = controllers.flatMap(({ backup, controller_id: id, name: controller = id }): Reason[] => {
-    if (backup?.failed) return [reasonOf('backup_failed', { controller, step: backup.failed })];
+    if (backup?.failed)
+      return [reasonOf('backup_failed', { controller, step: backup.failed, problem: backup.problem })];
     const at = backup?.at;
     return at !== undefined && nowMs - (parseTimestamp(at) ?? 0) > oldMs
       ? [reasonOf('backup_old', { controller, at })]

@@ -5,10 +5,14 @@
 const undrawn =
   /<!--[^<]*?-->|<(?:\?|!DOCTYPE)[^<>]*>|<!\[CDATA\[|\]\]>|<(?:title|desc)\b[^<>]*>[^<]*<\/(?:title|desc)>/g;
 
+/** It has a parenthesis, which would count as a function. */
+const inkscapeVersion = /inkscape:version="[^"]{0,100}"/;
+
 const shapes = 'path rect circle ellipse line polygon polyline text tspan';
 const structure = 'svg g defs style use clipPath mask linearGradient radialGradient stop';
-const ofEditors = 'title desc metadata rdf:RDF cc:Work dc:format dc:type dc:title sodipodi:namedview';
-const elements = new Set([shapes, structure, ofEditors].flatMap((names) => names.split(' ')));
+const ofEditors = 'title desc metadata rdf:RDF cc:Work dc:format dc:type dc:title dc:source cc:creator';
+const ofInkscape = 'sodipodi:namedview sodipodi:guide inkscape:grid inkscape:perspective';
+const elements = new Set([shapes, structure, ofEditors, ofInkscape].flatMap((names) => names.split(' ')));
 
 /** A function of CSS that is not listed may load an image, or be slow, as `blur` is. */
 const otherFunction = /(?<!url|rgba?|hsla?|color|matrix|translate|scale|rotate|skew[XY]|@media ?)\(|url\((?!["']?#)/;
@@ -21,7 +25,7 @@ const maxDrawnBytes = 1024 * 1024;
 
 /** Returns an SVG image without its undrawn parts; undefined for another text, or an image that may be slow to draw. */
 export function plainSvgOf(file: string): string | undefined {
-  const text = file.replaceAll(undrawn, '');
+  const text = file.replaceAll(undrawn, '').replace(inkscapeVersion, '');
   const names = [...text.matchAll(/<(?!\/)([^\s/<>]*)/g).take(maxElements + 1)].map(([, name = '']) => name);
   if (names[0] !== 'svg' || names.length > maxElements || !names.every((name) => elements.has(name))) return undefined;
   if (otherFunction.test(text) || slowStyle.test(text)) return undefined;

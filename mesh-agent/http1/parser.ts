@@ -113,7 +113,7 @@ export class MessageReader {
     return head.replaceAll(/\r?\n/g, '\r\n');
   }
 
-  /** Notes a bare LF in a response. Throws BadMessage in a request: a proxy before this one may have read it otherwise. */
+  /** Notes a bare LF in a response. Throws BadMessage in a request: an earlier proxy may have read it otherwise. */
   #noteBareLf(): void {
     if (this.#reads === 'requests') throw new BadMessage('a header line does not end with CR LF');
     this.hasReadBareLf = true;

@@ -1,5 +1,5 @@
 // Says why a commit could not be fetched, built or deployed. Pure.
-// Guarantees: viewers and alerts may read the result. It has no text of the error, which may quote a variable or a file.
+// Guarantees: the result, which viewers and alerts read, has no text of the error: that may quote a variable.
 import type { ErrorCode } from '#model/core/errors.ts';
 import { commonFaultIn } from '#plan/core/common-faults.ts';
 

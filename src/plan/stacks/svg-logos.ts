@@ -1,5 +1,5 @@
 // Decides whether an SVG file is simple enough for a logo: a browser draws it on the thread of its page. Pure.
-// Guarantees: allows by list, and checks the very text that it returns. A logo has no bitmap, filter, pattern or marker.
+// Guarantees: allows by list, and checks the text that it returns. A logo has no bitmap, filter, pattern or marker.
 
 /** What a browser does not draw: comments, declarations, the marks of CDATA, and descriptions. */
 const undrawn =

@@ -201,6 +201,7 @@ test('the secret with the environment variables of a stack is not called a secre
       'blog-web',
       [{ path: '$.run.secrets', after: '[{"name":"web","variables":{"THEME":"1a"}}]' }, { path: '$.replicas' }],
     ],
+    ['blog-web', [{ path: '$.run.pinned_image', after: '"web:1@sha256:1a"' }, { path: '$.restart' }]],
     ['blog-web', [{ path: '$.stopped', after: 'true' }]],
     ['blog-web', [{ path: '$.stopped', before: 'true' }]],
   ] as const;
@@ -219,6 +220,7 @@ test('the secret with the environment variables of a stack is not called a secre
   assert.deepEqual((await changes()).sort(), [
     'blog-web: updated by anna@ops-1: environment variables',
     'blog-web: updated by anna@ops-1: environment variables, number of instances',
+    'blog-web: updated by anna@ops-1: restarted',
     'blog-web: updated by anna@ops-1: started',
     'blog-web: updated by anna@ops-1: stopped',
     'shop-web: rolled back by anna@ops-1: environment variables',

@@ -9,6 +9,7 @@ import { revisionOf } from '#model/apps/revision.ts';
 import { keyOf } from '#model/core/keys.ts';
 import { protocolAt } from '#model/network/ports.ts';
 import { convertedUid } from '#model/stacks/deployments.ts';
+import { changeService } from '#ops/stacks/change-service.ts';
 import { changeStackRecord } from '#ops/stacks/record.ts';
 import { readRecord } from '#ops/store/read.ts';
 import { collect, putAs } from '#ops/testing/context.ts';
@@ -39,6 +40,16 @@ test('a variable of one service replaces that of the files, reaches no other ser
   );
   await expect(stack(['rollout undo', '--to', '1', '--restore-all-env']), 0);
   await expect(stack(['env list', 'web']), 0, /MODE=demo/);
+});
+
+test('the preview of a further domain does not warn of downtime', async (t) => {
+  const { context, deploy } = await stackProject(t);
+  const keys = 'ports: ["81:80"], x-photoncloud: { routes: [{ host: shop.example.org }] }';
+  assert.match(await deploy(files(1, keys)), /short downtime/);
+  const input = { service: 'shop-web', domains: { 'www.example.org': {} }, dryRun: true };
+  const printed = JSON.stringify(await collect(changeService(context, input)));
+  assert.match(printed, /www\.example\.org/);
+  assert.doesNotMatch(printed, /short downtime/);
 });
 
 test('after an upgrade from format 3, an edit keeps earlier scaling, unless it changes the replicas', async (t) => {

@@ -35,7 +35,14 @@ function SecretList() {
         textOf={(secret) => [titleOf(secret), ...secret.services].join(' ')}
         empty={<Empty title="No secrets yet" />}
         columns={[
-          { title: 'Secret', cell: (secret) => <Link href={`/secrets/${titleOf(secret)}`}>{titleOf(secret)}</Link> },
+          {
+            title: 'Secret',
+            cell: (secret) => (
+              <Link href={`/secrets/${titleOf(secret)}`} className="long">
+                {titleOf(secret)}
+              </Link>
+            ),
+          },
           { title: 'Services', kind: 'detail', cell: ({ services }) => <ServiceLinks names={services} /> },
           {
             title: 'Set by',

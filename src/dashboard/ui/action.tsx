@@ -207,6 +207,8 @@ function Confirmation<N extends OperationName>(props: ActionProps<N>) {
   const requestIdsToGrant = isAsked && values?.isSuccess !== false ? requests.map(({ id }) => id) : [];
   const isAgreed = requestIdsToGrant.length === 0 || agreedIds === requestIdsToGrant.join();
   const isReady = !isIncomplete && !change.isPending && !values?.isPending && isAgreed && dryRun?.hasPassed !== false;
+  // Variables are stored even if no service uses them.
+  const empty = props.operation === 'setStackVariables' ? 'No service changes.' : undefined;
   const onSuccess = (result: ResultOf<N>): void => {
     if (!showResult?.(result)) dialog.current?.close();
     onDone?.(result);
@@ -230,10 +232,10 @@ function Confirmation<N extends OperationName>(props: ActionProps<N>) {
         ) : (
           <div className="dialog-body">
             {children}
-            {changes && <Changes changes={changes} />}
+            {changes && !(isIncomplete && changes.length === 0) && <Changes changes={changes} />}
             {dryRun && (
               <Outcome dryRun={dryRun} isBrief>
-                {(preview) => <Planned preview={preview} />}
+                {(preview) => <Planned preview={preview} empty={empty} />}
               </Outcome>
             )}
             <Requests label={label} requests={requests} values={values} isExplained={isExplained} />

@@ -59,9 +59,15 @@ function Rows({ rows }: { rows: readonly Row[] }) {
   );
 }
 
-export function Changes({ changes }: { changes: readonly Change[] }) {
+export function Changes({
+  changes,
+  empty = 'Nothing changes.',
+}: {
+  changes: readonly Change[];
+  empty?: string | undefined;
+}) {
   const shown = changes.filter(({ action, notes = [] }) => action !== 'unchanged' || notes.length > 0);
-  if (shown.length === 0) return <p className="card padded muted">Nothing changes.</p>;
+  if (shown.length === 0) return <p className="card padded muted">{empty}</p>;
   return (
     <ul className="card list">
       {shown.map(
@@ -135,13 +141,13 @@ function stepText({ key, reason }: Preview['actions'][number]): string {
 }
 
 /** Shows the result of a dry run, without its host access. */
-export function Planned({ preview }: { preview: Preview }) {
+export function Planned({ preview, empty }: { preview: Preview; empty?: string | undefined }) {
   const { changes, actions, blocked, warnings = [] } = preview;
   const { own, internal } = splitChanges(changes);
   const isOnlyInternal = internal.length > 0 && own.every(({ action }) => action === 'unchanged');
   return (
     <>
-      <Changes changes={isOnlyInternal ? [...own, ...internal] : own} />
+      <Changes changes={isOnlyInternal ? [...own, ...internal] : own} empty={empty} />
       {[...warnings, ...new Set(blocked.map(({ message }) => message))].map((text) => (
         <Notice key={text} tone="warn" title={<Sentence text={text} actions={preview.advice_actions} />} />
       ))}

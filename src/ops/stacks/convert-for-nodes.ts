@@ -57,11 +57,12 @@ export async function* convertForNodes(
   request: StackRequest,
   stored: StoredFacts,
 ): AsyncGenerator<StackEvent, ConvertedFacts> {
-  const { bundle, isPreview, stack, takeOver } = request;
+  const { bundle, isPreview, origin, stack, takeOver } = request;
   const { overrides, services, variables } = stored;
   const lastTakeover = await readLastTakeover(context, stack);
   const earlierTakeover = lastTakeover.record?.phase === 'running' ? lastTakeover.record : undefined;
-  const alreadyReported = isPreview ? [] : services;
+  // Beside a new domain, a repeated warning of downtime would seem to be about that domain.
+  const alreadyReported = isPreview && origin?.type !== 'overrides' ? [] : services;
 
   const input = {
     bundle,

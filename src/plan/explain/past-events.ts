@@ -137,7 +137,12 @@ function fieldsOf(changes: NonNullable<AuditRecord['changes']>): string[] {
   const variableSecrets = changes.flatMap(({ path, before, after }) =>
     path.includes('].variables') || (before ?? after)?.includes('"variables":') ? (secretOf(path) ?? []) : [],
   );
-  return changes.map(({ after, path }) => {
+  // A restart that keeps the image pins it.
+  const isRestart = changes.some(({ path }) => path === '$.restart');
+  const shown = changes.filter(
+    ({ before, path }) => !(isRestart && path === '$.run.pinned_image' && before === undefined),
+  );
+  return shown.map(({ after, path }) => {
     if (path === '$.stopped' && after !== 'true') return 'started';
     return variableSecrets.includes(secretOf(path) ?? '') ? 'run.env' : path.slice('$.'.length);
   });

@@ -17,7 +17,7 @@ export function Defaults() {
           <Outdated stacks={outdated} />
           <Variables
             title="Defaults of the cluster"
-            note="They are encrypted. A stack gets only those that are shared with it, and its own values win"
+            note="Encrypted, and only for the stacks that you choose"
             owner={{}}
             version={defaults.map(({ version }) => version).join()}
             variables={defaults.map(variableOf)}

@@ -5,6 +5,7 @@ import { useOperation } from '#dashboard/api/queries.ts';
 import { Action } from '#dashboard/ui/action.tsx';
 import { TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Empty, Loaded, Section } from '#dashboard/ui/layout.tsx';
+import { Paragraph } from '#dashboard/ui/text.tsx';
 import { hostOf } from '#dashboard/ui/values.ts';
 import { DnsCertificates } from './dns-certificates.tsx';
 
@@ -46,7 +47,7 @@ function Base({ domain }: { domain: string }) {
       <p>
         New web apps get <strong>{`NAME.${domain}`}</strong>
       </p>
-      <Loaded query={check}>{({ message }) => <p className="muted">{message}</p>}</Loaded>
+      <Loaded query={check}>{({ message }) => <Paragraph className="muted" text={message} />}</Loaded>
     </div>
   );
 }
@@ -55,7 +56,7 @@ function SetBase({ current }: { current: string | undefined }) {
   const { values, bind, reset } = useFields({ domain: '' });
   const domain = hostOf(values.domain);
   const label = current === undefined ? 'Set the base domain' : 'Change the base domain';
-  const difference = { path: 'base_domain', before: current, after: domain };
+  const differences = domain === '' ? [] : [{ path: 'base_domain', before: current, after: domain }];
   return (
     <Action
       label={label}
@@ -64,7 +65,7 @@ function SetBase({ current }: { current: string | undefined }) {
       operation="setBaseDomain"
       input={{ domain }}
       isIncomplete={domain === ''}
-      changes={[{ subject: 'cluster', action: 'update', differences: [difference], notes: [routesStay] }]}
+      changes={[{ subject: 'cluster', action: 'update', differences, notes: [routesStay] }]}
       command={commandLine('setBaseDomain', { domain: domain || 'DOMAIN' })}
       onClose={reset}
     >

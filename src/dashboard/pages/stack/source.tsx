@@ -105,7 +105,7 @@ function Commit({ stack, url, attempt }: { stack: string; url: string; attempt: 
         <strong>
           Commit <CommitId url={url} commit={commit} />
         </strong>
-        <span className="muted grow">
+        <span className="muted grow whole">
           <Time at={since} />
         </span>
         <Status tone={tones[state]}>{wordsOf(state)}</Status>

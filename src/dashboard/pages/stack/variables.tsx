@@ -58,9 +58,10 @@ export default function StackVariables({ stack, services, record }: OfStack) {
         A service gets one of these if the <Link href={`/stacks/${stack}/edit`}>compose file</Link> uses it, as in{' '}
         <code>{'${NAME}'}</code>, and all of them with <code>env_file: .env</code>. To change any environment variable
         of one service, open its settings:{' '}
-        {services.slice(0, 10).map(({ service }) => (
+        {services.slice(0, 10).map(({ service }, at) => (
           <span key={service}>
-            <Link href={`/services/${service}/settings`}>{service}</Link>{' '}
+            {at > 0 && ', '}
+            <Link href={`/services/${service}/settings`}>{service}</Link>
           </span>
         ))}
       </p>

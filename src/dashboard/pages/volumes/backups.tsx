@@ -17,19 +17,21 @@ const contents: Record<NonNullable<Backups['backup_content']>, string> = {
   dump: 'Dump',
   sqlite: 'SQLite, other files changing',
   stopped: 'Files of the stopped app',
-  files: 'Changing files; for a consistent copy, set backup.stop: true',
+  files: 'Changing files',
 };
 
 /** Shows the backups of one service, of one stack, or of all. `warning` says what else a restore does. */
 export function Backups({ warning, ...only }: { service?: string; stack?: string; warning?: string }) {
   const backups = useOperation('listBackups', {}, { watch: ['backup'] });
+  const isShown = ({ service, stack }: Backups): boolean =>
+    (only.service ?? service) === service && (only.stack ?? stack) === stack;
   return (
     <Section title="Backups" note="Readable: the node has restored its files. Verified: its databases have opened too">
       <LoadedTable
         label="backups"
         first={10}
         query={backups}
-        isShown={({ service, stack }) => (only.service ?? service) === service && (only.stack ?? stack) === stack}
+        isShown={isShown}
         keyOf={slotOf}
         textOf={slotOf}
         empty={
@@ -49,6 +51,11 @@ export function Backups({ warning, ...only }: { service?: string; stack?: string
           { title: 'Actions', kind: 'actions', cell: (backups) => <Actions backups={backups} warning={warning} /> },
         ]}
       />
+      {backups.data?.some((row) => isShown(row) && row.backup_content === 'files') && (
+        <p className="muted">
+          Changing files are copied while the app runs. For a consistent copy, set <code>backup.stop: true</code>.
+        </p>
+      )}
     </Section>
   );
 }

@@ -42,7 +42,14 @@ export function VolumeTable(filter: { isShown?: (volume: Volume) => boolean }) {
       columns={[
         { title: 'Volume', cell: ({ volume }) => <strong className="long">{printable(volume)}</strong> },
         { title: 'State', kind: 'detail', cell: stateOf },
-        { title: 'Node', cell: ({ node_id: node }) => <Link href={`/nodes/${node}`}>{node}</Link> },
+        {
+          title: 'Node',
+          cell: ({ node_id: node }) => (
+            <Link href={`/nodes/${node}`} className="whole">
+              {node}
+            </Link>
+          ),
+        },
         { title: 'Services', kind: 'detail', cell: ({ services }) => <ServiceLinks names={services} /> },
         { title: 'Size', kind: 'number', cell: ({ size_bytes: size }) => <Amount of="memory_bytes" value={size} /> },
         { title: 'Backup', kind: 'detail', cell: backupOf },

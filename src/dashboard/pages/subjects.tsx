@@ -23,6 +23,11 @@ export function withProblems(
   return (services ?? []).map((service) => ({ ...service, hasProblem: names?.has(service.service) }));
 }
 
+/** Checks whether a `db` command has created the service. */
+export function isOfDatabase({ metadata }: Pick<RecordOf<'service'>, 'metadata'>): boolean {
+  return metadata?.['photoncloud.database'] !== undefined;
+}
+
 /** The records that the state of a service depends on. */
 export const serviceKinds = ['service', 'service-status', 'instance', 'job-run', 'liveness'] as const;
 

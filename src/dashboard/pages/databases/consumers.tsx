@@ -7,7 +7,7 @@ import { commandLine } from '#model/core/advice.ts';
 import { useOwnStack } from '#dashboard/api/current-user.ts';
 import { useRecords, useServers } from '#dashboard/api/queries.ts';
 import type { RecordOf } from '#dashboard/api/types.ts';
-import { isOfDatabase } from '#dashboard/pages/service/service.ts';
+import { isOfDatabase } from '#dashboard/pages/subjects.tsx';
 import { Action } from '#dashboard/ui/action.tsx';
 import { CopyField, nameRule, SelectField, TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Failure, Loaded, Notice, Section } from '#dashboard/ui/layout.tsx';

@@ -3,11 +3,12 @@ import { useState } from 'react';
 import { useLocation } from 'wouter';
 import { commandLine } from '#model/core/advice.ts';
 import type { ResultOf } from '#dashboard/api/types.ts';
+import { isOfDatabase } from '#dashboard/pages/subjects.tsx';
 import { Action } from '#dashboard/ui/action.tsx';
 import type { Change, Difference } from '#dashboard/ui/changes.tsx';
 import { CheckField, TextField } from '#dashboard/ui/fields.tsx';
 import { Notice } from '#dashboard/ui/layout.tsx';
-import { isOfDatabase, type OfService, rollsOut } from './service.ts';
+import { type OfService, rollsOut } from './service.ts';
 
 function updateOf(name: string, differences: readonly Difference[], ...notes: string[]): Change[] {
   return [{ subject: `service/${name}`, action: differences.length > 0 ? 'update' : 'unchanged', differences, notes }];

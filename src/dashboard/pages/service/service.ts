@@ -9,11 +9,6 @@ export function rollsOut({ kind, run }: OfService['service']): boolean {
   return kind !== 'Job' && run !== undefined;
 }
 
-/** Checks whether a `db` command has created the service. */
-export function isOfDatabase({ metadata }: Pick<OfService['service'], 'metadata'>): boolean {
-  return metadata?.['photoncloud.database'] !== undefined;
-}
-
 export function useStackRecord(stack: string | undefined) {
   return useOperation(
     'listRecords',

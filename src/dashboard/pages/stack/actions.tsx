@@ -2,8 +2,7 @@
 import { useState } from 'react';
 import { useLocation } from 'wouter';
 import { commandLine } from '#model/core/advice.ts';
-import { isOfDatabase } from '#dashboard/pages/service/service.ts';
-import { ServiceLinks } from '#dashboard/pages/subjects.tsx';
+import { isOfDatabase, ServiceLinks } from '#dashboard/pages/subjects.tsx';
 import { Action } from '#dashboard/ui/action.tsx';
 import { CheckField } from '#dashboard/ui/fields.tsx';
 import { Notice } from '#dashboard/ui/layout.tsx';

@@ -41,3 +41,8 @@ test('an SVG file that may be slow to draw is no logo, even if a builder offers 
     [],
   );
 });
+
+test('the controller accepts each logo that a builder offers, as it refuses the whole answer otherwise', () => {
+  const files = ['<title><![CDATA[Shop]]></title>', '<g inkscape:version="0.46"/>'.repeat(2)].map(svg);
+  for (const url of files.flatMap((text) => logoUrlOf(Buffer.from(text)) ?? [])) assert.ok(isLogoUrl(url));
+});

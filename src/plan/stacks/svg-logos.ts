@@ -23,9 +23,14 @@ const maxElements = 500;
 /** Of the text, with each part as often as a browser may draw it. */
 const maxDrawnBytes = 1024 * 1024;
 
+const withoutUndrawn = (text: string): string => text.replaceAll(undrawn, '').replace(inkscapeVersion, '');
+
 /** Returns an SVG image without its undrawn parts; undefined for another text, or an image that may be slow to draw. */
 export function plainSvgOf(file: string): string | undefined {
-  const text = file.replaceAll(undrawn, '').replace(inkscapeVersion, '');
+  const text = withoutUndrawn(file);
+  // The controller checks the result again, and must get the same.
+  if (withoutUndrawn(text) !== text) return undefined;
+
   const names = [...text.matchAll(/<(?!\/)([^\s/<>]*)/g).take(maxElements + 1)].map(([, name = '']) => name);
   if (names[0] !== 'svg' || names.length > maxElements || !names.every((name) => elements.has(name))) return undefined;
   if (otherFunction.test(text) || slowStyle.test(text)) return undefined;

@@ -144,3 +144,38 @@ test('a failing route and an app that is not restarted have the last output from
   assert.equal(messageOf('route_fails'), `${failure.message}; last output: no table users`);
   assert.match(messageOf('not_restarted'), /^main-2: .*; last output: no such file$/);
 });
+
+/** Three instances of `main` and one of `web` have exited on n1. Returns the nodes' agents, which have their output. */
+async function exitApps(context: TestOpContext): Promise<MemoryAgents> {
+  await putAs(context, keyOf('demo', 'node', 'n1'), { node_id: 'n1', ip: '10.0.0.2', state: 'active', api_port: 9102 });
+  const ids = ['main-0', 'main-1', 'main-2', 'web-0'];
+  const exited = { state: 'unhealthy', ...reasonFields(reasonOf('not_restarted', { exit_code: 1 })) };
+  for (const id of ids) {
+    const service = id.slice(0, -2);
+    const record = { service, instance_id: id, node_id: 'n1', ip: '10.0.0.2', port: 1, ...exited };
+    await putAs(context, keyOf('demo', 'instance', service, id), record);
+  }
+  const logs = Object.fromEntries(ids.map((id) => [id, () => [[lineAt(1, `bye from ${id}`)]]]));
+  return new MemoryAgents({ n1: { logs } });
+}
+
+test('the replicas of one service do not keep the output of another out of its problem', async () => {
+  const context = await start();
+  const { openAgents } = await exitApps(context);
+  const problems = await ops.listProblems({ ...context, openAgents });
+  const outputs = problems.flatMap(({ message }) => /bye from .*/.exec(message) ?? []);
+  assert.deepEqual(new Set(outputs), new Set(['bye from main-0', 'bye from web-0']));
+});
+
+test('problems wait for no agent of a silent node, and for no certificate in a full store', async (t) => {
+  const context = await start();
+  const openAgents = t.mock.fn((await exitApps(context)).openAgents);
+  const state = () => Promise.resolve({ isOn: false, isFull: true, version: '3.5.36', peerUrls: [] });
+  const inspector = { state, operators: () => Promise.resolve([]), voters: () => Promise.resolve([]) };
+  await ops.listProblems({ ...context, openAgents, inspector });
+  assert.equal(openAgents.mock.callCount(), 0);
+
+  await context.store.transact([], [{ type: 'delete', key: keyOf('demo', 'liveness', 'n1') }]);
+  await ops.listProblems({ ...context, openAgents });
+  assert.equal(openAgents.mock.callCount(), 0);
+});

@@ -28,7 +28,7 @@ export async function listProblems(context: AgentsContext): Promise<ClusterProbl
   const facts = await readFacts(context);
   if (facts.all.length === 0) await checkExists(context);
 
-  const read = await readLastOutput(context, { instances: instancesWithUnreadOutput(facts.all) });
+  const read = await readLastOutput(context, { instances: instancesWithUnreadOutput(facts) });
   const outputs = new Map(read.map(({ instance_id: id, lines }) => [id, lastOutputLine(lines.join('\n'))]));
   return compute(context, () => findProblems({ ...facts, outputs }));
 }

@@ -1,17 +1,27 @@
 // Finds the instances whose problem needs their last output, which no record has because they have not crashed. Pure.
 import type { ServiceInstance } from '#model/core/generated.ts';
 import type { ReasonCode } from '#model/explain/reasons.ts';
-import type { ParsedEntry } from '#model/store/entry.ts';
 import { byId } from '#plan/core/entries.ts';
+import type { ProblemFacts } from '#plan/explain/findings/facts.ts';
+import { silentNodes } from '#plan/nodes/silent.ts';
 
 const reasons: ReadonlySet<string> = new Set<ReasonCode>(['not_restarted', 'verify_failed']);
 
-/** Returns the instances that have exited without a restart, or that fail the requests of their route. */
-export function instancesWithUnreadOutput(all: readonly ParsedEntry[]): ServiceInstance[] {
+/**
+ * Returns an instance for each problem of an app that has exited without a restart, or fails the requests of its route.
+ * Leaves out those whose node can't be asked.
+ */
+export function instancesWithUnreadOutput({ access, all }: ProblemFacts): ServiceInstance[] {
+  // A user with direct access would wait for ever to register a certificate.
+  if (access?.isFull) return [];
+
+  const silent = silentNodes(all);
   const statuses = byId(all, 'service-status');
   const instances = all.flatMap((parsed) => (parsed.ok && parsed.kind === 'instance' ? parsed.entry.record : []));
-  return instances.filter(({ instance_id: id, reason_code: code = '', service }) => {
+  const unread = instances.filter(({ instance_id: id, node_id: node, reason_code: code = '', service }) => {
     const failure = statuses.get(service)?.conditions.find(({ type }) => type === 'route_fails');
-    return reasons.has(code) || failure?.details?.['instance'] === id;
+    return !silent.has(node) && (reasons.has(code) || failure?.details?.['instance'] === id);
   });
+  const byProblem = Map.groupBy(unread, ({ reason_code: code, service }) => `${service} ${code}`);
+  return [...byProblem.values()].flatMap(([first]) => first ?? []);
 }

@@ -19,3 +19,9 @@ test('of a file, each line and each password in it is hidden', () => {
   const file = Buffer.from('[db]\r\n  password="two words"\r\n');
   assert.deepEqual(new Set(textsToHide({ name: 'conf' }, file)), new Set(['password="two words"', 'two words']));
 });
+
+test('the address that an app fails to reach is not hidden', () => {
+  const own = { HOST: '127.0.0.1', CACHE: 'redis:6379' };
+  const variables = Object.fromEntries(Object.keys(own).map((name) => [name, '0'.repeat(16)]));
+  assert.deepEqual(textsToHide({ name: 'env', variables }, encodeVariables(own)), []);
+});

@@ -7,8 +7,11 @@ import { decodeVariables } from '#model/secrets/secrets.ts';
 /** A shorter text, such as `false` or `5432`, would hide ordinary words and numbers. */
 const minLength = 6;
 
-/** A word, a host name or a path, such as `production`. The cause of a crash often names one, and a token is none. */
-const plainSetting = /^[a-z./_-]+$/;
+/**
+ * A word, a path, a host name or an IPv4 address, perhaps with a port. The cause of a crash often names one, and a
+ * token is none.
+ */
+const plainSetting = /^([a-z./_-]+|(\d{1,3}\.){3}\d{1,3})(:\d{1,5})?$/;
 
 /** Returns the values that a use of a secret gives an app. All of a compose file's `environment` is in one secret. */
 function valuesOf({ variables }: SecretUse, value: Buffer): string[] {

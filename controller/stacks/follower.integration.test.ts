@@ -19,6 +19,7 @@ import { putText } from '#ops/stacks/commit.ts';
 import type { ConnectInput } from '#ops/stacks/following.ts';
 import { readHistory } from '#ops/stacks/record.ts';
 import { readEntries, readRecord, readRecords } from '#ops/store/read.ts';
+import { resendFiles } from '#ops/stacks/recreate.ts';
 import { MemoryAgents } from '#ops/testing/agents.ts';
 import { collect } from '#ops/testing/context.ts';
 import { MemoryGit, putBuilder } from '#ops/testing/git.ts';
@@ -767,7 +768,7 @@ test('a service that a commit drops runs until that commit is ready, unless anot
 });
 
 test('a commit changes a writable mount, unless the app has done so too, even late; :ro then deploys its files', async (t) => {
-  const { agents, api, attemptOf, git, open } = await bed(t);
+  const { admin, agents, api, attemptOf, git, open } = await bed(t);
   await open();
   const mounted = async () => (await readRecord(api, 'service', ['shop-web']))?.run?.volumes?.[0] ?? assert.fail();
   const commit = (page: string, mode = 'rw', image = 'web:1') =>
@@ -783,7 +784,15 @@ test('a commit changes a writable mount, unless the app has done so too, even la
   await api.put(keyOf('demo', 'instance', 'shop-web', 'a'), instance);
   Object.assign(agents.nodes['n1'] ?? {}, { unapplied: ['index.html'] });
   const before = await mounted();
-  assert.deepEqual([(await commit('late')).state, await mounted()], ['failed', before]);
+  const { message = '', state } = await commit('late');
+  assert.deepEqual([state, await mounted()], ['failed', before]);
+  assert.match(message, /\.\/html\/index\.html can't be updated.*rolled back to deployment \d+$/);
+
+  const { content = '', previous_content: previous = '' } = before;
+  const changes = new Map([[source, { content, previous }]]);
+  agents.received.length = 0;
+  await resendFiles(admin, { stack, service: 'shop-web', node: 'n1', archives: new Map(), changes });
+  assert.deepEqual(agents.received, [`previous ${source} on n1`, `missed ${source} on n1`]);
 
   Object.assign(agents.nodes['n1'] ?? {}, { conflicts: ['index.html'] });
   assert.deepEqual([(await commit('three')).state, (await commit('two', 'rw', 'web:2')).state], ['failed', 'deployed']);

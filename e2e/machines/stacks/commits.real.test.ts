@@ -190,8 +190,7 @@ test('a commit fails and rolls back if the app changes one of its files when it 
   await deploy({ 'app.ini': 'five' });
   await runIn('worker', 'touch /conf/saves');
   const { message = '' } = await push({ 'app.ini': 'six', 'conf/changed': 'six' });
-  assert.match(message, /rolled back to deployment \d+$/);
-  assert.match((await cluster.admin.ctl(['stack', 'status', 'shop'])).stderr, /\.\/conf\/changed can't be updated/);
+  assert.match(message, /\.\/conf\/changed can't be updated.*rolled back to deployment \d+$/);
   assert.equal(await runIn('worker', 'rm /conf/saves; cat /app.ini /conf/changed'), 'fivesaved');
   await deploy({ 'conf/changed': 'saved' });
 });

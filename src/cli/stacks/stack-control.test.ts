@@ -111,6 +111,14 @@ test('a database server that another stack uses stops only if it is named, and t
   assert.ok((await stopped()).includes('shop-main'));
 });
 
+test('a stack stops with its database server, even if its migration job uses that server', async () => {
+  const context = await shop();
+  await ctl(context, 'db', 'create', 'postgres:17', 'main', '--stack', 'shop');
+  await ctl(context, 'db', 'attach', 'shop-main', 'shop-setup');
+  await ctl(context, 'stack', 'stop', 'shop');
+  assert.match(context.printed.out, /shop-main stopping/);
+});
+
 test('the redeployment of a stack with only a database server says how to restart it', async () => {
   const context = await shop();
   await ctl(context, 'db', 'create', 'postgres:17', 'main', '--stack', 'data');

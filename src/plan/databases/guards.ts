@@ -114,7 +114,9 @@ export function serversInUse(
   readable?: readonly string[],
 ): { server: string; consumers: string }[] {
   const stoppedNames = new Set(stopped.map(({ name }) => name));
-  const staying = services.filter((service) => !service.stopped && !isOfDatabase(service));
+  // A job without a schedule, such as a migration, can't be stopped, and its record stays after its run.
+  const permanent = services.filter(({ kind, schedule }) => kind !== 'job' || schedule);
+  const staying = permanent.filter((service) => !service.stopped && !isOfDatabase(service));
   const stayingNames = new Set(staying.map(({ name }) => name)).difference(stoppedNames);
   return stopped
     .filter((service) => isServer(service) && !service.stopped)

@@ -4,7 +4,7 @@ import { commandLine } from '#model/core/advice.ts';
 import { useOwnStack } from '#dashboard/api/current-user.ts';
 import type { ProgressOf } from '#dashboard/api/types.ts';
 import { Action } from '#dashboard/ui/action.tsx';
-import { TextField, useFields } from '#dashboard/ui/fields.tsx';
+import { CheckField, TextField, useFields } from '#dashboard/ui/fields.tsx';
 import { Failure } from '#dashboard/ui/layout.tsx';
 import { FoldedField, usePastedVariables } from '#dashboard/ui/pasted-variables.tsx';
 import { Output } from '#dashboard/ui/text.tsx';
@@ -23,6 +23,7 @@ export default function FromApp({ from }: { from: 'image' | 'directory' }) {
   const [directory, setDirectory] = useState<Directory>();
   const [variables, setVariables] = useState<Variables>([]);
   const pasted = usePastedVariables();
+  const [prune, setPrune] = useState(false);
   const [log, setLog] = useState<string[]>([]);
 
   const image = values.image.trim() || undefined;
@@ -38,6 +39,7 @@ export default function FromApp({ from }: { from: 'image' | 'directory' }) {
     files: directory?.files,
     hosts: host ? [{ host }] : undefined,
     variables: { ...pasted.variables, ...Object.fromEntries(variables.filter(([name]) => name !== '')) },
+    prune,
   };
   const onProgress = (event: ProgressOf<'deployGenerated'>): void => {
     if (event.type === 'build_output') setLog((lines) => [...lines, event.text].slice(-shownLines));
@@ -66,6 +68,11 @@ export default function FromApp({ from }: { from: 'image' | 'directory' }) {
         <HostField stack={stack} isImage={from === 'image'} {...bind('host')} />
         <VariableFields variables={variables} onChange={setVariables} />
         <FoldedField pasted={pasted} />
+        <CheckField
+          label="Replace the services that this stack has from other files"
+          checked={prune}
+          onChange={setPrune}
+        />
         <div className="row">
           <Action
             label="Deploy"
@@ -74,7 +81,7 @@ export default function FromApp({ from }: { from: 'image' | 'directory' }) {
             operation="deployGenerated"
             input={input}
             isDisabled={stack === '' || (!image && !directory) || pasted.isIncomplete}
-            command={commandLine('deployGenerated', { stack, image, hosts: host ? [host] : [] })}
+            command={commandLine('deployGenerated', { stack, image, hosts: host ? [host] : [], prune })}
             {...callbacks}
             onProgress={onProgress}
             onClose={() => setLog([])}

@@ -313,10 +313,10 @@ test('a service outside of a stack has its rollout and its local backup on its c
 
 test('a failed run of a cron job does not show its app as failed, and a database server has no Redeploy', async () => {
   const report = { image: 'postgres:17', entrypoint: ['false'], 'x-photoncloud': { schedule: { cron: '0 3 1 1 *' } } };
-  const { ctl, projectDir } = projects.miniflux;
-  await stage.server.write(`${projectDir}/report.yaml`, JSON.stringify({ services: { report } }));
-  await ctl('stack', 'deploy', 'miniflux', '-f', 'compose.yaml', '-f', 'report.yaml');
-  await assert.rejects(ctl('job', 'run', 'miniflux-report'), /failed/);
+  const { miniflux } = projects;
+  await stage.server.write(`${miniflux.projectDir}/report.yaml`, JSON.stringify({ services: { report } }));
+  await miniflux.ctl('stack', 'deploy', 'miniflux', '-f', 'compose.yaml', '-f', 'report.yaml');
+  await assert.rejects(miniflux.ctl('job', 'run', 'miniflux-report'), /failed/);
   await ctl('db', 'create', 'postgres:17', 'main', '--stack', 'data');
   await visit('/');
   await card('miniflux').getByText('Job failed').waitFor();

@@ -75,7 +75,7 @@ test('env_file passes on no default that is a secret, and none to another image 
     });
   const names = async () => {
     const { result } = await collect(context.ops.stackVariables({ stack: 'shop' }));
-    return result.map(({ service, variables }) => `${service} ${Object.keys(variables)}`).sort();
+    return result.map(({ service, variables }) => `${service} ${Object.keys(variables).join()}`).sort();
   };
   await deployWith('command: [run]');
   assert.deepEqual(await names(), ['shop-db ', 'shop-web SMTP', 'shop-worker SMTP']);

@@ -21,7 +21,7 @@ test('of a file, each line and each password in it is hidden', () => {
 });
 
 test('the address that an app fails to reach is not hidden', () => {
-  const own = { HOST: '127.0.0.1', CACHE: 'redis:6379' };
+  const own = { HOST: '127.0.0.1', CACHE: '10.0.0.2:6379', AUTH: 'admin:12345' };
   const variables = Object.fromEntries(Object.keys(own).map((name) => [name, '0'.repeat(16)]));
-  assert.deepEqual(textsToHide({ name: 'env', variables }, encodeVariables(own)), []);
+  assert.deepEqual(textsToHide({ name: 'env', variables }, encodeVariables(own)), ['admin:12345']);
 });

@@ -8,10 +8,10 @@ import { decodeVariables } from '#model/secrets/secrets.ts';
 const minLength = 6;
 
 /**
- * A word, a path, a host name or an IPv4 address, perhaps with a port. The cause of a crash often names one, and a
- * token is none.
+ * A word, a path, a host name or an IPv4 address. The cause of a crash often names one, and a token is none. Only
+ * an address may have a port, because `admin:12345` is a login.
  */
-const plainSetting = /^([a-z./_-]+|(\d{1,3}\.){3}\d{1,3})(:\d{1,5})?$/;
+const plainSetting = /^([a-z./_-]+|(\d{1,3}\.){3}\d{1,3}(:\d{1,5})?)$/;
 
 /** Returns the values that a use of a secret gives an app. All of a compose file's `environment` is in one secret. */
 function valuesOf({ variables }: SecretUse, value: Buffer): string[] {

@@ -317,7 +317,7 @@ test('a failed run of a cron job does not show its app as failed, and a database
   await stage.server.write(`${miniflux.projectDir}/report.yaml`, JSON.stringify({ services: { report } }));
   await miniflux.ctl('stack', 'deploy', 'miniflux', '-f', 'compose.yaml', '-f', 'report.yaml');
   await assert.rejects(miniflux.ctl('job', 'run', 'miniflux-report'), /failed/);
-  await ctl('db', 'create', 'postgres:17', 'main', '--stack', 'data');
+  await miniflux.ctl('db', 'create', 'postgres:17', 'main', '--stack', 'data');
   await visit('/');
   await card('miniflux').getByText('Job failed').waitFor();
   await look('problems');

@@ -5,7 +5,7 @@ import { deployedComposeFile } from './development.ts';
 const server = { 'package.json': '{ "scripts": { "start": "node ." } }' };
 
 function isDeployed(services: string, isGenerated = false, others: Record<string, string> = server): boolean {
-  const texts = { ...others, 'compose.yaml': `services: { ${services} }` };
+  const texts = { 'compose.yaml': `services: { ${services} }`, ...others };
   const files = Object.fromEntries(Object.entries(texts).map(([name, text]) => [name, { base64: btoa(text) }]));
   return deployedComposeFile(files, { isGenerated }) === 'compose.yaml';
 }
@@ -32,4 +32,26 @@ test('any other compose file is deployed, but replaces a generated app only if i
     assert.equal(isDeployed(services), true, services);
     assert.equal(isDeployed(services, true), building.includes(services), services);
   }
+});
+
+test('a word of development in a command for production, or in the service of a profile, passes no file over', () => {
+  for (const setting of [
+    'command: sh -c "npm ci --omit=dev && npm start"',
+    'command: uv run --no-dev main.py',
+    'command: sh -c "vite build && node ."',
+    'command: "npm run ${MODE:-dev}"',
+    'command: npm run dev, profiles: [dev]',
+  ])
+    assert.equal(isDeployed(`web: { build: ., volumes: [".:/app"], ${setting} }`), true, setting);
+});
+
+test('a compose file with only a database is deployed if another part may add the app', () => {
+  const database = 'services: { db: { image: postgres } }';
+  const app = 'services: { web: { build: . } }';
+  const projects: Record<string, string>[] = [
+    { 'compose.yaml': database, 'compose.override.yml': app },
+    { 'compose.yaml': `${database}\n---\n${app}` },
+    { 'compose.yaml': `${database}\ninclude: [web.yaml]` },
+  ];
+  for (const files of projects) assert.equal(isDeployed('', false, { ...server, ...files }), true);
 });

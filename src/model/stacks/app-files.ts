@@ -2,6 +2,7 @@
 
 /** The names that Docker Compose looks for, in its order. */
 export const composeFileNames = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml'];
+const overrideFileNames = composeFileNames.map((name) => name.replace('.', '.override.'));
 
 /** The languages that need a Dockerfile, by a file that their projects have. */
 export const otherLanguages: Readonly<Record<string, string>> = {
@@ -24,6 +25,7 @@ export const pythonEntries = ['main.py', 'app.py', 'server.py', 'wsgi.py', 'app/
 /** All files that decide whether a compose file is generated, and which. */
 export const decidingFiles = [
   ...composeFileNames,
+  ...overrideFileNames,
   'Dockerfile',
   'dockerfile',
   'Procfile',
@@ -53,7 +55,7 @@ export const decidingFiles = [
 ];
 
 /** The cluster reads these even if the builder does not get them. */
-export const settingFiles = [...composeFileNames, '.env'];
+export const settingFiles = [...composeFileNames, ...overrideFileNames, '.env'];
 
 const installedNames = ['.git', 'node_modules', '.next', '.venv', 'venv', '__pycache__'];
 const localNames = new Set([...installedNames, '.env', '.ssh', '.aws', '.gnupg', 'db.sqlite3']);

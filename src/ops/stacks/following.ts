@@ -33,7 +33,14 @@ import { stackRows } from './wait.ts';
 import type { StackContext } from './directories.ts';
 import type { DryRun, StackEvent, StackPreview } from './events.ts';
 import { unbuiltImagesOf, withoutDefaultHost } from './generated-app.ts';
-import { changeStackRecord, readHistory, readStackRecord, readVariables, recordOrEmpty } from './record.ts';
+import {
+  findContent,
+  changeStackRecord,
+  readHistory,
+  readStackRecord,
+  readVariables,
+  recordOrEmpty,
+} from './record.ts';
 import { readStack } from './records.ts';
 import { storeVariables } from './redeploy.ts';
 import { openRepository } from './repository.ts';
@@ -160,7 +167,8 @@ async function* openSource(context: StackContext, input: ConnectInput, isDryRun:
       'invalid_argument',
       isSsh ? 'a token needs a URL with https' : 'a host key and a deploy key need a URL for SSH',
     );
-  const before = (await readStackRecord(context, stack))?.source?.git;
+  const record = await readStackRecord(context, stack);
+  const before = record?.source?.git;
   const hasServices = (yield* readStack(context, stack)).services.length > 0;
   if (!before && prune !== true && hasServices)
     throw new PhotonError('invalid_argument', `the stack ${stack} has services from other files; nothing was written`, {
@@ -193,9 +201,10 @@ async function* openSource(context: StackContext, input: ConnectInput, isDryRun:
   if (settings.path !== undefined) await repository.checkDirectory(commit, settings.path);
   await repository.checkFiles(commit, git);
 
-  const hasComposeFile = hasServices && !generates;
-  const { env_files, files: names, path } = git;
-  const app = await repository.readApp({ commit, path, names, env_files, generates, hasComposeFile });
+  const isGenerated = generates ?? (record && (await findContent(context, record))?.bundle.is_generated);
+  const hasComposeFile = hasServices && !isGenerated;
+  const { env_files, files: names, path, profiles } = git;
+  const app = await repository.readApp({ commit, path, names, env_files, profiles, generates, hasComposeFile });
   if (app && hasComposeFile && prune !== true)
     throw new PhotonError('invalid_argument', 'the repository has no compose file there; nothing was written', {
       next: `Check --ref and --path. To replace the services of ${stack} with ${app.app.description}, add --prune`,

@@ -102,3 +102,15 @@ test('a commit that has lost its compose file is refused, and so is the connecti
   await collect(connectStack(context, { stack: 'shop', url }));
   assert.equal((await read()).app?.description, 'a static site');
 });
+
+test('a generated app that gets a repository does not gain its compose file for development, unless a profile asks', async () => {
+  const generatesWith = async (profiles: string[]) => {
+    const { context, deploy, git, stackRecord } = await bed([80]);
+    await deploy();
+    git.push(url, { Dockerfile: 'FROM app', 'compose.yaml': 'services: { db: { image: postgres } }' });
+    await collect(connectStack(context, { stack: 'shop', url, profiles, prune: true }));
+    return (await stackRecord())?.source?.git?.generates;
+  };
+  assert.equal(await generatesWith([]), true);
+  assert.equal(await generatesWith(['all']), undefined);
+});

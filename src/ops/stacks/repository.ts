@@ -143,7 +143,8 @@ export class Repository {
 
   /**
    * Returns the app of a commit that has no compose file, with a generated one; undefined if it has its own. One for
-   * development does not count, unless the stack `hasComposeFile`. Throws `invalid_argument` if it needs a Dockerfile.
+   * development does not count, unless the stack `hasComposeFile` or `profiles`. Throws `invalid_argument` if it needs
+   * a Dockerfile.
    */
   async readApp(query: ProjectQuery & { hasComposeFile?: boolean }) {
     const { commit, env_files = [], generates = false, hasComposeFile, names = [], path = '.', variables = {} } = query;
@@ -156,7 +157,8 @@ export class Repository {
         return isFile(file) && file.kind === 'file' ? [[name, file] as const] : [];
       });
     };
-    if (names.length > 0 || (hasComposeFile && (await read(composeFileNames)).length > 0)) return undefined;
+    const needsComposeFile = hasComposeFile || (query.profiles ?? []).length > 0;
+    if (names.length > 0 || (needsComposeFile && (await read(composeFileNames)).length > 0)) return undefined;
 
     const files = Object.fromEntries(await read(decidingFiles));
     if (await parse(this.#context, 'composeFile', files, { isGenerated: generates })) return undefined;

@@ -7,7 +7,7 @@ import { deployedComposeFile } from '#compose/generate/development.ts';
 import { packApp } from '#compose/generate/pack.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { unlessThrown } from '#model/core/unless-thrown.ts';
-import { composeFileNames, decidingFiles, settingFiles } from '#model/stacks/app-files.ts';
+import { composeFileNames, decidingFiles, djangoSettingsPathOf, settingFiles } from '#model/stacks/app-files.ts';
 import { repositoryRoot } from '#model/stacks/git.ts';
 import type { GeneratedInput } from '#ops/stacks/generated.ts';
 import type { AppHost } from '#ops/stacks/generated-app.ts';
@@ -33,7 +33,8 @@ type Files = NonNullable<GeneratedInput['files']>;
 /** Returns the files that say what this directory is, as the builder sees it. A large or binary one gets no content. */
 function readAppFiles(): Files {
   const { sends } = filterOf(resolve('.'));
-  const names = decidingFiles.filter((name) => settingFiles.includes(name) || sends(name));
+  const settingsPath = djangoSettingsPathOf(readLocal('manage.py')?.text ?? '');
+  const names = decidingFiles.concat(settingsPath ?? []).filter((name) => settingFiles.includes(name) || sends(name));
   const found = names.flatMap((name) => {
     const { kind, text = '' } = readLocal(name) ?? {};
     return kind === 'file' ? [[name, { base64: Buffer.from(text).toString('base64') }] as const] : [];

@@ -1,6 +1,6 @@
 // Writes the Dockerfile of a Python project. Pure.
 import { PhotonError } from '#model/core/errors.ts';
-import { pythonEntries } from '#model/stacks/app-files.ts';
+import { djangoSettingsPathOf, pythonEntries } from '#model/stacks/app-files.ts';
 import {
   afterRelease,
   defaultPort,
@@ -26,10 +26,7 @@ const gunicorn = 'exec gunicorn --bind 0.0.0.0:$PORT --threads 4';
 /** Their packages need a library that the small image lacks. */
 const databaseClient = /psycopg(?!2?[-[]binary)|mysqlclient/i;
 
-/**
- * Django's default database is a file beside its code, so that name leads into a volume. A committed file fills it. A
- * listed driver for a database server does not show that the settings use one.
- */
+/** Django's default database is a file beside its code, so that name leads into a volume. A committed file fills it. */
 const keepSqliteFile = [
   'RUN mkdir /data && { [ ! -f db.sqlite3 ] || cp db.sqlite3 /data; } && chown -R 1000:1000 /data && ln -sf /data/db.sqlite3 .',
   'VOLUME /data',
@@ -147,8 +144,19 @@ function serverOf(texts: Texts, packages: string): Server | undefined {
   return framework ?? script;
 }
 
+/** Checks whether a project has Django and may use SQLite or `/data`. A listed driver alone does not rule that out. */
+function needsVolume(texts: Texts, packages: string): boolean {
+  const manage = texts['manage.py'];
+  if (manage === undefined) return false;
+
+  const settings = texts[djangoSettingsPathOf(manage) ?? ''] ?? '';
+  const hasOwnDatabases = /^DATABASES\b/m.test(settings) && !settings.includes('import *');
+  const namesFiles = /sqlite|\/data\b/i.test(`${settings}\n${texts['.env'] ?? ''}`);
+  return namesFiles || !hasOwnDatabases || !/psycopg|mysql/i.test(packages);
+}
+
 function warnOfData(texts: Texts, packages: string): string[] {
-  if ('manage.py' in texts)
+  if (needsVolume(texts, packages))
     return [
       'Of the files that this Django project writes, only db.sqlite3 beside manage.py and those in /data outlast a deployment',
     ];
@@ -178,7 +186,6 @@ export function pythonAppOf(texts: Texts): GeneratedApp | undefined {
 
   const image = `python:${versionOf(texts)}`;
   const environment = 'VIRTUAL_ENV=/opt/venv PATH=/opt/venv/bin:$PATH';
-  const keepsSqliteFile = 'manage.py' in texts;
   const dockerfile = dockerfileOf(
     `FROM ${image} AS build`,
     'WORKDIR /app',
@@ -191,7 +198,7 @@ export function pythonAppOf(texts: Texts): GeneratedApp | undefined {
     'COPY --from=build /opt/venv /opt/venv',
     'COPY --from=build --chown=1000:1000 /app /app',
     'WORKDIR /app',
-    keepsSqliteFile ? keepSqliteFile : [],
+    needsVolume(texts, packages) ? keepSqliteFile : [],
     'USER 1000:1000',
     // Only the cluster's proxy reaches the app from outside, so its headers say whether a request used HTTPS.
     `ENV ${environment} HOME=/tmp PYTHONUNBUFFERED=1 FORWARDED_ALLOW_IPS=* PORT=${defaultPort}`,

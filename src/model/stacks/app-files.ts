@@ -54,6 +54,12 @@ export const decidingFiles = [
   ...pythonEntries,
 ];
 
+/** Returns the path of the settings that the text of a `manage.py` names. That file decides too. */
+export function djangoSettingsPathOf(manage: string): string | undefined {
+  const module = /DJANGO_SETTINGS_MODULE["'],\s*["'](\w{1,50}(?:\.\w{1,50}){0,3})["']/.exec(manage)?.[1];
+  return module && `${module.replaceAll('.', '/')}.py`;
+}
+
 /** The cluster reads these even if the builder does not get them. */
 export const settingFiles = [...composeFileNames, ...overrideFileNames, '.env'];
 

@@ -114,3 +114,20 @@ test('a generated app that gets a repository does not gain its compose file for 
   assert.equal(await generatesWith([]), true);
   assert.equal(await generatesWith(['all']), undefined);
 });
+
+test('Django in a repository gets a volume unless its settings have only a database server', async () => {
+  const hasVolume = async (settings: string): Promise<boolean> => {
+    const { context, git } = await bed([]);
+    const commit = git.push(url, {
+      'manage.py': "setdefault('DJANGO_SETTINGS_MODULE', 'shop.settings')",
+      'requirements.txt': 'psycopg',
+      'shop/settings.py': settings,
+    });
+    const repository = await openRepository(context, { stack: 'shop', remote: { url } });
+    return /VOLUME/.test((await repository.readApp({ commit }))?.app.dockerfile ?? assert.fail());
+  };
+  const server = 'DATABASES = {"default": {"ENGINE": "django.db.backends.postgresql"}}';
+  assert.equal(await hasVolume(server), false);
+  for (const more of ['FALLBACK = "sqlite:///db.sqlite3"', 'MEDIA_ROOT = "/data/media"', 'from .local import *'])
+    assert.equal(await hasVolume(`${server}\n${more}`), true, more);
+});

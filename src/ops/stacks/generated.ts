@@ -7,7 +7,7 @@ import { type GeneratedApp, isWebApp } from '#compose/generate/app.ts';
 import { imageReference } from '#model/apps/startable.ts';
 import { advise, commandFor } from '#model/core/advice.ts';
 import { PhotonError } from '#model/core/errors.ts';
-import { decidingFiles, staysLocal } from '#model/stacks/app-files.ts';
+import { decidingFiles, djangoSettingsPathOf, staysLocal } from '#model/stacks/app-files.ts';
 import { repositoryRoot } from '#model/stacks/git.ts';
 import { checkStackName } from '#model/stacks/rules.ts';
 import { stream } from '#ops/core/stream.ts';
@@ -108,7 +108,9 @@ async function* readApp(context: StackContext, input: GeneratedInput) {
     throw new PhotonError('invalid_argument', `${JSON.stringify(image ?? '')} is not the name of an image`, {
       expected: 'a name such as nginx:1, or the files of an app',
     });
-  const deciding = Object.fromEntries(Object.entries(files ?? {}).filter(([name]) => decidingFiles.includes(name)));
+  const settingsPath = djangoSettingsPathOf(Buffer.from(files?.['manage.py']?.base64 ?? '', 'base64').toString());
+  const names = decidingFiles.concat(settingsPath ?? []);
+  const deciding = Object.fromEntries(Object.entries(files ?? {}).filter(([name]) => names.includes(name)));
   const composeFile = await parse(context, 'composeFile', deciding, { isGenerated: false });
   if (composeFile !== undefined)
     throw new PhotonError('invalid_argument', `the directory has ${composeFile}; nothing was written`, {

@@ -12,7 +12,7 @@ import { PhotonError } from '#model/core/errors.ts';
 import type { GitSource } from '#model/core/generated.ts';
 import { isObject, ownField } from '#model/core/json.ts';
 import { isWithin, normalizePath } from '#model/core/path.ts';
-import { composeFileNames, decidingFiles } from '#model/stacks/app-files.ts';
+import { composeFileNames, decidingFiles, djangoSettingsPathOf } from '#model/stacks/app-files.ts';
 import {
   checkRef,
   type CommitStatus,
@@ -162,6 +162,9 @@ export class Repository {
 
     const files = Object.fromEntries(await read(decidingFiles));
     if (await parse(this.#context, 'composeFile', files, { isGenerated: generates })) return undefined;
+
+    const settingsPath = djangoSettingsPathOf(Buffer.from(files['manage.py']?.base64 ?? '', 'base64').toString());
+    if (settingsPath) Object.assign(files, Object.fromEntries(await read([settingsPath])));
     if (env_files.length > 0) {
       const texts = (await read(env_files)).map(([, { base64 = '' }]) => Buffer.from(base64, 'base64').toString());
       files['.env'] = { kind: 'file', base64: Buffer.from(texts.join('\n')).toString('base64') };

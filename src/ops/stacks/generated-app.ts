@@ -56,7 +56,7 @@ export async function* overridesForApp(
   const state = isWeb
     ? 'The app has no URL yet'
     : 'The app gets no URL by itself, because it may not be meant for visitors';
-  yield note(advise`${state}. To give it one: ${addDomain}`);
+  yield note(advise`${state}. To give it ${host ?? 'one'}: ${addDomain}`);
   return overrides;
 }
 

@@ -39,8 +39,12 @@ test('a new web app gets a name below the base domain, unless the user gives ano
   assert.deepEqual(await deploy({ image: 'app:2' }), ['shop.example.org']);
 });
 
-test('an image that may be a data store gets no name', async () => {
+test('an image that may be a data store gets no name, but the command for it', async () => {
   assert.deepEqual(await (await bed([8080])).deploy(), []);
+
+  const { context } = await bed([2368]);
+  const events = await Array.fromAsync(deployGenerated(context, { stack: 'shop', image: 'ghost:6' }));
+  assert.match(JSON.stringify(events), /To give it shop\.apps\.example\.org: photoncloud-ctl domain add shop-app"/);
 });
 
 test('a repository that has gained a compose file can no longer lose it', async () => {

@@ -15,16 +15,29 @@ export function stackNameOf(path: string): string {
 /** Shows the field for the host name, and says which one a new web app gets without it. */
 export function HostField({
   isImage,
+  onChoose,
   stack,
   ...input
-}: { isImage?: boolean; stack: string } & ComponentProps<'input'>) {
+}: { isImage?: boolean; onChoose?: (host: string) => void; stack: string } & ComponentProps<'input'>) {
   const baseDomain = useOperation('showBaseDomain', {}, { watch: ['cluster'] }).data?.domain;
   const host = `${stack || 'shop'}.${baseDomain ?? 'example.org'}`;
   const app = isImage ? 'only an image that exposes port 80' : 'a new web app without a compose file';
   const hint = baseDomain
     ? `If it is empty, ${app} gets ${host}`
     : 'A web app needs one for its URL. Without a domain, use a name that ends in .local';
-  return <TextField label="Host name" placeholder={host} hint={hint} {...input} />;
+  const offersHost = isImage && baseDomain && stack !== '' && input.value !== host;
+  return (
+    <>
+      <TextField label="Host name" placeholder={host} hint={hint} {...input} />
+      {offersHost && (
+        <div className="row">
+          <button type="button" onClick={() => onChoose?.(host)}>
+            Use {host}
+          </button>
+        </div>
+      )}
+    </>
+  );
 }
 
 export function VariableFields({

@@ -18,7 +18,7 @@ import { useProgress } from './progress.tsx';
 const shownLines = 40;
 
 export default function FromApp({ from }: { from: 'image' | 'directory' }) {
-  const { values, bind } = useFields({ image: '', host: '' });
+  const { values, bind, set } = useFields({ image: '', host: '' });
   const [typedStack, setTypedStack] = useState(useOwnStack());
   const [directory, setDirectory] = useState<Directory>();
   const [variables, setVariables] = useState<Variables>([]);
@@ -65,7 +65,12 @@ export default function FromApp({ from }: { from: 'image' | 'directory' }) {
           value={typedStack ?? stack}
           onChange={({ target }) => setTypedStack(target.value)}
         />
-        <HostField stack={stack} isImage={from === 'image'} {...bind('host')} />
+        <HostField
+          stack={stack}
+          isImage={from === 'image'}
+          onChoose={(chosen) => set({ host: chosen })}
+          {...bind('host')}
+        />
         <VariableFields variables={variables} onChange={setVariables} />
         <FoldedField pasted={pasted} />
         <CheckField

@@ -43,7 +43,7 @@ test('the routes of a confined revision reach no further port of the granted ins
   const cluster = running(privileged);
   assert.deepEqual(openAfter(cluster, stuck), ['main.example']);
   // Nor does a route to the port that the confined revision declares.
-  assert.deepEqual(openAfter(cluster, { ...stuck, ports: { http: 9000 }, routes: [{ host: 'main.example' }] }), []);
+  assert.deepEqual(openAfter(cluster, { ...stuck, ports: { http: 9000 }, routes: [{ host: 'new.example' }] }), []);
   assert.deepEqual(openAfter(cluster, { ...confined, routes }), allOpen);
 });
 

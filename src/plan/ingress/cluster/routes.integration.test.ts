@@ -353,3 +353,13 @@ test('a route keeps its port while the main port of a previous instance is anoth
   assert.equal(portAfter(9000, { routes, update: { paused: true } }), 9000);
   assert.equal(portAfter(9000, { routes }), undefined);
 });
+
+test('a route to the main port still reaches the previous instance while an update changes that port', () => {
+  const cluster = withIngress();
+  const service = serviceOf('shop-web', { stack: 'shop', routes: [{ host: 'shop.example' }] });
+  cluster.put('service', service);
+  cluster.settle();
+  cluster.put('service', { ...service, ports: { http: 3000 }, update: { paused: true } });
+  cluster.settle();
+  assert.deepEqual([served(cluster), routesOf(cluster)[0]?.port], [['shop.example/ shop-web'], undefined]);
+});

@@ -224,15 +224,20 @@ function settleClaims(
 
 /**
  * Names the main port of a claim while its service still has an instance that was started with another one, or without
- * one. A call that names no port goes to the main port of its instance.
+ * one. A call that names no port goes to the main port of its instance. So a route that is published without a port
+ * stays so: a previous instance may not listen at the new one.
  */
-function withNamedPort({ assignments, services }: ClusterTables, claim: Claim): Claim {
+function withNamedPort({ assignments, ingress, services }: ClusterTables, claim: Claim): Claim {
   const service = services.get(claim.service)?.record;
   const port = service?.ports[service.protocol];
   if (!service || port === undefined || claim.port !== undefined || !hasEveryPort(service)) return claim;
 
   const instances = assignments.get(claim.service)?.values();
-  const lacksPort = ({ app, protocol }: Assignment): boolean => protocol === undefined || app?.container_port !== port;
+  const isWithoutPort = (route: TableRoute): boolean =>
+    route.host === claim.host && route.path === claim.path && route.service === claim.service && !route.port;
+  const followsMainPort = (): boolean => ingress.values().some(({ record }) => record.routes.some(isWithoutPort));
+  const lacksPort = ({ app, protocol }: Assignment): boolean =>
+    protocol === undefined || (app?.container_port !== port && !followsMainPort());
   return instances?.some(({ record }) => lacksPort(record)) ? { ...claim, port } : claim;
 }
 

@@ -140,6 +140,19 @@ test('a container waits for a change that its node has missed, but not after a m
   assert.deepEqual([await changes.unapplied(next), read()], [[], { a: '2', b: '1' }]);
 });
 
+test('a change that is sent to a volume which has it already causes no conflict', async (t) => {
+  const { changes, send } = await volumeWith(t, { a: '2' });
+  const content = sha256Hex(await archiveOf({ a: '2' }));
+  await changes.noteFilled(content);
+  await changes.prepare({ service: 'web', content, needsUpdate: true });
+
+  await send({ a: '1' }, true);
+  await send({ a: '2' });
+  assert.deepEqual(await changes.unapplied(content), []);
+  await send({ a: '2' }, true);
+  assert.deepEqual(await changes.conflicts(await send({ a: '3' })), []);
+});
+
 test('a file that the app changes after the check stays, and counts as not applied', async (t) => {
   const { at, changes, send } = await volumeWith(t, { late: '1' });
   await send({ late: '1' }, true);

@@ -138,7 +138,12 @@ const maxKept = 3;
 
 /** Returns the archives to keep after one has arrived. `isPrevious`: the volume got its files from that one. */
 export function withArrival(archives: KeptArchives, sha256: string, isPrevious: boolean): KeptArchives {
-  const { current, recent } = archives;
+  const { current, recent, started = {} } = archives;
+  // The controller also sends a change that the volume has already, if an instance waits for any files.
+  const running = new Set(Object.values(started));
+  if (!isPrevious && running.size === 1 && running.has(sha256))
+    return { ...archives, current: [sha256], recent: withFirst(sha256, recent) };
+
   // If the node has received it before, it knows better whether the volume has got its files.
   const isCurrent = isPrevious && !recent.includes(sha256);
   return { ...archives, current: isCurrent ? withFirst(sha256, current) : current, recent: withFirst(sha256, recent) };

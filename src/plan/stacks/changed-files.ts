@@ -174,7 +174,8 @@ export function findUpdatedVolumes(
   const ready = instances.filter((instance) => instance.state === 'ready' && desiredOf(instance) === 'running');
 
   const updated = new Map<string, UpdatedVolume>();
-  for (const service of desired)
+  // A run of a job may have begun before the deployment.
+  for (const service of desired.filter(({ kind }) => kind !== 'job'))
     for (const { content: sha256, file, origin = '', previous_content, source: volume } of service.run?.volumes ?? []) {
       if (sha256 === undefined || previous_content === undefined) continue;
       if (!previousMounts.some(({ content, source }) => source === volume && content !== sha256)) continue;

@@ -27,11 +27,10 @@ const worker = `${base}CMD chown -R 1000 /conf /app.ini; trap '[ -e /conf/saves 
   grep -q crash /app.ini && exit 3; sleep 9999 & wait
 `;
 const onNode = (node: string): string => `deploy: { placement: { constraints: [node.id == ${node}] } }`;
-const composeWith = (labels: readonly string[] = []): string => `services:
+const compose = `services:
   web:
     build: { context: ., dockerfile: web.Dockerfile }
     expose: [8080]
-    labels: ${JSON.stringify(labels)}
     ${onNode('node-1')}
     x-photoncloud: { drain_s: 1 }
   worker:
@@ -112,7 +111,7 @@ test('a build gets its commit and a private submodule, and a token that only rea
   const theme = await (await gitea.createRepository('theme')).push('Paint it', { 'index.html': 'blue' });
   const commit = await repository.push('Open the shop', {
     busybox: Buffer.from(await cluster.first.must('base64 -w0 /bin/busybox'), 'base64'),
-    'compose.yaml': composeWith(),
+    'compose.yaml': compose,
     'web.Dockerfile': web,
     'worker.Dockerfile': worker,
     '.gitmodules': '[submodule "theme"]\npath = theme\nurl = ../theme.git\n',
@@ -197,10 +196,17 @@ test('a commit fails and rolls back if the app changes one of its files when it 
 
 test('after one confirmation, each commit brings the routes of its labels, and removes one that would lose a rule', async () => {
   const curl = "curl -s -o /dev/null -w '%{http_code}' --connect-to ::127.0.0.1:";
-  const statusAt = (host: string) => cluster.first.must(`${curl} http://${host}/`);
+  const statusAt = (host: string) => cluster.first.must(`${curl} http://${host}/healthz`);
   const routeTo = (host: string, ...more: string[]) => {
     const labels = ['enable=true', `http.routers.web.rule=Host(\`${host}\`)`, ...more];
-    return deploy({ 'compose.yaml': composeWith(labels.map((label) => `traefik.${label}`)) });
+    // Not `web`, which keeps only its route from `--host`.
+    const labelled = `  labelled:
+    image: ${busyboxImage}
+    expose: [8080]
+    labels: ${JSON.stringify(labels.map((label) => `traefik.${label}`))}
+    ${onNode('node-1')}
+`;
+    return deploy({ 'compose.yaml': compose + labelled });
   };
   await routeTo('a.example');
   assert.equal(await statusAt('a.example'), '404');

@@ -35,7 +35,7 @@ export function DeploymentHead({ deployment, children }: { deployment: Deploymen
       <p className="muted">
         Deployment {number}
         {commit && ` · commit ${shortCommit(commit)}`} · <Time at={at} /> by {printable(author)}
-        {seconds !== undefined && ` · took ${durationText(seconds)}`}
+        {seconds !== undefined && ` · rollout took ${durationText(seconds)}`}
       </p>
       {state !== 'succeeded' && summary !== state && <Paragraph text={capitalized(summary)} />}
     </div>

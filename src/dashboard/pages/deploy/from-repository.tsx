@@ -104,7 +104,11 @@ function Form({ name, isDefault, stacks }: { name: string; isDefault: boolean; s
       ) : (
         <SecretField
           label="Token"
-          hint={git ? 'Leave it empty to keep the stored one' : 'Only for a private repository'}
+          hint={
+            git
+              ? 'Leave it empty to keep the stored one'
+              : 'Needed for a private repository. With write access at GitHub or Gitea, commits get a status.'
+          }
           {...bind('token')}
         />
       )}

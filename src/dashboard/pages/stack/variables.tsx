@@ -21,7 +21,7 @@ export default function StackVariables({ stack, services, record }: OfStack) {
       allows: 'removal',
       origin:
         nameInService === undefined ? (
-          'For the compose files'
+          'For the stack'
         ) : (
           <>
             Only for <ServiceLinks names={[service]} />
@@ -55,9 +55,10 @@ export default function StackVariables({ stack, services, record }: OfStack) {
         reveal={async () => (await call('readStackVariables', { stack })).values}
       />
       <p className="muted">
-        A service gets one of these if the <Link href={`/stacks/${stack}/edit`}>compose file</Link> uses it, as in{' '}
-        <code>{'${NAME}'}</code>, and all of them with <code>env_file: .env</code>. To change any environment variable
-        of one service, open its settings:{' '}
+        An app without a compose file of its own gets all of these, unless it is a static site. Otherwise a service gets
+        one if the <Link href={`/stacks/${stack}/edit`}>compose file</Link> uses it, as in <code>{'${NAME}'}</code>, and
+        all of them with <code>env_file: .env</code>. To change any environment variable of one service, open its
+        settings:{' '}
         {services.slice(0, 10).map(({ service }, at) => (
           <span key={service}>
             {at > 0 && ', '}

@@ -69,10 +69,11 @@ const deploymentTones: Partial<Record<string, Tone>> = {
 };
 
 export const isUnderWay = (state: string): boolean => deploymentTones[state] === undefined;
+export const hasFailed = (state: string): boolean => deploymentTones[state] === 'bad';
 
 /** Checks whether the latest deployment or a backup has failed. The app may still be ready. */
 export function hasFailure({ backup, deployment }: AppSummary): boolean {
-  return backup.state === 'failed' || deploymentTones[deployment?.state ?? ''] === 'bad';
+  return backup.state === 'failed' || hasFailed(deployment?.state ?? '');
 }
 
 export function DeploymentStatus({ state }: { state: string }) {

@@ -2,7 +2,7 @@
 import { useState } from 'react';
 import { commandLine } from '#model/core/advice.ts';
 import { useMay } from '#dashboard/api/current-user.ts';
-import { isUnderWay } from '#dashboard/pages/apps.tsx';
+import { hasFailed, isUnderWay } from '#dashboard/pages/apps.tsx';
 import { Lines } from '#dashboard/pages/logs/index.tsx';
 import { ServiceLinks } from '#dashboard/pages/subjects.tsx';
 import { Action } from '#dashboard/ui/action.tsx';
@@ -77,7 +77,7 @@ function Row(props: RowProps) {
                 </button>
               ),
           )}
-          {!deployment.is_current && version !== undefined && <RollBack {...props} />}
+          {!deployment.is_current && !hasFailed(state) && version !== undefined && <RollBack {...props} />}
         </div>
       </div>
       {origin.type === 'files' && built && (

@@ -104,8 +104,11 @@ const smallCharts: readonly ChartKind[] = [
 /** Shows the requests and errors of a stack in the last day, as two small charts. */
 export function Traffic({ stack }: { stack: string }) {
   const history = useOperation('usageHistory', { subject: 'services', stack, since: fallback }, { watch: [] });
+  const start = history.data ? startOf(history.data) : 0;
+  const firstAt = history.data?.points[start]?.at;
+  const note = start > 0 && firstAt ? `Since ${timeOf(Date.parse(firstAt))}` : 'Last 24 hours';
   return (
-    <Section title="Traffic" note="Last 24 hours" actions={<Link href={`/stacks/${stack}/usage`}>Show more</Link>}>
+    <Section title="Traffic" note={note} actions={<Link href={`/stacks/${stack}/usage`}>Show more</Link>}>
       <Loaded query={history}>{(found) => <SmallCharts stack={stack} history={found} />}</Loaded>
     </Section>
   );

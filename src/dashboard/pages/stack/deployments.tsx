@@ -2,12 +2,14 @@
 import { useState } from 'react';
 import { commandLine } from '#model/core/advice.ts';
 import { useMay } from '#dashboard/api/current-user.ts';
+import { useOperation } from '#dashboard/api/queries.ts';
 import { hasFailed, isUnderWay } from '#dashboard/pages/apps.tsx';
 import { Lines } from '#dashboard/pages/logs/index.tsx';
 import { ServiceLinks } from '#dashboard/pages/subjects.tsx';
 import { Action } from '#dashboard/ui/action.tsx';
 import { CheckField } from '#dashboard/ui/fields.tsx';
-import { Empty, Loaded } from '#dashboard/ui/layout.tsx';
+import { Empty, Failure, Loaded, Section } from '#dashboard/ui/layout.tsx';
+import { printable, Time } from '#dashboard/ui/text.tsx';
 import { BuildLog } from './build-log.tsx';
 import { Compared } from './compared.tsx';
 import { type Deployment, DeploymentHead } from './deployment-head.tsx';
@@ -31,7 +33,33 @@ export default function Deployments({ stack, record }: OfStack) {
     <>
       {git && !git.paused && <UndeployedCommit stack={stack} git={git} />}
       {history.isEnabled ? <Loaded query={history}>{list}</Loaded> : <Empty title="No deployment yet" />}
+      {git && <FailedCommits stack={stack} />}
     </>
+  );
+}
+
+/** Lists the earlier failed commits from the past problems of a stack: a failed build leaves no deployment. */
+function FailedCommits({ stack }: { stack: string }) {
+  const problems = useOperation('listPastProblems', { subject: `stack/${stack}` }, { watch: ['stack-status'] });
+  if (problems.error) return <Failure error={problems.error} />;
+
+  const failures = problems.data?.filter(({ ended_at: end, reason }) => reason === 'commit_failed' && end) ?? [];
+  if (failures.length === 0) return null;
+  // Only the latest commit has the details to which a message refers.
+  const withoutHint = (message: string): string => message.split('; a deployer sees')[0] ?? '';
+  return (
+    <Section title="Earlier failed commits">
+      <ol className="card list">
+        {failures.toReversed().map(({ message, since }) => (
+          <li key={since} className="event">
+            <p>{printable(withoutHint(message))}</p>
+            <small className="muted">
+              <Time at={since} />
+            </small>
+          </li>
+        ))}
+      </ol>
+    </Section>
   );
 }
 

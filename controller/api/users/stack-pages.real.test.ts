@@ -22,6 +22,7 @@ import { opContext } from '#ops/testing/context.ts';
 import { MemoryGit } from '#ops/testing/git.ts';
 import { catalogFiles } from '#ops/testing/templates.ts';
 import { revisionSpecOf } from '#plan/apps/rollouts/spec.ts';
+import type { ClusterProblem } from '#plan/explain/problems/problem.ts';
 
 const { api, logIn } = await startDashboard();
 let page: Page;
@@ -328,6 +329,8 @@ test('a repository is connected with its deploy key and a variable, shows its bu
   };
   await api.put(keyOf('demo', 'stack-status', 'blog'), { stack: 'blog', attempt });
   await page.getByRole('group', { name: 'Build log' }).getByText('STEP 1/1').waitFor();
+  await page.getByRole('region', { name: 'Latest deployment' }).getByText('Building').waitFor();
+  await page.locator('.page-head').getByText('Building').waitFor();
   await checkAccessible(page);
   const revision = (await api.store.get(keyOf('demo', 'stack', 'blog'))).kv?.modRevision;
   await api.put(keyOf('demo', 'stack-status', 'blog'), {
@@ -351,6 +354,38 @@ test('a repository is connected with its deploy key and a variable, shows its bu
   await button('Resume').waitFor();
   await page.getByRole('link', { name: 'Deployments', exact: true }).click();
   await page.getByRole('listitem', { name: 'Deployment 1' }).getByText('by Anna').waitFor();
+});
+
+test('a failed build replaces the latest deployment in the summary, and stays listed after the next commit', async () => {
+  await visit('/stacks/blog');
+  const latest = page.getByRole('region', { name: 'Latest deployment' });
+  await latest.getByText('rollout took').waitFor();
+  await act(page, 'Resume');
+  const { source } = await stored<Stack>('stack', 'blog');
+  const since = '2099-01-01T00:00:00Z';
+  const attempt = { commit: 'b'.repeat(40), request: source?.git?.request, since, state: 'failed' };
+  await api.put(keyOf('demo', 'stack-status', 'blog'), { stack: 'blog', attempt });
+  await latest.getByText('Commit bbbbbbbbbbbb').waitFor();
+  await latest.getByText('Failed').waitFor();
+
+  const { body } = await api.call('listProblems', {}, { headers: await api.token([{ role: 'viewer' }]) });
+  await api.eventLog.setProblems(body as ClusterProblem[]);
+  await api.eventLog.setProblems([]);
+  await visit('/stacks/blog/deployments');
+  const failures = page.getByRole('region', { name: 'Earlier failed commits' });
+  await failures.getByText('commit bbbbbbbbbbbb has failed').waitFor();
+  await checkAccessible(page);
+});
+
+test('a deployment that has failed offers no rollback to it', async () => {
+  const key = keyOf('demo', 'deployment-status', 'shop', '2');
+  const status = JSON.parse((await api.store.get(key)).kv?.value ?? '{}') as object;
+  await api.put(key, { ...status, state: 'failed' });
+  await visit('/stacks/shop/deployments');
+  const row = (number: number) => page.getByRole('listitem', { name: `Deployment ${number}`, exact: true });
+  await row(1).getByRole('button', { name: 'Roll back' }).waitFor();
+  await row(2).getByText('Failed', { exact: true }).first().waitFor();
+  assert.equal(await row(2).getByRole('button', { name: 'Roll back' }).count(), 0);
 });
 
 test("a stack's deployer rolls back in Revisions, which changes only the service, and finds the stack in each form", async () => {

@@ -22,8 +22,19 @@ export function useApps(stack?: string) {
   return useOperation('summarizeApps', { stack }, { watch });
 }
 
-/** Returns the label and the colour for the state of an app: that of its worst service, unless all is well. */
-export function appStateOf(services: readonly ServiceSummary[]): { tone: Tone; label: string } {
+interface AppFacts {
+  services: readonly ServiceSummary[];
+  deployment?: AppSummary['deployment'];
+}
+
+/**
+ * Returns the label and the colour for the state of an app: that of its worst service, unless all is well. Before it
+ * has services, that is the progress of its deployment.
+ */
+export function appStateOf({ deployment, services }: AppFacts): { tone: Tone; label: string } {
+  if (services.length === 0 && deployment && isUnderWay(deployment.state))
+    return { tone: 'busy', label: wordsOf(deployment.state) };
+
   const others = services.filter(({ is_job: isJob, state }) => !isJob || state !== 'failed');
   if (others.length === services.length || others.every(({ is_job: isJob }) => isJob)) return worstStateOf(services);
 
@@ -46,8 +57,8 @@ function worstStateOf(services: readonly ServiceSummary[]): { tone: Tone; label:
   return { tone: 'idle', label: stopped.length === permanent.length ? 'Stopped' : 'Partly stopped' };
 }
 
-export function AppStatus({ services }: { services: readonly ServiceSummary[] }) {
-  const { label, tone } = appStateOf(services);
+export function AppStatus(app: AppFacts) {
+  const { label, tone } = appStateOf(app);
   return <Status tone={tone}>{label}</Status>;
 }
 

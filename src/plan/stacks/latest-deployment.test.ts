@@ -26,7 +26,11 @@ test('after an automatic rollback the latest deployment is the failed one, and o
 
 test('a later commit whose build runs or has failed counts, although it is no deployment', () => {
   for (const state of ['building', 'failed'] as const)
-    assert.deepEqual(latestDeploymentOf(record, status, { ...attempt, state }), { state, at: later });
+    assert.deepEqual(latestDeploymentOf(record, status, { ...attempt, state }), {
+      state,
+      at: later,
+      commit: attempt.commit,
+    });
 });
 
 test('a commit does not count if it has a deployment, is of an earlier request, or is older', () => {

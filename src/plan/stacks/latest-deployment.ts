@@ -9,6 +9,8 @@ export interface LatestDeployment {
   state: string;
   /** When it got this state, or when the rollout of a single service began; absent while it is queued. */
   at?: string;
+  /** The id of the commit, if it has not become a deployment. */
+  commit?: string;
 }
 
 const commitStates = { fetching: 'fetching', building: 'building', needs_grant: 'needs approval', failed: 'failed' };
@@ -48,5 +50,5 @@ export function latestDeploymentOf(
   if (attempt.state === 'failed' && attempt.deployment !== undefined) return deployment;
   return latest && latest.since > attempt.since
     ? deployment
-    : { state: commitStates[attempt.state], at: attempt.since };
+    : { state: commitStates[attempt.state], at: attempt.since, commit: attempt.commit };
 }

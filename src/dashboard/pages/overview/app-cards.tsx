@@ -36,16 +36,16 @@ function withServices(summaries: readonly AppSummary[], services: readonly Servi
   const byApp = Map.groupBy(services, ({ service, stack }) => (stack ? `stack/${stack}` : `service/${service}`));
   const ranked = summaries.map((summary) => {
     const own = byApp.get(`${summary.kind}/${summary.name}`) ?? [];
-    const rank = urgency.indexOf(appStateOf(own).tone);
+    const rank = urgency.indexOf(appStateOf({ ...summary, services: own }).tone);
     return { ...summary, services: own, rank: hasFailure(summary) ? Math.min(rank, urgency.indexOf('warn')) : rank };
   });
   return ranked.sort((a, b) => a.rank - b.rank);
 }
 
 /** Returns the text in which a search finds an app. */
-function textOf({ name, services }: App): string {
+function textOf({ deployment, name, services }: App): string {
   const parts = services.flatMap(({ image, service, urls = [] }) => [service, image, ...urls]);
-  return [name, appStateOf(services).label, ...parts].join(' ').toLowerCase();
+  return [name, appStateOf({ deployment, services }).label, ...parts].join(' ').toLowerCase();
 }
 
 export function AppCards({ problems, mayDeploy }: { problems: readonly Problem[] | undefined; mayDeploy: boolean }) {
@@ -110,7 +110,7 @@ function Card({ app: { backup, deployment, kind, name, services } }: { app: App 
           <Link href={`/${kind}s/${name}`} className="grow title">
             {name}
           </Link>
-          <AppStatus services={services} />
+          <AppStatus services={services} deployment={deployment} />
         </div>
         {urls.length > 0 ? <Urls urls={urls} most={1} /> : <span className="muted">No domain</span>}
       </div>

@@ -2,7 +2,7 @@
 import { type ComponentType, lazy, Suspense } from 'react';
 import { Link, useParams } from 'wouter';
 import { useOperation, useRecords } from '#dashboard/api/queries.ts';
-import { AppStatus, urlsOf } from '#dashboard/pages/apps.tsx';
+import { AppStatus, urlsOf, useApps } from '#dashboard/pages/apps.tsx';
 import { History } from '#dashboard/pages/events.tsx';
 import { Problems, serviceKinds, Urls, withProblems } from '#dashboard/pages/subjects.tsx';
 import { Empty, Failure, Loaded, Loading, Page, Tabs } from '#dashboard/ui/layout.tsx';
@@ -32,6 +32,7 @@ export function Stack() {
   const services = useOperation('listServices', { stack }, { watch: serviceKinds });
   const records = useRecords('stack', stack);
   const record = records.data?.find((record) => record.stack === stack);
+  const deployment = useApps(stack).data?.[0]?.deployment;
   const { data: listed, error } = useOperation('listProblems', {});
   const problems = listed?.filter((problem) => problem.stack === stack);
   const all = withProblems(services.data, problems);
@@ -55,7 +56,7 @@ export function Stack() {
     <Page
       title={stack}
       parents={[{ label: 'Overview', href: '/' }]}
-      status={exists && services.data && <AppStatus services={all} />}
+      status={exists && services.data && <AppStatus services={all} deployment={deployment} />}
       summary={urls.length > 0 && <Urls urls={urls} />}
       actions={exists && services.data && <StackActions stack={stack} services={all} />}
     >

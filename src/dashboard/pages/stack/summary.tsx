@@ -1,10 +1,12 @@
 // The first tab of a stack: its latest deployment, its backup, its traffic, its domains, its services and its source.
 import { lazy, Suspense } from 'react';
 import { Link } from 'wouter';
-import { BackupStatus, urlsOf, useApps } from '#dashboard/pages/apps.tsx';
+import { shortCommit } from '#model/stacks/origin.ts';
+import { BackupStatus, DeploymentStatus, urlsOf, useApps } from '#dashboard/pages/apps.tsx';
 import { DomainList } from '#dashboard/pages/service/domains.tsx';
 import { ServiceTable } from '#dashboard/pages/subjects.tsx';
 import { Loaded, Loading, Section } from '#dashboard/ui/layout.tsx';
+import { Time } from '#dashboard/ui/text.tsx';
 import { DeploymentHead } from './deployment-head.tsx';
 import { type OfStack, useHistory, useServiceRecords } from './stack.ts';
 
@@ -46,15 +48,28 @@ export function Summary({ stack, services, record }: OfStack) {
   );
 }
 
+/** Shows the latest deployment, or a later commit that has not become one, as the overview does. */
 function LatestDeployment({ stack, record }: Omit<OfStack, 'services'>) {
   const history = useHistory({ stack, record });
+  const attempt = useApps(stack).data?.[0]?.deployment;
+  const deployment = history.isEnabled ? (
+    <Loaded query={history}>{([latest]) => latest && <DeploymentHead deployment={latest} />}</Loaded>
+  ) : (
+    <span className="muted">None yet</span>
+  );
   return (
     <Section title="Latest deployment" actions={<Link href={`/stacks/${stack}/deployments`}>Show all</Link>}>
       <div className="card padded">
-        {history.isEnabled ? (
-          <Loaded query={history}>{([latest]) => latest && <DeploymentHead deployment={latest} />}</Loaded>
+        {attempt?.commit ? (
+          <div className="row">
+            <strong>Commit {shortCommit(attempt.commit)}</strong>
+            <span className="muted grow">
+              <Time at={attempt.at} />
+            </span>
+            <DeploymentStatus state={attempt.state} />
+          </div>
         ) : (
-          <span className="muted">None yet</span>
+          deployment
         )}
       </div>
     </Section>

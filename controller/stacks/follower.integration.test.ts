@@ -264,7 +264,9 @@ test('a refused commit changes nothing, only a deployer sees why, and only a use
   const { commit, state } = await push('web:2', 'ports: ["${PORT}"]');
   assert.deepEqual([state, await image(), await problems()], ['failed', 'web:1', ['warning commit_failed']]);
   assert.match(await notes(), /compose\.yaml:4/);
-  assert.match(JSON.stringify(await ops.listProblems(admin)), /a deployer sees the details with/);
+  const [problem] = await ops.listProblems(admin);
+  assert.match(problem?.message ?? '', /has failed: it is refused$/);
+  assert.match(problem?.advice ?? '', /^push a fix\. .*sees the details: photoncloud-ctl stack status shop$/);
   assert.doesNotMatch(JSON.stringify((await api.store.list('')).kvs), /hunter2/);
   await assert.rejects(ops.commitNotes(contextOf({ name: 'vera', roles: [{ role: 'viewer' }] }), { stack }), {
     code: 'api_denied',
@@ -429,7 +431,7 @@ test('a commit is retried if a node could not be asked for data, or get its file
 });
 
 test('a failed build is a failed commit, and a lost builder is not', async (t) => {
-  const { agents, attemptOf, git, history, open, problems, status, until } = await bed(t);
+  const { admin, agents, attemptOf, git, history, open, problems, status, until } = await bed(t);
   await open();
   const builder = agents.nodes['n1'] ?? assert.fail();
   const files = { 'compose.yaml': 'services: { web: { build: . } }', Dockerfile: 'FROM scratch' };
@@ -438,6 +440,9 @@ test('a failed build is a failed commit, and a lost builder is not', async (t) =
     [(await attemptOf(git.push(url, files))).message, (await history()).length],
     ['its build has failed', 1],
   );
+  const [problem] = await ops.listProblems(admin);
+  assert.match(problem?.message ?? '', /: its build has failed$/);
+  assert.match(problem?.advice ?? '', /^read the build log: photoncloud-ctl logs --build --stack shop\./);
   builder.buildFailure = new PhotonError('api_unreachable', 'the builder is lost');
   const commit = git.push(url, files);
   await until(async () => (await status())?.attempt?.retry);
@@ -457,10 +462,7 @@ test('a build that reaches no registry ends the wait with its cause, and is retr
   assert.equal((await collect(ops.waitCommit(admin, { stack, request, timeoutMs: 1000 }))).result.outcome, 'failed');
   assert.match(await notes(), /no such host/);
   assert.match(await described(), /could not get an image from its registry\n/);
-  assert.match(
-    JSON.stringify(await ops.listProblems(admin)),
-    /sees the details with: photoncloud-ctl stack status shop/,
-  );
+  assert.match(JSON.stringify(await ops.listProblems(admin)), /sees the details: photoncloud-ctl stack status shop/);
   builder.buildFailure = undefined;
   assert.equal((await attemptOf(commit)).state, 'deployed');
 });

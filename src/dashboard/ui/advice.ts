@@ -169,7 +169,7 @@ const targets: { [N in CommandName]?: (input: CommandInput<N>) => Target | undef
   addCatalog: catalogs,
   apply: () => page('apply a file', '/deploy?from=file'),
   approveCommit: stackPage,
-  buildLog: ({ stack }) => page(`open the build log of ${stack}`, `/stacks/${stack}`),
+  buildLog: ({ stack }) => page(`open the build log of ${stack}`, `/stacks/${stack}/deployments`),
   compareDeployments: deployments,
   connectStack: ({ stack }) => page('connect the repository', `/deploy?from=repository&stack=${stack}`),
   deleteStack: ({ purge, stack }) => purge ? run(`purge the stack ${stack}`, 'deleteStack', { stack, purge, confirm: true }, 'its services, history, variables and secrets are deleted permanently') : stackPage({ stack }),

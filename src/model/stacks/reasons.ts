@@ -1,5 +1,5 @@
 // Reasons that are about stacks.
-import { advise, commandFor } from '#model/core/advice.ts';
+import { type Advice, advise, commandFor } from '#model/core/advice.ts';
 import type { DeploymentOrigin } from '#model/core/generated.ts';
 import { listed } from '#model/core/phrases.ts';
 import { type Details, fact, row } from '#model/core/reason-row.ts';
@@ -18,6 +18,15 @@ const deployment = {
 function deploymentText({ commit, number, origin, outcome, to, user }: Details<typeof deployment>): string {
   const deploymentOrigin = { type: origin, commit, to } as DeploymentOrigin;
   return `deployment ${number} by ${user} (${describeOrigin(deploymentOrigin)})${outcome === undefined ? '' : ` ${outcome}`}`;
+}
+
+/** `stage`: `build` if the commit has begun a build, and has not become a deployment. */
+function failedCommitAdvice(stack: string, stage: string | undefined): Advice {
+  const firstStep =
+    stage === 'build'
+      ? advise`read the build log: ${commandFor('buildLog', { stack })}. Then push a fix`
+      : advise`push a fix. For the logs of a crash: ${commandFor('stackLogs', { stack, previous: true })}`;
+  return advise`${firstStep}. To correct a variable: ${commandFor('setStackVariable', { stack, name: 'NAME' })}. To change an option: ${commandFor('connectStack', { stack, url: 'URL' })}. To try this commit again: ${commandFor('resumeStack', { stack })}`;
 }
 
 export const stackReasons = {
@@ -81,10 +90,9 @@ export const stackReasons = {
     'check the data, and restore a backup if it is damaged. Do not run docker compose up again, and disable any unit or cron job that does',
   ),
   commit_failed: row(
-    { stack: 'text', commit: 'text', problem: 'text' },
+    { stack: 'text', commit: 'text', problem: 'text', stage: 'text?' },
     ({ commit, problem }) => `commit ${shortCommit(commit)} has failed: ${problem}`,
-    (_about, { stack }) =>
-      advise`push a fix, or correct a variable with ${commandFor('setStackVariable', { stack, name: 'NAME' })}, or an option with stack deploy. For the logs of a crash: ${commandFor('stackLogs', { stack, previous: true })}. To try this commit again: ${commandFor('resumeStack', { stack })}`,
+    (_about, { stack, stage }) => failedCommitAdvice(stack, stage),
   ),
   commit_needs_grant: row(
     { stack: 'text', commit: 'text', problem: 'text' },

@@ -168,10 +168,12 @@ export function followingObstacles(stack: string, git: GitSource, status: StackS
   const commitReason = (
     code: 'commit_failed' | 'commit_needs_grant',
     { commit, message = '', since }: CommitAttempt,
+    more: { stage?: string } = {},
   ) => ({
-    ...explain(code, { stack, commit, problem: message }),
+    ...explain(code, { stack, commit, problem: message, ...more }),
     since,
   });
+  const endedInBuild = attempt?.has_build_log && attempt.deployment === undefined;
   const failureReasons = (failure: Trouble | undefined): ExplainedReason[] => {
     if (paused || failure?.request !== request) return [];
     const details = { stack, problem: failure.message };
@@ -183,7 +185,9 @@ export function followingObstacles(stack: string, git: GitSource, status: StackS
     ...(paused
       ? [{ ...explain('following_paused', { stack, by: paused.by, cause: paused.cause }), since: paused.at }]
       : []),
-    ...(attempt?.state === 'failed' ? [commitReason('commit_failed', attempt)] : []),
+    ...(attempt?.state === 'failed'
+      ? [commitReason('commit_failed', attempt, endedInBuild ? { stage: 'build' } : {})]
+      : []),
     ...(attempt?.state === 'needs_grant' ? [commitReason('commit_needs_grant', attempt)] : []),
     ...failureReasons(poll),
     ...failureReasons(attempt?.retry),

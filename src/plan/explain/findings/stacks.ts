@@ -1,5 +1,5 @@
 // Findings of stacks: failed takeovers and deployments, and what keeps a stack from following its repository.
-import { adviceIn, commandLine } from '#model/core/advice.ts';
+import { adviceIn, advise, commandFor } from '#model/core/advice.ts';
 import type { Service, Stack } from '#model/core/generated.ts';
 import { adviceOn } from '#model/explain/advice.ts';
 import { explain } from '#model/explain/reasons.ts';
@@ -91,10 +91,10 @@ function followingFindings({ all, tables }: IndexedFacts): ClusterFinding[] {
     return followingObstacles(stack, source.git, status).map((reason) => {
       const attemptHasDetails =
         notes !== undefined && reason.reason !== 'following_paused' && [since, retry?.since].includes(reason.since);
-      const hint = attemptHasDetails
-        ? `; a deployer sees the details with: ${commandLine('stackStatus', { stack })}`
-        : '';
-      return findingOf(`stack/${stack}`, { ...reason, message: reason.message + hint }, { stack });
+      if (!attemptHasDetails) return findingOf(`stack/${stack}`, reason, { stack });
+
+      const advice = advise`${adviceOn(reason.reason, {}, reason.details)}. A deployer sees the details: ${commandFor('stackStatus', { stack })}`;
+      return findingOf(`stack/${stack}`, reason, { stack, advice });
     });
   });
 }

@@ -139,7 +139,7 @@ export const backupReasons = {
     ({ repository, slot }) =>
       `the repository ${repository} of ${slot} has new backups that this cluster has not made, so no old ones are deleted there`,
     (_, { days }) =>
-      advise`a copy of this cluster may be running: turn it off, or give it a target at another location with ${commandFor('addBackupTarget', { name: 'NAME', location: 'LOCATION' })}. The backups until then expire after ${days} days`,
+      advise`a copy of this cluster may be running: turn it off, or give it a target at another location: ${commandFor('addBackupTarget', { name: 'NAME', location: 'LOCATION' })}. The backups until then expire after ${days} days`,
   ),
   // Archives of WAL.
   archive_stalled: row(

@@ -36,7 +36,8 @@ export const certificateReasons = {
   certificate_pending: row(
     { service: 'text', problem: 'text?', advice: 'text?' },
     ({ service, problem }) => `${service} has no certificate on this node yet${because(problem)}`,
-    (about) => advise`${signerAdvice(about)}; see ${commandFor('explainSubject', { subject: `node/${about.node}` })}`,
+    (about) =>
+      advise`${signerAdvice(about)}. For details: ${commandFor('explainSubject', { subject: `node/${about.node}` })}`,
   ),
   certificate_failed: row({ problem: 'text' }, ({ problem }) => problem, signerAdvice),
   certificate_expired: row(

@@ -136,7 +136,7 @@ export const ingressReasons = {
     { host: 'text', path: 'text', problem: 'text' },
     ({ host, path, problem }) => `${host}${path} may lack its passwords or its certificate: ${problem}`,
     ({ node }) =>
-      advise`check the secrets of this route, and fix the routes that ${commandFor('explainSubject', { subject: `node/${node}` })} names`,
+      advise`check the secrets of this route, and fix the routes that the node names: ${commandFor('explainSubject', { subject: `node/${node}` })}`,
   ),
   ingress_unreachable: row(
     { node: 'text', address: 'text', problem: 'text' },

@@ -33,7 +33,7 @@ const unroutedCauses = {
   },
   node: {
     why: 'it is on another machine, and a condition of one of the two nodes keeps their containers apart',
-    next: advise`${placeTogether}, or resolve that condition, which ${commandFor('listProblems')} lists`,
+    next: advise`${placeTogether}, or resolve that condition. To see it: ${commandFor('listProblems')}`,
   },
   sidecars: {
     why: 'these calls must pass the sidecars, which know only names',

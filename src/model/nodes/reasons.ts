@@ -41,7 +41,7 @@ export const nodeReasons = {
   machine_waiting: row(
     { machines: 'number' },
     ({ machines }) => `${machines} ${machines === 1 ? 'machine' : 'machines'} asked to join without a token`,
-    advise`list them with ${commandFor('listPendingMachines')}`,
+    advise`list them: ${commandFor('listPendingMachines')}`,
     'notice',
   ),
   no_agent: row(

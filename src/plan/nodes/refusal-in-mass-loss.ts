@@ -14,7 +14,7 @@ export function massLossRefusal(
 ): PhotonError | undefined {
   const loss = records.flatMap(({ conditions = [] }) => conditions).find(({ type }) => type === 'mass_loss');
   if (!loss) return undefined;
-  const next = advise`First repair or delete the lost nodes, which ${commandFor('listProblems')} lists${otherwise}`;
+  const next = advise`First repair or delete the lost nodes${otherwise}. To see the lost nodes: ${commandFor('listProblems')}`;
   return new PhotonError(
     'conflict',
     `could not ${what}, because that stops instances that still work: ${loss.message}`,

@@ -47,7 +47,7 @@ export function spaceRefusal({ large, values }: SecretSpace, next: Secret, quota
       `would have more than ${maxVersions} versions that may be in use; it was not changed`,
       {
         where,
-        next: advise`Update the services that use previous versions, and fix the invalid records that ${commandFor('clusterStatus')} names`,
+        next: advise`Update the services that use previous versions, and fix the invalid records. To see those: ${commandFor('clusterStatus')}`,
       },
     );
   const blocksByVersion = new Map(

@@ -30,7 +30,7 @@ export const noSinglePoint =
 const addMembers = commandFor('addControlPlane', { machines: ['MACHINE', 'MACHINE'] });
 const beyondStacks = {
   unknown: 'your roles hide the machines and other stacks',
-  next: advise`an operator runs ${commandFor('diagnoseCluster', { topics: ['availability'] })}`,
+  next: advise`ask an operator to check it: ${commandFor('diagnoseCluster', { topics: ['availability'] })}`,
 };
 const outdated = {
   unknown: 'the store is full, so no node can report its state',

@@ -128,7 +128,7 @@ function adviceOnFilter(
     case 'disks':
       return adviceOnPools(nodes, search);
     case 'marks':
-      return advise`delete the outdated copy on ${id}, which ${commandFor('listVolumes')} shows; or add a node`;
+      return advise`delete the outdated copy on ${id}, or add a node. To see the copy: ${commandFor('listVolumes')}`;
     case 'max_per_node':
       return 'add a node, raise placement.max_per_node, or lower replicas';
   }

@@ -975,7 +975,9 @@ test('a missing certificate shows why controllers refuse it', () => {
   const known = obstacle(ask(cluster, 'service', ['web'], { events: [failed] }), 'certificate_pending');
   assert.match(
     known.advice,
-    new RegExp(`^check that ${node} reaches a controller that signs: https://d:8443; see .* why node/${node}$`),
+    new RegExp(
+      `^check that ${node} reaches a controller that signs: https://d:8443\\. For details: .* why node/${node}$`,
+    ),
   );
 });
 

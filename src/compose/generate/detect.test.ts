@@ -105,6 +105,17 @@ test('an app with a database in its own files gets a warning', () => {
     assert.match(detectApp(texts, []).warnings?.join() ?? '', /lost at each deployment/);
 });
 
+test('a Django project gets a warning if its settings turn DEBUG on', () => {
+  const warns = (settings: string) =>
+    detectApp(python({ ...manage, 'shop/settings/prod.py': settings }), [])
+      .warnings?.join()
+      .includes('DEBUG = True');
+  for (const settings of ['A = 1\nDEBUG = True\n', 'DEBUG=True  # for now'])
+    assert.equal(warns(settings), true, settings);
+  for (const settings of ['# DEBUG = True', 'DEBUG = True\nDEBUG = False', 'DEBUG = True if LOCAL else False'])
+    assert.equal(warns(settings), false, settings);
+});
+
 test('each process of a Procfile that does not run gets a warning', () => {
   const Procfile = 'web: a\nrelease: b\nworker: c';
   const omitted = (texts: Texts) => detectApp(texts, []).warnings?.map((text) => /process (\w+)/.exec(text)?.[1]);

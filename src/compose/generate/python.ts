@@ -144,12 +144,16 @@ function serverOf(texts: Texts, packages: string): Server | undefined {
   return framework ?? script;
 }
 
+/** Returns the text of a Django project's settings; empty if it has none. */
+function djangoSettingsOf(texts: Texts): string {
+  return texts[djangoSettingsPathOf(texts['manage.py'] ?? '') ?? ''] ?? '';
+}
+
 /** Checks whether a project has Django and may use SQLite or `/data`. A listed driver alone does not rule that out. */
 function needsVolume(texts: Texts, packages: string): boolean {
-  const manage = texts['manage.py'];
-  if (manage === undefined) return false;
+  if (!('manage.py' in texts)) return false;
 
-  const settings = texts[djangoSettingsPathOf(manage) ?? ''] ?? '';
+  const settings = djangoSettingsOf(texts);
   const hasOwnDatabases = /^DATABASES\b/m.test(settings) && !settings.includes('import *');
   const namesFiles = /sqlite|\/data\b/i.test(`${settings}\n${texts['.env'] ?? ''}`);
   return namesFiles || !hasOwnDatabases || !/psycopg|mysql/i.test(packages);
@@ -164,6 +168,17 @@ function warnOfData(texts: Texts, packages: string): string[] {
   const sources = [packages, ...pythonEntries.map((name) => texts[name] ?? '')].join('\n');
   const hasNoOtherDriver = /sqlalchemy|sqlmodel/i.test(sources) && !/psycopg|asyncpg|mysql/i.test(packages);
   return /sqlite/i.test(sources) || hasNoOtherDriver ? [lostDataWarning('SQLite')] : [];
+}
+
+function warnOfDebug(texts: Texts): string[] {
+  const lastAssignment =
+    djangoSettingsOf(texts)
+      .match(/^DEBUG *=.*/gm)
+      ?.at(-1) ?? '';
+  if (!/^DEBUG *= *True\s*(?:#|$)/.test(lastAssignment)) return [];
+  return [
+    'This Django project has DEBUG = True, so its error pages show code and settings to every visitor. Set DEBUG = False and ALLOWED_HOSTS in its settings',
+  ];
 }
 
 /**
@@ -205,5 +220,6 @@ export function pythonAppOf(texts: Texts): GeneratedApp | undefined {
     `EXPOSE ${defaultPort}`,
     startInstruction(afterRelease(texts, server.command)),
   );
-  return { description: server.description, dockerfile, ports: [defaultPort], warnings: warnOfData(texts, packages) };
+  const warnings = [...warnOfData(texts, packages), ...warnOfDebug(texts)];
+  return { description: server.description, dockerfile, ports: [defaultPort], warnings };
 }

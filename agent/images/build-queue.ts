@@ -60,10 +60,11 @@ export class BuildQueue {
     try {
       // Each turn changes the report, because the controller counts a build as failed if its report stays the same.
       let shown = 0;
+      let count = 0;
       while (this.#isBusy || !isNext()) {
         if (this.#isBusy && shown !== this.#turn) {
           shown = this.#turn;
-          turn.show(`waits for build ${shown} of this node`);
+          turn.show(`waits for other builds (${++count} so far)`);
         }
         await this.#clock.sleep(pollMs, turn.signal);
       }

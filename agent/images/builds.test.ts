@@ -69,7 +69,7 @@ test('a build waits for its bridge and for the previous build, which ends at its
   assert.deepEqual(node.started, []);
   node.hasNetwork = true;
   await clock.advance(10_000);
-  assert.deepEqual([node.started, next.reports], [['slow'], [{ output: 'waits for build 1 of this node' }]]);
+  assert.deepEqual([node.started, next.reports], [['slow'], [{ output: 'waits for other builds (1 so far)' }]]);
   await clock.until(() => next.image === id, 3_600_000);
   await clock.advance(1_900_000);
   assert.deepEqual(slow.reports.at(-1), { problem: 'timed out after 30 minutes', attempt: 2 });
@@ -91,7 +91,7 @@ test('the report of a waiting build changes with each build before it', async (t
   const [, , last] = ['a', 'b', 'c'].map(begin);
   await clock.until(() => node.started.includes('c'), 4_000_000);
   assert.deepEqual(last?.reports.slice(0, 2), [
-    { output: 'waits for build 1 of this node' },
-    { output: 'waits for build 2 of this node' },
+    { output: 'waits for other builds (1 so far)' },
+    { output: 'waits for other builds (2 so far)' },
   ]);
 });

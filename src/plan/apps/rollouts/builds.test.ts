@@ -292,7 +292,7 @@ test('a builder that is silent, or lacks the image that it reports, fails, and t
 test('a build does not fail while the queue of its node advances', () => {
   const cluster = new BuildingCluster([]).deploy(built());
   for (let turn = 1; turn < 10; turn++) {
-    cluster.report({ state: 'running', output: `waits for build ${turn} of this node` });
+    cluster.report({ state: 'running', output: `waits for other builds (${turn} so far)` });
     cluster.wait(35 * 60);
     assert.deepEqual([cluster.builds().length, cluster.reasons()], [1, ['image_building']]);
   }

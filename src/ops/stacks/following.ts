@@ -267,7 +267,7 @@ function describeSource(
     return `host ${host}${deployed.length > 0 && deployed.every(({ redirect }) => redirect) ? ' (only a redirect)' : ''}`;
   });
   const parts = [url, ...(path ? [`directory ${path}`] : []), ...files, ...env_files, ...hosts];
-  return `${stack} follows ${ref} of ${parts.join(', ')}`;
+  return `the stack ${stack} follows ${ref} of ${parts.join(', ')}`;
 }
 
 /** Says which repository a stack follows, which commit it has, and what is waiting. Says nothing if it follows none. */

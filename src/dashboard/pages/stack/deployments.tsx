@@ -45,14 +45,12 @@ function FailedCommits({ stack }: { stack: string }) {
 
   const failures = problems.data?.filter(({ ended_at: end, reason }) => reason === 'commit_failed' && end) ?? [];
   if (failures.length === 0) return null;
-  // Only the latest commit has the details to which a message refers.
-  const withoutHint = (message: string): string => message.split('; a deployer sees')[0] ?? '';
   return (
     <Section title="Earlier failed commits">
       <ol className="card list">
         {failures.toReversed().map(({ message, since }) => (
           <li key={since} className="event">
-            <p>{printable(withoutHint(message))}</p>
+            <p>{printable(message)}</p>
             <small className="muted">
               <Time at={since} />
             </small>

@@ -201,7 +201,7 @@ test('a commit becomes an image that is private to its stack, and the next one u
   builds = openBuilds();
   assert.deepEqual(
     [await builds.build('shop', first), await logOf('shop')],
-    [{ app: { id, volumes: ['/data'] } }, log],
+    [{ app: { id, ports: [], volumes: ['/data'] } }, log],
   );
 
   assert.equal(await build('shop', commitOf({ Dockerfile: counted, version: '1', README: 'unused' })), id);

@@ -77,7 +77,7 @@ export async function checkAccessible(page: Page): Promise<void> {
 /** Fails if the page, once it has loaded, is wider than a phone. The window keeps that size. */
 export async function checkFitsPhone(page: Page): Promise<void> {
   await page.setViewportSize({ width: 375, height: 740 });
-  await page.locator('main .card').first().waitFor();
+  await page.locator('main .card, main .form').first().waitFor();
   await page.locator('.loading').first().waitFor({ state: 'detached' });
   assert.equal(await page.evaluate('document.documentElement.scrollWidth'), 375, page.url());
 }

@@ -19,6 +19,8 @@ export interface GeneratedApp {
   ports: number[];
   /** It is built from the user's own sources, and its ports are not just those of a base image. */
   isOwnProgram?: boolean;
+  /** A compose file beside it leaves it out, so the user may have meant to deploy only that file. */
+  mayBeUnintended?: boolean;
   /** A web server of ours serves its files, so it gets no variables. */
   isStatic?: boolean;
   /** What the user should know. */
@@ -45,7 +47,8 @@ function portOf({ ports }: GeneratedApp): number {
  * Checks whether an app is evidently meant for visitors: it is the user's own program, or exposes the port of browsers.
  * Any other may be a data store, because those use 3000, 8000 and 8080 too.
  */
-export function isWebApp({ dockerfile, isOwnProgram = false, ports }: GeneratedApp): boolean {
+export function isWebApp({ dockerfile, isOwnProgram = false, mayBeUnintended, ports }: GeneratedApp): boolean {
+  if (mayBeUnintended) return false;
   return dockerfile !== undefined || isOwnProgram || ports.includes(80);
 }
 

@@ -1,10 +1,20 @@
 // Decides what a directory without a compose file is. Pure: it reads a few texts, and executes nothing.
+import { contentOf } from '#compose/bundle.ts';
 import { PhotonError } from '#model/core/errors.ts';
 import { isBuildVariable, nodeEntries, otherLanguages, pythonEntries } from '#model/stacks/app-files.ts';
 import { type GeneratedApp, processesOf, type Texts } from './app.ts';
 import { nodeAppOf } from './node.ts';
 import { pythonAppOf } from './python.ts';
 import { staticSiteOf } from './site.ts';
+
+/** The `decidingFiles` that exist. A large one has no content. */
+export type AppFiles = Readonly<Record<string, { base64?: string }>>;
+
+export function textsOf(files: AppFiles): Texts {
+  return Object.fromEntries(
+    Object.entries(files).map(([name, { base64 = '' }]) => [name, contentOf(Buffer.from(base64, 'base64')).text ?? '']),
+  );
+}
 
 const maxProcesses = 10;
 const pythonProjectFiles = ['requirements.txt', 'pyproject.toml', 'Pipfile', 'manage.py'];

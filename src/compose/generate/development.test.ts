@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { isWebApp } from './app.ts';
 import { deployedComposeFile } from './development.ts';
+import { packApp } from './pack.ts';
 
 const server = { 'package.json': '{ "scripts": { "start": "node ." } }' };
 
@@ -54,4 +56,17 @@ test('a compose file with only a database is deployed if another part may add th
     { 'compose.yaml': `${database}\ninclude: [web.yaml]` },
   ];
   for (const files of projects) assert.equal(isDeployed('', false, { ...server, ...files }), true);
+});
+
+test('an app whose compose file is passed over is meant for visitors only if that file runs it', () => {
+  const isWebBeside = (services: string): boolean => {
+    const files = {
+      'package.json': { base64: btoa(server['package.json']) },
+      'compose.yaml': { base64: btoa(`services: { ${services} }`) },
+    };
+    return isWebApp(packApp({ stack: 'shop', directory: '/app', files, variables: {} }).app);
+  };
+  const database = 'db: { image: postgres }';
+  assert.equal(isWebBeside(database), false);
+  assert.equal(isWebBeside(`${database}, web: { build: ., command: npm run dev, volumes: [".:/app"] }`), true);
 });

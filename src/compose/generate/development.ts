@@ -6,8 +6,8 @@ import { parseCompose } from '#compose/file/parse.ts';
 import { fieldsOf, itemsOf, type Part, plainOf, textOf } from '#compose/file/part.ts';
 import { unlessThrown } from '#model/core/unless-thrown.ts';
 import { kindOfImage } from '#plan/volumes/database-detection.ts';
-import { type AppFiles, textsOf } from './pack.ts';
-import { detectApp } from './detect.ts';
+import type { Texts } from './app.ts';
+import { type AppFiles, detectApp, textsOf } from './detect.ts';
 
 const sourceDirectory = /^(\.|\$PWD|\$\{PWD\})(\/(src|app)?\/?)?$/;
 const developmentWord = /(?<![\w-])(dev|development|runserver|nodemon|vite|flask run)\b(?!\/)|--(reload|watch)\b/;
@@ -33,6 +33,10 @@ function isDatabase(service: Part): boolean {
   return kindOfImage({ image: textOf(fieldsOf(service).get('image')) }) !== undefined;
 }
 
+function servicesOf(document: Part | undefined): Part[] {
+  return [...fieldsOf(fieldsOf(document).get('services')).values()];
+}
+
 function documentsIn(text: string): Part[] {
   return parseCompose(
     text,
@@ -53,7 +57,7 @@ export function deployedComposeFile(files: AppFiles, { isGenerated }: { isGenera
 
   const app = unlessThrown(() => detectApp(texts, []));
   const [document, ...furtherDocuments] = documentsIn(texts[name] ?? '');
-  const services = [...fieldsOf(fieldsOf(document).get('services')).values()];
+  const services = servicesOf(document);
   if (!app || services.length === 0) return name;
 
   // Another part may add the app, or change its command.
@@ -63,4 +67,13 @@ export function deployedComposeFile(files: AppFiles, { isGenerated }: { isGenera
   const builds = services.some((service) => fieldsOf(service).has('build'));
   const lacksApp = !builds && (isGenerated || (!app.isStatic && services.every(isDatabase)));
   return lacksApp || services.some(isDevelopmentServer) ? undefined : name;
+}
+
+/** Checks whether a generated app has a compose file beside it that does not run this app for development. */
+export function isOmittedByComposeFile(texts: Texts): boolean {
+  const [name] = usualFiles((candidate) => candidate in texts) ?? [];
+  if (name === undefined) return false;
+
+  const [document] = documentsIn(texts[name] ?? '');
+  return !servicesOf(document).some(isDevelopmentServer);
 }

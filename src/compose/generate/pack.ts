@@ -1,14 +1,12 @@
 // Packs the bundle of an app without a compose file. Pure.
 import type { ImageBuild } from '#compose/build.ts';
-import { type ComposeBundle, contentOf, packBundle } from '#compose/bundle.ts';
+import { type ComposeBundle, packBundle } from '#compose/bundle.ts';
 import type { FoundFile } from '#compose/file/load.ts';
 import { composeFileNames } from '#model/stacks/app-files.ts';
 import { withDefaults } from '#model/stacks/defaults.ts';
 import { composeFileName, composeTextOf, type GeneratedApp, type Texts } from './app.ts';
-import { detectApp } from './detect.ts';
-
-/** The `decidingFiles` that exist. A large one has no content. */
-export type AppFiles = Readonly<Record<string, { base64?: string }>>;
+import { type AppFiles, detectApp, textsOf } from './detect.ts';
+import { isOmittedByComposeFile } from './development.ts';
 
 export interface AppRequest {
   stack: string | undefined;
@@ -23,12 +21,6 @@ export interface AppRequest {
 
 /** Servers listen at the address in these variables. A loopback address is only of use on the user's machine. */
 const loopbackHost = /^((?:export )?HOST(?:NAME)? ?= ?["']?)(?:localhost|127\.0\.0\.1|::1)(?=["'\s]|$)/gm;
-
-export function textsOf(files: AppFiles): Texts {
-  return Object.fromEntries(
-    Object.entries(files).map(([name, { base64 = '' }]) => [name, contentOf(Buffer.from(base64, 'base64')).text ?? '']),
-  );
-}
 
 /** Returns the warnings for a compose file that is passed over, and for variables that make the app unreachable. */
 function warnOfSettings(texts: Texts, variables: AppRequest['variables']): string[] {
@@ -56,7 +48,8 @@ export function packApp({ directory, files, image, stack, variables }: AppReques
   const found: GeneratedApp = image
     ? { description: 'an image', image: image.image, ports: image.ports }
     : detectApp(texts, Object.keys(allVariables));
-  const app = { ...found, warnings: [...(found.warnings ?? []), ...warnOfSettings(texts, allVariables)] };
+  const warnings = [...(found.warnings ?? []), ...warnOfSettings(texts, allVariables)];
+  const app = { ...found, warnings, mayBeUnintended: isOmittedByComposeFile(texts) };
 
   const projectTexts = new Map([
     [`${directory}/${composeFileName}`, composeTextOf(app)],

@@ -451,6 +451,25 @@ test('a failed build is a failed commit, and a lost builder is not', async (t) =
   assert.deepEqual([(await attemptOf(commit)).state, await problems()], ['deployed', []]);
 });
 
+test("the problem of a failed build has the error from its log, but only for the stack's deployers", async (t) => {
+  const { agents, api, attemptOf, contextOf, git, open } = await bed(t);
+  await open();
+  const builder = agents.nodes['n1'] ?? assert.fail();
+  builder.buildFailure = new PhotonError('process_failed', 'the build has failed');
+  await attemptOf(git.push(url, { 'compose.yaml': 'services: { web: { build: . } }', Dockerfile: 'FROM scratch' }));
+  builder.buildLog = ['#4 0.512 no package flaskk', '#4 ERROR: exit code: 1', 'ERROR: failed to solve'];
+
+  const messageFor = async (...roles: Principal['roles']) =>
+    (await ops.listProblems(contextOf({ name: 'vera', roles }))).find(({ reason }) => reason === 'commit_failed')
+      ?.message ?? '';
+  assert.match(await messageFor({ role: 'deployer', stack }), /its build has failed; last output: no package flaskk$/);
+  assert.match(await messageFor({ role: 'viewer' }, { role: 'deployer', stack: 'blog' }), /its build has failed$/);
+  assert.doesNotMatch(JSON.stringify((await api.store.list('')).kvs), /flaskk/);
+
+  delete builder.buildLog;
+  assert.match(await messageFor({ role: 'deployer' }), /its build has failed$/);
+});
+
 test('a build that reaches no registry ends the wait with its cause, and is retried', async (t) => {
   const { admin, agents, attemptOf, described, git, notes, open, status, until } = await bed(t);
   await open();

@@ -2,11 +2,12 @@
 import { lastOutputLine } from '#plan/apps/health/last-output.ts';
 import type { ClusterProblem } from '#plan/explain/problems/problem.ts';
 import { findProblems } from '#plan/explain/problems/problems.ts';
-import { instancesWithUnreadOutput } from '#plan/explain/problems/unread-output.ts';
+import { failedBuilds, instancesWithUnreadOutput } from '#plan/explain/problems/unread-output.ts';
 import { type ClusterStatus, summarizeCluster } from '#plan/explain/status/status.ts';
 import type { AgentsContext } from '#ops/core/agents.ts';
 import { compute, type OpContext } from '#ops/core/context.ts';
 import { checkExists } from '#ops/store/read.ts';
+import { readBuildErrors } from './build-errors.ts';
 import { readFacts } from './facts.ts';
 import { readLastOutput } from './last-output.ts';
 
@@ -28,7 +29,10 @@ export async function listProblems(context: AgentsContext): Promise<ClusterProbl
   const facts = await readFacts(context);
   if (facts.all.length === 0) await checkExists(context);
 
-  const read = await readLastOutput(context, { instances: instancesWithUnreadOutput(facts) });
+  const [read, buildErrors] = await Promise.all([
+    readLastOutput(context, { instances: instancesWithUnreadOutput(facts) }),
+    readBuildErrors(context, failedBuilds(facts)),
+  ]);
   const outputs = new Map(read.map(({ instance_id: id, lines }) => [id, lastOutputLine(lines.join('\n'))]));
-  return compute(context, () => findProblems({ ...facts, outputs }));
+  return compute(context, () => findProblems({ ...facts, outputs, buildErrors }));
 }

@@ -50,6 +50,8 @@ export interface ProblemFacts {
   history?: readonly { subject: string; reason: string; since: string }[] | undefined;
   /** By id: the last output of instances, as just read from their nodes. */
   outputs?: ReadonlyMap<string, string>;
+  /** By stack: the error of its failed build, as just read from the log for a deployer. */
+  buildErrors?: ReadonlyMap<string, string>;
 }
 
 /** The facts with the look-ups that all subjects share. */

@@ -82,7 +82,7 @@ function whyNotWhole(
 }
 
 /** Finds what keeps stacks from running the latest commit of their repository. */
-function followingFindings({ all, tables }: IndexedFacts): ClusterFinding[] {
+function followingFindings({ all, buildErrors, tables }: IndexedFacts): ClusterFinding[] {
   const statuses = byId(all, 'stack-status');
   return recordsOf(tables.stacks).flatMap(({ source, stack }) => {
     if (!source?.git) return [];
@@ -91,10 +91,11 @@ function followingFindings({ all, tables }: IndexedFacts): ClusterFinding[] {
     return followingObstacles(stack, source.git, status).map((reason) => {
       const attemptHasDetails =
         notes !== undefined && reason.reason !== 'following_paused' && [since, retry?.since].includes(reason.since);
-      if (!attemptHasDetails) return findingOf(`stack/${stack}`, reason, { stack });
+      const output = reason.reason === 'commit_failed' ? buildErrors?.get(stack) : undefined;
+      if (!attemptHasDetails) return findingOf(`stack/${stack}`, reason, { stack, output });
 
       const advice = advise`${adviceOn(reason.reason, {}, reason.details)}. A deployer sees the details: ${commandFor('stackStatus', { stack })}`;
-      return findingOf(`stack/${stack}`, reason, { stack, advice });
+      return findingOf(`stack/${stack}`, reason, { stack, output, advice });
     });
   });
 }

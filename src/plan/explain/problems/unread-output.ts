@@ -1,9 +1,10 @@
-// Finds the instances whose problem needs their last output, which no record has because they have not crashed. Pure.
+// Finds the instances and builds whose problem needs their last output, which no record has. Pure.
 import type { ServiceInstance } from '#model/core/generated.ts';
 import type { ReasonCode } from '#model/explain/reasons.ts';
 import { byId } from '#plan/core/entries.ts';
 import type { ProblemFacts } from '#plan/explain/findings/facts.ts';
 import { silentNodes } from '#plan/nodes/silent.ts';
+import { followingObstacles } from '#plan/stacks/following.ts';
 
 const reasons: ReadonlySet<string> = new Set<ReasonCode>(['not_restarted', 'verify_failed']);
 
@@ -24,4 +25,22 @@ export function instancesWithUnreadOutput({ access, all }: ProblemFacts): Servic
   });
   const byProblem = Map.groupBy(unread, ({ reason_code: code, service }) => `${service} ${code}`);
   return [...byProblem.values()].flatMap(([first]) => first ?? []);
+}
+
+export interface FailedBuild {
+  stack: string;
+  commit: string;
+}
+
+/** Returns the commits that are a problem because they have failed in their build; none if no builder can be asked. */
+export function failedBuilds({ access, all }: ProblemFacts): FailedBuild[] {
+  if (access?.isFull) return [];
+
+  const statuses = byId(all, 'stack-status');
+  return [...byId(all, 'stack')].flatMap(([stack, record]) => {
+    const git = record?.source?.git;
+    const obstacles = git ? followingObstacles(stack, git, statuses.get(stack)) : [];
+    const failure = obstacles.find(({ details }) => details?.['stage'] === 'build');
+    return failure ? { stack, commit: String(failure.details?.['commit']) } : [];
+  });
 }

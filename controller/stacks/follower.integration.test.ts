@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { createHmac } from 'node:crypto';
 import { type TestContext, test } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
+import type { VolumeArchive } from '#api/agent-protocol.ts';
 import { webhookPath } from '#model/stacks/git.ts';
 import { startTestApi } from '#controller/api/users/testing/api.ts';
 import { patienceMs, waitFor } from '#testing/scratch.ts';
@@ -819,6 +820,42 @@ test('a commit changes a writable mount, unless the app has done so too, even la
   assert.deepEqual([(await commit('three')).state, (await commit('two', 'rw', 'web:2')).state], ['failed', 'deployed']);
   assert.equal((await commit('three', 'ro')).state, 'deployed');
   assert.notEqual((await mounted()).source, source);
+});
+
+/** Deploys a page in a writable volume on n1. Returns a function that commits another one, and the mount. */
+async function deployPage({ api, attemptOf, git, open }: Awaited<ReturnType<typeof bed>>, more = '') {
+  await open();
+  const mounted = async () => (await readRecord(api, 'service', ['shop-web']))?.run?.volumes?.[0] ?? assert.fail();
+  const commit = (page: string, readme = '') =>
+    attemptOf(git.push(url, { ...composeOf('web:1', `volumes: ["./html:/html"]${more}`), 'html/page': page, readme }));
+  await commit('one');
+  const { origin = '', source } = await mounted();
+  const volume = { service: 'shop-web', slot: '0', node_id: 'n1', sources: [source], origins: { [origin]: source } };
+  await api.put(keyOf('demo', 'volume', 'shop-web', '0'), { ...volume, created_at: '2026-12-01T00:00:00Z' });
+  return { commit, mounted };
+}
+
+test('a node that has missed two changes gets the archive that its volume has as the previous one', async (t) => {
+  const stage = await bed(t);
+  const { commit, mounted } = await deployPage(stage);
+  const { content: first } = await mounted();
+  await commit('two');
+  await commit('three');
+  const { content = '', previous_content: previous = '', source } = await mounted();
+
+  const sentIfApplied = async (applied: string | undefined): Promise<string[]> => {
+    const sent: string[] = [];
+    t.mock.method(stage.agents, 'sendArchive', async (_node: string, { sha256, version }: VolumeArchive) => {
+      if (version !== 'applied') sent.push(sha256);
+      else if (sha256 !== applied) throw new PhotonError('policy_refused', 'the volume has other files');
+      return [];
+    });
+    const changes = new Map([[source, { content, previous }]]);
+    await resendFiles(stage.admin, { stack, service: 'shop-web', node: 'n1', archives: new Map(), changes });
+    return sent;
+  };
+  assert.deepEqual(await sentIfApplied(first), [first, content]);
+  assert.deepEqual(await sentIfApplied(undefined), [previous, content]);
 });
 
 test('a commit that was in progress at two kills is frozen and named, and the next one is deployed', async (t) => {

@@ -9,11 +9,12 @@ import { type AgentsContext, askEachNode, withAgents } from '#ops/core/agents.ts
 import type { MessageEvent } from '#ops/core/stream.ts';
 import { readOne } from '#ops/store/read.ts';
 import { escapeInvisible } from '#plan/grants/describe-access.ts';
-import type { UpdatedVolume } from '#plan/stacks/changed-files.ts';
+import { replacedArchives, type UpdatedVolume } from '#plan/stacks/changed-files.ts';
+import { servicesIn } from '#plan/stacks/deployment-records.ts';
 import { findArchiveInHistory, findDeployedArchive, type FoundArchive } from './deployed-files.ts';
 import { type FileChange, hasVersionedFiles, requiresChange, type StackContext } from './directories.ts';
 import { isTurnedOff } from './existing.ts';
-import { readContent } from './record.ts';
+import { readContent, readHistory } from './record.ts';
 import type { Basis } from './stored-input.ts';
 
 const sendLimits = { atOnce: 8, limitMs: 1_800_000 };
@@ -64,12 +65,42 @@ function describeConflict(
   return escapeInvisible(`${names} can't be updated: the app has changed its copy on ${node}`);
 }
 
-/** Sends a change to a node whose instance waits for it. Throws `not_found`, and as `Repository` and `sendArchive`. */
-export async function sendMissedChange(
+interface MissedChange {
+  node: string;
+  volume: string;
+  previous: string;
+  content: string;
+}
+
+/**
+ * Asks a node which archive its volume has got, because it may have missed earlier changes too. Returns `previous` if
+ * the node has no record of that. Throws as `sendArchive`.
+ */
+async function findAppliedArchive(
   context: StackContext,
   record: Stack,
-  { content, node, previous, volume }: { node: string; volume: string; previous: string; content: string },
-): Promise<void> {
+  { node, previous, volume }: MissedChange,
+): Promise<string> {
+  const deployed = (await readHistory(context, record)).flatMap(({ services }) => [...servicesIn(services).values()]);
+  return withAgents(context, async (agents) => {
+    for (const sha256 of replacedArchives(deployed, volume, previous)) {
+      const question = { volume, sha256, bytes: 0, version: 'applied' } as const;
+      try {
+        await agents.sendArchive(node, question, async function* () {}, context.signal);
+        return sha256;
+      } catch (thrown) {
+        // The agent refuses the question if the volume has not got this archive.
+        if (asPhotonError(thrown).code !== 'policy_refused') throw thrown;
+      }
+    }
+    return previous;
+  });
+}
+
+/** Sends a change to a node whose instance waits for it. Throws `not_found`, and as `Repository` and `sendArchive`. */
+export async function sendMissedChange(context: StackContext, record: Stack, change: MissedChange): Promise<void> {
+  const { content, node, volume } = change;
+  const previous = await findAppliedArchive(context, record, change);
   const before = await findArchiveInHistory(context, record, previous).catch((thrown: unknown) => {
     // The app must start even if the repository has lost that commit.
     if (asPhotonError(thrown).class === 'retryable') throw thrown;

@@ -154,6 +154,20 @@ export function withFirst(sha256: string, others: readonly string[]): string[] {
   return [...new Set([sha256, ...others])].slice(0, maxKept);
 }
 
+/**
+ * Returns the archive that a change replaces, and those that earlier changes have replaced before it.
+ * `deployed`: the services of all deployments of the stack.
+ */
+export function replacedArchives(deployed: readonly Service[], volume: string, previous: string): string[] {
+  const mounts = deployed.flatMap(({ run }) => run?.volumes ?? []).filter(({ source }) => source === volume);
+  const archives = new Set([previous]);
+  // The loop also visits the archives that it adds.
+  for (const sha256 of archives)
+    for (const { content, previous_content: replaced } of mounts)
+      if (content === sha256 && replaced !== undefined) archives.add(replaced);
+  return [...archives];
+}
+
 /** A volume whose files a deployment has changed, and the nodes on which an app runs with it. */
 export interface UpdatedVolume {
   volume: string;

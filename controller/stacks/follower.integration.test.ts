@@ -858,6 +858,19 @@ test('a node that has missed two changes gets the archive that its volume has as
   assert.deepEqual(await sentIfApplied(undefined), [previous, content]);
 });
 
+test('after a late conflict without a rollback, the same files fail again, unless their volume has moved', async (t) => {
+  const stage = await bed(t);
+  const { commit } = await deployPage(stage, '\n    x-photoncloud: { update: { auto_rollback: false } }');
+  const instance = { instance_id: 'a', service: 'shop-web', node_id: 'n1', ip: '10.0.0.1', port: 8080, state: 'ready' };
+  await stage.api.put(keyOf('demo', 'instance', 'shop-web', 'a'), instance);
+  Object.assign(stage.agents.nodes['n1'] ?? {}, { unapplied: ['page'] });
+  assert.match((await commit('late')).message ?? '', /can't be updated.*it is not rolled back/);
+  assert.match((await commit('late', 'again')).message ?? '', /\.\/html\/page can't be updated/);
+
+  t.mock.method(stage.agents, 'sendArchive', () => Promise.reject(new PhotonError('policy_refused', 'no such update')));
+  assert.equal((await commit('late', 'moved')).state, 'deployed');
+});
+
 test('a commit that was in progress at two kills is frozen and named, and the next one is deployed', async (t) => {
   const { admin, git, image, lead, open, polled, polls, problems, push, until } = await bed(t);
   await open();

@@ -349,13 +349,15 @@ async function waitForReadiness(work: Work, leaving: readonly string[]): Promise
  * Returns a failure if an app runs without a changed file of the deployment: it may have written to that file since the
  * check, as when it stopped. Throws `api_unreachable` if a node does not respond, until the time limit.
  */
-async function checkChangedFiles({ context, desired, status }: Work) {
+async function checkChangedFiles({ context, desired, history, status }: Work) {
   const services = [...desired.services.values()];
   const hasChanges = services.some(({ run }) => run?.volumes?.some((mount) => mount.previous_content));
   if (!hasChanges || !('openAgents' in context)) return undefined;
 
   const previous = [...servicesIn(status.baseline?.services).values()];
-  const volumes = findUpdatedVolumes(services, previous, await readRecords(context, 'instance'));
+  const lastSuccess = history.find((deployment) => deployment.status?.state === 'succeeded');
+  const succeeded = [...servicesIn(lastSuccess?.services).values()];
+  const volumes = findUpdatedVolumes(services, { previous, succeeded }, await readRecords(context, 'instance'));
   const found = await findFailedUpdate(context, volumes);
   if (!found) return undefined;
 

@@ -125,7 +125,7 @@ export async function findFailedUpdate(
   volumes: readonly UpdatedVolume[],
 ): Promise<{ message: string; advice?: Advice; isTemporary?: boolean } | undefined> {
   for (const updated of volumes) {
-    const { name, nodes, sha256, volume } = updated;
+    const { isRepeated, name, nodes, sha256, volume } = updated;
     const question = { volume, sha256, bytes: 0, version: 'applied' } as const;
     const { answers, errors } = await withAgents(context, (agents) =>
       askEachNode(context, nodes, questionLimits, (node, signal) =>
@@ -137,6 +137,8 @@ export async function findFailedUpdate(
     for (const [node, paths] of answers)
       if (paths.length > 0) return { message: describeConflict(updated, paths, node), advice };
     for (const [node, error] of errors) {
+      // A moved volume has no record of the change, and would fail each later deployment.
+      if (isRepeated && error.code === 'policy_refused') continue;
       const message = escapeInvisible(`could not confirm the changed ${name} on ${node}: ${error.message}`);
       return { message, isTemporary: error.class === 'retryable' };
     }

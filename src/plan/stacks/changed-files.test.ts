@@ -11,7 +11,9 @@ test('a run of a job that began before the deployment need not have its changed 
   const askedNodes = (fields: Partial<Service>): string[] => {
     const previous = serviceOf('shop-task', { ...fields, run: { volumes: [mount] } });
     const desired = { ...previous, run: { volumes: [changed] } };
-    return findUpdatedVolumes([desired], [previous], [instance]).flatMap(({ nodes }) => nodes);
+    return findUpdatedVolumes([desired], { previous: [previous], succeeded: [] }, [instance]).flatMap(
+      ({ nodes }) => nodes,
+    );
   };
   assert.deepEqual(askedNodes({}), ['a']);
   assert.deepEqual(askedNodes({ kind: 'job' }), []);

@@ -176,15 +176,21 @@ export interface UpdatedVolume {
   name: string;
   isFile: boolean;
   nodes: string[];
+  /** An earlier deployment has brought the change, and has not succeeded. The volume may have moved since. */
+  isRepeated: boolean;
 }
 
-/** Returns the volumes that must have got changed files. `previous`: the services before the deployment. */
+/**
+ * Returns the volumes that must have got changed files. `previous`: the services before the deployment. `succeeded`:
+ * those of the last deployment that has succeeded.
+ */
 export function findUpdatedVolumes(
   desired: readonly Service[],
-  previous: readonly Service[],
+  { previous, succeeded }: { previous: readonly Service[]; succeeded: readonly Service[] },
   instances: readonly ServiceInstance[],
 ): UpdatedVolume[] {
-  const previousMounts = previous.flatMap(({ run }) => run?.volumes ?? []);
+  const hasOtherFiles = (services: readonly Service[], volume: string, sha256: string): boolean =>
+    services.some(({ run }) => run?.volumes?.some(({ content, source }) => source === volume && content !== sha256));
   const ready = instances.filter((instance) => instance.state === 'ready' && desiredOf(instance) === 'running');
 
   const updated = new Map<string, UpdatedVolume>();
@@ -192,7 +198,8 @@ export function findUpdatedVolumes(
   for (const service of desired.filter(({ kind }) => kind !== 'job'))
     for (const { content: sha256, file, origin = '', previous_content, source: volume } of service.run?.volumes ?? []) {
       if (sha256 === undefined || previous_content === undefined) continue;
-      if (!previousMounts.some(({ content, source }) => source === volume && content !== sha256)) continue;
+      const isRepeated = !hasOtherFiles(previous, volume, sha256);
+      if (isRepeated && !hasOtherFiles(succeeded, volume, sha256)) continue;
 
       const own = ready.filter((instance) => instance.service === service.name).map(({ node_id: id }) => id);
       const nodes = [...new Set([...(updated.get(volume)?.nodes ?? []), ...own])];
@@ -202,6 +209,7 @@ export function findUpdatedVolumes(
         name: origin.slice(origin.indexOf(':') + 1),
         isFile: file === true,
         nodes,
+        isRepeated,
       });
     }
   return [...updated.values()];

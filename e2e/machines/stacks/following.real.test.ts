@@ -186,6 +186,8 @@ test('a commit that does not build, or whose app crashes, leaves the running one
   assert.deepEqual(await history(), before);
   assert.match(await ctl(['logs', '--stack', 'shop', '--build']), /no compiler/);
   await waitFor('the alert', () => alerts.some((alert) => alert.includes('commit_failed')));
+  assert.match((await cluster.admin.ctl(['problems'])).stdout, /no compiler/);
+  assert.doesNotMatch(alerts.join(), /no compiler/);
   const working = await current();
   assert.match(await refused(crashing), new RegExp(`rolled back to deployment ${working}$`));
   await restored();

@@ -3481,10 +3481,11 @@ export interface DeploymentStatus {
    */
   uid: string;
   /**
-   * `preparing`: nodes pull its images. `rolling_out`: the controller writes its records. `verifying`: it waits for its services. `paused`: they wait for `rollout promote` or `rollout resume`. `rolling_back` and `verifying_rollback`: the same for the previous records. The last five states are outcomes, and stay.
+   * `preparing`: nodes pull its images. `backing_up`: the stack is backed up. `rolling_out`: the controller writes its records. `verifying`: it waits for its services. `paused`: they wait for `rollout promote` or `rollout resume`. `rolling_back` and `verifying_rollback`: the same for the previous records. The last five states are outcomes, and stay.
    */
   state:
     | 'preparing'
+    | 'backing_up'
     | 'rolling_out'
     | 'verifying'
     | 'paused'
@@ -3793,6 +3794,10 @@ export interface Deployment {
    * A pipeline may still be pushing its images, so a pull that fails is retried for 10 minutes.
    */
   awaits_images?: boolean;
+  /**
+   * It gives a service that uses data another image, so the stack is backed up first.
+   */
+  backs_up?: boolean;
   /**
    * The ids of the images that were built for it.
    *

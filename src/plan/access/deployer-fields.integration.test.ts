@@ -104,7 +104,7 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
       previous_images previous.deployment previous.settings previous.secrets settings`,
     harmless: `stack number uid created_at origin.type origin.machine origin.directory origin.commit origin.author
       origin.subject origin.template origin.to origin.rolled_back changed replaced dropped dropped_policies
-      unused_secrets uses_data awaits_images is_written built_images sets_backup defaults`,
+      unused_secrets uses_data awaits_images backs_up is_written built_images sets_backup defaults`,
   },
   policy: {
     harmless: 'policy_id environment source_service target_service mtls_required mode access stack updated_at',

@@ -23,6 +23,7 @@ import { entriesOf } from '#plan/core/cluster/snapshot.ts';
 import { isImageId, pinnedDigestOf } from '#plan/images/reference.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { mayRun } from './built-images.ts';
+import { stateAfter } from './preparation.ts';
 import { timeoutStartMs } from '#plan/core/cluster/timers.ts';
 
 interface PullFacts {
@@ -86,7 +87,7 @@ export function prepareDeployments(context: PlanContext): void {
 }
 
 /**
- * Orders and follows the pulls of a deployment, and lets it roll out when all have succeeded. If a pull times out, or
+ * Orders and follows the pulls of a deployment, and lets it continue when all have succeeded. If a pull times out, or
  * fails for an image that no pipeline is still pushing, the deployment rolls back.
  */
 function prepare(context: PlanContext, entry: Entry<DeploymentStatus>): void {
@@ -100,7 +101,8 @@ function prepare(context: PlanContext, entry: Entry<DeploymentStatus>): void {
     .map((pull) => ({ pull, orders: ensureOrders(context, status, pull) }))
     .filter(({ orders }) => orders.length > 0 && !orders.some((order) => order.status?.state === 'done'));
   const [first] = unfinished;
-  if (!first) return advance({ state: 'rolling_out' });
+  const deployment = context.snapshot.tables.deployments.get(status.stack)?.get(String(status.number))?.record;
+  if (!first) return advance(stateAfter(deployment ?? {}, 'pulls'));
 
   const failed = unfinished.find(({ orders }) => orders.every((order) => order.status?.problem !== undefined));
   const { orders, pull } = failed ?? first;

@@ -31,6 +31,7 @@ import { awaitedOf } from './deploy.ts';
 import { pullsBefore } from './deployment-pulls.ts';
 import { servicesIn, termsDigest } from './deployment-records.ts';
 import { requestedState, requestsSameRevision, sameService } from './drift.ts';
+import { stateAfter } from './preparation.ts';
 
 const maxVerifyMs = 7 * 86_400_000;
 
@@ -49,7 +50,7 @@ export interface DeploymentStep {
 }
 
 /**
- * Returns the next step; undefined if there is none, or while nodes pull images. `record`: undefined if the stack is
+ * Returns the next step; undefined if there is none, or while nodes pull images or back up. `record`: undefined if the stack is
  * deleted. `history`: newest first.
  */
 export function nextStep(record: Stack | undefined, history: readonly KeptDeployment[]): DeploymentStep | undefined {
@@ -171,7 +172,7 @@ export function beginDeployment(deployment: KeptDeployment, desired: StackRecord
   const neededPulls = isNewStack ? [] : pullsBefore(changed, { ...facts, instances: running });
   const pulls = deployment.awaits_images ? neededPulls.map((pull) => ({ ...pull, is_awaited: true })) : neededPulls;
   const common = { services, uses_data: usesData, baseline };
-  return pulls.length > 0 ? { state: 'preparing', pulls, ...common } : { state: 'rolling_out', ...common };
+  return pulls.length > 0 ? { state: 'preparing', pulls, ...common } : { ...stateAfter(deployment, 'pulls'), ...common };
 }
 
 /**

@@ -28,6 +28,7 @@ const stackKinds: ReadonlySet<Kind> = new Set([
   'policy',
   'job-run',
   'backup-request',
+  'stack-backup',
   'database-change',
   'volume',
   'instance',

@@ -142,6 +142,7 @@ const writers: typeof readers = {
   policy: 'deployer',
   'job-run': 'deployer',
   'backup-request': 'deployer',
+  'stack-backup': 'deployer',
   'database-change': 'deployer',
   'client-certificate': 'admin',
   oidc: 'admin',

@@ -359,6 +359,7 @@ const columns: { [K in Kind]: Columns<RecordByKind[K]> } = {
   },
   'backup-target': { NAME: 'name', LOCATION: (r) => r.storage.location },
   'backup-request': { REQUEST: (r) => `${r.service}/${r.request_id}`, TASK: 'task', ENDED: since('ended_at') },
+  'stack-backup': { BACKUP: (r) => `${r.stack}/${r.backup_id}`, TRIGGER: 'trigger', ENDED: since('ended_at') },
   rebalance: {
     STEPS: (r) => String(r.steps.length),
     DONE: (r) => String(r.steps.filter(({ state }) => state === 'done').length),

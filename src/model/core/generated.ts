@@ -149,6 +149,10 @@ export type BackupContent = 'files' | 'dump' | 'sqlite' | 'stopped';
  */
 export type MissingDatabases = string;
 /**
+ * The backup of a stack that it is a part of, as `STACK/ID`.
+ */
+export type BackupRun = string;
+/**
  * Databases of one server.
  *
  * @maxItems 100
@@ -412,6 +416,7 @@ export interface Records {
   ServiceRevision?: ServiceRevision;
   ServiceStatus?: ServiceStatus;
   Service?: Service;
+  StackBackup?: StackBackup;
   StackStatus?: StackStatus;
   Stack?: Stack;
   StoreHistory?: StoreHistory;
@@ -2117,6 +2122,7 @@ export interface Backup {
      * Items: Name or path.
      */
     last_of?: string[];
+    run?: BackupRun;
   }[];
   /**
    * When the last successful backup started.
@@ -2176,6 +2182,7 @@ export interface Backup {
      * The backup that it has saved so far.
      */
     snapshot?: SnapshotId;
+    run?: BackupRun;
   };
   /**
    * The last attempt to make a backup.
@@ -2197,6 +2204,7 @@ export interface Backup {
      * What it has left undone, such as deleting old backups.
      */
     warning?: string;
+    run?: BackupRun;
   };
   /**
    * The last attempt to verify one.
@@ -4890,6 +4898,18 @@ export interface Move {
      * The restore begins once a node has searched the archives of WAL, which are newer than a restored store knows. It then takes the newest state.
      */
     awaits_search?: boolean;
+    /**
+     * The backup of a stack that it restores, as `STACK/ID`.
+     */
+    run?: BackupRun;
+    /**
+     * An id that all moves of one stack's restore share. They stop, switch and fail together, and hold the whole stack.
+     */
+    together?: DnsLabel;
+    /**
+     * The deployment that must not start on the restored data.
+     */
+    held_deployment?: number;
   };
 }
 /**
@@ -4922,6 +4942,7 @@ export interface SavedSnapshot {
   at: Timestamp;
   content: BackupContent;
   lacks?: MissingDatabases;
+  run?: BackupRun;
 }
 /**
  * Whether a service may call another, and how its calls are secured: key `mtls/policies/{policy_id}`, written by the operator. A policy decides one of them, or both.
@@ -7004,6 +7025,82 @@ export interface Upstream {
   bind?: Port;
 }
 /**
+ * One run that backs up all data of a stack: key `backups/stacks/{stack}/{backup_id}`. A user or the controller creates it, and the controller adds the fields from `started_at` on. The backups of its slots name it as their `run`.
+ */
+export interface StackBackup {
+  stack: DnsLabel;
+  /**
+   * Eight hexadecimal digits, if a user creates it.
+   */
+  backup_id: DnsLabel;
+  /**
+   * What has asked for it. update: `update.follow`.
+   */
+  trigger: 'user' | 'schedule' | 'deployment' | 'update' | 'clone';
+  /**
+   * The number of the deployment that it precedes.
+   */
+  before?: number;
+  /**
+   * When it was requested.
+   */
+  created_at: Timestamp;
+  /**
+   * When it started. A stack has one run at a time.
+   */
+  started_at?: Timestamp;
+  /**
+   * The number of the deployment that ran.
+   */
+  deployment?: number;
+  /**
+   * The uid of that deployment. A stack that is deleted and deployed again repeats its numbers.
+   */
+  deployment_uid?: string;
+  /**
+   * The slots with the data of the stack.
+   *
+   * @maxItems 1000
+   *
+   * Items: One slot.
+   */
+  parts?: {
+    service: DnsLabel;
+    /**
+     * Slot of the service.
+     */
+    slot: number;
+    /**
+     * Its volumes.
+     *
+     * @maxItems 32
+     *
+     * Items: Name or path.
+     */
+    sources: string[];
+    /**
+     * For a server of `db create`: the stack's databases on it.
+     *
+     * @maxItems 1000
+     *
+     * Items: The name by which its apps attach it.
+     */
+    databases?: string[];
+    /**
+     * Why it was not saved.
+     */
+    problem?: string;
+  }[];
+  /**
+   * When its last part ended.
+   */
+  ended_at?: Timestamp;
+  /**
+   * Why it is incomplete.
+   */
+  problem?: string;
+}
+/**
  * The progress of a stack that follows a repository: key `status/stacks/{stack}`. Controllers write it.
  */
 export interface StackStatus {
@@ -7783,6 +7880,10 @@ export interface VolumeOrder {
    * For `backup`: `dump` saves the output of `app.backup.dump`, or dumps the database that the agent finds. Without either, it saves the files.
    */
   content?: 'files' | 'dump';
+  /**
+   * For `backup`: the backup of a stack that it is a part of. The snapshot gets it as a tag.
+   */
+  run?: BackupRun;
   /**
    * For `backup`: the snapshots to delete after a success. The agent does that only in a directory.
    *

@@ -51,6 +51,7 @@ export interface RecordByKind {
   archive: t.Archive;
   'backup-target': t.BackupTarget;
   'backup-request': t.BackupRequest;
+  'stack-backup': t.StackBackup;
   user: t.User;
   credential: t.Credential;
   'login-budget': t.LoginBudget;
@@ -187,6 +188,7 @@ const rows: Record<Kind, Pick<KindInfo, 'title' | 'path'> & Partial<KindInfo>> =
   archive: { title: 'Archive', path: 'backups/archives/{service}/{slot}', aliases: ['archives'] },
   'backup-target': { title: 'BackupTarget', path: 'backups/targets/{name}' },
   'backup-request': { title: 'BackupRequest', path: 'backups/requests/{service}/{request_id}' },
+  'stack-backup': { title: 'StackBackup', path: 'backups/stacks/{stack}/{backup_id}' },
   user: { title: 'User', root: 'secrets', path: 'users/{name}', aliases: ['users'] },
   'login-budget': { title: 'LoginBudget', root: 'secrets', path: 'login-budgets/{budget}' },
   credential: { title: 'Credential', root: 'secrets', path: 'credentials/{type}/{id}' },

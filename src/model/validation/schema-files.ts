@@ -52,6 +52,7 @@ export { default as service_address } from '#schemas/service-address.json' with 
 export { default as service_instance } from '#schemas/service-instance.json' with { type: 'json' };
 export { default as service_revision } from '#schemas/service-revision.json' with { type: 'json' };
 export { default as service_status } from '#schemas/service-status.json' with { type: 'json' };
+export { default as stack_backup } from '#schemas/stack-backup.json' with { type: 'json' };
 export { default as stack_status } from '#schemas/stack-status.json' with { type: 'json' };
 export { default as stack } from '#schemas/stack.json' with { type: 'json' };
 export { default as store_history } from '#schemas/store-history.json' with { type: 'json' };

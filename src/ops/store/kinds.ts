@@ -57,7 +57,7 @@ export function writerOf(kind: Kind): string | Advice {
   )
     return 'the agent';
   if (kind === 'backup-target') return commandName('addBackupTarget');
-  if (kind === 'backup-request') return commandName('runBackup');
+  if (kind === 'backup-request' || kind === 'stack-backup') return commandName('runBackup');
   if (kind === 'rebalance') return commandFor('startRebalance');
   if (kind === 'reboot') return commandFor('reboot');
   if (kind === 'database-change')

@@ -275,6 +275,10 @@ function contentRefusal(
   rule: RecordRule<AnyRecord>,
   clusterId: string,
 ): string | undefined {
+  // An invalid value destroys a record too. An empty one only asks whether any value could be written.
+  if (rule.toDelete && !hasRole(principal, rule.toDelete) && after !== '' && !recordIn(clusterId, key, after))
+    return after === undefined ? `only an ${rule.toDelete} deletes it` : 'it is invalid';
+
   for (const role of ['operator', 'admin'] as const) {
     const check = role === 'admin' ? 'needsAdmin' : 'needsOperator';
     if (!rule[check] || hasRole(principal, role)) continue;

@@ -75,6 +75,12 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
     harmless:
       'service request_id task slot snapshot created_at results.slot results.snapshot results.problem results.warning ended_at',
   },
+  'stack-backup': {
+    // A deployer writes only these: `src/plan/backups/access.test.ts`.
+    harmless: 'stack backup_id trigger created_at',
+    executes: `before started_at deployment deployment_uid parts.service parts.slot parts.sources parts.databases
+      parts.problem ended_at problem`,
+  },
   'database-change': {
     harmless: `service stack request_id upgrade.image upgrade.previous_volume cancelled was_cancelled phase since message outcome problem output
       rotation.databases.name rotation.databases.stack rotation.databases.adding rotation.databases.switching rotation.databases.removing

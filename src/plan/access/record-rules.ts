@@ -26,6 +26,8 @@ export interface RecordRule<R> {
   toRead?: UserRole;
   /** The role that writes it; by default `operator`. `none`: only the controller. */
   toWrite?: UserRole | 'none';
+  /** The role for the cluster that deletes it, if `toWrite` is not enough. */
+  toDelete?: 'operator';
   /** What this change does that needs the role `operator` for the cluster; undefined if `toWrite` is enough. */
   needsOperator?(after: R, before: R | undefined): string | undefined;
   /** The same for the role `admin`. */
@@ -148,6 +150,15 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
   backup: seenWithStack,
   archive: seenWithStack,
   'backup-request': { ...seenWithService, toWrite: 'deployer', changeRefusal: () => undefined },
+  // Restores and clones trust its parts, and the retention keeps what it names.
+  'stack-backup': {
+    toWrite: 'deployer',
+    toDelete: 'operator',
+    needsOperator: (after, before) =>
+      !before && isBackupRequest(after) ? undefined : 'does more than request the backup of a stack',
+    isSeen: (scope, { ids }) => scope.hasStack(ids['stack']),
+    changeRefusal: () => undefined,
+  },
   // The controller changes the records of the stacks that it names.
   'database-change': {
     toWrite: 'deployer',
@@ -233,7 +244,7 @@ export const recordRules: { [K in Kind]: RecordRule<RecordByKind[K]> } = {
 function isAbout(scope: StackScope, subject: unknown): boolean {
   const [, kind = '', id] = /^(?:spiffe:\/\/photoncloud\/[^/]+\/)?([a-z-]+)\/([^/ ]+)/.exec(String(subject)) ?? [];
   if (kind === 'secret') return scope.hasStack(id) && String(subject).startsWith(`secret/${id}/`);
-  if (['quota', 'stack', 'deployment', 'takeover'].includes(kind)) return scope.hasStack(id);
+  if (['quota', 'stack', 'deployment', 'takeover', 'stack-backup'].includes(kind)) return scope.hasStack(id);
   return (
     ['service', 'grant', 'instance', 'job-run', 'backup-request', 'database-change', 'volume', 'policy'].includes(
       kind,
@@ -249,6 +260,11 @@ function deploymentRefusal(principal: Principal, { created_by: author, roles }: 
   if (author !== principal.name) return 'it names another user as its author';
   if (roles.length === 0) return 'it has no role';
   return roles.every(({ role, stack }) => hasRole(principal, role, stack)) ? undefined : 'it has a role that you lack';
+}
+
+/** Checks whether the record of a stack's backup has only what a user chooses, and no id that the controller needs. */
+function isBackupRequest({ backup_id: id, created_at: _at, stack: _stack, trigger, ...rest }: t.StackBackup): boolean {
+  return /^[0-9a-f]{8}$/.test(id) && (trigger === 'user' || trigger === 'clone') && Object.keys(rest).length === 0;
 }
 
 /** Returns whether the stacks include those of a server and of the rotated databases. The record may be invalid. */

@@ -24,6 +24,7 @@ export const countedKinds: readonly Kind[] = [
   'volume',
   'backup',
   'backup-request',
+  'stack-backup',
   'database-change',
   'deployment',
 ];
@@ -197,7 +198,7 @@ export class StoreUsage {
 
   /** Returns the name of a service whose stack pays for a record. The service need not exist. */
   #payerOf({ ids, kind }: ParsedKey, value: string): string {
-    if (kind === 'deployment') return `${ids['stack']}-`;
+    if (kind === 'deployment' || kind === 'stack-backup') return `${ids['stack']}-`;
     if (kind !== 'policy') return ids['service'] ?? ids['name'] ?? '';
 
     const { source_service: source, stack, target_service: target } = parseJsonObject(value) ?? {};

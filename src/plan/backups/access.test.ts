@@ -77,3 +77,23 @@ test('only an operator of the cluster chooses where a repository is, or gets its
   }
   assert.equal(isAllowed([{ role: 'admin' }], { type: 'secret', id: targetSecret('far'), isChange: false }), false);
 });
+
+test('a deployer only requests the backup of a stack, and cannot forge, change or delete one', () => {
+  const request = { stack: 'shop', backup_id: '5f0c1a2e', trigger: 'user', created_at: at };
+  const key = keyOf('c', 'stack-backup', 'shop', request.backup_id);
+  const before = JSON.stringify({ ...request, ended_at: at });
+  const refused: Request[] = [
+    write(key, { ...request, ended_at: at }),
+    write(key, { ...request, trigger: 'deployment' }),
+    write(key, { ...request, before: 3 }),
+    write(keyOf('c', 'stack-backup', 'shop', 'deploy-3'), { ...request, backup_id: 'deploy-3' }),
+    { type: 'write', key, before, after: JSON.stringify(request) },
+    { type: 'write', key, before, after: '{}' },
+    { type: 'write', key, before, after: undefined },
+  ];
+  for (const roles of [[{ role: 'deployer' }], [{ role: 'deployer', stack: 'shop' }]] as const) {
+    assert.ok(isAllowed(roles, write(key, request)));
+    for (const change of refused) assert.ok(!isAllowed(roles, change), JSON.stringify(change));
+  }
+  assert.ok(!isAllowed([{ role: 'deployer', stack: 'blog' }], write(key, request)));
+});

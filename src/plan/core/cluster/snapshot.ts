@@ -69,6 +69,8 @@ export interface ClusterTables {
   readonly backupTargets: Map<string, Entry<t.BackupTarget>>;
   /** service → request. */
   readonly backupRequests: Map<string, Map<string, Entry<t.BackupRequest>>>;
+  /** stack → backup id. */
+  readonly stackBackups: Map<string, Map<string, Entry<t.StackBackup>>>;
   /** By server. */
   readonly databaseChanges: Map<string, Entry<t.DatabaseChange>>;
   /** By stack. */
@@ -260,6 +262,7 @@ export function emptyTables(clusterId: string): ClusterTables {
     archives: new Map(),
     backupTargets: new Map(),
     backupRequests: new Map(),
+    stackBackups: new Map(),
     databaseChanges: new Map(),
     takeovers: new Map(),
     addresses: new Map(),
@@ -399,6 +402,7 @@ const nestedTables: { [K in Kind]?: TableName<Map<string, Map<string, Entry<Reco
   backup: 'backups',
   archive: 'archives',
   'backup-request': 'backupRequests',
+  'stack-backup': 'stackBackups',
 };
 
 /** Sets the entry under a key in the table of its kind, and counts the change; `undefined` removes the entry. */

@@ -1,0 +1,150 @@
+// The backups of whole stacks: which slots are their parts, and which backups those have (ADR 67). Pure.
+// Guarantees: a backup is complete only if a controller has recorded an undamaged snapshot of each part in that run.
+import type { Service, StackBackup } from '#model/core/generated.ts';
+import { parseTimestamp, timestamp } from '#model/core/time.ts';
+import { requestedDatabasesOf } from '#model/databases/requests.ts';
+import { marker } from '#model/databases/marker.ts';
+import { firstFormatWithDeployments } from '#model/stacks/deployments.ts';
+import type { Entry } from '#model/store/entry.ts';
+import { planAction, writtenKeys } from '#plan/core/cluster/context.ts';
+import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
+import type { PlanContext } from '#plan/placement/context.ts';
+import { isDamaged } from './damage.ts';
+import type { Snapshot } from './retention.ts';
+import { sourcesOf } from './slot-data.ts';
+
+export type Part = NonNullable<StackBackup['parts']>[number];
+
+export interface WholeBackup {
+  record: StackBackup;
+  /** The time of its oldest part. */
+  at: string;
+  isComplete: boolean;
+  /** `snapshot` is absent unless the part is saved and usable. */
+  parts: (Part & { snapshot?: Snapshot })[];
+}
+
+/** Returns the name by which snapshots, orders and activities refer to the backup of a stack. */
+export const runOf = ({ backup_id: id, stack }: Pick<StackBackup, 'backup_id' | 'stack'>): string => `${stack}/${id}`;
+
+/** Checks whether the store's format has backups of stacks. */
+export function hasStackBackups({ meta }: Pick<ClusterTables, 'meta'>): boolean {
+  return (meta?.record.format ?? firstFormatWithDeployments) >= firstFormatWithDeployments;
+}
+
+/**
+ * Returns the slots that a backup of a stack saves now: those of its services, and of the servers that have its
+ * databases. Jobs are left out, and so is a service that has turned its own backups off.
+ */
+export function partsOf(tables: ClusterTables, stack: string): Part[] {
+  const own = [...tables.services.values()].flatMap(({ record }) => (record.stack === stack ? record : []));
+  const requested = own.flatMap(requestedDatabasesOf).filter((database) => isProvided(tables, database));
+  const databasesByServer = Map.groupBy(requested, ({ server }) => server);
+  const servers = [...databasesByServer.keys()].flatMap((name) => tables.services.get(name)?.record ?? []);
+
+  const saved = [...new Set([...own, ...servers])].filter(
+    ({ backup, kind }) => kind !== 'job' && backup?.enabled !== false,
+  );
+  return saved
+    .sort((a, b) => (a.name < b.name ? -1 : 1))
+    .flatMap((service) => {
+      const names = databasesByServer.get(service.name)?.map(({ name }) => name);
+      return slotsOf(tables, service).map((part) =>
+        names ? { ...part, databases: [...new Set(names)].sort() } : part,
+      );
+    });
+}
+
+/** Checks whether a server has the job of a database. A deployer can name any server in its own services. */
+function isProvided(
+  { services }: ClusterTables,
+  { name, server, stack }: ReturnType<typeof requestedDatabasesOf>[number],
+): boolean {
+  const service = services.get(server)?.record;
+  if (service?.metadata?.[marker] !== 'server') return false;
+  return services
+    .values()
+    .some(({ record }) => record.stack === service.stack && record.metadata?.[marker] === `${server}/${stack}/${name}`);
+}
+
+function slotsOf(tables: ClusterTables, service: Service): Part[] {
+  const parts = [...(tables.volumes.get(service.name)?.values() ?? [])].map(({ record: volume }) => ({
+    service: service.name,
+    slot: Number(volume.slot),
+    sources: sourcesOf(tables, { service, volume }),
+  }));
+  return parts.filter(({ sources }) => sources.length > 0).sort((a, b) => a.slot - b.slot);
+}
+
+/** Returns the records of a stack's backups, the oldest first. The store's order counts, as a clock may be wrong. */
+export function runEntriesOf(
+  { stackBackups }: Pick<ClusterTables, 'stackBackups'>,
+  stack: string,
+): Entry<StackBackup>[] {
+  return [...(stackBackups.get(stack)?.values() ?? [])].sort(
+    (a, b) =>
+      a.createRevision - b.createRevision || (a.record.created_at + a.key < b.record.created_at + b.key ? -1 : 1),
+  );
+}
+
+/** Returns a stack's backup with the snapshots of its parts. */
+export function wholeBackupOf({ backups }: Pick<ClusterTables, 'backups'>, record: StackBackup): WholeBackup {
+  const run = runOf(record);
+  const parts: WholeBackup['parts'] = (record.parts ?? []).map((part) => {
+    const slot = backups.get(part.service)?.get(String(part.slot))?.record;
+    const snapshot = slot?.snapshots.find((candidate) => candidate.run === run && candidate.found_at === undefined);
+    const isUsable =
+      slot && snapshot && (snapshot.lacks ?? snapshot.failed_at) === undefined && !isDamaged(slot, snapshot);
+    return isUsable ? { ...part, snapshot } : part;
+  });
+
+  const [oldestAt] = parts.flatMap(({ snapshot }) => snapshot?.at ?? []).sort();
+  const hasSucceeded = record.ended_at !== undefined && record.problem === undefined;
+  return {
+    record,
+    at: oldestAt ?? record.started_at ?? record.created_at,
+    isComplete: hasSucceeded && parts.length > 0 && parts.every(({ snapshot }) => snapshot),
+    parts,
+  };
+}
+
+/** Returns the backups of a stack, the newest first, including those that run or have failed. */
+export function stackBackupsOf(tables: Pick<ClusterTables, 'backups' | 'stackBackups'>, stack: string): WholeBackup[] {
+  return runEntriesOf(tables, stack)
+    .reverse()
+    .map(({ record }) => wholeBackupOf(tables, record));
+}
+
+/** Returns the newest complete backup of a stack; with `at`, of those that have no later part. */
+export function newestWhole(tables: ClusterTables, stack: string, at?: string): WholeBackup | undefined {
+  // Users see times in whole seconds.
+  const limitMs = at === undefined ? Infinity : (parseTimestamp(at) ?? 0) + 1000;
+  return stackBackupsOf(tables, stack).find(
+    (backup) => backup.isComplete && timesOf(backup).every((timeMs) => timeMs < limitMs),
+  );
+}
+
+function timesOf({ parts }: Pick<WholeBackup, 'parts'>): number[] {
+  return parts.flatMap(({ snapshot }) => parseTimestamp(snapshot?.at ?? '') ?? []);
+}
+
+/**
+ * Returns the backup of a stack with this id. If there is none, it plans its creation and returns undefined. It has
+ * ended once its record has `ended_at`, and has then succeeded if it is complete.
+ */
+export function requestStackBackup(
+  context: PlanContext,
+  request: Pick<StackBackup, 'stack' | 'backup_id' | 'trigger' | 'before'>,
+): WholeBackup | undefined {
+  const { nowMs, tables } = context.snapshot;
+  const found = tables.stackBackups.get(request.stack)?.get(request.backup_id)?.record;
+  if (found) return wholeBackupOf(tables, found);
+
+  const key = context.key('stack-backup', request.stack, request.backup_id);
+  const record: StackBackup = { ...request, created_at: timestamp(nowMs) };
+  if (!writtenKeys(context).has(key))
+    planAction(context, 'backup_request', key, `its trigger is: ${request.trigger}`, [
+      { key, record, expect: tables.invalid.get(key)?.modRevision ?? 0 },
+    ]);
+  return undefined;
+}

@@ -242,6 +242,10 @@ export type VerifyResult = 'passed' | 'failing' | 'failed';
  */
 export type HealthNote = string;
 /**
+ * Its machine kills it this many seconds after the agent's last contact with the store, even if the agent is dead. Only with `disconnect.stop_after_s`. Observed by the agent.
+ */
+export type FenceS = number;
+/**
  * Its container has volumes of `run.image_volumes`, so it ends before its successor starts. Observed by the agent.
  */
 export type HasImageVolumes = boolean;
@@ -4336,6 +4340,7 @@ export interface InstanceReport {
   secret_versions?: SecretVersions;
   verify?: VerifyResult;
   health_note?: HealthNote;
+  fence_s?: FenceS;
   has_image_volumes?: HasImageVolumes;
   copies?: Copies;
   databases?: KnownDatabases;
@@ -6208,6 +6213,7 @@ export interface ServiceInstance {
   secret_versions?: SecretVersions;
   verify?: VerifyResult;
   health_note?: HealthNote;
+  fence_s?: FenceS;
   has_image_volumes?: HasImageVolumes;
   copies?: Copies;
   databases?: KnownDatabases;

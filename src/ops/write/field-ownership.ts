@@ -117,6 +117,7 @@ const owners: {
     secret_versions: 'agent',
     health_note: 'agent',
     verify: 'agent',
+    fence_s: 'agent',
     has_image_volumes: 'agent',
     written_volumes: 'agent',
     copies: 'agent',

@@ -48,6 +48,7 @@ const observedFields = [
   'secret_versions',
   'health_note',
   'verify',
+  'fence_s',
   'has_image_volumes',
   'written_volumes',
   'copies',

@@ -1,7 +1,7 @@
 // The data on a failed node: says for each slot what can be restored, and starts the restores of services with
 // `recover`. Pure.
-// Guarantees: a restore starts by itself only after every user of the data must have stopped, while the machine is
-// silent, without a mass loss, and from backups that are young enough. One that an operator has cancelled is not
+// Guarantees: a restore starts by itself only after every user of the data must have stopped, by a fence or on a
+// silent machine, without a mass loss, and from backups that are young enough. One that an operator has cancelled is not
 // repeated.
 import { dataVolumes } from '#model/volumes/mounts.ts';
 import { age } from '#model/core/duration.ts';
@@ -14,7 +14,7 @@ import { sourcesOf } from '#plan/backups/slot-data.ts';
 import { planAction } from '#plan/core/cluster/context.ts';
 import type { ClusterTables } from '#plan/core/cluster/snapshot.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
-import { heldUntilMs, lostSinceOf, stoppedAfterS } from '#plan/nodes/disconnect.ts';
+import { haveFences, isFenced, isPastStop, lostSinceOf } from '#plan/nodes/disconnect.ts';
 import type { NodeView } from '#plan/core/cluster/node-view.ts';
 import { type BackoffRule, pauseMs } from '#plan/core/backoff.ts';
 import { overlaps } from '#plan/volumes/holds.ts';
@@ -128,10 +128,8 @@ function startRecovery(context: PlanContext, group: Group, slot: Slot, underWay:
     return `the restore has failed, and is repeated: ${last.problem}`;
 
   if (context.nodes.massLoss) return 'many nodes are lost at once';
-  if (node.entry?.record.api_port === undefined)
-    return 'the node has no API port, at which the controller could check its machine';
-  if (machine === 'answers') return 'the machine still responds at its address, so the instance may still run';
-  if (machine !== 'silent' || !hasStopped(context, group)) return 'the instance may not have stopped yet';
+  const mayRun = whyNotStopped(context, group, machine);
+  if (mayRun !== undefined) return mayRun;
 
   // The dump has fewer writes, so it is used only after two failed replays that suggest damaged WAL.
   const isWalDamaged = [last, failed.at(-2)].every((move) => move?.restore?.archive?.has_failed);
@@ -221,15 +219,19 @@ function whyMayRun(
 }
 
 /**
- * Checks whether a group's instances on a lost node must have stopped by now, by this controller's clock since it saw
- * the node absent.
+ * Returns why a group's instances on a lost node may still run, or undefined. Without fences, a dead agent would leave
+ * them running, so their machine must be silent too.
  */
-function hasStopped(context: PlanContext, { assignments, node }: Group): boolean {
-  const { memory, monotonicMs, tables } = context.snapshot;
-  const lostForMs = monotonicMs - (memory.absentSinceMs.get(node) ?? monotonicMs);
-  return assignments.every(
-    (assignment) =>
-      lostForMs >= 1000 * stoppedAfterS(assignment) &&
-      heldUntilMs(tables.services.get(assignment.service)?.record, context.nodes.get(node), context) === undefined,
-  );
+function whyNotStopped(
+  context: PlanContext,
+  { assignments, node }: Group,
+  machine: ReturnType<typeof machineStateOf>,
+): string | undefined {
+  const tooEarly = 'the instance may not have stopped yet';
+  if (haveFences(context, assignments)) return isFenced(context, node, assignments) ? undefined : tooEarly;
+
+  if (context.nodes.get(node).entry?.record.api_port === undefined)
+    return 'the node has no API port, at which the controller could check its machine';
+  if (machine === 'answers') return 'the machine still responds at its address, so the instance may still run';
+  return machine === 'silent' && isPastStop(context, node, assignments) ? undefined : tooEarly;
 }

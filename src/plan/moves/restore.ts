@@ -36,6 +36,7 @@ import { acceptingRestoredDatabases } from '#plan/volumes/database-ids.ts';
 import { awaitStart, end, orderWrite, type Step, write } from './advance.ts';
 import type { Group, Obstacle } from './group.ts';
 import { concerns, orderIdOf, ordersOf, ownerOf, orderProblemOf, slotName } from '#plan/volumes/move-record.ts';
+import { haveFences } from '#plan/nodes/disconnect.ts';
 import { machineStateOf } from './recover.ts';
 import {
   backupOf,
@@ -72,7 +73,9 @@ export function advanceRestore(step: Step, restore: Restore): Move {
     volumes: move.volumes ?? [],
     slots: found.records.length > 0 ? found.slots : (move.slots ?? []),
   };
-  const cancelled = whyCancelled(step, restore);
+  // Without fences, an automatic recovery continues only while the machine that has the data does not respond.
+  const needsSilence = move.trigger === 'recover' && !haveFences(context, found.assignments);
+  const cancelled = whyCancelled(step, restore, needsSilence);
   if (cancelled !== undefined) return end(step, 'cancelled', cancelled);
   const problem = whyFailed(step, restore, group, orders);
   if (problem !== undefined) {
@@ -84,8 +87,7 @@ export function advanceRestore(step: Step, restore: Restore): Move {
   if (move.from !== move.to && restore.as === undefined) reserve(context, group, move.to);
   if ((move.phase ?? 'pending') === 'pending') return restore.awaits_search ? move : begin(step, restore);
 
-  // An automatic recovery continues only while the machine that has the data does not respond.
-  const isSafe = move.trigger !== 'recover' || machineStateOf(context, move.from ?? '') === 'silent';
+  const isSafe = !needsSilence || machineStateOf(context, move.from ?? '') === 'silent';
   if (!areOrdersDone || !isSafe || context.nodes.get(move.to).health !== 'alive') return move;
   if (restore.as !== undefined) return switchOver(step, restore, group, orders);
   const slots = [...group.slots];
@@ -117,11 +119,15 @@ function withFailedReplay(move: Move, restore: Restore, orders: readonly Entry<V
  * Returns why a restore is cancelled, or undefined: an operator has asked for that, or the node whose data it replaces
  * was assumed to be off, and has returned.
  */
-function whyCancelled({ context, move: { desired, from = '', trigger } }: Step, restore: Restore): string | undefined {
+function whyCancelled(
+  { context, move: { desired, from = '' } }: Step,
+  restore: Restore,
+  needsSilence: boolean,
+): string | undefined {
   if (desired === 'cancelled') return 'an operator cancelled it';
   if (restore.is_source_off && context.nodes.get(from).livenessRevision !== 0)
     return `node ${from} has returned, with newer data`;
-  return trigger === 'recover' && machineStateOf(context, from) === 'answers'
+  return needsSilence && machineStateOf(context, from) === 'answers'
     ? `the machine of node ${from} responds again`
     : undefined;
 }

@@ -1,5 +1,5 @@
 // Decides how long the controller waits to replace the instances of a lost node, if their service asks for more than
-// the cluster's grace period; and whether a disconnected agent stops them in time.
+// the cluster's grace period; and whether they have stopped there.
 // Guarantees: counts from when this leader saw the loss. A new leader counts from the loss that is recorded on the
 // node, so that the wait does not restart; only this case depends on wall clocks. Services without a longer wait are
 // not delayed.
@@ -42,6 +42,45 @@ export function stoppedAfterS({
   return (
     Math.max(stopS, noticeS) + (drainS ?? drainSecondsOf({})) + preStopS + (run ? resolveRun(run).stop_timeout_s : 0)
   );
+}
+
+/** A machine may kill an instance a little after its deadline. */
+const fenceMarginS = 5;
+
+/** Returns the seconds that the fence of an assigned instance has reported; undefined if it has no fence. */
+function fenceSecondsOf({ snapshot }: CoreContext, { instance_id: id, service }: Assignment): number | undefined {
+  return snapshot.tables.instances.get(service)?.get(id)?.record.fence_s;
+}
+
+/** Checks whether their machine kills all these instances by itself if its agent loses the store, dies or hangs. */
+export function haveFences(context: CoreContext, assignments: readonly Assignment[]): boolean {
+  return assignments.every(
+    (assignment) => assignment.stop_after_s !== undefined && fenceSecondsOf(context, assignment) !== undefined,
+  );
+}
+
+/** Checks whether these instances of an absent node have fences, which must have killed them by now (ADR 70). */
+export function isFenced(context: CoreContext, node: string, assignments: readonly Assignment[]): boolean {
+  return haveFences(context, assignments) && isPastStop(context, node, assignments);
+}
+
+/**
+ * Checks whether a node has been absent for so long that its instances have stopped, if they have fences or its agent
+ * still works, and their services no longer wait for it. It counts on this leader's clock since it saw the node absent.
+ */
+export function isPastStop(context: CoreContext, node: string, assignments: readonly Assignment[]): boolean {
+  const { memory, monotonicMs, tables } = context.snapshot;
+  const absentSinceMs = memory.absentSinceMs.get(node);
+  if (absentSinceMs === undefined) return false;
+
+  return assignments.every((assignment) => {
+    const fenceS = fenceSecondsOf(context, assignment);
+    // The agent may have missed the last change of the assignment, or not have reported it.
+    const waitS = Math.max(stoppedAfterS(assignment), fenceS ?? 0) + (fenceS === undefined ? 0 : fenceMarginS);
+    const service = tables.services.get(assignment.service)?.record;
+    const isHeld = heldUntilMs(service, context.nodes.get(node), context) !== undefined;
+    return monotonicMs - absentSinceMs >= 1000 * waitS && !isHeld;
+  });
 }
 
 /**

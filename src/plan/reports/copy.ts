@@ -31,6 +31,7 @@ export function withInstanceReport(record: ServiceInstance, report: InstanceRepo
     subset: _subset,
     health_note: _note,
     verify: _verify,
+    fence_s: _fence,
     ...rest
   } = record;
   const containerPortField = observed.container_address !== undefined && port !== undefined && { container_port: port };

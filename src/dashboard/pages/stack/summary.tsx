@@ -62,9 +62,11 @@ function LatestDeployment({ stack, record }: Omit<OfStack, 'services'>) {
       <div className="card padded">
         {attempt?.commit ? (
           <div className="row">
-            <strong>Commit {shortCommit(attempt.commit)}</strong>
-            <span className="muted grow">
-              <Time at={attempt.at} />
+            <span className="grow">
+              <strong>Commit {shortCommit(attempt.commit)}</strong>{' '}
+              <span className="muted">
+                <Time at={attempt.at} />
+              </span>
             </span>
             <DeploymentStatus state={attempt.state} />
           </div>

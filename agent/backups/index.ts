@@ -1,4 +1,4 @@
-// The handlers of the tasks `backup`, `verify`, `restore`, `archive` and `replay`.
+// The handlers of the tasks `backup`, `verify`, `restore`, `archive`, `replay` and `replace`.
 // Guarantees: the containers, secrets and scratch directories of an order are removed after its step, or by the next
 // agent. Only the directories of a prepared restore stay, until its next step.
 import type { Copies } from '#agent/volumes/orders/copies.ts';
@@ -6,6 +6,7 @@ import type { OrderHandler, OrderHandlers, OrderRun, OrderTools, Progress } from
 import { replayInto, workOnArchive } from './archive.ts';
 import { backUp } from './backup.ts';
 import { maintainRepository, reportingDamage } from './maintenance.ts';
+import { replaceDatabase } from './replace-database.ts';
 import { commitRestore, prepareRestore, reportingCause, verify } from './restore.ts';
 import { Scratch } from './scratch.ts';
 import { type BackupContext, type BackupParts, cleanUp } from './session.ts';
@@ -55,5 +56,6 @@ export function backupHandlers(parts: BackupParts, tools: OrderTools, copies: Co
     restore: { run: restore },
     archive,
     replay: archive,
+    replace: { run: withCleanup(replaceDatabase) },
   };
 }

@@ -346,7 +346,7 @@ export function chooseSnapshot(all: readonly Snapshot[], id: string | undefined,
 }
 
 /** Returns the snapshot that an order names by id or time, or else the newest. Throws if it is missing or damaged. */
-async function findOrderedSnapshot(
+export async function findOrderedSnapshot(
   { app, isAppendOnly, restic }: Session,
   { order: { at, node_id: node, snapshot: id } }: OrderRun,
 ) {

@@ -3411,7 +3411,7 @@ export interface DatabaseChange {
     written_at?: number;
   };
   /**
-   * A restore to a point in time.
+   * A restore to a point in time, or of one database from a backup.
    */
   restore?: {
     /**
@@ -3423,13 +3423,21 @@ export interface DatabaseChange {
      */
     move_id?: DnsLabel;
     /**
-     * The server with the archive, if this one is new. It is stopped until it has the data.
+     * The server with the backup `snapshot`, or with the archive, if that is another one. Without `snapshot`, this one is new, and is stopped until it has the data.
      */
     from?: DnsLabel;
     /**
      * Instead of a move: the only database that is restored.
      */
     database?: string;
+    /**
+     * With `database`: the backup whose dump has the data, in place of the archive.
+     */
+    snapshot?: SnapshotId;
+    /**
+     * The name of the database in that dump, if it is another one.
+     */
+    from_database?: string;
     /**
      * The superuser loads `database`, and so runs the code of its app.
      */
@@ -7776,6 +7784,7 @@ export interface VolumeOrder {
     | 'restore'
     | 'archive'
     | 'replay'
+    | 'replace'
     | 'take_over'
     | 'hand_back'
     | 'build'
@@ -7991,6 +8000,27 @@ export interface VolumeOrder {
      * The new name of the replaced database.
      */
     kept_as?: string;
+  };
+  /**
+   * For `replace`: the database of the running server that gets the data of one database in the dump `snapshot`.
+   */
+  database?: {
+    /**
+     * Its name in the server.
+     */
+    name: string;
+    /**
+     * The name in the dump.
+     */
+    original: string;
+    /**
+     * The new name of the replaced database.
+     */
+    kept_as: string;
+    /**
+     * The volume with the server's data. It is not in `volumes`, so that other orders need not wait.
+     */
+    source: string;
   };
   /**
    * For `take_over`, which stops them, and `hand_back`, which starts them again.

@@ -85,7 +85,8 @@ const classes: Partial<Record<Kind, Partial<Record<Class, string>>>> = {
     harmless: `service stack request_id upgrade.image upgrade.previous_volume cancelled was_cancelled phase since message outcome problem output
       rotation.databases.name rotation.databases.stack rotation.databases.adding rotation.databases.switching rotation.databases.removing
       rotation.done rotation.written_to rotation.written_at`,
-    executes: 'restore.at restore.move_id restore.from restore.database restore.is_trusted restore.restored_at',
+    executes: `restore.at restore.move_id restore.from restore.database restore.snapshot restore.from_database
+      restore.is_trusted restore.restored_at`,
   },
   stack: {
     // Only through a deployment, which checks the grant of each service. The record refuses the commands of `backup`.

@@ -119,6 +119,59 @@ export function archiveScript(script: string, run: Run, input: ArchiveInput): Wo
   return { script: withVariables(script, variables) };
 }
 
+/** The part of a dump that one database needs. */
+export interface DumpSelection {
+  /** The number in the names of its files. */
+  entry: string;
+  /** The names of those files. Only the first must exist. */
+  files: string[];
+}
+
+/**
+ * Finds a database in a dump of PostgreSQL or MariaDB, by the text of its file `databases`. Returns undefined if the dump
+ * lacks it.
+ */
+export function selectDatabase(kind: DatabaseKind, list: string, name: string): DumpSelection | undefined {
+  const lines = list.split('\n');
+  if (kind === 'postgres') {
+    const [, oid] = lines.map((line) => /^(\d+) (.*)$/.exec(line)).find((match) => match?.[2] === name) ?? [];
+    return oid === undefined ? undefined : { entry: oid, files: [`${oid}.dump`, `${oid}.dump.secrets`] };
+  }
+
+  const entry = String(lines.indexOf(name) + 1);
+  const files = ['tables', 'programs', 'views'].map((part) => `${entry}.${part}.sql`);
+  return lines.includes(name) ? { entry, files } : undefined;
+}
+
+/**
+ * Returns the statements of PostgreSQL's `globals.sql` that create its roles, without their passwords, privileges and
+ * settings. An app can forge such a line in a setting, which only adds a role without a login.
+ */
+export function bareRolesOf(globals: string): string {
+  const lines = globals.split('\n').filter((line) => /^CREATE ROLE (\w+|"[\w.-]+");$/.test(line));
+  return `${[...new Set(['SELECT;', ...lines])].join('\n')}\n`;
+}
+
+/**
+ * Returns the scripts that replace a database of a running server by one of a dump: `extract` on a scratch server, if
+ * this kind needs that, and then `replace` beside the running one. Returns undefined for a kind without such scripts.
+ */
+export function replacementOf(
+  kind: DatabaseKind,
+  run: Run,
+  { kept_as: kept, name: database, original }: Omit<NonNullable<VolumeOrder['database']>, 'source'>,
+  { entry, trusted }: Pick<LoadRights, 'trusted'> & { entry: string | undefined },
+): { extract: Work | undefined; replace: Work } | undefined {
+  const { extract, replace } = kindScripts[kind];
+  if (replace === undefined) return undefined;
+
+  const input = { ...inputOf(kind, run, dumpMount.directory, { trusted }), database, entry, kept, original };
+  return {
+    extract: extract === undefined ? undefined : { script: withVariables(extract, { ...input, starts_server: true }) },
+    replace: { script: withVariables(replace, input) },
+  };
+}
+
 /** A command as a user wrote it, or a script of this module. */
 export type Work = { command: string[] } | { script: string };
 

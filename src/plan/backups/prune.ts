@@ -5,6 +5,7 @@ import { joinWarnings, type PruneResult } from '#model/backups/backups.ts';
 import type { Entry } from '#model/store/entry.ts';
 import type { Backup } from '#model/core/generated.ts';
 import { planAction, replace } from '#plan/core/cluster/context.ts';
+import { entriesOf } from '#plan/core/cluster/snapshot.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
 import { lossWarning } from './findings.ts';
 import { placeOf, withRepair } from './damage.ts';
@@ -46,9 +47,7 @@ export function planPrunes(context: PlanContext, entries: readonly Entry<Backup>
         'the deletion of old backups has ended',
         result.isDamaged ? withRepair(next, placeOf(record, prune), nowMs) : next,
       );
-    }
-    // A restore, which is a move, takes no lock, and may read an old backup.
-    else if (!target || !isRemote(target) || isMoving(context, record) || whyReadOnly(tables.meta?.record))
+    } else if (!target || !isRemote(target) || mayBeRead(context, record) || whyReadOnly(tables.meta?.record))
       endPrune('old backups stay until the next one', record);
     else if (!busyNodes.has(record.node_id)) {
       busyNodes.add(record.node_id);
@@ -56,6 +55,12 @@ export function planPrunes(context: PlanContext, entries: readonly Entry<Backup>
       context.prunes.set(id, { ...prune, ...sightingIn(record), recorded, repository: repositoryOf(record, target) });
     }
   }
+}
+
+/** Checks whether a restore may read an old backup of a slot. It takes no lock, and may be for another service. */
+function mayBeRead(context: PlanContext, record: Backup): boolean {
+  const orders = entriesOf(context.snapshot.tables.orders);
+  return isMoving(context, record) || orders.some((order) => order.record.repository?.path === record.repository);
 }
 
 /**

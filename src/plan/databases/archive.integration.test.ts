@@ -13,6 +13,7 @@ import { createContext } from '#plan/placement/context.ts';
 import { withVersions } from '#plan/secrets/versions.ts';
 import { movesOf } from '#plan/volumes/move-record.ts';
 import { retained } from './archive-results.ts';
+import { databaseRestoreFrom } from './from-backup.ts';
 import { databaseJobOf, newServer, serverOf } from './records.ts';
 import { backupSettingsOf } from '#plan/backups/settings.ts';
 import { askProblems } from '#plan/explain/testing/ask.ts';
@@ -568,6 +569,56 @@ test('one database is restored by an order that can only read the archive', () =
     archive: { database: 'app_web', kept_as: 'before_abcdef_app_web' },
   });
   assert.deepEqual([cluster.change().outcome, cluster.tables.moves.size], ['done', 0]);
+});
+
+/** Requests the restore of `app_web` from the newest dump of `main`. */
+function restoreFromDump(cluster: Cluster, server: string, database: string, id?: string): string {
+  const newest = cluster.tables.backups.get('main')?.get('0')?.record.snapshots[0] ?? assert.fail('no dump');
+  const from = { service: 'main', database: 'app_web', snapshot: { ...newest, ...(id && { id }) } };
+  const change = databaseRestoreFrom({ server: { name: server }, database, from }, 'abcdef', cluster.nowMs);
+  cluster.put('database-change', change, server);
+  return newest.id;
+}
+
+const replacingOrders = (cluster: Cluster): VolumeOrder[] => cluster.orders().filter(({ task }) => task === 'replace');
+
+test('a new server gets one database from the dump of another one, once it runs', () => {
+  const cluster = new Cluster({}, 'mariadb:11');
+  cluster.answers[''] = 'never';
+  cluster.addServer('copy', { backup: { enabled: false } }, 'mariadb:11');
+  const snapshot = restoreFromDump(cluster, 'copy', 'app_copy');
+  cluster.wait(5, 2);
+  assert.partialDeepStrictEqual(replacingOrders(cluster), [
+    {
+      snapshot,
+      app: { service: 'copy' },
+      repository: { path: cluster.tables.backups.get('main')?.get('0')?.record.repository },
+      database: { name: 'app_copy', original: 'app_web', kept_as: 'before_abcdef_app_copy' },
+    },
+  ]);
+  assert.equal(cluster.change('copy').outcome, undefined);
+
+  cluster.answers = {};
+  cluster.wait(5);
+  assert.deepEqual([cluster.change('copy').outcome, replacingOrders(cluster)], ['done', []]);
+});
+
+test('a backup that no record lists is not read', () => {
+  const cluster = new Cluster();
+  restoreFromDump(cluster, 'main', 'app_web', 'ffffffff');
+  cluster.wait(5);
+  assert.match(cluster.change().problem ?? '', /main no longer has the backup ffffffff/);
+});
+
+test('the order that replaces a database ends with the record of its change', () => {
+  const cluster = new Cluster({}, 'mariadb:11');
+  cluster.answers[''] = 'never';
+  restoreFromDump(cluster, 'main', 'app_web');
+  cluster.wait(5);
+  assert.equal(replacingOrders(cluster).length, 1);
+  cluster.put('database-change', { ...cluster.change(), outcome: 'failed' }, 'main');
+  cluster.wait(5);
+  assert.deepEqual(replacingOrders(cluster), []);
 });
 
 /** Three members, which elect the first ready one. */

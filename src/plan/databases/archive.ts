@@ -171,7 +171,8 @@ export function planArchives(context: PlanContext): void {
       ]);
   }
 
-  for (const entry of orders.filter(({ record }) => isStray(tables, record, owners)))
+  const strayOrders = entriesOf(tables.orders).filter(({ record }) => isStray(tables, record, owners));
+  for (const entry of strayOrders.sort((a, b) => (a.key < b.key ? -1 : 1)))
     planAction(context, 'archive_advance', entry.key, 'its owner no longer needs it', [remove(entry)]);
 }
 
@@ -211,7 +212,7 @@ function hasInvalidChange({ clusterId, invalid }: ClusterTables, service: string
 }
 
 /**
- * Checks whether nothing waits for an archive order any more: its archive is not among `owners`, or its database change
+ * Checks whether nothing waits for an order any more: its archive is not among `owners`, or its database change
  * has ended or was replaced. Orders of other owners are never stray.
  */
 function isStray(tables: ClusterTables, { order_id: id, owner }: VolumeOrder, owners: ReadonlySet<string>): boolean {

@@ -109,9 +109,10 @@ export function explainChange(change: DatabaseChange): Explained {
   const { message: progress = 'waiting for a controller', outcome, problem = '', service } = change;
   const work = workOf(change);
   if (outcome === undefined) return explain('database_changing', { service, work, progress });
-  return outcome === 'done'
-    ? explain('database_changed', { service: change.restore?.from ?? service, work })
-    : explain('database_change_failed', { service, problem });
+  if (outcome === 'failed') return explain('database_change_failed', { service, problem });
+
+  const original = change.restore?.database === undefined ? change.restore?.from : undefined;
+  return explain('database_changed', { service: original ?? service, work });
 }
 
 const outcomeShownMs = 86_400_000;

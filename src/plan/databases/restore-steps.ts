@@ -1,16 +1,16 @@
-// Decides the next step of a restore to a point in time. A move restores a whole server, and an order a single
-// database. Pure.
+// Decides the next step of a restore to a point in time or from a backup. A move restores a whole server, and an order
+// a single database. Pure.
 // Guarantees: a new server starts only with its data. A restore has succeeded only once the server is ready, with each
 // member that has a node, and accepts the present passwords of its apps.
 import { commandLine } from '#model/core/advice.ts';
-import type { DatabaseChange, Service } from '#model/core/generated.ts';
+import type { DatabaseChange, Service, VolumeOrder } from '#model/core/generated.ts';
 import type { Entry } from '#model/store/entry.ts';
 import { replicatedVolumeOf } from '#model/volumes/mounts.ts';
 import { subsetOf } from '#plan/core/observed-instance.ts';
 import { archivesOf, msOf, outsideWindow, type Point, pointOf, replayOf } from '#plan/backups/archives.ts';
 import { failedRestoreWrites } from '#plan/backups/damage.ts';
 import { afterRestoreOf } from '#plan/backups/missing-databases.ts';
-import { approachOf } from '#plan/backups/slot-data.ts';
+import { approachOf, type Obstacle } from '#plan/backups/slot-data.ts';
 import { remove, replace } from '#plan/core/cluster/context.ts';
 import { type ClusterTables, entriesOf } from '#plan/core/cluster/snapshot.ts';
 import type { PlanContext } from '#plan/placement/context.ts';
@@ -18,6 +18,7 @@ import { hasEnded, isBeforeSwitch, orderProblemOf, viewMove } from '#plan/volume
 import { lacksOnlyNodes, replicaCopiesOf } from '#plan/volumes/replicated.ts';
 import { archivedSlotOf, archiveOrderOf, whyNotReplayed } from './archive.ts';
 import { ending, progressOfRun, progressOfService, recordsIn, startRun, type Step, waiting } from './change.ts';
+import { type DatabaseRequest, type OrderFields, replaceOrderOf } from './from-backup.ts';
 import { databasesOn, jobNameOf, type Server } from './records.ts';
 
 /** An open restore with its server. */
@@ -187,7 +188,7 @@ function primarySlotOf({ snapshot }: PlanContext, { service }: Server): string |
 }
 
 /**
- * Returns the next step in restoring one database to a point in time. Without an order yet, it creates one for the node
+ * Returns the next step in restoring one database. Without an order yet, it creates one for the node
  * of the primary. Otherwise it waits for that order, and then ends the change and deletes the order. The server keeps
  * the replaced database under another name.
  */
@@ -204,7 +205,7 @@ function followOrder(context: PlanContext, restoring: Restoring, database: strin
     const problem = orderProblemOf(order.record);
     const writes = [remove(order)];
     const backup = tables.backups.get(change.service)?.get('0');
-    if (status?.state === 'done' && backup?.record.missing)
+    if (status?.state === 'done' && backup?.record.missing && restore.from === undefined)
       writes.push(replace(backup, afterRestoreOf(backup.record, database, restore.at)));
     if (status?.state === 'done') return { ...ending(change), writes };
     if (status?.state === 'failed')
@@ -212,8 +213,9 @@ function followOrder(context: PlanContext, restoring: Restoring, database: strin
         ...failure(restoring, problem ?? ''),
         writes: [...writes, ...failedRestoreWrites(context.snapshot, order.record)],
       };
+    const work = restore.snapshot === undefined ? 'replaying the WAL and loading' : 'loading';
     if (!change.cancelled && !['lost', 'failed'].includes(context.nodes.get(node).health))
-      return waiting(change, problem ?? `replaying the WAL and loading ${database} on ${node}`);
+      return waiting(change, problem ?? `${work} ${database} on ${node}`);
     const why = change.cancelled ? 'it was cancelled' : `the node ${node} is lost`;
     return { ...failure(restoring, `${why}. It was replaced only if the server has the database ${keptName}`), writes };
   }
@@ -223,20 +225,38 @@ function followOrder(context: PlanContext, restoring: Restoring, database: strin
   if (primary === undefined) return waiting(change, 'waiting for a primary');
   const slot = archivedSlotOf(tables, server, tables.volumes.get(change.service)?.get(primary)?.record);
   const approach = slot && approachOf(context, slot, 'backup');
+  const isStarting = !approach || ('problem' in approach && approach.isPassing);
+  if (restore.snapshot !== undefined && isStarting && !server.service.stopped) {
+    // The server of a clone is new.
+    const { state, text } = progressOfService(context, restoring.entry);
+    if (state === 'failed') return failure(restoring, `the server does not run: ${text}`);
+    return waiting(change, `waiting for the server: ${approach && 'problem' in approach ? approach.problem : text}`);
+  }
   if (!approach || 'problem' in approach || approach.revision === undefined)
     return failure(restoring, approach && 'problem' in approach ? approach.problem : 'the server does not run');
 
-  const point = restorePointOf(tables, change.service, restore.at, [primary]);
-  const refusal = point ? whyNotReplayed(context, approach, point.base) : outsideWindow;
-  if (!point || refusal !== undefined) return failure(restoring, refusal ?? '');
-
-  const work = { work: 'restore', database, kept_as: keptName } as const;
-  const record = archiveOrderOf(context, slot, approach, {
+  const request = { restore, slot, approach, database, keptName };
+  const orderOf = restore.snapshot === undefined ? replayOrderOf : replaceOrderOf;
+  const record = orderOf(context, request, {
     owner,
     order_id: id,
-    task: 'replay',
-    ...replayOf(point, work),
     ...(restore.is_trusted && { trusted_databases: [database] }),
   });
+  if ('problem' in record) return failure(restoring, record.problem);
   return { change, writes: [{ key: context.key('volume-order', record.node_id, id), record, expect: 0 }] };
+}
+
+/** Returns the order that replaces a database by its state at a time in the server's archive, or what prevents it. */
+function replayOrderOf(
+  context: PlanContext,
+  { approach, database, keptName, restore, slot }: DatabaseRequest,
+  fields: OrderFields,
+): VolumeOrder | Obstacle {
+  const point = restorePointOf(context.snapshot.tables, slot.service.name, restore.at, [slot.volume.slot]);
+  if (!point) return { problem: outsideWindow };
+  const problem = whyNotReplayed(context, approach, point.base);
+  if (problem !== undefined) return { problem };
+
+  const work = { work: 'restore', database, kept_as: keptName } as const;
+  return archiveOrderOf(context, slot, approach, { ...fields, task: 'replay', ...replayOf(point, work) });
 }

@@ -47,7 +47,7 @@ export function findMissingFiles(tables: ClusterTables): MissingFiles[] {
   const forRestores = entriesOf(tables.orders).flatMap(({ record: order }) => {
     const { app, node_id: node, task } = order;
     const isRunning = (statusOfStep(order)?.state ?? 'running') === 'running';
-    if (!app || (task !== 'restore' && task !== 'replay') || !isRunning) return [];
+    if (!app || !['restore', 'replay', 'replace'].includes(task) || !isRunning) return [];
     const service = tables.services.get(app.service)?.record;
     if (!service) return [];
     const readOnly = (app.run.volumes ?? []).filter((mount) => mount.read_only);

@@ -14,5 +14,5 @@ export const archiveScripts = {
   base: embed(import.meta, './archive/base.sh'),
   wal: embed(import.meta, './archive/wal.sh'),
   replay: embed(import.meta, './archive/replay.sh'),
-  replace: embed(import.meta, './archive/replace.sh'),
+  replace: embed(import.meta, './postgres/replace.sh'),
 };

@@ -12,6 +12,10 @@ interface KindScripts {
   server: string;
   /** Runs `server`, and loads the dump. */
   load: string;
+  /** Replaces one database of a running server of `db create` by one of a dump, and keeps the previous one. */
+  replace?: string;
+  /** Runs `server`, and converts the dump for `replace`. */
+  extract?: string;
 }
 
 export const kindScripts: Record<DatabaseKind, KindScripts> = {
@@ -21,6 +25,8 @@ export const kindScripts: Record<DatabaseKind, KindScripts> = {
     dump: embed(import.meta, './postgres/dump.sh'),
     server: embed(import.meta, './postgres/server.sh'),
     load: embed(import.meta, './postgres/load.sh'),
+    replace: embed(import.meta, './postgres/replace.sh'),
+    extract: embed(import.meta, './postgres/extract.sh'),
   },
   mysql: {
     defaultPort: 3306,
@@ -28,6 +34,7 @@ export const kindScripts: Record<DatabaseKind, KindScripts> = {
     dump: embed(import.meta, './mysql/dump.sh'),
     server: embed(import.meta, './mysql/server.sh'),
     load: embed(import.meta, './mysql/load.sh'),
+    replace: embed(import.meta, './mysql/replace.sh'),
   },
   mongo: {
     defaultPort: 27_017,
@@ -42,5 +49,6 @@ export const kindScripts: Record<DatabaseKind, KindScripts> = {
     dump: embed(import.meta, './redis/dump.sh'),
     server: embed(import.meta, './redis/server.sh'),
     load: embed(import.meta, './redis/load.sh'),
+    replace: embed(import.meta, './redis/replace.sh'),
   },
 };

@@ -46,14 +46,7 @@ ALTER ROLE CURRENT_USER PASSWORD :'password';
 SQL
 
 if [ "$database" ]; then
-  # Another restore may have been under way at that time.
-  sql -c 'SET client_min_messages = warning' -c 'DROP DATABASE IF EXISTS photoncloud_restore' -c "ALTER DATABASE \"$database\" RENAME TO photoncloud_restore"
-  oid=$(date +%s) work=$(mktemp -d)
-  . ../postgres/dump-database.sh
-  name_reader
-  dump_database photoncloud_restore "$dump/$oid.dump"
-  echo "$oid photoncloud_restore" >"$dump/databases"
-  echo 'SELECT;' >"$dump/globals.sql"
+  . ../postgres/export.sh
 fi
 
 kill -INT $server

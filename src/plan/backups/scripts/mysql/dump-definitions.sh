@@ -1,6 +1,8 @@
 #!/bin/sh -e
 # Dumps what the database `$name` has beside its tables: programs, views, and its use of other databases' sequences.
 
+prepares=$(sql -e "PREPARE probe FROM 'DROP EVENT IF EXISTS mysql.probe'; SELECT version() LIKE '%MariaDB%'" 2>/dev/null || echo 0)
+
 # A random delimiter of statements.
 end=@$(cut -c 1-2,25- /proc/sys/kernel/random/uuid)
 show_create="concat('SELECT ''', type, '''$end SHOW CREATE ', type, ' ', $(quoted name), '$end')"

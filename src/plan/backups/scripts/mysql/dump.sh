@@ -73,7 +73,6 @@ if has --set-gtid-purged; then common="$common --set-gtid-purged=OFF"; fi
 
 replace_reader
 dump_accounts
-prepares=$(sql -e "PREPARE probe FROM 'DROP EVENT IF EXISTS mysql.probe'; SELECT version() LIKE '%MariaDB%'" 2>/dev/null || echo 0)
 
 # Databases with the same authors form a group, which has its own account and sessions: even a function that runs as
 # its definer can change the settings of the session.

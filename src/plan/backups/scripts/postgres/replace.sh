@@ -1,8 +1,8 @@
 #!/bin/sh -e
-# Loads the dump of `replay` into the running server, and exchanges it for `$database`, which becomes `$kept`. The
+# Loads the dump of `export.sh` into the running server, and exchanges it for `$database`, which becomes `$kept`. The
 # rename blocks new sessions, and waits for the end of the others, so an interruption leaves no database closed.
 . ../common.sh
-. ../postgres/login.sh
+. ./login.sh
 
 # Input: the name of the database, and the name under which its present data stays.
 : "${database:?}" "${kept:?}"
@@ -17,7 +17,7 @@ trap drop EXIT
 
 has_clients=1
 ! trusts "$database" || trusted=photoncloud_restore
-. ../postgres/load-databases.sh
+. ./load-databases.sh
 [ -z "$failures" ] || {
   echo "the dump of $database did not load: $(grep -im 1 error: errors || head -n 1 errors)$(advice)" >&2
   exit 1
